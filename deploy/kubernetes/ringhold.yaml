@@ -74,7 +74,8 @@ spec:
             matchLabels:
               app.kubernetes.io/name: ringhold
               app.kubernetes.io/instance: ringhold
-      ports: [{port: 7400}]
+      # `ringhold doctor` asks the nodes on 7480.
+      ports: [{port: 7400}, {port: 7480}]
     - from:
         - namespaceSelector:
             matchLabels:

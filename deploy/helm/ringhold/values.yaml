@@ -40,7 +40,8 @@ router:
   tolerations: []
 
 # Environment variables of nodes and routers (docs/settings.md). Those of the cache itself, such as CACHE_MAX_MEMORY, only seed a new
-# cluster; later use `ringhold cluster config set`. CACHE_MAX_MEMORY is per node: at most seven tenths of its memory.
+# cluster; later use `ringhold cluster config set`. CACHE_MAX_MEMORY is per node: at most 70 % of its memory.
+# Values are strings: quote them, or use --set-string.
 settings:
   CACHE_MAX_MEMORY: "700000000"
   CACHE_MAX_ITEMS: "0"

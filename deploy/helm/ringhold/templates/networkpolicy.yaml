@@ -16,7 +16,8 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "ringhold.selector" . | nindent 14 }}
-      ports: [{port: 7400}]
+      # `ringhold doctor` asks the nodes on 7480.
+      ports: [{port: 7400}, {port: 7480}]
     - from:
         - namespaceSelector:
             matchLabels:
