@@ -70,7 +70,8 @@ impl Deref for Spoken {
 
 impl Drop for Spoken {
     fn drop(&mut self) {
-        if self.bytes.capacity() <= SPARE_BYTES_MAX {
+        // A batch whose body was sent has an empty one, which must not take the place of the spare.
+        if (1..=SPARE_BYTES_MAX).contains(&self.bytes.capacity()) {
             SPARE.set(mem::take(&mut self.bytes));
         }
     }
@@ -252,6 +253,15 @@ mod tests {
 
     use super::*;
     use crate::replica::message::Request;
+
+    #[test]
+    fn the_buffer_of_a_sent_batch_serves_the_next_one() {
+        let mut in_batch = Spoken { bytes: vec![0; 100_000], start: 0 };
+        drop(mem::take(&mut in_batch));
+        drop(in_batch);
+        let limits = GatherLimits { bytes_max: 100, fill_bytes_max: 0, tells: false };
+        assert_eq!(Draft::new(limits, Now::default(), 1).bytes.capacity(), 100_000);
+    }
 
     #[test]
     fn a_batch_is_the_request_that_nodes_have_always_read() {
