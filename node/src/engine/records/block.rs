@@ -271,15 +271,19 @@ impl Block {
 
     /// The tags.
     pub fn tags(&self) -> impl Iterator<Item = &str> {
-        let shape = self.shape();
-        let from = shape.key + shape.metadata;
-        let mut rest = &self.0.slice[from..from + shape.tags];
+        let mut rest = self.tag_bytes();
         std::iter::from_fn(move || {
             let (&length, after) = rest.split_first()?;
             let (tag, after) = after.split_at(usize::from(length));
             rest = after;
             Some(std::str::from_utf8(tag).expect("tags were copied from strs"))
         })
+    }
+
+    /// The tags as they are kept.
+    pub(super) fn tag_bytes(&self) -> &[u8] {
+        let shape = self.shape();
+        &self.0.slice[shape.key + shape.metadata..][..shape.tags]
     }
 
     /// For how many milliseconds after its time the item is kept, as a stale one.

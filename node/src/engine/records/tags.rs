@@ -65,6 +65,14 @@ impl Tags {
         }
     }
 
+    /// A slot gets another block, mostly with the same tags.
+    pub(crate) fn replace(&mut self, at: u32, old: &Block, new: &Block) {
+        if (old.is_tagged() || new.is_tagged()) && old.tag_bytes() != new.tag_bytes() {
+            self.remove(at, old);
+            self.insert(at, new);
+        }
+    }
+
     /// The slots that carry a tag.
     pub(crate) fn slots(&self, tag: &str) -> Vec<u32> {
         match self.sets.get(tag) {

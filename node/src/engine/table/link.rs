@@ -115,8 +115,7 @@ impl Shard {
             led.release(0, gone.charge);
         });
         let space = self.spaces[usize::from(info.number)].as_mut().expect("a used slot's space is there");
-        space.tags.remove(at, old);
-        space.tags.insert(at, &block);
+        space.tags.replace(at, old, &block);
         space.tally.bytes = space.tally.bytes + new.charge - gone.charge;
         let part = &mut self.parts[part];
         part.sums.subtract(info.number, gone);
