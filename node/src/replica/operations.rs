@@ -9,6 +9,7 @@ use ringhold_model::{
     wire::{Conflict, Fault},
 };
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 use super::message::OpRecord;
 
@@ -101,7 +102,7 @@ pub enum Admission {
 /// Results by router and number.
 #[derive(Debug, Default)]
 pub struct Operations {
-    routers: Vec<Router>,
+    routers: SmallVec<[Router; 1]>,
     results: usize,
 }
 
@@ -196,14 +197,9 @@ impl Operations {
         })
     }
 
-    /// Mostly the one that asks: for who looks ahead.
-    pub(crate) fn first_router(&self) -> Option<&impl Sized> {
-        self.routers.first()
-    }
-
-    /// Its oldest result, which is forgotten next, and its newest.
+    /// For who looks ahead: the oldest results of the first router, which are forgotten next, and its newest.
     pub(crate) fn outer_results(&self) -> impl Iterator<Item = &impl Sized> {
-        self.routers.first().into_iter().flat_map(|router| [router.results.front(), router.results.back()]).flatten()
+        self.routers.first().into_iter().flat_map(|router| router.results.iter().take(3).chain(router.results.back()))
     }
 
     fn router(&mut self, id: RouterId) -> &mut Router {

@@ -77,16 +77,20 @@ pub struct Submitted {
     pub is_committed: bool,
 }
 
-/// One range at one node. Created without a role; [`Range::set_record`] gives it one.
+/// One range at one node. Created without a role; [`Range::set_record`] gives it one. What every operation looks at comes first.
 #[derive(Debug)]
+#[repr(C)]
 pub struct Range<E> {
     id: RangeId,
-    pub(super) epoch: Epoch,
     pub(super) role: Role,
-    primary: Option<NodeId>,
-    resets: u32,
-    pub(super) me: Option<Member>,
     in_sync: u8,
+    /// A copy that said that it serves no longer, in this epoch.
+    pub(super) is_retired: bool,
+    is_wiping: bool,
+    resets: u32,
+    pub(super) epoch: Epoch,
+    pub(super) lead: Option<Lead>,
+    pub(super) me: Option<Member>,
     /// Number of the last effect that is in the table.
     pub(super) applied: u64,
     /// Number of the last effect known to be held by every in-sync member.
@@ -98,11 +102,8 @@ pub struct Range<E> {
     pub(super) tail: VecDeque<Entry<E>>,
     /// Bytes of the effects in it.
     pub(super) tail_bytes: usize,
-    pub(super) lead: Option<Lead>,
+    primary: Option<NodeId>,
     pub(super) filling: Option<Filling>,
-    /// A copy that said that it serves no longer, in this epoch.
-    pub(super) is_retired: bool,
-    is_wiping: bool,
     /// Records of the range in the engine, of every generation.
     records: u64,
     /// Results of recent writes.

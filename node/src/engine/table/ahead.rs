@@ -47,13 +47,10 @@ pub(crate) const FOR_WRITES: [Step; 4] = [
     },
     |shard, space, part, hash| {
         space.index.fetch_first(&shard.slots, hash);
-        part.range.operations.first_router().into_iter().for_each(fetch);
+        part.range.operations.outer_results().for_each(fetch);
         part.fetch_members();
     },
-    |shard, space, part, hash| {
-        shard.slots.fetch(space.index.first(&shard.slots, hash));
-        part.range.operations.outer_results().for_each(fetch);
-    },
+    FOR_READS[2],
     |shard, space, _, hash| {
         // Only its head and key: another takes its place. The wheel's neighbours are linked to each other.
         if let Some(at) = fetch_record(shard, space, hash, 1) {

@@ -1,8 +1,12 @@
 //! What a shard keeps of one range besides its records.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::{
+    cell::Cell,
+    sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+};
 
 use ringhold_model::{NamespaceId, NodeId, Version, config::Backend};
+use smallvec::SmallVec;
 
 use super::{
     commit::{Waiters, Woken},
@@ -12,6 +16,11 @@ use super::{
     sums::Sums,
 };
 use crate::replica::{Output, Range, Submitted};
+
+thread_local! {
+    /// Empty; kept for its memory.
+    static OUTPUTS: Cell<Vec<Output>> = const { Cell::new(Vec::new()) };
+}
 
 /// What the ranges of all shards share.
 #[derive(Debug, Default)]
@@ -26,11 +35,10 @@ pub(crate) struct Ranges {
     pub has_silences: AtomicBool,
 }
 
-/// See the module. Everything under the shard's lock.
+/// See the module. Everything under the shard's lock. Fields lie in this order, so that a read needs only the first two cache lines.
 #[derive(Debug)]
+#[repr(C, align(64))]
 pub(crate) struct Part {
-    pub range: Range<Effect>,
-    pub sums: Sums,
     /// True while its records are in the lists of eviction and in the wheel: this node is the primary that orders their end. Follows a
     /// change of role a little later; see `listing`.
     pub is_listed: bool,
@@ -38,6 +46,8 @@ pub(crate) struct Part {
     pub led_before: bool,
     /// True when the plan wants more than one copy.
     pub wants_copies: bool,
+    pub range: Range<Effect>,
+    pub sums: Sums,
     /// Until then (monotonic milliseconds) a write that is sent again and not known here may have been done before the range
     /// lost all it had, and with it what was known of operations.
     pub unsure_until_ms: u64,
@@ -46,11 +56,9 @@ pub(crate) struct Part {
     pub waiters: Waiters,
     pub fills: Fills,
     /// Peers in whose queue the range is.
-    queued: Vec<NodeId>,
+    queued: SmallVec<[NodeId; 2]>,
     /// Peers that are to be told of a commit.
-    telling: Vec<NodeId>,
-    /// Empty; kept for its memory.
-    outputs: Vec<Output>,
+    telling: SmallVec<[NodeId; 2]>,
 }
 
 impl Part {
@@ -65,9 +73,8 @@ impl Part {
             short_after: None,
             waiters: Waiters::default(),
             fills: Fills::default(),
-            queued: Vec::new(),
-            telling: Vec::new(),
-            outputs: Vec::new(),
+            queued: SmallVec::new(),
+            telling: SmallVec::new(),
         }
     }
 
@@ -104,14 +111,14 @@ impl Part {
         if !self.range.has_peers() {
             return self.range.submit(effect, &mut Vec::new());
         }
-        let mut outputs = std::mem::take(&mut self.outputs);
+        let mut outputs = OUTPUTS.take();
         let submitted = self.range.submit(effect, &mut outputs);
         for output in outputs.drain(..) {
             if let Output::Send(node) = output {
                 self.queue(&all.outbox, node);
             }
         }
-        self.outputs = outputs;
+        OUTPUTS.set(outputs);
         submitted
     }
 
