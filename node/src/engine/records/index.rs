@@ -100,6 +100,11 @@ impl Index {
         }
     }
 
+    /// After that: the slot with this hash, without a look at its key.
+    pub(crate) fn find_hash(&self, slots: &Slab, hash: u64) -> Option<u32> {
+        chain(slots, self.first(slots, hash)).find(|at| slots.get(*at).hash == hash)
+    }
+
     /// The first slot that may have this hash, or `NIL`; others may follow in its chain.
     pub(crate) fn first(&self, slots: &Slab, hash: u64) -> u32 {
         let head = *self.head(self.bucket_of(hash));

@@ -9,7 +9,7 @@ use super::follow::{Hands, Said, Visit, keep};
 use crate::{
     engine::{
         records::{Block, Margin},
-        table::{ByShard, Change, Effect, Engine, FOR_COPIES, Incoming, Now, Shard, View, release},
+        table::{ByShard, Change, Effect, Engine, FOR_ANSWERS, FOR_COPIES, Incoming, Now, Shard, View, release},
     },
     replica::{
         Disposition, Entry, Refusal,
@@ -33,6 +33,9 @@ impl Engine {
         let range_bits = self.shared.range_bits as u8;
         let by_shard =
             ByShard::new(messages.iter().map(|message| self.shard_number(range_start(message.range, range_bits))));
+        if messages.iter().any(|message| matches!(message.body, Body::Committed { .. })) {
+            self.fetch_parts(&by_shard, FOR_ANSWERS, |at| messages[at].range);
+        }
         self.fetch_all(&by_shard, FOR_COPIES, |at| {
             let Body::Append { effect, .. } = &messages[at].body else { return None };
             Some((view.space(effect.namespace, effect.backend)?.number, effect.hash))
@@ -114,9 +117,8 @@ impl Engine {
         if is_kept_elsewhere || record.block.is_in_tiers() || space.former_pool.is_some() {
             return None;
         }
-        let pool = space.pool.clone();
         let more = charges[1].saturating_sub(charges[0]);
-        self.reserve(&pool, u64::from(existing.is_none()), more, Margin::None).ok()?;
+        self.reserve(&space.pool, u64::from(existing.is_none()), more, Margin::None).ok()?;
         let incoming = Incoming::at_copy(record.clone(), (info, hash), shared.tick());
         let replaced = match existing {
             None => {
@@ -125,7 +127,9 @@ impl Engine {
             }
             Some(at) => {
                 let (replaced, freed) = shard.replace(shared, at, incoming);
-                release(shared, &pool, 0, freed);
+                if freed > 0 {
+                    release(shared, &shard.space(shared, info).pool, 0, freed);
+                }
                 replaced
             }
         };

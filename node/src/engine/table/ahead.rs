@@ -5,7 +5,7 @@
 
 use std::iter;
 
-use ringhold_model::RangeId;
+use ringhold_model::{RangeId, key::range_start};
 
 use super::{
     engine::{Engine, SHARDS_MAX},
@@ -32,7 +32,10 @@ type PartStep = fn(&Part);
 
 /// What reads look at.
 pub(crate) const FOR_READS: [Step; 4] = [
-    |_, space, _, hash| space.index.fetch(hash),
+    |_, space, part, hash| {
+        space.index.fetch(hash);
+        fetch_lines(std::ptr::from_ref(part).cast(), 2);
+    },
     |shard, space, _, hash| space.index.fetch_first(&shard.slots, hash),
     |shard, space, _, hash| shard.slots.fetch(space.index.first(&shard.slots, hash)),
     |shard, space, _, hash| {
@@ -70,9 +73,8 @@ pub(crate) const FOR_COPIES: [Step; 4] = [
         part.fetch_oldest();
     },
     |shard, space, _, hash| {
-        let first = shard.slots.live(space.index.first(&shard.slots, hash));
-        if let Some(slot) = first.filter(|slot| slot.hash == hash) {
-            fetch_lines(slot.bytes().address(), 1);
+        if let Some(at) = space.index.find_hash(&shard.slots, hash) {
+            fetch_lines(shard.slots.get(at).bytes().address(), 1);
         }
     },
 ];
@@ -81,7 +83,7 @@ pub(crate) const FOR_MESSAGES: [PartStep; 3] = [Part::fetch, Part::fetch_members
     let blocks = part.range.newest().into_iter().flat_map(|entry| entry.effect.blocks().take(1));
     blocks.for_each(|block| fetch_lines(block.address(), READ_LINES));
 }];
-/// What it looks at when a copy has taken one.
+/// What it looks at when a copy has taken one; and a copy, when one is committed.
 pub(crate) const FOR_ANSWERS: [PartStep; 3] = [
     Part::fetch,
     |part| {
@@ -133,7 +135,11 @@ impl Engine {
 
     /// The same for what is said about ranges.
     pub(crate) fn fetch_parts(&self, by_shard: &ByShard, steps: [PartStep; 3], range: impl Fn(usize) -> RangeId) {
-        self.in_steps(by_shard, steps, |step, shard, at| step(&shard.parts[shard.part_of(range(at))]));
+        self.in_steps(by_shard, steps, |step, shard, at| {
+            if let Some(part) = shard.part_checked(&self.shared, range_start(range(at), self.shared.range_bits as u8)) {
+                step(&shard.parts[part]);
+            }
+        });
     }
 
     /// Takes each step for all keys, with one hold of each lock.
@@ -170,11 +176,11 @@ impl Part {
     }
 }
 
-/// So much of a block, and the neighbours in the list of eviction, which a use links to each other.
+/// So much of a block, the count of its uses, and the neighbours in the list of eviction, which a use links to each other.
 fn fetch_record(shard: &Shard, space: &Space, hash: u64, lines: usize) -> Option<u32> {
-    let at = space.index.first(&shard.slots, hash);
-    let slot = shard.slots.live(at).filter(|slot| slot.hash == hash)?;
-    fetch_lines(slot.bytes().address(), lines);
+    space.insight.fetch(hash);
+    let at = space.index.find_hash(&shard.slots, hash)?;
+    fetch_lines(shard.slots.get(at).bytes().address(), lines);
     shard.slots.fetch_neighbours(at);
     Some(at)
 }

@@ -49,6 +49,11 @@ impl Insight {
         self.prefixes.of(key).writes += 1;
     }
 
+    /// What a use of this hash changes begins to come into the processor's caches.
+    pub(crate) fn fetch(&self, hash: u64) {
+        self.now.fetch(hash);
+    }
+
     /// Begins a window.
     pub(crate) fn turn(&mut self) {
         let next = self.now.successor();

@@ -7,6 +7,8 @@
 //!
 //! A bucket is one cache line. Busy tables grow by splitting every bucket, which keeps all bounds.
 
+use crate::engine::records::fetch;
+
 /// Keys of one bucket.
 const WAYS: usize = 4;
 /// Most buckets of one shard's part of a space: 4,096 keys in 64 shards.
@@ -52,6 +54,11 @@ impl Sketch {
         if floor & (SPLIT_FLOOR - 1) == 0 {
             self.grow(floor);
         }
+    }
+
+    /// The bucket of a hash begins to come into the processor's caches.
+    pub(crate) fn fetch(&self, hash: u64) {
+        self.buckets.get(hash as usize & self.buckets.len().wrapping_sub(1)).into_iter().for_each(fetch);
     }
 
     /// Splits a table in which too many keys compete.
