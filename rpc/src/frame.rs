@@ -12,7 +12,7 @@
 //! those are told one who have the feature level 1. Goodbye (call id 0) asks the caller to send nothing more here and to leave.
 
 use bytes::{Buf as _, Bytes, BytesMut};
-use ringhold_model::wire::Fault;
+use ringhold_model::wire::{Fault, Method};
 use thiserror::Error;
 
 use crate::trace::TraceContext;
@@ -29,7 +29,8 @@ pub(crate) const PROBE: u8 = 0;
 const LENGTH_BYTES: usize = 4;
 const REQUEST_HEAD_BYTES: usize = 13;
 const REPLY_HEAD_BYTES: usize = 9;
-const TIMEOUT_AT: usize = LENGTH_BYTES + 9;
+const METHOD_AT: usize = LENGTH_BYTES + 8;
+const TIMEOUT_AT: usize = METHOD_AT + 1;
 /// A long frame's buffer grows with what has arrived, not with what was announced.
 const GROWTH_BYTES_MIN: usize = 64 << 10;
 
@@ -86,13 +87,22 @@ pub(crate) fn next_payload(inbox: &mut BytesMut) -> Result<Option<Bytes>, FrameE
     Ok(Some(frame))
 }
 
+/// Methods and bodies of the complete requests in `inbox`, which stay there; up to the first with an unknown method or a place in a trace.
+pub(crate) fn peek_requests(mut inbox: &[u8]) -> impl Iterator<Item = (Method, &[u8])> {
+    std::iter::from_fn(move || {
+        let frame = inbox.split_off(..announced(inbox)?.checked_add(LENGTH_BYTES)?)?;
+        let body = frame.get(LENGTH_BYTES + REQUEST_HEAD_BYTES..)?;
+        Some((Method::from_u8(frame[METHOD_AT])?, body))
+    })
+}
+
 /// How much room to make in `inbox` before reading on; its front is an incomplete frame.
 pub(crate) fn room_wanted(inbox: &BytesMut) -> usize {
     let whole = announced(inbox).map_or(0, |length| LENGTH_BYTES + length.min(FRAME_BYTES_MAX));
     whole.saturating_sub(inbox.len()).min(inbox.len().max(GROWTH_BYTES_MIN))
 }
 
-fn announced(inbox: &BytesMut) -> Option<usize> {
+fn announced(inbox: &[u8]) -> Option<usize> {
     let length = inbox.first_chunk::<LENGTH_BYTES>()?;
     Some(u32::from_be_bytes(*length) as usize)
 }
@@ -182,6 +192,16 @@ mod tests {
         out.extend_from_slice(body);
         finish(&mut out, start).unwrap();
         out
+    }
+
+    #[test]
+    fn only_complete_requests_are_peeked_at() {
+        let inbox = [request(1, b"one"), request(2, b"two")].concat();
+        for cut in 0..=inbox.len() {
+            let bodies: Vec<_> = peek_requests(&inbox[..cut]).map(|(_, body)| body).collect();
+            assert_eq!(bodies, [b"one", b"two"][..2 * cut / inbox.len()], "{cut} bytes");
+        }
+        assert_eq!(peek_requests(&[0, 0, 0, 3, 1, 2, 3]).count(), 0, "too short for a head");
     }
 
     /// Feeds `bytes` in pieces of `step`, the way a connection reads, and returns the payloads.

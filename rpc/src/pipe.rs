@@ -52,6 +52,11 @@ impl<S: Stream> Pipe<S> {
         frame::next_payload(&mut self.inbox)
     }
 
+    /// What has arrived and was not taken yet.
+    pub(crate) fn inbox(&self) -> &[u8] {
+        &self.inbox
+    }
+
     /// Bytes that are to leave.
     pub(crate) const fn unsent(&self) -> usize {
         self.outbox.len() - self.written

@@ -14,6 +14,10 @@ pub trait Service: Send + Sync + 'static {
     /// Answers one call. Runs on the connection's task: it must not block, and what takes long is answered
     /// [`Later`](Handled::Later).
     fn call(&self, call: Call<'_>) -> Handled;
+
+    /// Is shown the calls that arrived together before the first is made, to load what they need all at once. Only a hint: a call may be
+    /// shown twice, or never be made.
+    fn prefetch(&self, _calls: &mut dyn Iterator<Item = (Method, &[u8])>) {}
 }
 
 /// One call.
@@ -81,6 +85,10 @@ struct ForRouters(Arc<dyn Service>);
 impl Service for ForRouters {
     fn call(&self, call: Call<'_>) -> Handled {
         if call.method.is_for_nodes() { Handled::Failed(not_for_routers()) } else { self.0.call(call) }
+    }
+
+    fn prefetch(&self, calls: &mut dyn Iterator<Item = (Method, &[u8])>) {
+        self.0.prefetch(calls);
     }
 }
 

@@ -154,6 +154,9 @@ impl<S: Stream> Session<S> {
     /// Handles the complete requests in the inbox, as long as there is room for their replies.
     fn handle_arrived(&mut self) -> io::Result<()> {
         let now = Instant::now();
+        if frame::peek_requests(self.pipe.inbox()).nth(1).is_some() {
+            self.service.prefetch(&mut frame::peek_requests(self.pipe.inbox()));
+        }
         while !self.is_full() {
             let Some(payload) = self.pipe.next_payload().map_err(breach)? else { break };
             let (head, body) = frame::split_request(payload).map_err(breach)?;

@@ -7,7 +7,11 @@ use super::{
     parts::{Parts, bytes, number, optional, version},
     point::{Action, NewRecord, PointFrame, PointOp, PointRequest, Ttl},
 };
-use crate::{config::Strategy, ids::Epoch, value::Kind};
+use crate::{
+    config::{Backend, Strategy},
+    ids::{Epoch, NamespaceId},
+    value::Kind,
+};
 
 /// Most operations that room is made for before any is read.
 const FORESEEN_MAX: usize = 1_024;
@@ -25,6 +29,27 @@ impl<'a> PointRequest<'a> {
         }
         decode::<()>(rest)?;
         Ok(Self { view, namespace, backend, router, lowest_open, retry, any_copy, ops })
+    }
+}
+
+/// What a frame of one operation is about, for who prefetches. The rest of the frame is not checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Glimpse {
+    /// Where the key is.
+    pub space: (NamespaceId, Backend),
+    /// Its hash.
+    pub hash: u64,
+    /// Whether the action is [`Action::Get`].
+    pub is_get: bool,
+}
+
+impl Glimpse {
+    /// `None`: the bytes are no frame of one operation.
+    pub fn of(bytes: &[u8]) -> Option<Self> {
+        let (head, rest) = decode_next::<PointFrame<usize>>(bytes).ok().filter(|(head, _)| head.ops == 1)?;
+        let mut parts = Parts(rest);
+        let (hash, _epoch, _key) = (parts.number()?, parts.number()?, parts.bytes()?);
+        Some(Self { space: (head.namespace, head.backend), hash, is_get: parts.number()? == 0 })
     }
 }
 
@@ -191,14 +216,28 @@ mod tests {
 
     use super::*;
     use crate::{
-        config::Backend,
-        ids::{NamespaceId, RouterId, Version},
+        ids::{RouterId, Version},
         wire::{Condition, Fault, History, encode},
     };
 
     /// Of all lengths.
     fn numbers() -> impl Generated<Value = u64> {
         (any::<u64>(), 0..64_u32).prop_map(|(bits, shift)| bits >> shift)
+    }
+
+    #[test]
+    fn a_glimpse_tells_of_the_only_operation_of_a_frame() {
+        let space @ (namespace, backend) = (NamespaceId(7), Backend::Redis);
+        let glimpse = |action: Action<'_>, count| {
+            let ops = vec![PointOp { hash: u64::MAX, epoch: Epoch(300), key: "key", action }; count];
+            let (router, retry, any_copy) = (RouterId(2), false, false);
+            let frame = PointFrame { view: 1, namespace, backend, router, lowest_open: 3, retry, any_copy, ops };
+            Glimpse::of(&encode(&frame).unwrap())
+        };
+        let expected = |is_get| Some(Glimpse { space, hash: u64::MAX, is_get });
+        assert_eq!(glimpse(Action::Get, 1), expected(true));
+        assert_eq!(glimpse(Action::Delete { n: 0, when: Vec::new() }, 1), expected(false));
+        assert_eq!((glimpse(Action::Get, 0), glimpse(Action::Get, 2)), (None, None));
     }
 
     proptest! {

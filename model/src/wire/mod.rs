@@ -35,6 +35,7 @@ pub use control::{
     AddressBook, AnnounceReply, AnnounceRequest, AuditReply, AuditRequest, BarrierReply, BarrierRequest, ConsentReply,
     ConsentRequest, KnownNode, NodeStatus, ProposeReply, ProposeRequest, WatchReply, WatchRequest,
 };
+pub use direct::Glimpse;
 pub use election::{PreVoteReply, StepDownRequest};
 pub use fault::{Allotted, Fault};
 pub use first_stats::FirstSpaceStats;

@@ -14,7 +14,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use ringhold_model::{
     NamespaceId,
     config::Backend,
-    wire::{AnalyticsRequest, Fault, Method, NodeStats, ProgressReply, SpaceStats, Usage},
+    wire::{AnalyticsRequest, Fault, Glimpse, Method, NodeStats, ProgressReply, SpaceStats, Usage},
 };
 use ringhold_raft::Handle;
 use ringhold_rpc::{
@@ -265,6 +265,13 @@ impl Service for DataService {
         match call.trace {
             None => self.answer(call),
             Some(caller) => self.traced(caller, call),
+        }
+    }
+
+    fn prefetch(&self, calls: &mut dyn Iterator<Item = (Method, &[u8])>) {
+        if let Some(engine) = self.0.engine() {
+            let frames = calls.filter(|(method, _)| *method == Method::Point);
+            engine.prefetch(frames.filter_map(|(_, body)| Glimpse::of(body)));
         }
     }
 }

@@ -5,7 +5,8 @@
 
 use std::iter;
 
-use ringhold_model::{RangeId, key::range_start};
+use ringhold_model::{RangeId, key::range_start, wire::Glimpse};
+use smallvec::SmallVec;
 
 use super::{
     engine::{Engine, SHARDS_MAX},
@@ -122,6 +123,18 @@ impl ByShard {
 }
 
 impl Engine {
+    /// Sends for what frames of one operation each will look at, as if they were one frame.
+    pub(crate) fn prefetch(&self, frames: impl Iterator<Item = Glimpse>) {
+        let (view, mut are_gets) = (self.view.load(), true);
+        let mut keys = SmallVec::<[(u16, u64); ROUND]>::new();
+        for Glimpse { space, hash, is_get } in frames.take(ROUND) {
+            are_gets &= is_get;
+            keys.extend(view.space(space.0, space.1).map(|info| (info.number, hash)));
+        }
+        let by_shard = ByShard::new(keys.iter().map(|(_, hash)| self.shard_number(*hash)));
+        self.fetch_all(&by_shard, if are_gets { FOR_READS } else { FOR_WRITES }, |at| Some(keys[at]));
+    }
+
     /// Sends for what the keys of a round lead to. `key` tells the number of its space, and the hash.
     pub(crate) fn fetch_all(&self, by_shard: &ByShard, steps: [Step; 4], key: impl Fn(usize) -> Option<(u16, u64)>) {
         self.in_steps(by_shard, steps, |step, shard, at| {
