@@ -61,13 +61,13 @@ pub(super) async fn get_batch(core: &Core, caller: &Caller, asked: Asked<'_>) ->
     let query = core.read_query(asked.query)?;
     let body = core.json_body(asked.headers, asked.body).await?;
     let keys = rest::batch::parse_get(&body, &core.options().limits)?;
-    let (mut told, mut now_ms) = (Told::new(&keys), None);
+    let (mut told, mut place_and_time) = (Told::new(&keys), None);
     let mut tell = |at: usize, outcome: Outcome<'_>, loader: Loader| {
         let Some(key) = told.item(at) else { return };
         match outcome {
             Outcome::Hit(item) => {
-                let now_ms = *now_ms.get_or_insert_with(wall_ms);
-                told.results.hit(key, &item, (core.backend_now(query.backend), now_ms), loader);
+                let at = *place_and_time.get_or_insert_with(|| (core.backend_now(query.backend), wall_ms()));
+                told.results.hit(key, &item, at, loader);
             }
             Outcome::Miss => told.results.miss(key, loader),
             outcome => told.results.failed(Some(key), &core.unexpected(Some(outcome), CallKind::Read)),
@@ -114,13 +114,18 @@ struct Told<'b, T> {
     results: Results,
 }
 
-impl<'b, T> Told<'b, T> {
+impl<'b, T: AsRef<str>> Told<'b, T> {
     fn new(items: &'b [Result<T, ItemFault<'b>>]) -> Self {
         Self { items, next: 0, results: Results::new(items.len()) }
     }
 
     /// The item whose result comes next.
     fn item(&mut self, at: usize) -> Option<&'b T> {
+        if self.next == 0 {
+            // The body has left the processor's caches while the nodes worked. In one loop the waits for its keys overlap.
+            let ends = self.items.iter().flatten().filter_map(|item| item.as_ref().as_bytes().last());
+            std::hint::black_box(ends.fold(0, |all, byte| all ^ byte));
+        }
         self.pass(at);
         self.next = at + 1;
         self.items[at].as_ref().ok()

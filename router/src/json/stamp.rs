@@ -18,18 +18,20 @@ pub fn write_stamp(out: &mut Vec<u8>, ms: u64) {
     let ms = ms.min(STAMP_MS_MAX);
     // In 32 bits, and independent of each other: answers have three of them an item.
     let (seconds, millis) = ((ms % DAY_MS) as u32 / 1_000, (ms % 1_000) as u32);
-    let mut text = *b"0000-00-00T00:00:00.000Z";
+    // Filled in where it stays: to copy what was just written in small pieces stalls the processor.
+    out.extend_from_slice(b"0000-00-00T00:00:00.000Z");
+    let text: &mut [u8; 24] = out.last_chunk_mut().expect("it was just appended");
     text[..10].copy_from_slice(&date((ms / DAY_MS) as u32));
     text[11..13].copy_from_slice(&pair(seconds / 3_600));
     text[14..16].copy_from_slice(&pair(seconds / 60 % 60));
     text[17..19].copy_from_slice(&pair(seconds % 60));
     text[20..22].copy_from_slice(&pair(millis / 10));
     text[22] = b'0' + (millis % 10) as u8;
-    out.extend_from_slice(&text);
 }
 
+/// Two digits.
 fn pair(value: u32) -> [u8; 2] {
-    [b'0' + (value / 10) as u8, b'0' + (value % 10) as u8]
+    (0x3030 + (value / 10 + ((value % 10) << 8)) as u16).to_le_bytes()
 }
 
 /// The date of a day counted from 1970.

@@ -1,4 +1,4 @@
-//! Small writers that all answers share.
+//! Small writers that all answers share. Inlined, because a label of a known length is copied without a call.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ringhold_model::{
@@ -8,21 +8,25 @@ use ringhold_model::{
 
 use crate::json::{write_stamp, write_string};
 
+#[inline(always)]
 pub(super) fn raw(out: &mut Vec<u8>, text: &str) {
     out.extend_from_slice(text.as_bytes());
 }
 
+#[inline(always)]
 pub(super) fn number(out: &mut Vec<u8>, label: &str, value: u64) {
     raw(out, label);
     raw(out, itoa::Buffer::new().format(value));
 }
 
+#[inline(always)]
 pub(super) fn string(out: &mut Vec<u8>, label: &str, text: &str) {
     raw(out, label);
     write_string(out, text);
 }
 
 /// Appends a label and a key, with the bytes of one that is no text.
+#[inline(always)]
 pub(super) fn key(out: &mut Vec<u8>, label: &str, key: &str) {
     string(out, label, key);
     if let Some(bytes) = key_base64(key) {
@@ -35,6 +39,7 @@ pub(crate) fn key_base64(key: &str) -> Option<String> {
     is_escaped(key).then(|| STANDARD.encode(key_bytes(key)))
 }
 
+#[inline(always)]
 pub(super) fn optional_string(out: &mut Vec<u8>, label: &str, text: Option<&str>) {
     raw(out, label);
     match text {
@@ -43,6 +48,7 @@ pub(super) fn optional_string(out: &mut Vec<u8>, label: &str, text: Option<&str>
     }
 }
 
+#[inline(always)]
 pub(super) fn stamp(out: &mut Vec<u8>, label: &str, ms: u64) {
     raw(out, label);
     out.push(b'"');
@@ -57,6 +63,7 @@ pub(crate) fn time(ms: u64) -> String {
 }
 
 /// Appends a label and a version, in quotes.
+#[inline(always)]
 pub(super) fn version(out: &mut Vec<u8>, label: &str, version: Version) {
     raw(out, label);
     number(out, "\"", version.epoch.0);
@@ -70,6 +77,7 @@ pub(crate) fn seconds(ms: u64) -> u64 {
 }
 
 /// Appends a label and the seconds that remain; null: for ever.
+#[inline(always)]
 pub(super) fn ttl(out: &mut Vec<u8>, label: &str, ttl_ms: Option<u64>) {
     match ttl_ms {
         Some(ms) => number(out, label, seconds(ms)),
