@@ -81,6 +81,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads any value.
+    #[inline(always)]
     pub fn value(&mut self) -> Option<Value<'a>> {
         (self.start, self.run, self.fault) = (self.at, self.at, None);
         self.compact.clear();
@@ -100,6 +101,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads an object: its fields called `names`, and so many others.
+    #[inline(always)]
     pub fn object<const N: usize>(&mut self, names: &[&'static str; N], others_max: usize) -> Option<Fields<'a, N>> {
         let start = self.at;
         let mut fields = Fields { whole: "", values: [const { None }; N], repeated: [false; N], others: Vec::new() };
@@ -162,6 +164,12 @@ impl<'a> Reader<'a> {
 
     /// The same as `peek` inside of a value, which is kept without the white space.
     fn peek_inside(&mut self) -> Option<u8> {
+        let byte = *self.text.as_bytes().get(self.at)?;
+        if byte > b' ' { Some(byte) } else { self.leave_out_space() }
+    }
+
+    #[inline(never)]
+    fn leave_out_space(&mut self) -> Option<u8> {
         let from = self.at;
         let byte = self.peek()?;
         if self.at > from {
@@ -254,30 +262,30 @@ impl<'a> Reader<'a> {
         Some(())
     }
 
+    #[inline(always)]
     fn string(&mut self) -> Option<()> {
         let bytes = self.text.as_bytes();
-        (bytes.get(self.at) == Some(&b'"')).then_some(())?;
-        self.at += 1;
+        let mut rest = bytes.get(self.at..)?.strip_prefix(b"\"")?;
         loop {
-            self.at += plain(&bytes[self.at..]);
-            match bytes.get(self.at)? {
-                b'"' => break,
-                b'\\' => self.escape()?,
+            rest = match &rest[plain(rest)..] {
+                [b'"', after @ ..] => {
+                    self.at = bytes.len() - after.len();
+                    return Some(());
+                }
+                [b'\\', b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't', after @ ..] => after,
+                [b'\\', b'u', after @ ..] => {
+                    self.at = bytes.len() - after.len();
+                    self.unicode_escape()?;
+                    &bytes[self.at..]
+                }
                 _ => return None,
-            }
+            };
         }
-        self.at += 1;
-        Some(())
     }
 
-    fn escape(&mut self) -> Option<()> {
-        let from = self.at;
-        self.at += 2;
-        match self.text.as_bytes().get(from + 1)? {
-            b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't' => return Some(()),
-            b'u' => {}
-            _ => return None,
-        }
+    /// Steps over what follows `\u`.
+    fn unicode_escape(&mut self) -> Option<()> {
+        let from = self.at - 2;
         let unit = self.unit()?;
         let is_second = |unit: &u16| (0xdc00..=0xdfff).contains(unit);
         if !(0xd800..=0xdfff).contains(&unit) {
@@ -306,6 +314,7 @@ const fn end_of(is_object: bool) -> u8 {
 }
 
 /// The place of a raw name among others, however it is spelled.
+#[inline(always)]
 fn place_of(raw: &str, names: &[&str]) -> Option<usize> {
     let place = |name: &str| names.iter().position(|known| *known == name);
     place(&raw[1..raw.len() - 1]).or_else(|| place(&unescape(raw).ok()?))

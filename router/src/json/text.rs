@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use super::compact::{JsonFault, compact};
 
 /// How many bytes stand in a JSON string as they are: up to a quote, a backslash or a control character.
+#[inline(always)]
 pub(super) fn plain(bytes: &[u8]) -> usize {
     const WORD: usize = size_of::<u64>();
     for (n, word) in bytes.as_chunks().0.iter().enumerate() {
@@ -31,11 +32,17 @@ fn plain_of_word(word: [u8; 8]) -> usize {
 }
 
 /// The text of a valid raw JSON string (with its quotes), borrowing when it holds no escape.
+#[inline]
 pub fn unescape(raw: &str) -> Result<Cow<'_, str>, JsonFault> {
     let inner = raw.get(1..raw.len().saturating_sub(1)).unwrap_or_default();
     if plain(inner.as_bytes()) == inner.len() || memchr::memchr(b'\\', inner.as_bytes()).is_none() {
         return Ok(Cow::Borrowed(inner));
     }
+    unescape_all(raw)
+}
+
+#[inline(never)]
+fn unescape_all(raw: &str) -> Result<Cow<'_, str>, JsonFault> {
     // The syntax was checked, so that only surrogates are left that could be wrong.
     serde_json::from_str::<String>(raw)
         .map(Cow::Owned)

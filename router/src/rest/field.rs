@@ -35,6 +35,7 @@ impl FieldFault {
     }
 
     /// Echoes a piece of the body. `raw` is syntactically valid JSON.
+    #[cold]
     pub fn with_raw(mut self, raw: &str) -> Self {
         let short = if raw.len() <= INPUT_BYTES_MAX { compact(raw).ok() } else { None };
         self.input = short.map_or_else(|| preview(raw), |text| String::from_utf8_lossy(&text).into_owned());
@@ -42,6 +43,7 @@ impl FieldFault {
     }
 
     /// Echoes a text.
+    #[cold]
     pub fn with_text(mut self, text: &str) -> Self {
         self.input = preview(text);
         self
