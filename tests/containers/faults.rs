@@ -39,7 +39,7 @@ async fn look(load: &Load, what: &str) {
 }
 
 #[tokio::test]
-#[ignore = "needs a container engine: cargo test --test containers -- --include-ignored"]
+#[ignore = "needs a container engine: cargo test-slow --test containers -- --include-ignored"]
 async fn containers_that_are_killed_paused_and_cut_off_lose_nothing_and_show_nothing_stale() {
     let cluster = Cluster::start().await;
     // That the cut of a majority may last as long as it likes.

@@ -8,7 +8,7 @@ use crate::{
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "needs a container engine: cargo test --test containers -- --include-ignored"]
+#[ignore = "needs a container engine: cargo test-slow --test containers -- --include-ignored"]
 async fn scaling_rolling_restarts_and_drains_of_the_compose_file_fail_no_request() {
     let project = Project::up().await;
     let api = project.api();

@@ -10,7 +10,7 @@ use crate::{
 };
 
 #[tokio::test]
-#[ignore = "needs a container engine: cargo test --test containers -- --include-ignored"]
+#[ignore = "needs a container engine: cargo test-slow --test containers -- --include-ignored"]
 async fn after_all_containers_stopped_at_once_the_configuration_is_there_and_nothing_old_returns() {
     let cluster = Cluster::start().await;
     let old = cluster.load(options()).await;

@@ -18,7 +18,7 @@ const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
 
 /// Also routers first: the first of them is new before any node is, the second one is old until all nodes are new.
 #[tokio::test]
-#[ignore = "builds the last release first, which takes minutes: cargo test --test faults -- --ignored upgrade"]
+#[ignore = "builds the last release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
 async fn an_upgrade_one_by_one_fails_no_request_and_loses_no_key() {
     let old = last_release();
     let mut ground = Ground::start_prepared(PLAN, &["--cache-max-items", "0"], |fleet| fleet.binary = old).await;

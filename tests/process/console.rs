@@ -23,7 +23,7 @@ async fn people_can_look_find_change_and_delete_in_their_browser() {
 }
 
 #[tokio::test]
-#[ignore = "needs both processors for half a minute: cargo test --test process -- --ignored a_million_keys"]
+#[ignore = "needs both processors for half a minute: cargo test-slow --test process -- --ignored a_million_keys"]
 async fn a_million_keys_are_browsed_while_others_are_served() {
     let limits = ["--cache-max-items", "0", "--cache-max-memory", "0", "--cache-default-ttl", "0"];
     let mut fleet = Fleet::prepare(3).with_flags(&limits);

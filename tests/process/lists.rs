@@ -1,6 +1,6 @@
 //! Lists of very many keys: what they cost their neighbours, and what they cost once their callers have gone.
 //!
-//! The second is a test; the first a long run, which prints its figures: `RINGHOLD_KEYS=5000000 cargo test --test process -- --ignored lists
+//! The second is a test; the first a long run, which prints its figures: `RINGHOLD_KEYS=5000000 cargo test-slow --test process -- --ignored lists
 //! --nocapture`.
 
 use std::{

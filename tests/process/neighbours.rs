@@ -1,6 +1,6 @@
 //! What honest clients notice of others: thousands of slow ones, and a tenant that takes all it can get.
 //!
-//! Long runs, which print their figures: `cargo test --test process -- --ignored neighbours --nocapture --test-threads 1`.
+//! Long runs, which print their figures: `cargo test-slow --test process -- --ignored neighbours --nocapture --test-threads 1`.
 
 use std::{
     io::ErrorKind,

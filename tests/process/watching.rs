@@ -39,7 +39,7 @@ fn deploy(path: &str) -> PathBuf {
 }
 
 #[test]
-#[ignore = "needs prometheus: cargo test --test process -- --include-ignored watching"]
+#[ignore = "needs prometheus: cargo test-slow --test process -- --include-ignored watching"]
 fn prometheus_takes_the_configuration_and_the_rules() {
     for (what, file) in [("config", "prometheus/prometheus.yml"), ("rules", "prometheus/alerts.yml")] {
         let output = Command::new("promtool").args(["check", what]).arg(deploy(file)).output();
@@ -49,7 +49,7 @@ fn prometheus_takes_the_configuration_and_the_rules() {
 }
 
 #[tokio::test]
-#[ignore = "needs prometheus: cargo test --test process -- --include-ignored watching"]
+#[ignore = "needs prometheus: cargo test-slow --test process -- --include-ignored watching"]
 async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     let (memcached, url) = memcached();
     let flags = ["--ranges", "16", "--cache-default-ttl", "0", "--memcached-url", &url];

@@ -70,7 +70,7 @@ fn seeds() {
     let reports = fleet::reports(range, None, |report| {
         if let Some(complaint) = &report.complaint {
             println!("seed {}: {}\n{complaint}", report.seed, report.figures);
-            println!("replay: RINGHOLD_SEED={} cargo test --test simulation -- seeds --nocapture", report.seed);
+            println!("replay: RINGHOLD_SEED={} cargo test-slow --test simulation -- seeds --nocapture", report.seed);
         }
         false
     });

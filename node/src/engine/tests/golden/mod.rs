@@ -62,7 +62,11 @@ fn check(policy: &Expected, shards: usize) {
 /// One test for each policy and number of shards.
 macro_rules! exact {
     ($($name:ident: $policy:ident, $shards:literal;)+) => {
-        $(#[test] fn $name() { check(&$policy, $shards); })+
+        $(
+            #[test]
+            #[ignore = "minutes for all policies: cargo test --workspace --lib -- --ignored _is_exact_"]
+            fn $name() { check(&$policy, $shards); }
+        )+
     };
 }
 
