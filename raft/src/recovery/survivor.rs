@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use super::{Begun, RecoveryError, begin::begin};
 use crate::{
     folder::Folder,
-    identity::Identity,
+    identity::{Identity, IdentityError},
     snapshot::Snapshots,
     store::{self, StoreError, StoreKind},
 };
@@ -37,7 +37,8 @@ impl Survivor {
     /// acknowledged, and nobody is left who could tell. Blocking.
     pub fn open(path: &Path) -> Result<Self, RecoveryError> {
         let nobody = || RecoveryError::NotAMember(path.to_owned());
-        if !path.join("identity").exists() {
+        let unreadable = |source| IdentityError::Io { path: path.to_owned(), source };
+        if !path.join("identity").try_exists().map_err(unreadable)? {
             return Err(nobody());
         }
         let folder = Folder::open(path)?;

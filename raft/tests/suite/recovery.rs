@@ -116,3 +116,10 @@ fn a_folder_of_nobody_cannot_go_on() {
     assert!(matches!(Survivor::open(empty.path()), Err(RecoveryError::NotAMember(_))));
     assert_eq!(std::fs::read_dir(empty.path()).unwrap().count(), 0, "it is left as it was");
 }
+
+#[test]
+fn a_folder_that_cannot_be_read_is_refused_with_the_cause() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let error = Survivor::open(file.path()).err().unwrap().to_string();
+    assert!(error.contains("Not a directory"), "{error}");
+}
