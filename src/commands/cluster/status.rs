@@ -75,9 +75,18 @@ fn head(status: &Status) -> String {
 pub(in crate::commands) fn troubles(status: &Status) -> Vec<String> {
     let mut lines = Vec::new();
     let down = status.nodes.iter().filter(|node| node.state == "down");
-    lines.extend(down.map(|Node { id, .. }| {
-        format!("down    node {id}; start it again, or `ringhold cluster remove {id}` if it will never return")
+    lines.extend(down.map(|Node { id, .. }| match status.leader {
+        Some(_) => {
+            format!("down    node {id}; start it again, or `ringhold cluster remove {id}` if it will never return")
+        }
+        None => format!("down    node {id}; start it again"),
     }));
+    if status.leader.is_none() {
+        lines.push(
+            "leader  none without a majority of the voters; if it is lost for good: `ringhold cluster recover --help`"
+                .to_owned(),
+        );
+    }
     if status.feature_level < FeatureLevel::NEWEST.0 {
         lines.push("upgrade not finished: until all nodes run this release, they work as the one before".to_owned());
     }
@@ -109,13 +118,15 @@ pub(in crate::commands) fn ranges(ranges: &Ranges) -> String {
 
 fn nodes(nodes: &[Node]) -> String {
     let yes_or_no = |is_so: bool| if is_so { "yes" } else { "no" }.to_owned();
+    // Every cluster has one; a router that has just met a silent node knows none.
+    let knows_voters = nodes.iter().any(|node| node.is_voter);
     let row = |node: &Node| {
         vec![
             format!("{}{}", node.id, if node.is_leader { "*" } else { "" }),
             escaped(&state(node)),
             node.has_lease.map_or_else(|| "?".to_owned(), yes_or_no),
             span_or_dash(node.uptime_seconds),
-            yes_or_no(node.is_voter),
+            if knows_voters { yes_or_no(node.is_voter) } else { "?".to_owned() },
             if node.zone.is_empty() { "-".to_owned() } else { escaped(&node.zone) },
             node.weight.to_string(),
             node.primary_ranges.to_string(),

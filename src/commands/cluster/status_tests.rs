@@ -56,6 +56,16 @@ fn what_is_out_of_the_ordinary_is_said() {
 }
 
 #[test]
+fn without_a_leader_nothing_is_advised_that_needs_one() {
+    let text = shown(|status| {
+        status["leader"] = serde_json::Value::Null;
+        status["nodes"][0]["is_voter"] = false.into();
+    });
+    assert!(text.contains("cluster recover") && !text.contains("cluster remove"), "{text}");
+    assert!(text.contains("1 d 0 h  ?"), "who votes is not known: {text}");
+}
+
+#[test]
 fn many_fills_are_cut_and_counted() {
     let text = shown(|status| {
         let fill = status["transfers"]["running"][0].clone();
