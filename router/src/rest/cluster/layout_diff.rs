@@ -19,7 +19,8 @@ pub fn layout_diff(state: &ClusterState, goal: &[Vec<NodeId>], reports: &NodeRep
     let mut tally = Tally { running: transfer::running(reports), ..Tally::default() };
     state.moves_towards(goal).iter().for_each(|planned| tally.add(planned, reports));
     let Tally { moves, handovers, dropped, sent, .. } = tally;
-    let (busiest, bound) = (sent.into_values().max().unwrap_or_default(), state.settings.fill_bytes_per_s);
+    let (busiest, bound) =
+        (sent.into_values().map(|(_, bytes)| bytes).max().unwrap_or_default(), state.settings.fill_bytes_per_s);
     let all = moves.values().map(|(_, amount)| *amount).fold(Amount::default(), Amount::plus);
     let copies = |((from, to), (ranges, amount)): ((Option<NodeId>, NodeId), (u32, Amount))| {
         let Amount { keys, bytes } = amount;
@@ -87,20 +88,21 @@ struct Tally {
     handovers: BTreeMap<(NodeId, NodeId), u32>,
     /// Copies that are given up without a successor.
     dropped: BTreeMap<NodeId, u32>,
-    /// Bytes that each primary has to send.
-    sent: BTreeMap<NodeId, u64>,
+    /// Ranges and bytes that each primary has to send.
+    sent: BTreeMap<NodeId, (u64, u64)>,
 }
 
 impl Tally {
     fn add(&mut self, planned: &PlannedMove, reports: &NodeReports) {
         let PlannedMove { range, from, fills, drops, primary } = planned;
-        let per_range = reports.amount_per_range(*from);
         for (nth, to) in fills.iter().enumerate() {
+            let (sent_ranges, sent_bytes) = self.sent.entry(*from).or_default();
+            let per_range = reports.amount_per_range(*from, *sent_ranges);
             let running = transfer::of(&self.running, *range, *to);
             let amount = running.map_or(per_range, |running| running.left(per_range));
             let (ranges, sum) = self.moves.entry((drops.get(nth).copied(), *to)).or_default();
             (*ranges, *sum) = (*ranges + 1, sum.plus(amount));
-            *self.sent.entry(*from).or_default() += amount.bytes;
+            (*sent_ranges, *sent_bytes) = (*sent_ranges + 1, *sent_bytes + amount.bytes);
         }
         for node in drops.iter().skip(fills.len()) {
             *self.dropped.entry(*node).or_default() += 1;

@@ -93,11 +93,12 @@ impl NodeReports {
         self.lease(node).is_some_and(|lease| lease.is_stopping)
     }
 
-    /// About what one range of this primary holds; nothing when it did not answer.
-    pub fn amount_per_range(&self, primary: NodeId) -> Amount {
+    /// About what the `nth` range of this primary holds, rounded so that sums are right; nothing when it did not answer.
+    pub fn amount_per_range(&self, primary: NodeId, nth: u64) -> Amount {
         let holdings = self.nodes.get(&primary).and_then(|report| report.holdings).unwrap_or_default();
         let ranges = u64::from(holdings.ranges.max(1));
-        Amount { keys: holdings.amount.keys / ranges, bytes: holdings.amount.bytes / ranges }
+        let part = |all: u64| all / ranges + all % ranges * (nth + 1) / ranges - all % ranges * nth / ranges;
+        Amount { keys: part(holdings.amount.keys), bytes: part(holdings.amount.bytes) }
     }
 
     fn progress(&self, node: NodeId) -> Option<&ProgressReply> {

@@ -80,6 +80,14 @@ fn an_outlook_tells_moves_handovers_and_what_is_given_up() {
 }
 
 #[test]
+fn fewer_keys_than_ranges_are_counted() {
+    let mut reports = reports();
+    report(&mut reports, 1).holdings.as_mut().unwrap().amount = Amount { keys: 1, bytes: 301 };
+    let diff = layout_diff(&state(&[&[1], &[1]]), &owners(&[&[2], &[2]]), &reports);
+    assert_eq!((diff.keys, diff.bytes), (1, 301));
+}
+
+#[test]
 fn a_layout_as_planned_needs_nothing() {
     let state = state(&[&[1, 2], &[2, 3]]);
     let diff = layout_diff(&state, &owners(&[&[1, 2], &[2, 3]]), &reports());
