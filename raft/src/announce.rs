@@ -21,6 +21,7 @@ const EAGER: Duration = Duration::from_millis(200);
 
 /// Announces this node to its peers, until cancelled: eagerly until its start is applied and a leader known.
 pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
+    let mut strangers = BTreeSet::new();
     loop {
         let pause = if shared.is_ready() { shared.settings.timings.announce } else { EAGER };
         tokio::select! {
@@ -28,8 +29,16 @@ pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
             () = tokio::time::sleep(pause) => {}
         }
         if shared.card().is_some() {
-            let peers = peers(&shared);
-            ask(&shared, &peers).await;
+            for (address, reply) in ask(&shared, &peers(&shared)).await {
+                let is_stranger =
+                    reply.is_some_and(|reply| ![ClusterId(0), shared.me().cluster].contains(&reply.cluster));
+                if is_stranger && strangers.insert(address.clone()) {
+                    tracing::warn!(
+                        address,
+                        "a peer belongs to another cluster; a node changes clusters only with an empty data folder"
+                    );
+                }
+            }
         }
     }
 }

@@ -127,3 +127,29 @@ async fn a_request_from_before_there_is_a_cluster_reaches_the_default_backend_of
     let (stored, ()) = tokio::join!(api.post("/api/cache/set", &item), async { fleet.start_nodes(&[0]) });
     assert_eq!(stored.ok()["backend"], "file");
 }
+
+#[tokio::test]
+async fn nodes_and_routers_say_when_they_meet_another_cluster() {
+    let mut fleet = Fleet::start().await;
+    let (former, aside) = (fleet.members[0].data.clone(), fleet.folder().join("aside"));
+    fleet.kill(&[0, 1, 2]);
+    std::fs::rename(&former, &aside).expect("the folder can be moved");
+    fleet.wipe(1);
+    fleet.wipe(2);
+    // The router meets these two while they are in no cluster.
+    fleet.start_nodes(&[0, 1]);
+    wait::until("them to wait", async || {
+        (fleet.process(0).logged().matches("waiting for seeds").count() >= 2).then_some(())
+    })
+    .await;
+    fleet.start_nodes(&[2]);
+    fleet.wait_ready(1).await;
+    let says_so = |log: String| log.contains("belongs to another cluster").then_some(());
+    wait::until("the router to say so", async || says_so(fleet.routers()[0].process.logged())).await;
+    assert_eq!(fleet.api().get("/readyz").await.status, 503);
+
+    fleet.kill(&[0]);
+    fleet.members[0].data = aside;
+    fleet.start_nodes(&[0]);
+    wait::until("the node of the former cluster to say so", async || says_so(fleet.process(0).logged())).await;
+}

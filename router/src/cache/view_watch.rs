@@ -1,6 +1,6 @@
 //! Keeps the view new: a long poll at one node after the other.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use ringhold_model::wire::{Channel, Method, WatchReply, WatchRequest};
 use ringhold_rpc::{Backoff, CallError, Callers, CallersOptions, Deadline};
@@ -17,7 +17,8 @@ const POLL_SLACK: Duration = Duration::from_millis(1_000);
 pub(crate) async fn watch(view: ViewCell, callers: Callers, seeds: Arc<[String]>, cancel: CancellationToken) {
     let mut turn = 0_usize;
     let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
-    let mut reported = false;
+    // Each cause is told once in an outage.
+    let mut reported = BTreeSet::new();
     while !cancel.is_cancelled() {
         let addresses = addresses(&view, &seeds);
         let address = &addresses[turn % addresses.len()];
@@ -28,7 +29,7 @@ pub(crate) async fn watch(view: ViewCell, callers: Callers, seeds: Arc<[String]>
         match polled {
             Ok(true) => {
                 backoff.reset();
-                if std::mem::take(&mut reported) {
+                if !std::mem::take(&mut reported).is_empty() {
                     tracing::info!(%address, "the cluster is in sight again");
                 }
                 continue;
@@ -36,7 +37,7 @@ pub(crate) async fn watch(view: ViewCell, callers: Callers, seeds: Arc<[String]>
             Ok(false) => tracing::debug!(%address, "the node knows no leader; asking another"),
             Err(error) => {
                 tracing::debug!(%address, %error, "could not watch the cluster at this node");
-                if turn + 1 >= addresses.len() && !std::mem::replace(&mut reported, true) {
+                if turn + 1 >= addresses.len() && reported.insert(error.to_string()) {
                     tracing::warn!(%address, %error, "no node lets itself be watched; trying on");
                 }
             }
@@ -67,6 +68,11 @@ async fn poll(view: &ViewCell, callers: &Callers, address: &str) -> Result<bool,
             return Err(error);
         }
     };
+    if known.state.is_formed() && caller.welcome().is_some_and(|welcome| welcome.cluster != known.state.cluster) {
+        // It was in no cluster when it was met, and may be in another one by now: a new handshake tells.
+        callers.forget(address);
+        return Ok(false);
+    }
     let leads = reply.status.leader.is_some();
     view.set_status(reply.status);
     if let Some(state) = reply.state {
