@@ -27,6 +27,9 @@ pub(super) async fn health(arguments: &HealthArgs, global: &Global) -> Result<()
                 Err(error) => return Err(Failure::Failed(anyhow!("{} does not answer: {error}", shown(place)))),
                 Ok(response) => response,
             };
+        if *place != places[0] {
+            eprintln!("note: nothing listens at {}; this is the health of {}", shown(&places[0]), shown(place));
+        }
         let is_good = response.status().is_success();
         let text = response.text().await.unwrap_or_default();
         return if is_good { print_line(text.trim_end()) } else { Err(Failure::No(text.trim_end().to_owned())) };

@@ -111,6 +111,10 @@ async fn certificates_are_renewed_under_load_and_no_request_fails() {
         command(fleet.folder(), &asked).output().expect("the binary starts").status.success().then_some(())
     })
     .await;
+    let nobody = format!("http://{}", crate::harness::process::free_address());
+    let told =
+        command(fleet.folder(), &["health", &nobody, &fleet.routers()[0].url]).output().expect("the binary starts");
+    assert!(String::from_utf8_lossy(&told.stderr).contains("this is the health of"), "{told:?}");
     let asked = ["doctor", "--ca-file", "certs/ca.crt", "--url", &fleet.routers()[0].url];
     let told = command(fleet.folder(), &asked).output().expect("the binary starts").stdout;
     let told = String::from_utf8_lossy(&told);
