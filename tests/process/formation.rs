@@ -35,6 +35,18 @@ async fn nodes_and_router_form_a_cluster_in_whatever_order_they_start() {
 }
 
 #[tokio::test]
+async fn a_new_cluster_has_all_features_before_it_serves() {
+    let mut fleet = Fleet::prepare(1);
+    fleet.start_nodes(&[0]);
+    let (raised, planned) = wait::until("the first plan and the level", async || {
+        let log = fleet.process(0).logged();
+        log.find("all nodes can do more").zip(log.find("a new plan of the ranges"))
+    })
+    .await;
+    assert!(raised < planned, "{}", fleet.process(0).logged());
+}
+
+#[tokio::test]
 async fn a_fourth_node_joins_a_running_cluster_and_learns_its_configuration() {
     let mut fleet = Fleet::start().await;
     let api = fleet.api();

@@ -153,6 +153,9 @@ fn may_plan(shared: &Shared, state: &ClusterState, since: Instant) -> bool {
         Formation::Seeds(seeds) => seeds.len(),
         Formation::Alone | Formation::Join(_) => 1,
     };
-    let active = state.nodes.values().filter(|node| node.state == NodeState::Active).count();
-    active >= expected || since.elapsed() >= shared.settings.timings.first_plan_wait
+    // The first plan opens a new cluster to clients, who would be refused what is above its level.
+    let levels = shared.leasing.levels();
+    let active = state.nodes.iter().filter(|(id, node)| node.state == NodeState::Active && levels.contains_key(id));
+    (active.count() >= expected && level::rise(state, &levels).is_none())
+        || since.elapsed() >= shared.settings.timings.first_plan_wait
 }
