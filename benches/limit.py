@@ -3,16 +3,19 @@
 import json
 import os
 import re
+import signal
 import socket
 import statistics
 import subprocess
 import sys
 import tempfile
+import time
 import urllib.parse
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from pathlib import Path
 
-from hop import BATCH, BIN, KEYS, ROUNDS, VALUE, call, cpu_seconds, free_port, load, start, wait_for
+from hop import BATCH, BIN, KEYS, ROUNDS, SECONDS, VALUE, call, cpu_seconds, free_port, load, start, wait_for
 
 OTHER = sys.argv[4] if len(sys.argv) > 4 else None
 ONLY = os.environ.get("ONLY", "")
@@ -20,6 +23,8 @@ ONLY = os.environ.get("ONLY", "")
 LARGE = {**VALUE, "name": 'Zoë "Z" O\'Hara', "bio": "line\n" * 170}
 LARGE_METADATA = {"source": "import", "tags": ["users", "région:eu"]}
 MANY = 200
+# A shared machine changes its speed from second to second, so servers take short turns.
+TURNS_PER_SECOND = 5
 
 Request = tuple[str, str, str]
 
@@ -171,14 +176,61 @@ def microseconds(text: str) -> float:
     return float(found[1]) * {"us": 1, "ms": 1e3, "s": 1e6}[found[2]]
 
 
+class Load:
+    """A wrk that is stopped between its turns, and the processor time that its server took in them."""
+
+    def __init__(self, server: Server, script_path: str) -> None:
+        self.server, self.seconds = server, 0.0
+        args = ["taskset", "-c", "1", "wrk", "-t1", "-c64", "-d1h", "--timeout", "30s", "-s", script_path, server.base]
+        self.wrk = subprocess.Popen(args, stdout=subprocess.PIPE, text=True)
+        self.wrk.send_signal(signal.SIGSTOP)
+
+    def turn(self) -> None:
+        before = cpu_seconds(self.server.processes)
+        self.wrk.send_signal(signal.SIGCONT)
+        time.sleep(1 / TURNS_PER_SECOND)
+        self.wrk.send_signal(signal.SIGSTOP)
+        # Until the server has done what it was sent.
+        last = before
+        while (now := cpu_seconds(self.server.processes)) - last > 0.003:
+            last = now
+            time.sleep(0.012)
+        self.seconds += now - before
+
+    def finish(self) -> float:
+        """Microseconds a request."""
+        before = cpu_seconds(self.server.processes)
+        self.wrk.send_signal(signal.SIGCONT)
+        # It reports only when the signal meets its main thread asleep.
+        for _ in range(10):
+            self.wrk.send_signal(signal.SIGINT)
+            time.sleep(0.02)
+        report = self.wrk.communicate(timeout=30)[0]
+        answered = re.search(r"(\d+) requests in", report)
+        assert answered and "Non-2xx" not in report, report
+        if "Socket errors" in report:
+            print(report, file=sys.stderr)
+        self.seconds += cpu_seconds(self.server.processes) - before
+        return 1e6 * self.seconds / int(answered[1])
+
+
 def measure(servers: dict[str, Server], work: str, folder: str) -> None:
     scripts = {name: script(server.requests(work)) for name, server in servers.items()}
+    paths = [Path(folder, f"{at}.lua") for at in range(len(servers))]
+    for path, text in zip(paths, scripts.values(), strict=True):
+        path.write_text(text)
     for _ in range(ROUNDS):
-        for name, server in servers.items():
-            before = cpu_seconds(server.processes)
-            answered, _ = load(server.base, scripts[name], folder)
-            server.costs.setdefault(work, []).append(1e6 * (cpu_seconds(server.processes) - before) / answered)
-            if work == "GET":
+        loads = [Load(server, str(path)) for server, path in zip(servers.values(), paths, strict=True)]
+        try:
+            for one in loads * SECONDS * TURNS_PER_SECOND:
+                one.turn()
+            for one in loads:
+                one.server.costs.setdefault(work, []).append(one.finish())
+        finally:
+            for one in loads:
+                one.wrk.kill()
+        if work == "GET":
+            for name, server in servers.items():
                 server.alone.append(microseconds(load(server.base, scripts[name], folder, connections=1)[1]))
 
 
