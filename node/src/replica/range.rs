@@ -260,14 +260,9 @@ impl<E: Keyed> Range<E> {
         self.tail.get(usize::try_from(at).ok()?)
     }
 
-    /// The last effect.
-    pub(crate) fn newest(&self) -> Option<&Entry<E>> {
-        self.tail.back()
-    }
-
-    /// The first effect that is kept: the next one that is trimmed.
-    pub(crate) fn oldest(&self) -> Option<&Entry<E>> {
-        self.tail.front()
+    /// The effects that are kept; the first is trimmed next.
+    pub(crate) fn kept(&self) -> impl DoubleEndedIterator<Item = &Entry<E>> {
+        self.tail.iter()
     }
 
     pub(super) fn first_kept(&self) -> u64 {

@@ -22,6 +22,10 @@ pub(crate) const ROUND: usize = 128;
 const KEYS_MIN: usize = 4;
 /// Cache lines of a block that are read at least: counts, key, and a value of up to 200 bytes.
 const READ_LINES: usize = 4;
+/// Those of its head and key: a block may begin anywhere in a line.
+const HEAD_LINES: usize = 2;
+/// Effects of a range that are sent or committed together under load.
+const EFFECTS: usize = 3;
 /// No further key of a shard.
 const END: u8 = u8::MAX;
 
@@ -57,7 +61,7 @@ pub(crate) const FOR_WRITES: [Step; 4] = [
     FOR_READS[2],
     |shard, space, _, hash| {
         // Only its head and key: another takes its place. The wheel's neighbours are linked to each other.
-        if let Some(at) = fetch_record(shard, space, hash, 1) {
+        if let Some(at) = fetch_record(shard, space, hash, HEAD_LINES) {
             shard.slots.fetch_wheel_neighbours(at);
         }
     },
@@ -67,7 +71,7 @@ pub(crate) const FOR_COPIES: [Step; 4] = [
     FOR_WRITES[0],
     |shard, space, part, hash| {
         FOR_WRITES[1](shard, space, part, hash);
-        part.range.oldest().into_iter().for_each(fetch);
+        part.range.kept().take(EFFECTS).for_each(fetch);
     },
     |shard, space, part, hash| {
         FOR_WRITES[2](shard, space, part, hash);
@@ -75,21 +79,28 @@ pub(crate) const FOR_COPIES: [Step; 4] = [
     },
     |shard, space, _, hash| {
         if let Some(at) = space.index.find_hash(&shard.slots, hash) {
-            fetch_lines(shard.slots.get(at).bytes().address(), 1);
+            fetch_lines(shard.slots.get(at).bytes().address(), HEAD_LINES);
         }
     },
 ];
-/// What a primary looks at that sends an effect: mostly the last one.
-pub(crate) const FOR_MESSAGES: [PartStep; 3] = [Part::fetch, Part::fetch_members, |part| {
-    let blocks = part.range.newest().into_iter().flat_map(|entry| entry.effect.blocks().take(1));
-    blocks.for_each(|block| fetch_lines(block.address(), READ_LINES));
-}];
+/// What a primary looks at that sends effects: the last ones.
+pub(crate) const FOR_MESSAGES: [PartStep; 3] = [
+    Part::fetch,
+    |part| {
+        part.fetch_members();
+        part.range.kept().rev().take(EFFECTS).for_each(fetch);
+    },
+    |part| {
+        let blocks = part.range.kept().rev().take(EFFECTS).flat_map(|entry| entry.effect.blocks().take(1));
+        blocks.for_each(|block| fetch_lines(block.address(), READ_LINES));
+    },
+];
 /// What it looks at when a copy has taken one; and a copy, when one is committed.
 pub(crate) const FOR_ANSWERS: [PartStep; 3] = [
     Part::fetch,
     |part| {
         part.fetch_members();
-        part.range.oldest().into_iter().for_each(fetch);
+        part.range.kept().take(EFFECTS).for_each(fetch);
     },
     Part::fetch_oldest,
 ];
@@ -178,13 +189,13 @@ impl Part {
     fn fetch_members(&self) {
         self.range.first_peer().into_iter().for_each(fetch);
         self.waiters.first().into_iter().for_each(fetch);
-        self.range.newest().into_iter().for_each(fetch);
+        self.range.kept().next_back().into_iter().for_each(fetch);
     }
 
-    /// The records that the oldest effect keeps.
+    /// The records that the oldest effects keep.
     fn fetch_oldest(&self) {
-        if let Some(entry) = self.range.oldest() {
-            entry.effect.blocks().for_each(|block| fetch_lines(block.address(), 1));
+        for entry in self.range.kept().take(EFFECTS) {
+            entry.effect.blocks().for_each(|block| fetch_lines(block.address(), HEAD_LINES));
         }
     }
 }
