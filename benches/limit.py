@@ -17,7 +17,7 @@ from pathlib import Path
 
 from hop import BATCH, BIN, KEYS, ROUNDS, SECONDS, VALUE, call, cpu_seconds, free_port, load, start, wait_for
 
-OTHER = sys.argv[4] if len(sys.argv) > 4 else None
+OTHERS = [Path(other).resolve() for other in sys.argv[4:]]
 ONLY = os.environ.get("ONLY", "")
 # As a program in Python writes it: blanks, escapes, tags, a kilobyte.
 LARGE = {**VALUE, "name": 'Zoë "Z" O\'Hara', "bio": "line\n" * 170}
@@ -254,9 +254,11 @@ def main() -> None:
             servers["webdis, Redis"] = redis_and_webdis(folder)
             servers["1 node"] = ringhold(binary, folder, "one", 1)
             servers["3 nodes, 2 copies"] = ringhold(binary, folder, "three", 3)
-            if OTHER:
-                servers["other build, 1 node"] = ringhold(OTHER, folder, "other-one", 1)
-                servers["other build, 3 nodes"] = ringhold(OTHER, folder, "other-three", 3)
+            for other in OTHERS:
+                name = other.parent.name
+                assert f"{name}, 1 node" not in servers, f"two other builds are in folders named {name}"
+                servers[f"{name}, 1 node"] = ringhold(str(other), folder, f"{name}-one", 1)
+                servers[f"{name}, 3 nodes"] = ringhold(str(other), folder, f"{name}-three", 3)
             for server in servers.values():
                 if server.requests is rest:
                     fill(server)
