@@ -123,7 +123,7 @@ def load(base, lua, folder, connections=64):
                          capture_output=True, text=True, check=True).stdout
     if "Non-2xx" in out or "Socket errors" in out:
         print(out, file=sys.stderr)
-    return int(re.search(r"(\d+) requests in", out).group(1)), re.search(r"50%\s+(\S+)", out).group(1)
+    return int(re.search(r"(\d+) requests in", out).group(1)), re.search(r"\s50%\s+(\S+)", out).group(1)
 
 
 def main():
