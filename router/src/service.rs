@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     Options,
     api::{Api, Shared},
-    cache::{self, Dispatcher, Nodes, ViewCell},
+    cache::{self, Cache, ViewCell},
     connections::{AccessLog, ConnectionLimiter, ServeOptions, Tls, TlsFault, listen, listen_beside, serve},
     redis::{self, Common, Redis},
 };
@@ -173,18 +173,17 @@ fn run_worker(
         let [rest, redis] = [listeners.rest, listeners.redis]
             .map(|listeners| listeners.into_iter().map(TcpListener::from_std).collect::<io::Result<Vec<_>>>());
         let router = RouterId(rand::random());
-        let (nodes, delay) = (Nodes::new(callers(&shared.options)), shared.options.shutdown_delay);
-        let inside = shared.options.inside.clone();
-        let dispatcher = Dispatcher::new(shared.view.clone(), nodes, router, shared.metrics.dispatch.clone());
+        let (delay, inside) = (shared.options.shutdown_delay, shared.options.inside.clone());
+        let (counters, admission) = (shared.metrics.dispatch.clone(), shared.admission.clone());
+        let cache = Cache::new(shared.view.clone(), callers(&shared.options), router, counters, admission);
         let stop = CancellationToken::new();
         let stopping = async {
             cancel.cancelled().await;
             tokio::time::sleep(delay).await;
             stop.cancel();
         };
-        let dispatcher = Arc::new(dispatcher);
-        let redis_front = Arc::new(Redis::new(shared.clone(), dispatcher.clone(), redis_common));
-        let api = Arc::new(Api::new(shared, dispatcher, router));
+        let redis_front = Arc::new(Redis::new(shared.clone(), cache.clone(), redis_common));
+        let api = Arc::new(Api::new(shared, cache, router));
         let serve_rest = |listener| serve(listener, api.clone(), tls.clone(), serving, limiter.clone(), stop.clone());
         // Pools of clients and subscribers keep their connections for as long as they live, and Redis lets them.
         let patient = ServeOptions { idle_timeout: FOR_EVER, ..serving };

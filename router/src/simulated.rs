@@ -1,4 +1,4 @@
-//! A router for simulations: the real dispatcher and the real watch, on the runtime that polls them, over any network. No HTTP:
+//! A router for simulations: the real cache and the real watch, on the runtime that polls them, over any network. No HTTP:
 //! calls come as values, and those of Redis' clients as text.
 
 use std::{
@@ -23,8 +23,8 @@ use crate::{
     Options,
     api::Shared,
     cache::{
-        self, Admission, Afterwards, Applied, Cache, Counters, Coverage, Dispatcher, Failure, Filter, Nodes, One,
-        Outcome, PageRequest, Reads, ViewCell,
+        self, Admission, Afterwards, Applied, Cache, Counters, Coverage, Failure, Filter, One, Outcome, PageRequest,
+        Reads, ViewCell,
     },
     connections::{Activity, Front, ServeOptions, TimedIo},
     redis::{Common, Redis},
@@ -63,7 +63,6 @@ pub enum Answer {
 #[derive(Debug)]
 pub struct Client {
     view: ViewCell,
-    dispatcher: Arc<Dispatcher>,
     cache: Cache,
     connector: ConnectorCell,
     backend: Backend,
@@ -91,17 +90,10 @@ impl Client {
     /// A worker that knows nothing of the cluster yet. `router` names it, and is used by no other.
     pub fn new(router: RouterId, connector: Arc<dyn Connector>) -> Self {
         let view = ViewCell::new();
-        let nodes = Nodes::new(Callers::new(CallersOptions::default(), Arc::clone(&connector)));
-        let dispatcher = Arc::new(Dispatcher::new(view.clone(), nodes, router, Counters::default()));
-        let cache = Cache::new(dispatcher.clone(), Arc::new(Admission::new(None, 0, Duration::ZERO)));
-        Self {
-            view,
-            dispatcher,
-            cache,
-            connector: ConnectorCell(connector),
-            backend: Backend::Memory,
-            redis: OnceLock::new(),
-        }
+        let callers = Callers::new(CallersOptions::default(), Arc::clone(&connector));
+        let admission = Arc::new(Admission::new(None, 0, Duration::ZERO));
+        let cache = Cache::new(view.clone(), callers, router, Counters::default(), admission);
+        Self { view, cache, connector: ConnectorCell(connector), backend: Backend::Memory, redis: OnceLock::new() }
     }
 
     /// Follows the cluster until `cancel`, first at these addresses.
@@ -174,7 +166,7 @@ impl Client {
 
     /// Removes all records with one of the tags.
     pub async fn remove_by_tag(&self, namespace: NamespaceId, tags: &[&str], deadline: Deadline) -> Answer {
-        match self.dispatcher.remove(self.all(namespace), tags, deadline).await {
+        match self.cache.remove(self.all(namespace), tags, deadline).await {
             Ok(total) if total.coverage.is_complete() => Answer::Removed(total.count),
             Ok(total) => incomplete(&total.coverage),
             Err(failure) => failed(&failure),
@@ -183,9 +175,9 @@ impl Client {
 
     /// Clears the namespace.
     pub async fn clear(&self, namespace: NamespaceId, deadline: Deadline) -> Answer {
-        match self.dispatcher.remove_all(self.all(namespace), None, Afterwards::Speak, deadline).await {
-            Ok(cleared) if cleared.is_done() => Answer::Removed(cleared.total.count),
-            Ok(cleared) => incomplete(&cleared.reached),
+        match self.cache.clear(self.all(namespace), None, Afterwards::Speak, deadline).await {
+            Ok(cleared) if cleared.is_done => Answer::Removed(cleared.count),
+            Ok(cleared) => incomplete(&cleared.coverage),
             Err(failure) => failed(&failure),
         }
     }
@@ -196,7 +188,7 @@ impl Client {
         loop {
             let filter = self.all(namespace);
             let request = PageRequest { filter, from_hash, records_max: page, content: ScanContent::Info };
-            match self.dispatcher.whole_page(request, deadline).await {
+            match self.cache.whole_page(request, deadline).await {
                 Ok(found) if found.coverage.is_complete() => {
                     keys.extend(found.entries.iter().map(|entry| (entry.key().to_owned(), entry.item.version)));
                     match found.next_hash {
@@ -212,18 +204,18 @@ impl Client {
 
     /// Items that all primaries count, if every node says so.
     pub async fn items(&self, namespace: NamespaceId, deadline: Deadline) -> Option<u64> {
-        let stats = self.dispatcher.node_stats(Some(namespace), deadline).await;
+        let stats = self.cache.node_stats(Some(namespace), deadline).await;
         stats.into_iter().map(|(_, stats)| Some(stats?.spaces.iter().map(|space| space.items).sum::<u64>())).sum()
     }
 
     /// Changes the replicated state.
     pub async fn propose(&self, command: Command, deadline: Deadline) -> Result<(u64, Reply), String> {
-        self.dispatcher.propose(command, deadline).await.map_err(|failure| format!("{failure:?}"))
+        self.cache.propose(command, deadline).await.map_err(|failure| format!("{failure:?}"))
     }
 
     /// Says lines to the front for clients of Redis, on a connection of their own, and hears all that comes back.
     pub async fn say(&self, lines: &str) -> String {
-        let front = || redis_front(&self.view, &self.dispatcher);
+        let front = || redis_front(&self.view, &self.cache);
         exchange(self.redis.get_or_init(front), lines).await
     }
 
@@ -248,9 +240,9 @@ impl Client {
 }
 
 /// The front for clients of Redis as a router has it.
-pub(crate) fn redis_front(view: &ViewCell, dispatcher: &Arc<Dispatcher>) -> Redis {
+pub(crate) fn redis_front(view: &ViewCell, cache: &Cache) -> Redis {
     let shared = Shared::new(Options::default(), view.clone(), None, CancellationToken::new(), &[]);
-    Redis::new(Arc::new(shared), Arc::clone(dispatcher), Arc::new(Common::default()))
+    Redis::new(Arc::new(shared), cache.clone(), Arc::new(Common::default()))
 }
 
 /// Has a client say something, all at once, and hears all that comes back.

@@ -313,7 +313,7 @@ fn id_in(segment: &str) -> Result<KeyId, ApiError> {
 
 async fn propose<B>(core: &Core, id: KeyId, command: AccessCommand, ask: &Ask<B>) -> Result<(), ApiError> {
     core.await_view(ask.deadline, CallKind::Write).await?;
-    match core.dispatcher.propose(ask.audited(Command::Access(command)), ask.deadline).await {
+    match core.cache.propose(ask.audited(Command::Access(command)), ask.deadline).await {
         Ok(_) => Ok(()),
         Err(failure) if is_unknown(&failure) => Err(ApiError::UnknownKey(cache::id_text(id))),
         Err(failure) => Err(core.error(&failure, CallKind::Write)),

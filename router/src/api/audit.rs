@@ -150,7 +150,7 @@ async fn list(core: Arc<Core>, ask: Ask<Nothing, Page>) -> Result<Told<Log>, Api
     };
     // Another router may have been told something a moment ago.
     core.catch_up(CallKind::Read, deadline).await?;
-    let log = core.dispatcher.audit(before, limit, deadline).await;
+    let log = core.cache.audit(before, limit, deadline).await;
     let log = log.map_err(|failure| core.error(&failure, CallKind::Read))?;
     Ok(Log::new(&log, limit))
 }

@@ -237,8 +237,8 @@ async fn tell<Q>(
     kind: CallKind,
 ) -> Result<(Vec<BehindReply>, Coverage), ApiError> {
     let namespace = core.namespace(&ask.head.headers, ask.deadline, kind).await?.unwrap_or(NO_NAMESPACE);
-    let view = core.dispatcher.view.load_full();
-    let nodes = core.dispatcher.node_behind(&BehindRequest { namespace, letters }, ask.deadline).await;
+    let view = core.shared.view.load_full();
+    let nodes = core.cache.node_behind(&BehindRequest { namespace, letters }, ask.deadline).await;
     let coverage = Cache::contributors_by(&view, &nodes);
     let coverage = shown(&if kind == CallKind::Read { contributed(coverage)? } else { coverage });
     Ok((nodes.into_iter().filter_map(|(_, told)| told).collect(), coverage))

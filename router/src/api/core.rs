@@ -21,7 +21,7 @@ use super::{calls, failure::NOBODY};
 pub(super) use crate::cache::wall_ms;
 use crate::{
     Options,
-    cache::{Admission, Cache, Coverage, Dispatcher, Failure, ViewCell},
+    cache::{Admission, Cache, Coverage, Failure, ViewCell},
     connections::AccessLog,
     http::{Coming, RequestIds, RequestTag, read_body},
     metrics::Metrics,
@@ -113,7 +113,6 @@ impl Shared {
 pub(crate) struct Core {
     pub(crate) shared: Arc<Shared>,
     pub(crate) cache: Cache,
-    pub(crate) dispatcher: Arc<Dispatcher>,
     pub(crate) ids: RequestIds,
 }
 
@@ -124,9 +123,8 @@ impl fmt::Debug for Core {
 }
 
 impl Core {
-    pub(super) fn new(shared: Arc<Shared>, dispatcher: Arc<Dispatcher>, router: RouterId) -> Self {
-        let cache = Cache::new(dispatcher.clone(), shared.admission.clone());
-        Self { shared, cache, dispatcher, ids: RequestIds::new(router.0) }
+    pub(super) fn new(shared: Arc<Shared>, cache: Cache, router: RouterId) -> Self {
+        Self { shared, cache, ids: RequestIds::new(router.0) }
     }
 
     pub(super) fn options(&self) -> &Options {
@@ -206,7 +204,7 @@ impl Core {
 
     /// Has a command applied; its log index, and what the rule book said.
     pub(super) async fn propose(&self, command: Command, deadline: Deadline) -> Result<(u64, Reply), ApiError> {
-        self.told(self.dispatcher.propose(command, deadline).await, CallKind::Write)
+        self.told(self.cache.propose(command, deadline).await, CallKind::Write)
     }
 
     /// Waits for the first view of the cluster.

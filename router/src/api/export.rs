@@ -180,7 +180,7 @@ impl Export {
         };
         let filter = Filter { namespace, backend: self.backend, pattern: self.pattern.as_deref() };
         let request = PageRequest { filter, from_hash, records_max: PAGE_ITEMS, content: ScanContent::Full };
-        let page = self.core.dispatcher.page(request, self.core.deadline()).await?;
+        let page = self.core.cache.page(request, self.core.deadline()).await?;
         let configured = self.core.shared.view.load().state.config_of(namespace, self.backend).0.strategy;
         let source = Source { backend: self.backend, strategy: configured, now_ms: wall_ms() };
         for entry in &page.entries {

@@ -120,7 +120,7 @@ async fn ready(core: Arc<Core>, ask: Ask<Nothing, Asked>) -> Result<(StatusCode,
 /// The cluster as this router sees it. Always 200: the status is in the body, for people and dashboards.
 async fn health(core: Arc<Core>, _: Ask) -> Result<Response, ApiError> {
     let mut checks = checks(&core);
-    let nodes = core.dispatcher.node_stats(None, Deadline::after(HEALTH_WAIT)).await;
+    let nodes = core.cache.node_stats(None, Deadline::after(HEALTH_WAIT)).await;
     checks.extend(backends(&nodes));
     let coverage = core.cache.contributors(&nodes);
     let state = match (checks.iter().all(|check| check.ok), coverage.is_complete()) {

@@ -17,7 +17,7 @@ use super::{
     core::{Core, shown},
 };
 use crate::{
-    cache::{self, Filter, Need, PageRequest, Reach, Scope, Tagged},
+    cache::{self, Filter, Need, PageRequest, Reach, Scope},
     docs::{
         example::{COVERAGE, ITEM, KEY},
         schema,
@@ -200,21 +200,13 @@ async fn walk(
     let content = if view.state.level < FeatureLevel::NEWEST { ScanContent::Full } else { ScanContent::Described };
     let request = PageRequest { filter, from_hash: start.from_hash, records_max, content };
     let failed = |failure| core.error(&failure, CallKind::Read);
-    let page = core.dispatcher.whole_page(request, deadline).await.map_err(failed)?;
+    let page = core.cache.whole_page(request, deadline).await.map_err(failed)?;
     let mut coverage = page.coverage;
     let mut total_keys = None;
     if text.is_empty() {
-        let (total, counted) = match tag {
-            None => core.dispatcher.count(filter, deadline).await.map(|all| (all.count, all.coverage)),
-            Some(tag) => {
-                let tagged = Tagged { tags: &[tag], is_union: false };
-                let first = core.dispatcher.tagged_keys(filter, tagged, 1, deadline).await;
-                first.map(|first| (first.total, first.coverage))
-            }
-        }
-        .map_err(failed)?;
-        coverage.join(&counted);
-        total_keys = Some(total);
+        let total = core.cache.count_records(filter, tag, deadline).await.map_err(failed)?;
+        coverage.join(&total.coverage);
+        total_keys = Some(total.count);
     }
     let next_cursor = page.next_hash.map(|from_hash| Cursor { from_hash, ..start }.encode(&walk));
     let mut keys: Vec<_> = page.entries.iter().map(|entry| Entry::new(entry.key(), &entry.item.borrow())).collect();

@@ -66,7 +66,7 @@ pub(crate) use self::{
 };
 use self::{origin::Origin, site::check_host_field};
 use crate::{
-    cache::{Dispatcher, Need},
+    cache::{Cache, Need},
     http::{RequestIds, RequestTag},
     rest::ApiError,
 };
@@ -79,9 +79,9 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    /// The API of the worker that owns `dispatcher`.
-    pub(crate) fn new(shared: Arc<Shared>, dispatcher: Arc<Dispatcher>, router: RouterId) -> Self {
-        let core = Arc::new(Core::new(shared, dispatcher, router));
+    /// The API of the worker that has `cache`.
+    pub(crate) fn new(shared: Arc<Shared>, cache: Cache, router: RouterId) -> Self {
+        let core = Arc::new(Core::new(shared, cache, router));
         let routes = routes::routes(core.clone());
         Self { core, routes }
     }

@@ -166,7 +166,7 @@ async fn list(core: Arc<Core>, ask: Ask) -> Result<Covered<Namespaces>, ApiError
     let deadline = ask.deadline;
     // Another router may have made or removed one a moment ago.
     core.catch_up(CallKind::Read, deadline).await?;
-    let nodes = core.dispatcher.node_stats(None, deadline).await;
+    let nodes = core.cache.node_stats(None, deadline).await;
     let coverage = shown(&contributed(core.cache.contributors(&nodes))?);
     let mut sizes: BTreeMap<NamespaceId, (u64, u64)> = BTreeMap::new();
     for space in nodes.iter().filter_map(|(_, stats)| stats.as_ref()).flat_map(|stats| &stats.spaces) {

@@ -86,7 +86,7 @@ async fn invalidate(core: Arc<Core>, ask: Ask<Outdated>) -> Result<Covered<Previ
 
 /// Backends that hold something of a namespace: nodes refuse to look into others that they do not have.
 async fn in_use(core: &Core, namespace: NamespaceId, deadline: Deadline) -> BTreeSet<Backend> {
-    let nodes = core.dispatcher.node_stats(Some(namespace), deadline).await;
+    let nodes = core.cache.node_stats(Some(namespace), deadline).await;
     let spaces = nodes.iter().filter_map(|(_, stats)| stats.as_ref()).flat_map(|stats| &stats.spaces);
     let used = spaces.filter(|space| space.namespace == namespace && space.items > 0).map(|space| space.backend);
     used.chain([Backend::Memory]).collect()
@@ -111,10 +111,7 @@ impl Found {
         tags: &[&str],
         deadline: Deadline,
     ) -> Result<(), ApiError> {
-        let found = match tags {
-            [] => core.dispatcher.first_keys(filter, KEYS_MAX, deadline).await,
-            tags => core.dispatcher.tagged_keys(filter, Tagged { tags, is_union: true }, KEYS_MAX, deadline).await,
-        };
+        let found = core.cache.first_keys(filter, Tagged { tags, is_union: true }, KEYS_MAX, deadline).await;
         let found = core.told(found, CallKind::Read)?;
         self.preview.count += found.total;
         self.preview.keys.extend(found.keys);

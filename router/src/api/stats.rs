@@ -275,7 +275,7 @@ async fn stats(core: Arc<Core>, ask: Ask<Nothing, OfBackend>) -> Result<Covered<
     let (config, _) = view.state.config_of(config_namespace, backend);
     // A namespace that nobody has written to has no figures, above all not those of another one.
     let wanted = namespace.unwrap_or(NO_NAMESPACE);
-    let nodes = core.dispatcher.node_stats(Some(wanted), deadline).await;
+    let nodes = core.cache.node_stats(Some(wanted), deadline).await;
     let coverage = shown(&contributed(core.cache.contributors(&nodes))?);
     let warnings = core.cache.warnings(&nodes, namespace);
     let figured = |stats: wire::NodeStats| {

@@ -167,7 +167,7 @@ impl Warming {
         for backend in [self.target, self.source] {
             let pattern = self.pattern.as_deref();
             let counted =
-                self.core.dispatcher.count(Filter { namespace, backend, pattern }, self.core.deadline()).await;
+                self.core.cache.count_records(Filter { namespace, backend, pattern }, None, self.core.deadline()).await;
             self.total = counted.map_err(|failure| self.core.error(&failure, CallKind::Read))?.count;
         }
         Ok(())
@@ -206,7 +206,7 @@ impl Warming {
         let filter = Filter { namespace, backend: self.source, pattern: self.pattern.as_deref() };
         let records_max = self.pace.unwrap_or(PAGE_ITEMS).min(PAGE_ITEMS) as usize;
         let request = PageRequest { filter, from_hash, records_max, content: ScanContent::Full };
-        let page = self.core.dispatcher.page(request, self.core.deadline()).await;
+        let page = self.core.cache.page(request, self.core.deadline()).await;
         let page = page.map_err(|failure| self.core.error(&failure, CallKind::Read))?;
         let items: Vec<(&str, ItemRef<'_>)> =
             page.entries.iter().map(|entry| (entry.key(), entry.item.borrow())).collect();

@@ -9,10 +9,20 @@ use ringhold_rpc::Deadline;
 use super::{Cache, Coverage, Failure, Reason};
 
 impl Cache {
+    /// Has a command applied; its log index, and what the rule book said. Nodes may act by it a moment later.
+    pub(crate) async fn propose(&self, command: Command, deadline: Deadline) -> Result<(u64, Reply), Failure> {
+        self.dispatcher.propose(command, deadline).await
+    }
+
+    /// Waits until every node that serves acts by the change at `index`; who did not say so in time is missing.
+    pub(crate) async fn barrier(&self, index: u64, deadline: Deadline) -> Coverage {
+        self.dispatcher.barrier(index, deadline).await
+    }
+
     /// Has a command applied, and waits until every node that serves acts by it.
     pub(crate) async fn change(&self, command: Command, deadline: Deadline) -> Result<(Reply, Coverage), Failure> {
-        let (index, reply) = self.dispatcher.propose(command, deadline).await?;
-        let coverage = self.dispatcher.barrier(index, deadline).await;
+        let (index, reply) = self.propose(command, deadline).await?;
+        let coverage = self.barrier(index, deadline).await;
         match coverage.missing.is_empty() {
             true => Ok((reply, coverage)),
             false => Err(Failure::unknown(Reason::NotEverywhere)),

@@ -87,7 +87,7 @@ async fn counted(
     deadline: Deadline,
 ) -> BTreeMap<NodeId, EvictionCauses> {
     let request = AnalyticsRequest { namespace, backend, hot_keys_max: 0 };
-    let nodes = cache.dispatcher.node_usage(&request, deadline).await;
+    let nodes = cache.node_usage(&request, deadline).await;
     nodes.into_iter().filter_map(|(node, usage)| Some((node, usage?.evictions))).collect()
 }
 

@@ -1,13 +1,88 @@
-//! What nodes tell of themselves, put together.
+//! What nodes tell of themselves: statistics, their releases, how keys are used and how the last hour was, what is written behind, what
+//! they hold and fill; and who contributed.
 
 use std::collections::BTreeSet;
 
-use ringhold_model::{NodeId, config::Backend, wire::NodeStats};
-use ringhold_rpc::Deadline;
+use ringhold_model::{
+    FeatureLevel, NamespaceId, NodeId,
+    config::Backend,
+    wire::{
+        AnalyticsReply, AnalyticsRequest, BehindReply, BehindRequest, FirstSpaceStats, LeasesReply, Method, MinuteEnd,
+        NodeStats, ProgressReply, StatsReply, StatsRequest, Usage, decode,
+    },
+};
+use ringhold_rpc::{CallError, Deadline};
 
-use super::{Cache, Coverage, Failure, view::View};
+use super::{Cache, Coverage, Failure, dispatch::Told, view::View};
 
 impl Cache {
+    /// Statistics of a namespace, or of all.
+    pub(crate) async fn node_stats(&self, namespace: Option<NamespaceId>, deadline: Deadline) -> Told<NodeStats> {
+        // A node of the release before knows only the first form.
+        let is_first = self.dispatcher.view.load().state.level == FeatureLevel::FIRST;
+        let ask = |node| async move {
+            let request = StatsRequest { namespace };
+            if is_first {
+                let frame = self.dispatcher.call(node, Method::FirstStats, &request, deadline).await?;
+                return Ok(decode::<StatsReply<FirstSpaceStats>>(&frame)?.into_form().stats);
+            }
+            let frame = self.dispatcher.call(node, Method::Stats, &request, deadline).await?;
+            Ok::<_, CallError>(decode::<StatsReply>(&frame)?.stats)
+        };
+        self.dispatcher.ask_each(ask).await
+    }
+
+    /// How keys are used.
+    pub(crate) async fn node_usage(&self, request: &AnalyticsRequest, deadline: Deadline) -> Told<Usage> {
+        let ask = |node| async move {
+            let frame = self.dispatcher.call(node, Method::Analytics, request, deadline).await?;
+            Ok::<_, CallError>(decode::<AnalyticsReply>(&frame)?.usage)
+        };
+        self.dispatcher.ask_each(ask).await
+    }
+
+    /// How each minute of the last hour ended, as each node tells it. Nodes of the last release do not know the call, and refuse it.
+    pub(crate) async fn history(&self, request: &AnalyticsRequest, deadline: Deadline) -> Vec<MinuteEnd> {
+        let ask = |node| async move {
+            let frame = self.dispatcher.call(node, Method::History, request, deadline).await?;
+            Ok::<_, CallError>(decode::<Vec<MinuteEnd>>(&frame)?)
+        };
+        self.dispatcher.ask_each(ask).await.into_iter().filter_map(|(_, ends)| ends).flatten().collect()
+    }
+
+    /// Which release each node runs; the last one did not tell.
+    pub(crate) async fn releases(&self, deadline: Deadline) -> Told<String> {
+        let ask = |node| async move { Ok(decode(&self.dispatcher.call(node, Method::Release, &(), deadline).await?)?) };
+        self.dispatcher.ask_each(ask).await
+    }
+
+    /// What is written behind, or what becomes of it. Each node tells of the ranges that it leads, so it first has to act by this router's view:
+    /// nobody would tell of a range that has just changed hands.
+    pub(crate) async fn node_behind(&self, request: &BehindRequest, deadline: Deadline) -> Told<BehindReply> {
+        let view = self.dispatcher.view.load_full();
+        // Nothing is written behind before all nodes can do it.
+        let (is_first, index) = (view.state.level == FeatureLevel::FIRST, view.state.applied);
+        let ask = |node| async move {
+            if is_first {
+                return Ok(BehindReply::default());
+            }
+            self.dispatcher.acts_by(node, index, deadline).await.ok_or(CallError::TimedOut)?;
+            let frame = self.dispatcher.call(node, Method::Behind, request, deadline).await?;
+            Ok::<_, CallError>(decode(&frame)?)
+        };
+        self.dispatcher.ask_each(ask).await
+    }
+
+    /// What they hold and fill.
+    pub(crate) async fn progress(&self, deadline: Deadline) -> Told<ProgressReply> {
+        self.dispatcher.ask_each(|node| self.dispatcher.progress_of(node, deadline)).await
+    }
+
+    /// Who holds a lease, as the leader counts; `None`: no node that answered in time leads.
+    pub(crate) async fn leases(&self, deadline: Deadline) -> Option<LeasesReply> {
+        self.dispatcher.leases(deadline).await
+    }
+
     /// Who told its part, of the nodes that hold ranges or could.
     pub(crate) fn contributors<T>(&self, nodes: &[(NodeId, Option<T>)]) -> Coverage {
         Self::contributors_by(&self.dispatcher.view.load(), nodes)
@@ -29,7 +104,7 @@ impl Cache {
             return Ok(None);
         }
         self.await_view(deadline).await?;
-        let nodes = self.dispatcher.node_stats(None, deadline).await;
+        let nodes = self.node_stats(None, deadline).await;
         let lacks = |stats: &NodeStats| !stats.backends.iter().any(|state| state.backend == backend);
         Ok(nodes.iter().find(|(_, stats)| stats.as_ref().is_some_and(lacks)).map(|(node, _)| *node))
     }

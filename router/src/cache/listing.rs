@@ -3,7 +3,7 @@
 use ringhold_model::wire::Action;
 use ringhold_rpc::Deadline;
 
-use super::{Cache, Coverage, Failure, Filter, Held, Item, One, Outcome, Reads, Tagged, held};
+use super::{Cache, Coverage, Failure, Filter, Held, Item, One, Outcome, Reads, Tagged, dispatch::FirstKeys, held};
 
 /// Records in key order.
 #[derive(Debug)]
@@ -17,6 +17,20 @@ pub(crate) struct Listing {
 }
 
 impl Cache {
+    /// The first keys in key order, and how many there are. Without any tags the filter alone says which.
+    pub(crate) async fn first_keys(
+        &self,
+        filter: Filter<'_>,
+        tagged: Tagged<'_>,
+        keys_max: usize,
+        deadline: Deadline,
+    ) -> Result<FirstKeys, Failure> {
+        match tagged.tags {
+            [] => self.dispatcher.first_keys(filter, keys_max, deadline).await,
+            _ => self.dispatcher.tagged_keys(filter, tagged, keys_max, deadline).await,
+        }
+    }
+
     /// Lists `count` records after the first `skipped` ones; with a tag, of those that carry it. Every node sorts as many keys as both;
     /// what is listed is then read key by key.
     pub(crate) async fn list(
@@ -26,14 +40,8 @@ impl Cache {
         (skipped, count): (usize, usize),
         deadline: Deadline,
     ) -> Result<Listing, Failure> {
-        let keys_max = skipped + count;
-        let first = match tag {
-            None => self.dispatcher.first_keys(filter, keys_max, deadline).await?,
-            Some(tag) => {
-                let tagged = Tagged { tags: &[tag], is_union: false };
-                self.dispatcher.tagged_keys(filter, tagged, keys_max, deadline).await?
-            }
-        };
+        let tagged = Tagged { tags: tag.as_slice(), is_union: false };
+        let first = self.first_keys(filter, tagged, skipped + count, deadline).await?;
         let keys = first.keys.get(skipped..).unwrap_or_default();
         let backend = Some(filter.backend);
         let ops: Vec<One<'_>> = keys.iter().map(|key| One { key, backend, action: Action::Peek }).collect();

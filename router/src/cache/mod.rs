@@ -10,11 +10,12 @@
 //! request, and outcomes where they lie in the nodes' answers, so that nothing is collected on the way. Knows no HTTP, no JSON and no other
 //! protocol of clients; a test keeps it so (`model/tests`).
 //!
-//! Reading order: `operations` (what a front gives and takes) → `service` → `namespace` → `claims` → `listing`, `walk`, `removal`, `change` → `figures`, `room`,
-//! `evictions` → `identify` and `admission` (who may what) → `charge` and `spending` (how much) → `dispatch` (nodes) → `view` (what is known
-//! of the cluster) → `failure`.
+//! Reading order: `operations` (what a front gives and takes) → `service` → `namespace` → `claims` → `listing`, `walk`, `removal`, `change`,
+//! `pubsub` → `figures`, `survey`, `audit`, `room`, `evictions` → `identify` and `admission` (who may what) → `charge` and `spending` (how much)
+//! → `dispatch` (nodes) → `view` (what is known of the cluster) → `failure`.
 
 mod admission;
+mod audit;
 mod change;
 mod charge;
 mod claims;
@@ -26,10 +27,12 @@ mod identify;
 mod listing;
 mod namespace;
 mod operations;
+mod pubsub;
 mod removal;
 mod room;
 mod service;
 mod spending;
+mod survey;
 #[cfg(test)]
 mod tests;
 mod view;
@@ -45,12 +48,11 @@ pub use admission::{Authentication, Secret};
 pub(crate) use claims::Loading;
 #[cfg(test)]
 pub(crate) use dispatch::twin;
-pub(crate) use dispatch::{
-    Afterwards, Counters, Coverage, Dispatcher, Entry, Feed, Filter, Nodes, Page, PageRequest, Reads, Tagged,
-};
+pub(crate) use dispatch::{Afterwards, Counters, Coverage, Entry, Filter, Page, PageRequest, Reads, Tagged};
 pub(crate) use evictions::{Evicted, Evictions};
 pub(crate) use failure::{Applied, Failure, Reason};
 pub(crate) use operations::{Access, Held, Item, One, Operation, Operations, Outcome, Sink, Subject, held};
+pub(crate) use pubsub::Feed;
 pub(crate) use removal::Removed;
 pub(crate) use service::{Cache, Call};
 pub(crate) use spending::{Standing, network_of};

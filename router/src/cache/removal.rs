@@ -57,7 +57,7 @@ impl Cache {
         deadline: Deadline,
     ) -> Result<Removed, Failure> {
         let figures_deadline = Deadline::after(FIGURES_WAIT).earlier(deadline);
-        let figures = self.dispatcher.node_stats(Some(filter.namespace), figures_deadline);
+        let figures = self.node_stats(Some(filter.namespace), figures_deadline);
         let (before, cleared) = join(figures, self.dispatcher.remove_all(filter, caller, afterwards, deadline)).await;
         let cleared = cleared?;
         let (count, is_done) = (cleared.total.count, cleared.is_done());

@@ -3,23 +3,24 @@
 use std::sync::Arc;
 
 use ringhold_model::{
-    NamespaceId,
+    NamespaceId, RouterId,
     wire::{self, Action, Condition, Conflict, Fault},
 };
-use ringhold_rpc::Deadline;
+use ringhold_rpc::{Callers, Deadline};
 
 use super::{
     Failure, Reason,
     admission::{Admission, Caller},
-    dispatch::{Coverage, Dispatcher, Reads, Scope},
+    dispatch::{Counters, Coverage, Dispatcher, Nodes, Reads, Scope},
     operations::{Access, Held, Item, One, Operations, Outcome, Selected, Sink, held},
+    view::ViewCell,
 };
 
 /// How often a namespace is looked for anew within one request. Each time somebody removed it in between.
 const RENEWALS_MAX: usize = 3;
 
-/// The cache. One a worker thread.
-#[derive(Debug)]
+/// The cache. One a worker thread; its fronts have clones.
+#[derive(Clone, Debug)]
 pub(crate) struct Cache {
     pub(super) dispatcher: Arc<Dispatcher>,
     pub(super) admission: Arc<Admission>,
@@ -39,9 +40,15 @@ pub(crate) struct Call<'c> {
 }
 
 impl Cache {
-    /// The cache of the worker that has `dispatcher`.
-    pub(crate) fn new(dispatcher: Arc<Dispatcher>, admission: Arc<Admission>) -> Self {
-        Self { dispatcher, admission }
+    /// The cache of a worker, with its own connections to the nodes, and operation ids under `router`, a random number.
+    pub(crate) fn new(
+        view: ViewCell,
+        callers: Callers,
+        router: RouterId,
+        counters: Counters,
+        admission: Arc<Admission>,
+    ) -> Self {
+        Self { dispatcher: Arc::new(Dispatcher::new(view, Nodes::new(callers), router, counters)), admission }
     }
 
     /// Does operations and tells what became of each. A namespace that is not there is made when one of them stores something. Answers

@@ -17,7 +17,7 @@ use super::{
 const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
 fn cache(twin: &Twin, authentication: Option<&Authentication>) -> Cache {
-    Cache::new(twin.dispatcher.clone(), Arc::new(Admission::new(authentication, 0, Duration::ZERO)))
+    Cache { admission: Arc::new(Admission::new(authentication, 0, Duration::ZERO)), ..twin.cache() }
 }
 
 async fn run(cache: &Cache, caller: &Caller, namespace: &str, ops: &dyn Operations) -> Vec<(usize, Held)> {

@@ -10,10 +10,7 @@ use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 
 use super::{clients::Clients, pubsub::Hub, settable::Settable};
-use crate::{
-    api::Shared,
-    cache::{Cache, Dispatcher},
-};
+use crate::{api::Shared, cache::Cache};
 
 /// The version of Redis whose commands and words these are. Clients choose what they send by it.
 pub(super) const VERSION: &str = "7.2.4";
@@ -22,7 +19,6 @@ pub(super) const VERSION: &str = "7.2.4";
 #[derive(Debug)]
 pub(crate) struct Redis {
     pub(super) cache: Cache,
-    pub(super) dispatcher: Arc<Dispatcher>,
     pub(super) shared: Arc<Shared>,
     pub(super) common: Arc<Common>,
     /// Who has subscribed to what.
@@ -58,14 +54,8 @@ impl Redis {
         }
     }
 
-    /// The front of the worker that has `dispatcher`.
-    pub(crate) fn new(shared: Arc<Shared>, dispatcher: Arc<Dispatcher>, common: Arc<Common>) -> Self {
-        Self {
-            cache: Cache::new(dispatcher.clone(), shared.admission.clone()),
-            dispatcher,
-            shared,
-            common,
-            hub: Arc::default(),
-        }
+    /// The front of the worker that has `cache`.
+    pub(crate) fn new(shared: Arc<Shared>, cache: Cache, common: Arc<Common>) -> Self {
+        Self { cache, shared, common, hub: Arc::default() }
     }
 }

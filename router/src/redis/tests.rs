@@ -12,7 +12,7 @@ use crate::{
 
 /// Has a client say something, all at once, and hears all that comes back.
 async fn told(twin: &Twin, said: &str) -> String {
-    exchange(&redis_front(&twin.view, &twin.dispatcher), said).await
+    exchange(&redis_front(&twin.view, &twin.cache()), said).await
 }
 
 /// What a value of Redis' clients comes to.

@@ -134,7 +134,7 @@ async fn access_patterns(
     let backend = core.backend(ask.query.backend, ask.deadline, CallKind::Read).await?;
     let namespace = core.namespace(&ask.head.headers, ask.deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
     let request = AnalyticsRequest { namespace, backend, hot_keys_max: 0 };
-    let history = core.dispatcher.history(&request, ask.deadline);
+    let history = core.cache.history(&request, ask.deadline);
     let (used, ends) = join(usage_of(&core, &ask, namespace, backend, 0), history).await;
     let (mut usage, coverage) = used?;
     usage.prefixes.truncate(ask.query.limit as usize);
@@ -158,7 +158,7 @@ async fn ttl(core: Arc<Core>, ask: Ask<Nothing, OfBackend>) -> Result<Covered<Tt
 async fn backends(core: Arc<Core>, ask: Ask) -> Result<Covered<BackendsResponse>, ApiError> {
     let deadline = ask.deadline;
     let namespace = core.namespace(&ask.head.headers, deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
-    let nodes = core.dispatcher.node_stats(Some(namespace), deadline).await;
+    let nodes = core.cache.node_stats(Some(namespace), deadline).await;
     let mut coverage = contributed(core.cache.contributors(&nodes))?;
     let mut rows = Vec::new();
     for &backend in Backend::ALL {
@@ -190,7 +190,7 @@ async fn usage_of<Q>(
     hot_keys_max: u32,
 ) -> Result<(Usage, Coverage), ApiError> {
     let request = AnalyticsRequest { namespace, backend, hot_keys_max };
-    let nodes = core.dispatcher.node_usage(&request, ask.deadline).await;
+    let nodes = core.cache.node_usage(&request, ask.deadline).await;
     let coverage = contributed(core.cache.contributors(&nodes))?;
     let mut usage = Usage::default();
     nodes.iter().filter_map(|(_, told)| told.as_ref()).for_each(|told| usage.add(told));
@@ -201,7 +201,7 @@ async fn surveyed<Q>(core: &Core, ask: &Ask<Nothing, Q>, backend: Backend) -> Re
     let namespace = core.namespace(&ask.head.headers, ask.deadline, CallKind::Read).await?;
     let Some(namespace) = namespace else { return Ok((Survey::default(), core.whole())) };
     let filter = Filter { namespace, backend, pattern: None };
-    let surveyed = core.dispatcher.survey(filter, ask.deadline).await;
+    let surveyed = core.cache.survey(filter, ask.deadline).await;
     let surveyed = surveyed.map_err(|failure| core.error(&failure, CallKind::Read))?;
     Ok((surveyed.survey, surveyed.coverage))
 }

@@ -17,15 +17,15 @@ const NODES_WAIT: Duration = Duration::from_millis(1_000);
 /// Asks every node for its figures and fills, and the leader for the leases; tells who answered.
 pub(super) async fn gather(core: &Core) -> (NodeReports, Coverage) {
     let deadline = Deadline::after(NODES_WAIT);
-    let dispatcher = &core.dispatcher;
+    let cache = &core.cache;
     let asked = join4(
-        dispatcher.node_stats(None, deadline),
-        dispatcher.progress(deadline),
-        dispatcher.releases(deadline),
-        dispatcher.leases(deadline),
+        cache.node_stats(None, deadline),
+        cache.progress(deadline),
+        cache.releases(deadline),
+        cache.leases(deadline),
     );
     let (stats, progress, releases, leases) = asked.await;
-    let coverage = shown(&core.cache.contributors(&stats));
+    let coverage = shown(&cache.contributors(&stats));
     let mut nodes: BTreeMap<NodeId, NodeReport> = BTreeMap::new();
     for (node, stats) in stats {
         nodes.entry(node).or_default().holdings = stats.as_ref().map(Holdings::from);

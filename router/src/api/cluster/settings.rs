@@ -73,7 +73,7 @@ async fn patch(core: Arc<Core>, ask: Ask<ClusterSettingsPatch>) -> Result<Covere
     }
     core.await_view(deadline, CallKind::Write).await?;
     let (index, _) = core.propose(ask.audited(Command::PatchSettings { patch }), deadline).await?;
-    let coverage = shown(&core.dispatcher.barrier(index, deadline).await);
+    let coverage = shown(&core.cache.barrier(index, deadline).await);
     let settings = &core.shared.view.load_full().state.settings;
     Ok(Covered(SettingsChangeResponse::new(settings, index), coverage))
 }

@@ -26,8 +26,8 @@ const LOOK_AFTER: Duration = Duration::from_millis(100);
 pub(crate) struct Dispatcher {
     pub(crate) view: ViewCell,
     pub(crate) nodes: Nodes,
-    pub(super) router: RouterId,
-    pub(super) window: OpWindow,
+    pub(crate) router: RouterId,
+    pub(crate) window: OpWindow,
     pub(super) proposals: Proposals,
     pub(super) budget: Budget,
     pub(super) counters: Counters,

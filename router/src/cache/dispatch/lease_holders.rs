@@ -20,18 +20,18 @@ const AGAIN_AFTER: Duration = Duration::from_millis(50);
 
 /// What the lease holders said.
 #[derive(Debug)]
-pub(super) struct Told<T> {
+pub(crate) struct Told<T> {
     /// Of each that answered.
-    pub(super) answers: Vec<T>,
+    pub(crate) answers: Vec<T>,
     /// Those that may hold a lease and did not answer in time.
-    pub(super) missing: BTreeSet<NodeId>,
+    pub(crate) missing: BTreeSet<NodeId>,
 }
 
 type Asking<'f> = Pin<Box<dyn Future<Output = Option<LeasesReply>> + Send + 'f>>;
 
 impl Dispatcher {
     /// Asks `nodes` until each has answered, or holds no lease; `ask` answers `None` where another attempt is due.
-    pub(super) async fn ask_lease_holders<T, F>(
+    pub(crate) async fn ask_lease_holders<T, F>(
         &self,
         nodes: impl IntoIterator<Item = NodeId>,
         ask: impl Fn(NodeId) -> F,

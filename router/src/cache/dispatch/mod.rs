@@ -1,12 +1,12 @@
 //! From operations to nodes and back: plan by owner, fan out, plan again where the layout moved on, put in order.
 //!
-//! Every wait is bounded by the request's deadline. Retries happen here and nowhere else.
+//! Every wait is bounded by the request's deadline. Retries happen here and nowhere else. Only the cache sees a dispatcher, no front does.
 //!
 //! Reading order: `dispatcher` -> `first` (nearly every request) with `batch` and `reply` -> `run` (everything else that can happen to an
 //! operation), with its decisions in `pending`, `plan` and `verdict` and its knowledge in `health`, `latency` and `budget` -> `fan_out`,
-//! `scan`, `survey` -> `figures` -> `claims` -> `propose`, `lease_holders`, `clear`.
+//! `scan` -> `ask` -> `claims` -> `propose`, `lease_holders`, `clear`.
 
-mod audit;
+mod ask;
 mod batch;
 mod budget;
 mod catch_up;
@@ -16,7 +16,6 @@ mod counters;
 mod coverage;
 mod dispatcher;
 mod fan_out;
-mod figures;
 mod first;
 mod flight;
 mod health;
@@ -27,23 +26,21 @@ mod op_window;
 mod pending;
 mod plan;
 mod propose;
-mod pubsub;
 mod reply;
 mod run;
 mod scan;
-mod survey;
 #[cfg(test)]
 mod tests;
 #[cfg(test)]
 pub(crate) mod twin;
 mod verdict;
 
+pub(crate) use ask::Told;
 pub(crate) use clear::Afterwards;
 pub(crate) use counters::Counters;
 pub(crate) use coverage::Coverage;
 pub(crate) use dispatcher::{Dispatcher, Scope};
-pub(crate) use fan_out::Filter;
+pub(crate) use fan_out::{Filter, Part};
 pub(crate) use nodes::Nodes;
 pub(crate) use pending::Reads;
-pub(crate) use pubsub::Feed;
-pub(crate) use scan::{Entry, Page, PageRequest, Tagged};
+pub(crate) use scan::{Entry, FirstKeys, Page, PageRequest, Tagged, Total};

@@ -26,7 +26,7 @@ impl OpWindow {
     }
 
     /// Opens `count` consecutive ids; none for reads, which hold up nobody.
-    pub(super) fn open(&self, count: usize) -> OpenIds<'_> {
+    pub(crate) fn open(&self, count: usize) -> OpenIds<'_> {
         if count == 0 {
             return OpenIds { window: self, first: 0, count };
         }

@@ -117,7 +117,8 @@ impl Dispatcher {
         Coverage { nodes_total: view.active_nodes().count(), ranges_total: view.ranges(), ranges_done, missing }
     }
 
-    pub(super) async fn acts_by(&self, node: NodeId, index: u64, deadline: Deadline) -> Option<()> {
+    /// Waits a moment until a node acts by the change at `index`; `None`: it did not say so.
+    pub(crate) async fn acts_by(&self, node: NodeId, index: u64, deadline: Deadline) -> Option<()> {
         let deadline = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
         let request = BarrierRequest { index, timeout_ms: deadline.timeout_ms() };
         let control = self.nodes.control(&self.view.load_full(), node).ok()?;

@@ -105,28 +105,6 @@ impl Dispatcher {
         Ok(Page { entries, next_hash, coverage: gathered.coverage })
     }
 
-    /// A page that is as long as was asked, unless the walk is over: pages are put together until it is.
-    ///
-    /// Near one place of the hash space one node may hold most ranges, so that even shares give short pages; and nodes look for one only
-    /// for a moment. Where little matches that may take longer than there is time: then the page goes out as it is.
-    pub(crate) async fn whole_page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
-        let patience = Deadline::after(deadline.remaining() / 2);
-        let mut whole = self.page(request, deadline).await?;
-        while let Some(from_hash) = whole.next_hash
-            && whole.entries.len() < request.records_max
-            && !patience.has_passed()
-        {
-            let records_max = request.records_max - whole.entries.len();
-            let more = self.page(PageRequest { from_hash, records_max, ..request }, deadline).await;
-            // The next page will tell the reason, if it is still there.
-            let Ok(more) = more else { break };
-            whole.entries.extend(more.entries);
-            whole.next_hash = more.next_hash;
-            whole.coverage.join(&more.coverage);
-        }
-        Ok(whole)
-    }
-
     /// How many records to ask of each node that holds ranges for a page: its even share and some slack.
     fn page_share(&self, records_max: usize) -> u32 {
         let nodes = self.view.load().holders().max(1);

@@ -27,7 +27,7 @@ use super::{
     pending::Reads,
 };
 use crate::cache::{
-    Access, Held, Operation, Subject, held,
+    Access, Admission, Cache, Held, Operation, Subject, held,
     view::{View, ViewCell},
 };
 
@@ -154,6 +154,11 @@ impl Twin {
         let mut twin = Self { network, view, dispatcher, counters, actors, serving };
         (1..=NODES).for_each(|node| twin.boot(node));
         twin
+    }
+
+    /// The cache over these nodes, open to all.
+    pub(crate) fn cache(&self) -> Cache {
+        Cache { dispatcher: self.dispatcher.clone(), admission: Arc::new(Admission::new(None, 0, Duration::ZERO)) }
     }
 
     fn boot(&mut self, node: u64) {

@@ -51,7 +51,7 @@ pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
 }
 
 async fn figures(cx: &Context<'_>) -> Figures {
-    let nodes = cx.front.dispatcher.node_stats(None, Deadline::after(FIGURES_WAIT).earlier(cx.deadline)).await;
+    let nodes = cx.front.cache.node_stats(None, Deadline::after(FIGURES_WAIT).earlier(cx.deadline)).await;
     let view = cx.front.shared.view.load();
     let is_seen = |space: &&SpaceStats| {
         let name = view.state.namespaces.get(&space.namespace).map(|namespace| &namespace.name[..]);

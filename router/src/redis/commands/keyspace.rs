@@ -110,7 +110,7 @@ pub(in crate::redis) async fn all(cx: &Context<'_>, glob: &[u8]) -> Result<Vec<V
     while let (Some(filter), Some(from)) = (filter, from_hash) {
         // Each page has the time of a command.
         let request = PageRequest { filter, from_hash: from, records_max: PAGE_KEYS, content: ScanContent::Info };
-        let page = cx.cache.page(request, deadline()).await?;
+        let page = cx.cache.complete_page(request, deadline()).await?;
         let found = page.entries.iter().filter_map(|entry| matching(entry, glob));
         keys.extend(found.inspect(|key| bytes += key.len()));
         if bytes > ANSWER_BYTES_MAX {
@@ -145,7 +145,7 @@ async fn random(cx: &Context<'_>) -> Result<Option<Vec<u8>>, Refusal> {
         let mut from_hash = Some(start);
         while let Some(from) = from_hash {
             let request = PageRequest { filter, from_hash: from, records_max: 1, content: ScanContent::Info };
-            let page = cx.cache.page(request, cx.deadline).await?;
+            let page = cx.cache.complete_page(request, cx.deadline).await?;
             if let Some(entry) = page.entries.first() {
                 return Ok(Some(key_bytes(entry.key()).into_owned()));
             }
@@ -226,7 +226,7 @@ async fn page(
     let (mut entries, mut from_hash) = (Vec::new(), cursor << CURSOR_SHIFT);
     loop {
         let request = PageRequest { filter, from_hash, records_max: count, content: ScanContent::Info };
-        let page = cache.page(request, deadline).await?;
+        let page = cache.complete_page(request, deadline).await?;
         entries.extend(page.entries);
         match page.next_hash {
             None => return Ok((entries, 0)),

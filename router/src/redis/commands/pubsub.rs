@@ -45,7 +45,7 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
             cx.session.caller.check_key(&key_text(channel))?;
             let message =
                 Message { namespace: space(cx).into(), channel: (&channel[..]).into(), payload: (&payload[..]).into() };
-            let receivers = cx.front.dispatcher.publish(message, cx.deadline).await?;
+            let receivers = cx.front.cache.publish(message, cx.deadline).await?;
             reply.integer(receivers as i64);
             Ok(())
         }
@@ -133,7 +133,7 @@ async fn survey(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(
     let part = args[0].to_ascii_lowercase();
     let mut topics: BTreeMap<Topic, u64> = BTreeMap::new();
     if matches!(&part[..], b"channels" | b"numsub" | b"numpat") {
-        for (topic, clients) in cx.front.dispatcher.topics(cx.deadline).await? {
+        for (topic, clients) in cx.front.cache.topics(cx.deadline).await? {
             if topic.namespace == space(cx) {
                 *topics.entry(topic).or_default() += clients;
             }

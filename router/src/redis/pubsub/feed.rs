@@ -20,7 +20,7 @@ impl Redis {
                 self.hub.changed.notified().await;
             }
             let (topics, change) = self.hub.all();
-            let feed = match self.dispatcher.open_feed(topics, Deadline::after(CHANGE_WAIT)).await {
+            let feed = match self.cache.open_feed(topics, Deadline::after(CHANGE_WAIT)).await {
                 Ok(feed) => feed,
                 Err(failure) => {
                     // Who subscribes waits for as long as it likes.
@@ -49,7 +49,7 @@ impl Redis {
     async fn hear(&self, feed: &crate::cache::Feed) -> Result<(), Failure> {
         let mut next = 0;
         while !self.hub.is_idle() {
-            self.dispatcher.listen(feed, &mut next, |message| self.hub.deliver(message)).await?;
+            self.cache.listen(feed, &mut next, |message| self.hub.deliver(message)).await?;
         }
         Ok(())
     }
@@ -59,7 +59,7 @@ impl Redis {
         loop {
             self.hub.changed.notified().await;
             let (topics, change) = self.hub.changes();
-            self.dispatcher.change_feed(feed, (false, topics), Deadline::after(CHANGE_WAIT)).await?;
+            self.cache.change_feed(feed, (false, topics), Deadline::after(CHANGE_WAIT)).await?;
             self.hub.confirm(change);
         }
     }

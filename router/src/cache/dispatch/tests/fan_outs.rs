@@ -146,7 +146,7 @@ async fn a_page_that_is_looked_for_too_long_goes_out_as_it_is() {
     }
     let request = PageRequest { filter: FILTER, from_hash: 0, records_max: 10, content: ScanContent::Info };
     let deadline = soon();
-    let page = twin.dispatcher.whole_page(request, deadline).await.unwrap();
+    let page = twin.cache().whole_page(request, deadline).await.unwrap();
     assert_eq!((page.entries.len(), page.next_hash), (0, Some(25 << 56)));
     assert!(deadline.remaining() >= Duration::from_millis(2_400), "there is time to answer");
 }

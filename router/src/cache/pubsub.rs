@@ -12,8 +12,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use super::dispatcher::Dispatcher;
-use crate::cache::{Failure, Reason};
+use super::{Cache, Failure, Reason};
 
 /// One attempt to give a message to a node.
 const ATTEMPT_WAIT: Duration = Duration::from_millis(500);
@@ -29,24 +28,29 @@ pub(crate) struct Feed {
     node: NodeId,
 }
 
-impl Dispatcher {
+impl Cache {
     /// Gives a message to all who have subscribed, through any router. Answers how many clients that is.
     pub(crate) async fn publish(&self, message: Message<'_>, deadline: Deadline) -> Result<u64, Failure> {
         self.check_pubsub()?;
-        let ids = self.window.open(1);
-        let request = &PubSubRequest::Publish { id: (self.router, ids.first), message };
+        let ids = self.dispatcher.window.open(1);
+        let request = &PubSubRequest::Publish { id: (self.dispatcher.router, ids.first), message };
         let (mut asked, mut receivers, mut has_lease) = (BTreeSet::new(), 0, false);
         loop {
-            let nodes: Vec<NodeId> = self.view.load().active_nodes().filter(|node| !asked.contains(node)).collect();
+            let nodes: Vec<NodeId> =
+                self.dispatcher.view.load().active_nodes().filter(|node| !asked.contains(node)).collect();
             if nodes.is_empty() {
                 break;
             }
             let tell = |node| async move {
                 let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
-                let frame = self.nodes.call(&self.view.load_full(), node, Method::PubSub, request, attempt).await;
+                let frame = self
+                    .dispatcher
+                    .nodes
+                    .call(&self.dispatcher.view.load_full(), node, Method::PubSub, request, attempt)
+                    .await;
                 decode::<PublishReply>(&frame.ok()?).ok()
             };
-            let told = self.ask_lease_holders(nodes.iter().copied(), tell, deadline).await;
+            let told = self.dispatcher.ask_lease_holders(nodes.iter().copied(), tell, deadline).await;
             if !told.missing.is_empty() {
                 return Err(Failure::unknown(Reason::Unavailable));
             }
@@ -55,7 +59,7 @@ impl Dispatcher {
             receivers += clients.sum::<u64>();
             asked.extend(nodes);
             let newest = told.answers.iter().map(|answer| answer.view).max().unwrap_or_default();
-            if self.view.load().index() < newest && !self.view.at_least(newest, deadline).await {
+            if self.dispatcher.view.load().index() < newest && !self.dispatcher.view.at_least(newest, deadline).await {
                 return Err(Failure::unknown(Reason::DeadlinePassed));
             }
         }
@@ -65,14 +69,14 @@ impl Dispatcher {
     /// Opens a feed at any node that serves.
     pub(crate) async fn open_feed(&self, topics: Vec<(Topic, u64)>, deadline: Deadline) -> Result<Feed, Failure> {
         self.check_pubsub()?;
-        let view = self.view.load_full();
+        let view = self.dispatcher.view.load_full();
         let nodes: Vec<NodeId> = view.active_nodes().collect();
         let start = rand::random_range(0..nodes.len().max(1));
         for node in nodes.iter().cycle().skip(start).take(nodes.len()) {
             let feed = Feed { id: rand::random(), node: *node };
             let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
             if self.change_feed(&feed, (true, topics.clone()), attempt).await.is_ok() {
-                let reached = self.barrier(view.index(), deadline).await;
+                let reached = self.dispatcher.barrier(view.index(), deadline).await;
                 return reached.missing.is_empty().then_some(feed).ok_or(Failure::not_applied(Reason::Unavailable));
             }
         }
@@ -115,13 +119,13 @@ impl Dispatcher {
     /// What clients have subscribed to, through any router, and how many have.
     pub(crate) async fn topics(&self, deadline: Deadline) -> Result<Vec<(Topic, u64)>, Failure> {
         self.check_pubsub()?;
-        let view = &self.view.load_full();
+        let view = &self.dispatcher.view.load_full();
         let ask = |node| async move {
             let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
-            let frame = self.nodes.call(view, node, Method::PubSub, &PubSubRequest::Survey, attempt).await;
+            let frame = self.dispatcher.nodes.call(view, node, Method::PubSub, &PubSubRequest::Survey, attempt).await;
             decode::<Vec<(Topic, u64)>>(&frame.ok()?).ok()
         };
-        let told = self.ask_lease_holders(view.active_nodes(), ask, deadline).await;
+        let told = self.dispatcher.ask_lease_holders(view.active_nodes(), ask, deadline).await;
         match told.missing.is_empty() {
             true => Ok(told.answers.into_iter().flatten().collect()),
             false => Err(Failure::not_applied(Reason::NoAnswer)),
@@ -129,14 +133,18 @@ impl Dispatcher {
     }
 
     async fn ask_feed(&self, feed: &Feed, request: &PubSubRequest<'_>, deadline: Deadline) -> Result<Bytes, Failure> {
-        let frame = self.nodes.call(&self.view.load_full(), feed.node, Method::PubSub, request, deadline).await;
+        let frame = self
+            .dispatcher
+            .nodes
+            .call(&self.dispatcher.view.load_full(), feed.node, Method::PubSub, request, deadline)
+            .await;
         let frame = frame.map_err(|_| over())?;
         let is_open = decode::<FeedReply<'_>>(&frame).is_ok_and(|reply| reply.is_open);
         is_open.then_some(frame).ok_or_else(over)
     }
 
     fn check_pubsub(&self) -> Result<(), Failure> {
-        if self.view.load().state.level >= FeatureLevel::NEWEST {
+        if self.dispatcher.view.load().state.level >= FeatureLevel::NEWEST {
             return Ok(());
         }
         let fault = Fault::Unsupported("publish and subscribe need all nodes to be of this release".into());

@@ -4,12 +4,7 @@ use bytes::Bytes;
 use ringhold_model::wire::{Method, Survey, SurveyReply, SurveyRequest, decode};
 use ringhold_rpc::Deadline;
 
-use super::{
-    coverage::Coverage,
-    dispatcher::Dispatcher,
-    fan_out::{Filter, Part},
-};
-use crate::cache::Failure;
+use super::{Cache, Coverage, Failure, Filter, dispatch::Part};
 
 /// Records that one node looks at for one answer; beyond them it answers by those.
 const SURVEY_RECORDS_MAX: u64 = 1_000_000;
@@ -23,7 +18,7 @@ pub(crate) struct Surveyed {
     pub(crate) coverage: Coverage,
 }
 
-impl Dispatcher {
+impl Cache {
     /// Has the primaries look at all records.
     pub(crate) async fn survey(&self, filter: Filter<'_>, deadline: Deadline) -> Result<Surveyed, Failure> {
         let ask = |selection| SurveyRequest { selection, records_max: SURVEY_RECORDS_MAX };
@@ -31,7 +26,7 @@ impl Dispatcher {
             let reply: SurveyReply = decode(frame)?;
             Ok(Part { value: reply.survey, done: reply.done, view: reply.view })
         };
-        let gathered = self.gather((Method::Survey, 0), filter, ask, read, deadline).await?;
+        let gathered = self.dispatcher.gather((Method::Survey, 0), filter, ask, read, deadline).await?;
         let mut survey = Survey::default();
         gathered.parts.iter().for_each(|part| survey.add(part));
         Ok(Surveyed { survey, coverage: gathered.coverage })
