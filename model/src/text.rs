@@ -142,6 +142,22 @@ pub fn is_compressed(bytes: &[u8]) -> bool {
     bytes.starts_with(&[0x1f, 0x8b])
 }
 
+/// Bytes as the text that they are; `None`: they are no UTF-8. For keys, on which the standard library's check spends most of its time
+/// before and after its fast part.
+#[inline(always)]
+#[expect(unsafe_code, reason = "the safe way from ASCII to text is not stable")]
+pub fn utf8(bytes: &[u8]) -> Option<&str> {
+    let all = match bytes.last_chunk() {
+        Some(last) => bytes.as_chunks().0.iter().chain([last]).fold(0, |all, word| all | u64::from_ne_bytes(*word)),
+        None => bytes.iter().fold(0, |all, byte| all | u64::from(*byte)),
+    };
+    if all & 0x8080_8080_8080_8080 != 0 {
+        return str::from_utf8(bytes).ok();
+    }
+    // SAFETY: no byte has its highest bit set, and ASCII is UTF-8.
+    Some(unsafe { str::from_utf8_unchecked(bytes) })
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -162,6 +178,18 @@ mod tests {
             units(u16::to_le_bytes, false),
             units(u16::to_be_bytes, false),
         ]
+    }
+
+    #[test]
+    fn a_byte_that_is_no_text_is_seen_at_any_place() {
+        for length in 0..40 {
+            let ascii = vec![b'a'; length];
+            assert_eq!(utf8(&ascii).map(str::len), Some(length));
+            for (at, odd) in (0..=length).flat_map(|at| [(at, &b"\x80"[..]), (at, "\u{fc}".as_bytes())]) {
+                let bytes = [&ascii[..at], odd, &ascii[at..]].concat();
+                assert_eq!(utf8(&bytes), str::from_utf8(&bytes).ok());
+            }
+        }
     }
 
     proptest! {

@@ -115,10 +115,12 @@ impl Kind {
     }
 
     /// A value of this kind as JSON text.
+    #[inline]
     pub fn to_json(self, value: &[u8]) -> Cow<'_, [u8]> {
-        if self.is_json() {
-            return value.into();
-        }
+        if self.is_json() { value.into() } else { self.quoted(value) }
+    }
+
+    fn quoted(self, value: &[u8]) -> Cow<'_, [u8]> {
         if self.is_structure() {
             return structure::to_json(self, value).into();
         }

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     config::{Backend, Strategy},
-    ids::{Epoch, NamespaceId},
+    ids::{Epoch, NamespaceId, RouterId},
     value::Kind,
 };
 
@@ -19,7 +19,7 @@ const FORESEEN_MAX: usize = 1_024;
 impl<'a> PointRequest<'a> {
     /// Reads a whole message. Bytes left over are an error.
     pub fn read(bytes: &'a [u8]) -> Result<Self, WireError> {
-        let (head, mut rest) = decode_next::<PointFrame<usize>>(bytes)?;
+        let (head, mut rest) = PointFrame::read_head(bytes)?;
         let PointFrame { view, namespace, backend, router, lowest_open, retry, any_copy, ops: count } = head;
         let mut ops = Vec::with_capacity(count.min(FORESEEN_MAX));
         for _ in 0..count {
@@ -29,6 +29,23 @@ impl<'a> PointRequest<'a> {
         }
         decode::<()>(rest)?;
         Ok(Self { view, namespace, backend, router, lowest_open, retry, any_copy, ops })
+    }
+}
+
+/// What comes before the operations: a list begins with its length.
+impl PointFrame<usize> {
+    fn read_head(bytes: &[u8]) -> Result<(Self, &[u8]), WireError> {
+        let mut parts = Parts(bytes);
+        parts.head().map_or_else(|| decode_next(bytes), |head| Ok((head, parts.0)))
+    }
+
+    /// Begins a message.
+    pub fn write(&self, out: &mut Vec<u8>) {
+        for word in [self.view, self.namespace.0, self.backend as u64, self.router.0, self.lowest_open] {
+            number(out, word);
+        }
+        out.extend_from_slice(&[self.retry.into(), self.any_copy.into()]);
+        number(out, self.ops as u64);
     }
 }
 
@@ -46,8 +63,8 @@ pub struct Glimpse {
 impl Glimpse {
     /// `None`: the bytes are no frame of one operation.
     pub fn of(bytes: &[u8]) -> Option<Self> {
-        let (head, rest) = decode_next::<PointFrame<usize>>(bytes).ok().filter(|(head, _)| head.ops == 1)?;
-        let mut parts = Parts(rest);
+        let mut parts = Parts(bytes);
+        let head = parts.head().filter(|head| head.ops == 1)?;
         let (hash, _epoch, _key) = (parts.number()?, parts.number()?, parts.bytes()?);
         Some(Self { space: (head.namespace, head.backend), hash, is_get: parts.number()? == 0 })
     }
@@ -55,6 +72,7 @@ impl Glimpse {
 
 impl<'a> PointOp<'a> {
     /// Reads one from the beginning of `bytes`, and gives what follows it.
+    #[inline]
     pub fn read(bytes: &'a [u8]) -> Result<(Self, &'a [u8]), WireError> {
         let mut parts = Parts(bytes);
         match parts.operation() {
@@ -140,6 +158,7 @@ impl PointResult<'_> {
 
 impl<'a> PointResult<'a> {
     /// Reads one from the beginning of `bytes`, and gives what follows it.
+    #[inline]
     pub fn read(bytes: &'a [u8]) -> Result<(Self, &'a [u8]), WireError> {
         let mut parts = Parts(bytes);
         match parts.result() {
@@ -150,6 +169,21 @@ impl<'a> PointResult<'a> {
 }
 
 impl<'a> Parts<'a> {
+    #[inline(always)]
+    fn head(&mut self) -> Option<PointFrame<usize>> {
+        Some(PointFrame {
+            view: self.number()?,
+            namespace: NamespaceId(self.number()?),
+            backend: self.one_of(Backend::ALL)?,
+            router: RouterId(self.number()?),
+            lowest_open: self.number()?,
+            retry: self.flag()?,
+            any_copy: self.flag()?,
+            ops: self.number()?.try_into().ok()?,
+        })
+    }
+
+    #[inline(always)]
     fn operation(&mut self) -> Option<PointOp<'a>> {
         Some(PointOp {
             hash: self.number()?,
@@ -165,9 +199,13 @@ impl<'a> Parts<'a> {
     }
 
     /// One without history and conditions.
+    #[inline(always)]
     fn record(&mut self) -> Option<NewRecord<'a>> {
         let (value, metadata) = (self.bytes()?, self.optional(Self::bytes)?);
-        let tags = (0..self.number()?).map(|_| self.text()).collect::<Option<_>>()?;
+        let mut tags = Vec::new();
+        for _ in 0..self.number()? {
+            tags.push(self.text()?);
+        }
         let data_type = self.one_of(&Kind::ALL)?;
         let strategy = self.optional(|parts| parts.one_of(Strategy::ALL))?;
         let ttl = match self.number()? {
@@ -182,6 +220,7 @@ impl<'a> Parts<'a> {
         is_plain.then(|| NewRecord { metadata, tags, strategy, ttl, ..NewRecord::new(value, data_type) })
     }
 
+    #[inline(always)]
     fn result(&mut self) -> Option<PointResult<'a>> {
         Some(match self.number()? {
             0 => PointResult::Hit(ItemRef {
@@ -216,7 +255,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        ids::{RouterId, Version},
+        ids::Version,
         wire::{Condition, Fault, History, encode},
     };
 
@@ -288,7 +327,15 @@ mod tests {
                 let mut bytes = written.split_off(6);
                 let frame = PointFrame { ops: vec![op.clone(), op.clone()], ..frame.clone() };
                 let whole = encode(&frame).unwrap();
+                let (head, _) = decode_next::<PointFrame<usize>>(&whole).unwrap();
+                let mut begun = Vec::new();
+                head.write(&mut begun);
+                prop_assert_eq!(begun, encode(&head).unwrap());
                 prop_assert_eq!(PointRequest::read(&whole), Ok(frame));
+                let mut whole = whole;
+                let place = at.index(whole.len());
+                whole[place] = byte;
+                prop_assert_eq!(PointRequest::read(&whole).ok(), decode(&whole).ok());
                 bytes.extend(b"after");
                 prop_assert_eq!(PointOp::read(&bytes), Ok((op, &b"after"[..])));
                 // Whatever else comes.

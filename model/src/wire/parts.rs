@@ -1,7 +1,10 @@
 //! What messages are made of, written and read without serde: for the few that travel most. The bytes are those that serde makes. Inlined
 //! into other crates, which call them a dozen times an item.
 
-use crate::ids::{Epoch, Version};
+use crate::{
+    ids::{Epoch, Version},
+    text,
+};
 
 /// The rest of a message. What gives `None` is left to serde.
 #[derive(Debug)]
@@ -9,45 +12,49 @@ pub struct Parts<'a>(pub &'a [u8]);
 
 impl<'a> Parts<'a> {
     /// A version.
-    #[inline]
+    #[inline(always)]
     pub fn version(&mut self) -> Option<Version> {
         Some(Version { epoch: Epoch(self.number()?), seq: self.number()? })
     }
 
     /// Takes a small number that has to come next.
-    #[inline]
+    #[inline(always)]
     pub fn is_next(&mut self, number: u8) -> Option<()> {
         (*self.0.split_off_first()? == number).then_some(())
     }
 
     /// A number.
-    #[inline]
+    #[inline(always)]
     pub fn number(&mut self) -> Option<u64> {
-        let mut value = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = *self.0.split_off_first()?;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return (shift < 63 || byte <= 1).then_some(value);
-            }
-        }
-        None
+        let (value, length) = match *self.0.first()? {
+            small @ ..0x80 => (small.into(), 1),
+            _ => read_long(self.0),
+        };
+        self.0 = self.0.get(length..)?;
+        Some(value)
+    }
+
+    /// A truth value.
+    #[inline(always)]
+    pub fn flag(&mut self) -> Option<bool> {
+        [false, true].get(usize::from(*self.0.split_off_first()?)).copied()
     }
 
     /// A text.
-    #[inline]
+    #[inline(always)]
     pub fn text(&mut self) -> Option<&'a str> {
-        std::str::from_utf8(self.bytes()?).ok()
+        text::utf8(self.bytes()?)
     }
 
     /// A byte string.
-    #[inline]
+    #[inline(always)]
     pub fn bytes(&mut self) -> Option<&'a [u8]> {
         let length = self.number()? as usize;
         self.0.split_off(..length)
     }
 
     /// What may be missing.
+    #[inline(always)]
     pub fn optional<T>(&mut self, read: impl FnOnce(&mut Self) -> Option<T>) -> Option<Option<T>> {
         match self.0.split_off_first()? {
             0 => Some(None),
@@ -57,38 +64,114 @@ impl<'a> Parts<'a> {
     }
 
     /// One of the variants of an enum that have no fields.
+    #[inline(always)]
     pub fn one_of<T: Copy>(&mut self, all: &[T]) -> Option<T> {
         all.get(self.number()? as usize).copied()
     }
 }
 
 /// Appends a byte string or a text.
-#[inline]
+#[inline(always)]
 pub fn bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     number(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
 
 /// Appends a number that may be missing.
-#[inline]
+#[inline(always)]
 pub fn optional(out: &mut Vec<u8>, value: Option<u64>) {
     out.push(u8::from(value.is_some()));
     value.into_iter().for_each(|value| number(out, value));
 }
 
 /// Appends a version.
-#[inline]
+#[inline(always)]
 pub fn version(out: &mut Vec<u8>, version: Version) {
     number(out, version.epoch.0);
     number(out, version.seq);
 }
 
 /// Appends a number: seven bits a byte, the lowest first; the highest bit says that more follow.
-#[inline]
-pub fn number(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
+#[inline(always)]
+pub fn number(out: &mut Vec<u8>, value: u64) {
+    if value < 0x80 { out.push(value as u8) } else { write_long(out, value) }
+}
+
+/// Bytes of the longest number.
+const NUMBER_BYTES_MAX: usize = 10;
+/// The bits that say that more follow, of eight bytes.
+const MORE: u64 = 0x8080_8080_8080_8080;
+
+/// Writes eight bytes at once: hashes and times are most of what is said about an item.
+fn write_long(out: &mut Vec<u8>, value: u64) {
+    let length = (value.ilog2() / 7 + 1) as usize;
+    let word = value & 0x0fff_ffff | (value & 0x00ff_ffff_f000_0000) << 4;
+    let word = word & 0x0000_3fff_0000_3fff | (word & 0x0fff_c000_0fff_c000) << 2;
+    let word = word & 0x007f_007f_007f_007f | (word & 0x3f80_3f80_3f80_3f80) << 1;
+    let more = if length > 8 { MORE } else { MORE >> (8 * (9 - length)) };
+    // The highest bit of the value is that of the ninth byte, which so says whether a tenth follows.
+    let all = u128::from(word | more) | u128::from(value >> 56 | 0x100) << 64;
+    let end = out.len() + length;
+    out.extend_from_slice(&all.to_le_bytes());
+    out.truncate(end);
+}
+
+/// The number that `bytes` begin with, and its length; `usize::MAX` where there is none.
+fn read_long(bytes: &[u8]) -> (u64, usize) {
+    let Some(&[ref low @ .., ninth, tenth]) = bytes.first_chunk::<NUMBER_BYTES_MAX>() else { return read_last(bytes) };
+    let word = u64::from_le_bytes(*low);
+    let ends = !word & MORE;
+    let word = word & (ends ^ ends.wrapping_sub(1));
+    let word = word & 0x007f_007f_007f_007f | (word & 0x7f00_7f00_7f00_7f00) >> 1;
+    let word = word & 0x0000_3fff_0000_3fff | (word & 0x3fff_0000_3fff_0000) >> 2;
+    let value = word & 0x0fff_ffff | (word & 0x0fff_ffff_0000_0000) >> 4;
+    if ends != 0 {
+        return (value, ends.trailing_zeros() as usize / 8 + 1);
     }
-    out.push(value as u8);
+    // Without a branch: half of all hashes have a tenth byte.
+    let has_tenth = ninth >> 7;
+    let top = tenth * has_tenth;
+    let length = if top > 1 { usize::MAX } else { 9 + usize::from(has_tenth) };
+    (value | u64::from(ninth & 0x7f) << 56 | u64::from(top) << 63, length)
+}
+
+/// The same at the end of a message, where no number can be too long.
+#[cold]
+fn read_last(bytes: &[u8]) -> (u64, usize) {
+    let Some(last) = bytes.iter().position(|byte| *byte < 0x80) else { return (0, usize::MAX) };
+    (bytes[..=last].iter().rev().fold(0, |value, byte| value << 7 | u64::from(byte & 0x7f)), last + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::wire::{decode_next, encode};
+
+    #[test]
+    fn numbers_of_every_length_are_written_and_read_as_serde_does() {
+        for value in (0..64).flat_map(|bit| [(1 << bit) - 1, 1 << bit, u64::MAX >> bit, 0xa5c3_9e17_5b2d_f068 >> bit]) {
+            let mut out = b"before".to_vec();
+            number(&mut out, value);
+            assert_eq!(out[6..], encode(&value).unwrap());
+            for after in [&[][..], &[0xff; 12]] {
+                let message = [&out[6..], after].concat();
+                let mut parts = Parts(&message);
+                assert_eq!((parts.number(), parts.0), (Some(value), after));
+            }
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(4_000))]
+
+        #[test]
+        fn any_bytes_are_a_number_when_serde_says_so(
+            bytes in prop::collection::vec(prop_oneof![8 => 0x80..=0xff_u8, 1 => 0..3_u8, 1 => any::<u8>()], 0..13),
+        ) {
+            let mut parts = Parts(&bytes);
+            prop_assert_eq!(parts.number().map(|number| (number, parts.0)), decode_next::<u64>(&bytes).ok());
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 use ringhold_model::{
     config::Backend,
-    wire::{Action, Method, PointFrame, PointOp, encode_onto},
+    wire::{Action, Method, PointFrame, PointOp},
 };
 use ringhold_rpc::{CallError, PendingCall};
 use tokio::time::Instant;
@@ -42,11 +42,10 @@ impl Batch<'_> {
             lowest_open: self.on.window.lowest_open(),
             retry,
             any_copy,
-            // A list begins with its length.
             ops: count,
         };
         process.data.start(Method::Point, (self.scope.deadline, Some(slow_at)), |out| {
-            encode_onto(&head, out)?;
+            head.write(out);
             ops.try_for_each(|(at, hash, is_again)| {
                 let (Some(subject), Some(action)) = (self.ops.subject(at), self.ops.action(at)) else { return Ok(()) };
                 let mut op = PointOp { hash, epoch: view.route(hash).epoch, key: subject.key, action };
