@@ -9,15 +9,16 @@ mod kind;
 mod number;
 mod read;
 mod reader;
+mod scanner;
 mod split;
 mod stamp;
 mod text;
 
 pub use compact::{DEPTH_MAX, JsonFault, compact};
 pub use kind::{JsonKind, kind};
-pub use number::{Whole, whole};
+pub use number::{Whole, whole, write_number};
 pub use read::{Unfit, items, list, members, object, utf8};
 pub use reader::{Fields, Member, Reader, Value};
 pub use split::{Format, Layout, Piece, SplitFault, Splitter};
 pub use stamp::{parse_stamp, write_stamp};
-pub use text::{unescape, write_string};
+pub use text::{as_it_stands, unescape, write_string};

@@ -1,4 +1,4 @@
-//! Whole numbers, read from JSON text exactly: no detour over floating point.
+//! Whole numbers, read from JSON text exactly, with no detour over floating point, and written.
 
 /// A JSON number as a whole number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,9 +46,46 @@ fn scaled(digits: &[u8], zeros: u32) -> Option<u64> {
     mantissa.checked_mul(10_u64.checked_pow(zeros)?)
 }
 
+/// Appends a number.
+#[inline(always)]
+pub fn write_number(out: &mut Vec<u8>, value: u64) {
+    if value < 10 { out.push(b'0' + value as u8) } else { write_digits(out, value) }
+}
+
+/// Up to eight digits are made side by side in one word, and stored at once.
+fn write_digits(out: &mut Vec<u8>, value: u64) {
+    if value >= 100_000_000 {
+        return out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
+    }
+    let fours = (value / 10_000) | (value % 10_000) << 32;
+    let hundreds = ((fours * 10_486) >> 20) & 0x0000_007f_0000_007f;
+    let digits = digits_of_pairs(hundreds | (fours - 100 * hundreds) << 16, 0x000f_000f_000f_000f);
+    let zeros = digits.trailing_zeros() / 8;
+    let end = out.len() + 8 - zeros as usize;
+    out.extend_from_slice(&((digits | 0x3030_3030_3030_3030) >> (8 * zeros)).to_le_bytes());
+    out.truncate(end);
+}
+
+/// Numbers below 100, each with two bytes for itself, as tens and ones. `places` has the low four bits of each.
+pub(super) const fn digits_of_pairs(pairs: u64, places: u64) -> u64 {
+    let tens = ((pairs * 103) >> 10) & places;
+    tens | (pairs - 10 * tens) << 8
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn numbers_are_written_as_the_standard_library_writes_them() {
+        let edges = (1..20).flat_map(|digits| [10_u64.pow(digits) - 1, 10_u64.pow(digits)]);
+        // Every number of four digits in both halves.
+        for value in (0..10_000).flat_map(|four| [four, four * 10_001]).chain(edges).chain([u64::MAX]) {
+            let mut out = b"n=".to_vec();
+            write_number(&mut out, value);
+            assert_eq!(out, format!("n={value}").as_bytes());
+        }
+    }
 
     #[test]
     fn numbers_are_read_exactly() {

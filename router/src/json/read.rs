@@ -40,7 +40,9 @@ pub fn object<'a, const N: usize>(
     names: &[&'static str; N],
     others_max: usize,
 ) -> Result<Fields<'a, N>, Unfit> {
-    whole(text, JsonKind::Object, |reader| reader.object(names, others_max))
+    let mut fields = Fields::default();
+    whole(text, JsonKind::Object, |reader| reader.object(names, others_max, &mut fields))?;
+    Ok(fields)
 }
 
 /// Reads a list: its first `items_max` items, and how many there are in all.

@@ -4,48 +4,47 @@ use std::cell::Cell;
 
 use time::{OffsetDateTime, PrimitiveDateTime, format_description::well_known::Rfc3339};
 
+use super::number::digits_of_pairs;
+
 const DAY_MS: u64 = 86_400_000;
 /// Last millisecond of the year 9999, the last that RFC 3339 can name.
 const STAMP_MS_MAX: u64 = 253_402_300_799_999;
 
 thread_local! {
-    /// The day that was written last, and its date: most times are of the same day.
-    static LAST: Cell<(u32, [u8; 10])> = const { Cell::new((0, *b"1970-01-01")) };
+    /// When the day began that was written last, and its date: most times are of the same day.
+    static LAST: Cell<(u64, [u8; 11])> = const { Cell::new((0, *b"1970-01-01T")) };
 }
 
 /// Appends the timestamp of `ms` (milliseconds since 1970), without quotes. Times after the year 9999 read as its end.
 pub fn write_stamp(out: &mut Vec<u8>, ms: u64) {
     let ms = ms.min(STAMP_MS_MAX);
-    // In 32 bits, and independent of each other: answers have three of them an item.
-    let (seconds, millis) = ((ms % DAY_MS) as u32 / 1_000, (ms % 1_000) as u32);
-    // Filled in where it stays: to copy what was just written in small pieces stalls the processor.
-    out.extend_from_slice(b"0000-00-00T00:00:00.000Z");
-    let text: &mut [u8; 24] = out.last_chunk_mut().expect("it was just appended");
-    text[..10].copy_from_slice(&date((ms / DAY_MS) as u32));
-    text[11..13].copy_from_slice(&pair(seconds / 3_600));
-    text[14..16].copy_from_slice(&pair(seconds / 60 % 60));
-    text[17..19].copy_from_slice(&pair(seconds % 60));
-    text[20..22].copy_from_slice(&pair(millis / 10));
-    text[22] = b'0' + (millis % 10) as u8;
-}
-
-/// Two digits.
-fn pair(value: u32) -> [u8; 2] {
-    (0x3030 + (value / 10 + ((value % 10) << 8)) as u16).to_le_bytes()
-}
-
-/// The date of a day counted from 1970.
-fn date(days: u32) -> [u8; 10] {
-    let (last, mut date) = LAST.get();
-    if days != last {
-        let (year, month, day) = civil(days);
-        date[..2].copy_from_slice(&pair(year / 100));
-        date[2..4].copy_from_slice(&pair(year % 100));
-        date[5..7].copy_from_slice(&pair(month));
-        date[8..].copy_from_slice(&pair(day));
-        LAST.set((days, date));
+    if ms.wrapping_sub(LAST.get().0) >= DAY_MS {
+        turn_to(ms / DAY_MS);
     }
-    date
+    let (midnight_ms, date) = LAST.get();
+    let of_day = (ms - midnight_ms) as u32;
+    let (hours, minutes, seconds) = (of_day / 3_600_000, of_day / 60_000, of_day / 1_000);
+    let millis = of_day - 1_000 * seconds;
+    // Each part in the bytes that its digits get: answers have three times an item.
+    let clock = u64::from(hours) | u64::from(minutes - 60 * hours) << 24 | u64::from(seconds - 60 * minutes) << 48;
+    let clock = digits_of_pairs(clock, 0x000f_0000_0f00_000f) | u64::from_le_bytes(*b"00:00:00");
+    let fraction = digits_of_pairs(u64::from(millis / 10), 0x0f) << 8 | u64::from(millis % 10) << 24;
+    let fraction = fraction | u64::from_le_bytes(*b".000Z\0\0\0");
+    // Filled in where it stays: to copy what was just written in small pieces stalls the processor.
+    out.extend_from_slice(&[0; 24]);
+    let text: &mut [u8; 24] = out.last_chunk_mut().expect("it was just appended");
+    text[..11].copy_from_slice(&date);
+    text[11..19].copy_from_slice(&clock.to_le_bytes());
+    text[19..].copy_from_slice(&fraction.to_le_bytes()[..5]);
+}
+
+/// Makes a day counted from 1970 the last one.
+#[cold]
+fn turn_to(days: u64) {
+    let (year, month, day) = civil(days as u32);
+    let pair = |value: u32| (digits_of_pairs(value.into(), 0x0f) as u16 | 0x3030).to_le_bytes();
+    let ([a, b], [c, d], [e, f], [g, h]) = (pair(year / 100), pair(year % 100), pair(month), pair(day));
+    LAST.set((days * DAY_MS, [a, b, c, d, b'-', e, f, b'-', g, h, b'T']));
 }
 
 /// Milliseconds since 1970 of an RFC 3339 time; one without an offset is read as UTC. `None`: not a time, or before 1970.

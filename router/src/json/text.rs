@@ -7,18 +7,27 @@ use super::compact::{JsonFault, compact};
 /// How many bytes stand in a JSON string as they are: up to a quote, a backslash or a control character.
 #[inline(always)]
 pub(super) fn plain(bytes: &[u8]) -> usize {
-    const WORD: usize = size_of::<u64>();
-    for (n, word) in bytes.as_chunks().0.iter().enumerate() {
-        let plain = plain_of_word(*word);
-        if plain < WORD {
-            return n * WORD + plain;
+    #[cfg(target_arch = "x86_64")]
+    if let Some(plain) = plain_by(bytes, |chunk| (specials(chunk) | 1 << CHUNK).trailing_zeros() as usize) {
+        return plain;
+    }
+    let by_bytes = || bytes.iter().position(|byte| matches!(byte, b'"' | b'\\' | ..0x20)).unwrap_or(bytes.len());
+    plain_by(bytes, plain_of_word).unwrap_or_else(by_bytes)
+}
+
+/// The same, so many bytes at a time; `None`: there are fewer.
+#[inline(always)]
+fn plain_by<const N: usize>(bytes: &[u8], plain_of: impl Fn([u8; N]) -> usize) -> Option<usize> {
+    let mut rest = bytes;
+    while let Some((chunk, after)) = rest.split_first_chunk() {
+        let plain = plain_of(*chunk);
+        if plain < N {
+            return Some(bytes.len() - rest.len() + plain);
         }
+        rest = after;
     }
-    match bytes.last_chunk() {
-        // Those before it are plain.
-        Some(last) => bytes.len() - WORD + plain_of_word(*last),
-        None => bytes.iter().position(|byte| matches!(byte, b'"' | b'\\' | ..0x20)).unwrap_or(bytes.len()),
-    }
+    // Those before it are plain.
+    bytes.last_chunk().map(|last| bytes.len() - N + plain_of(*last))
 }
 
 /// The same for eight bytes at once: a subtraction borrows from the highest bit of a byte that is too small, and of those after it.
@@ -31,14 +40,43 @@ fn plain_of_word(word: [u8; 8]) -> usize {
     special.trailing_zeros() as usize / 8
 }
 
-/// The text of a valid raw JSON string (with its quotes), borrowing when it holds no escape.
-#[inline]
-pub fn unescape(raw: &str) -> Result<Cow<'_, str>, JsonFault> {
-    let inner = raw.get(1..raw.len().saturating_sub(1)).unwrap_or_default();
-    if plain(inner.as_bytes()) == inner.len() || memchr::memchr(b'\\', inner.as_bytes()).is_none() {
-        return Ok(Cow::Borrowed(inner));
+/// Bytes that are looked at together.
+pub(super) const CHUNK: usize = 16;
+
+/// A bit for each byte that does not stand in a JSON string as it is, the lowest for the first.
+#[cfg(target_arch = "x86_64")]
+#[inline(always)]
+#[expect(unsafe_code, reason = "there is no safe word for vector instructions")]
+pub(super) fn specials(bytes: [u8; CHUNK]) -> u32 {
+    use std::arch::x86_64::*;
+    // SAFETY: every x86-64 has SSE2, and the load reads the sixteen bytes that are there.
+    unsafe {
+        let bytes = _mm_loadu_si128(bytes.as_ptr().cast());
+        let is = |byte: u8| _mm_cmpeq_epi8(bytes, _mm_set1_epi8(byte as i8));
+        let is_control = _mm_cmpeq_epi8(bytes, _mm_min_epu8(bytes, _mm_set1_epi8(0x1f)));
+        _mm_movemask_epi8(_mm_or_si128(is_control, _mm_or_si128(is(b'"'), is(b'\\')))) as u32
     }
-    unescape_all(raw)
+}
+
+#[cfg(not(target_arch = "x86_64"))]
+pub(super) use specials_anywhere as specials;
+
+/// The same on any processor.
+#[cfg(any(test, not(target_arch = "x86_64")))]
+pub(super) fn specials_anywhere(bytes: [u8; CHUNK]) -> u32 {
+    bytes.iter().rev().fold(0, |bits, byte| bits << 1 | u32::from(matches!(byte, b'"' | b'\\' | ..0x20)))
+}
+
+/// The text of a valid raw JSON value, if that is a string without escapes.
+#[inline]
+pub fn as_it_stands(raw: &str) -> Option<&str> {
+    let inner = raw.strip_prefix('"')?.strip_suffix('"')?;
+    (plain(inner.as_bytes()) == inner.len()).then_some(inner)
+}
+
+/// The text of a valid raw JSON string (with its quotes), borrowing when it holds no escape.
+pub fn unescape(raw: &str) -> Result<Cow<'_, str>, JsonFault> {
+    as_it_stands(raw).map_or_else(|| unescape_all(raw), |text| Ok(Cow::Borrowed(text)))
 }
 
 #[inline(never)]
@@ -96,6 +134,21 @@ mod tests {
             let raw = String::from_utf8(out).unwrap();
             prop_assert_eq!(&raw, &serde_json::to_string(&text).unwrap());
             prop_assert_eq!(unescape(&raw).unwrap(), text);
+        }
+    }
+
+    #[test]
+    fn every_special_byte_is_found_at_every_place() {
+        for length in 1..50 {
+            for (at, byte) in (0..length).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
+                let mut bytes = vec![b'a'; length];
+                bytes[at] = byte;
+                let expected = if matches!(byte, b'"' | b'\\' | ..0x20) { at } else { length };
+                assert_eq!(plain(&bytes), expected, "{byte} at {at} of {length}");
+                if let Some(chunk) = bytes.first_chunk() {
+                    assert_eq!(specials(*chunk), specials_anywhere(*chunk));
+                }
+            }
         }
     }
 

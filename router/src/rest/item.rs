@@ -179,7 +179,7 @@ fn build<'a>(
     let values = [key_value, value, data_type, ttl, backend, strategy, metadata, None, None, stale_ttl, jitter];
     let mut repeated = [false; set::FIELDS];
     repeated[..7].copy_from_slice(&all_repeated[..7]);
-    let set = set::build(Fields { whole, values, repeated, others }, location, limits, None);
+    let set = set::build(&mut Fields { whole, values, repeated, others }, location, limits, None);
     let is_raw = raw[14] == Some("true");
     let structure = Kind::ALL.into_iter().find(|kind| {
         let name = raw[15].and_then(|name| name.strip_prefix('"')?.strip_suffix('"'));

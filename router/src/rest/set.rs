@@ -95,7 +95,7 @@ pub fn parse_keyed<'a>(bytes: &'a [u8], key: Cow<'a, str>, limits: &Limits) -> R
 }
 
 fn parse_body<'a>(bytes: &'a [u8], key: Option<Cow<'a, str>>, limits: &Limits) -> Result<SetRequest<'a>, ApiError> {
-    build(body::members(bytes, &NAMES)?, &Location::BODY, limits, key)
+    build(&mut body::members(bytes, &NAMES)?, &Location::BODY, limits, key)
 }
 
 /// Reads one item of a set-batch; `None`: it is no JSON.
@@ -109,9 +109,10 @@ pub(super) fn read_item<'a>(
         let error = ApiError::invalid(fault.with_raw(reader.value()?.raw));
         return Some(Err(ItemFault { key: None, error }));
     }
-    let fields = reader.object(&NAMES, TOLD_MAX)?;
+    let mut fields = Fields::default();
+    reader.object(&NAMES, TOLD_MAX, &mut fields)?;
     let key = fields.values[0].as_ref().map(|key| key.raw);
-    Some(build(fields, location, limits, None).map_err(|error| ItemFault { key: key.and_then(key_text), error }))
+    Some(build(&mut fields, location, limits, None).map_err(|error| ItemFault { key: key.and_then(key_text), error }))
 }
 
 /// An item of a batch that does not validate. Its neighbours are not affected.
@@ -129,18 +130,20 @@ pub(super) fn key_text(raw: &str) -> Option<Cow<'_, str>> {
 }
 
 pub(super) fn build<'a>(
-    fields: Fields<'a, FIELDS>,
+    fields: &mut Fields<'a, FIELDS>,
     location: &Location<'_>,
     limits: &Limits,
     path_key: Option<Cow<'a, str>>,
 ) -> Result<SetRequest<'a>, ApiError> {
     let Fields { whole, values, repeated, others } = fields;
     let mut faults = Vec::new();
-    for (name, raw) in NAMES.iter().zip(&values).zip(repeated).filter_map(|(pair, twice)| twice.then_some(pair)) {
-        faults.push(word::repeated(raw.as_ref().map_or("null", |raw| raw.raw), location, &[name]));
+    if *repeated != [false; FIELDS] {
+        for ((name, raw), _) in NAMES.iter().zip(&*values).zip(repeated).filter(|(_, twice)| **twice) {
+            faults.push(word::repeated(raw.as_ref().map_or("null", |raw| raw.raw), location, &[name]));
+        }
     }
     let [key, value, data_type, ttl, backend, strategy, metadata, if_absent, if_version, stale_ttl, jitter] = values;
-    let raw = |value: Option<Value<'a>>| value.map(|value| value.raw);
+    let raw = |value: &Option<Value<'a>>| value.as_ref().map(|value| value.raw);
     let (has_ttl, missing) =
         (ttl.is_some(), |name| location.fault("missing", &[name], "Field required").with_raw(whole));
     let key = match path_key {
@@ -153,9 +156,10 @@ pub(super) fn build<'a>(
     let backend = chosen(raw(backend), &["backend"], location, word::backend);
     let strategy = chosen(raw(strategy), &["strategy"], location, word::strategy);
     let Metadata { text: metadata, tags } =
-        metadata.map(|value| tags::metadata(value, location, &mut faults)).unwrap_or_default();
+        metadata.take().map(|value| tags::metadata(value, location, &mut faults)).unwrap_or_default();
     let when = condition::in_body(raw(if_absent), raw(if_version), location, &mut faults);
     let value = value
+        .take()
         .ok_or_else(|| missing("value"))
         .and_then(|value| value::value(value, *data_type.as_ref().unwrap_or(&None), location));
 
@@ -167,7 +171,9 @@ pub(super) fn build<'a>(
     let value = kept(value, &mut faults);
     // An item may come back as get gave it: `expires_at` says there what `ttl` says.
     let is_told = |(name, _): &Member<'_>| has_ttl && *name == "\"expires_at\"";
-    faults.append(&mut ONE.faults(others.into_iter().filter(|other| !is_told(other)), location));
+    if !others.is_empty() {
+        faults.append(&mut ONE.faults(others.drain(..).filter(|other| !is_told(other)), location));
+    }
     let (Some(key), Some(data_type), Some(ttl), Some(backend), Some(strategy), Some(value), true) =
         (key, data_type, ttl, backend, strategy, value, faults.is_empty())
     else {
@@ -179,6 +185,7 @@ pub(super) fn build<'a>(
 }
 
 /// An optional word: left out and null both mean the default.
+#[inline(always)]
 pub(super) fn chosen<T>(
     raw: Option<&str>,
     path: &[&str],
@@ -191,6 +198,7 @@ pub(super) fn chosen<T>(
     }
 }
 
+#[inline(always)]
 pub(super) fn kept<T>(result: Result<T, FieldFault>, faults: &mut Vec<FieldFault>) -> Option<T> {
     result.map_err(|fault| faults.push(fault)).ok()
 }

@@ -8,10 +8,16 @@ use ringhold_model::{
 };
 
 use super::field::{FieldFault, Location};
-use crate::json::{JsonKind, Whole, kind, unescape, whole};
+use crate::json::{JsonKind, Whole, as_it_stands, kind, unescape, whole};
 
 /// Reads a string field.
+#[inline(always)]
 pub(super) fn string<'a>(raw: &'a str, location: &Location<'_>, path: &[&str]) -> Result<Cow<'a, str>, FieldFault> {
+    as_it_stands(raw).map_or_else(|| other_string(raw, location, path), |text| Ok(Cow::Borrowed(text)))
+}
+
+#[cold]
+fn other_string<'a>(raw: &'a str, location: &Location<'_>, path: &[&str]) -> Result<Cow<'a, str>, FieldFault> {
     if kind(raw) != JsonKind::String {
         return Err(location.fault("string_type", path, "Input should be a valid string").with_raw(raw));
     }

@@ -54,6 +54,19 @@ fn parsed(text: &str) -> Result<serde_json::Value, serde_json::Error> {
     serde_json::from_str(text)
 }
 
+#[test]
+fn escapes_are_read_wherever_a_chunk_ends() {
+    let pieces = [r"\\", r#"\""#, r"\n", r"\u00fc", r"\ud83d\ude00", r"\x", r"\", "\"", "\n"];
+    for (first, second) in pieces.iter().flat_map(|first| pieces.map(|second| (first, second))) {
+        for (before, after) in (0..36).flat_map(|before| [(before, 0), (before, 20)]) {
+            let text = format!(r#""\t{}{first}{second}{}""#, "a".repeat(before), "a".repeat(after));
+            let mut reader = Reader::new(&text);
+            let is_taken = reader.value().is_some() && reader.is_over();
+            assert_eq!(is_taken, serde_json::from_str::<&RawValue>(&text).is_ok(), "{text}");
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(2_000))]
 

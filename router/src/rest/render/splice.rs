@@ -6,7 +6,7 @@ use ringhold_model::{
     key::{is_escaped, key_bytes},
 };
 
-use crate::json::{write_stamp, write_string};
+use crate::json::{write_number, write_stamp, write_string};
 
 #[inline(always)]
 pub(super) fn raw(out: &mut Vec<u8>, text: &str) {
@@ -16,7 +16,7 @@ pub(super) fn raw(out: &mut Vec<u8>, text: &str) {
 #[inline(always)]
 pub(super) fn number(out: &mut Vec<u8>, label: &str, value: u64) {
     raw(out, label);
-    raw(out, itoa::Buffer::new().format(value));
+    write_number(out, value);
 }
 
 #[inline(always)]
