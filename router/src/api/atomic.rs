@@ -24,7 +24,7 @@ pub(super) async fn incr(core: &Core, caller: &Caller, asked: Asked<'_>) -> Resu
     let deadline = asked.deadline(core);
     rest::atomic::INCR.check_query(asked.query)?;
     let key = path_key(core, caller, asked.path, INCR_PATH)?;
-    let body = core.json_body(asked.headers, asked.body).await?;
+    let body = core.declared_body(&asked.said.body, asked.body).await?;
     let incr = rest::atomic::incr(&body, &core.options().limits)?;
     let action = Action::Increment { n: 0, by: incr.by, initial: incr.initial, record: incr.record() };
     let answer = |outcome: Outcome<'_>, _| {
@@ -39,7 +39,7 @@ pub(super) async fn getset(core: &Core, caller: &Caller, asked: Asked<'_>) -> Re
     let deadline = asked.deadline(core);
     rest::set::ITEM.check_query(asked.query)?;
     let key = path_key(core, caller, asked.path, GETSET_PATH)?;
-    let body = core.json_body(asked.headers, asked.body).await?;
+    let body = core.declared_body(&asked.said.body, asked.body).await?;
     let mut set = rest::set::parse_keyed(&body, key, &core.options().limits)?;
     core.settle_ttl(&mut set);
     let action = Action::Swap { n: 0, record: set.record() };
@@ -59,7 +59,7 @@ pub(super) async fn touch(core: &Core, caller: &Caller, asked: Asked<'_>) -> Res
     let deadline = asked.deadline(core);
     rest::atomic::TOUCH.check_query(asked.query)?;
     let key = path_key(core, caller, asked.path, TOUCH_PATH)?;
-    let body = core.json_body(asked.headers, asked.body).await?;
+    let body = core.declared_body(&asked.said.body, asked.body).await?;
     let touch = rest::atomic::touch(&body, &core.options().limits)?;
     let action = Action::Touch { n: 0, ttl: touch.ttl, when: Vec::new() };
     let answer = |outcome: Outcome<'_>, _| match outcome {

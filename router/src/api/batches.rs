@@ -25,7 +25,7 @@ use crate::{
 /// Stores a list of items.
 pub(super) async fn set_batch(core: &Core, caller: &Caller, asked: Asked<'_>) -> Result<Reply, ApiError> {
     rest::set::ITEM.check_query(asked.query)?;
-    let body = core.json_body(asked.headers, asked.body).await?;
+    let body = core.declared_body(&asked.said.body, asked.body).await?;
     let mut items = rest::batch::parse_set(&body, &core.options().limits)?;
     items.iter_mut().flatten().for_each(|set| core.settle_ttl(set));
     store(core, caller, asked.said.namespace()?, &items).await
@@ -59,7 +59,7 @@ pub(super) async fn store(
 pub(super) async fn get_batch(core: &Core, caller: &Caller, asked: Asked<'_>) -> Result<Reply, ApiError> {
     let deadline = asked.deadline(core);
     let query = core.read_query(asked.query)?;
-    let body = core.json_body(asked.headers, asked.body).await?;
+    let body = core.declared_body(&asked.said.body, asked.body).await?;
     let keys = rest::batch::parse_get(&body, &core.options().limits)?;
     let (mut told, mut place_and_time) = (Told::new(&keys), None);
     let mut tell = |at: usize, outcome: Outcome<'_>, loader: Loader| {
@@ -91,7 +91,7 @@ pub(super) async fn get_batch(core: &Core, caller: &Caller, asked: Asked<'_>) ->
 pub(super) async fn delete_batch(core: &Core, caller: &Caller, asked: Asked<'_>) -> Result<Reply, ApiError> {
     let deadline = asked.deadline(core);
     let backend = rest::query::backend_of(asked.query, &rest::query::DELETE)?.backend;
-    let body = core.json_body(asked.headers, asked.body).await?;
+    let body = core.declared_body(&asked.said.body, asked.body).await?;
     let keys = rest::batch::parse_get(&body, &core.options().limits)?;
     let mut told = Told::new(&keys);
     let mut tell = |at: usize, outcome: Outcome<'_>| {

@@ -143,11 +143,16 @@ impl Core {
 
     /// Reads a JSON body; one that is declared as something else is refused, unless it is empty: clients call that a form.
     pub(super) async fn json_body(&self, headers: &HeaderMap, body: &mut Coming<'_>) -> Result<Bytes, ApiError> {
+        self.declared_body(&Declared::of(headers), body).await
+    }
+
+    /// The same, by what the headers said.
+    pub(super) async fn declared_body(&self, declared: &Declared, body: &mut Coming<'_>) -> Result<Bytes, ApiError> {
         let options = self.options();
-        if let Err(error) = rest::check_content_type(headers.get(CONTENT_TYPE).map(http::HeaderValue::as_bytes)) {
-            return read_body(body, 0, &options.patience).await.map_err(|_| error);
+        if let Err(error) = &declared.json {
+            return read_body(body, 0, &options.patience).await.map_err(|_| error.clone());
         }
-        check_coding(headers)?;
+        declared.coding.clone()?;
         read_body(body, options.limits.body_bytes, &options.patience).await
     }
 
@@ -221,6 +226,19 @@ impl Core {
 /// The coverage of an answer that is nothing without the nodes; refused if none of them contributed.
 pub(super) fn contributed(coverage: Coverage) -> Result<Coverage, ApiError> {
     if coverage.nodes_done() == 0 { Err(ApiError::unavailable(NOBODY, CallKind::Read)) } else { Ok(coverage) }
+}
+
+/// Whether a body is what is taken, as far as the headers say.
+pub(super) struct Declared {
+    json: Result<(), ApiError>,
+    coding: Result<(), ApiError>,
+}
+
+impl Declared {
+    pub(super) fn of(headers: &HeaderMap) -> Self {
+        let json = rest::check_content_type(headers.get(CONTENT_TYPE).map(http::HeaderValue::as_bytes));
+        Self { json, coding: check_coding(headers) }
+    }
 }
 
 /// Refuses a body that is compressed: what it would grow to is not known before it is there.

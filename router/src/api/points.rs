@@ -40,7 +40,7 @@ const DELETE_PATH: &str = "/api/cache/delete/";
 pub(super) async fn set(core: &Core, caller: &Caller, asked: Asked<'_>) -> Result<Reply, ApiError> {
     let deadline = asked.deadline(core);
     let keeps_ttl = rest::query::keeps_ttl(asked.query)?;
-    let body = core.json_body(asked.headers, asked.body).await?;
+    let body = core.declared_body(&asked.said.body, asked.body).await?;
     let mut set = rest::set::parse(&body, &core.options().limits)?;
     core.settle_ttl(&mut set);
     match keeps_ttl {

@@ -5,7 +5,7 @@ use http::{HeaderMap, HeaderValue, Method, uri::Authority};
 use ringhold_model::wire::Condition;
 
 use super::{
-    core::{Core, namespace_name},
+    core::{Core, Declared, namespace_name},
     credential::credential,
     site::{check_host, check_site},
 };
@@ -21,6 +21,7 @@ pub(crate) struct Said {
     /// Whether pages and names of hosts allow the call at all.
     pub(super) welcome: Result<(), ApiError>,
     pub(super) credential: Option<String>,
+    pub(super) body: Declared,
     namespace: Result<String, ApiError>,
     conditions: Result<Vec<Condition>, ApiError>,
 }
@@ -32,6 +33,7 @@ impl Said {
             id: RequestIds::given(headers).cloned(),
             welcome: check_site(core, method, headers).and_then(|()| check_host(core, target, headers)),
             credential: credential(headers).map(str::to_owned),
+            body: Declared::of(headers),
             namespace: namespace_name(headers).map(str::to_owned),
             conditions: condition::in_headers(headers),
         }

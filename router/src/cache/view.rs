@@ -68,7 +68,7 @@ pub(crate) struct View {
     /// Its API keys.
     pub(crate) keys: Arc<Keys>,
     routes: Vec<Route>,
-    namespaces: HashMap<String, NamespaceId>,
+    namespaces: BTreeMap<String, NamespaceId>,
     /// How many nodes are primary of some range.
     holders: usize,
     /// Operations a second of the namespaces that have a quota of them.

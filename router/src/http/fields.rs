@@ -16,9 +16,12 @@ impl Fields for HeaderMap {
 
 /// The lines of a head of HTTP/1.1.
 impl Fields for Vec<u8> {
+    // So that names are copied as the constants that they are.
+    #[inline(always)]
     fn put(&mut self, name: HeaderName, value: &[u8]) {
-        for part in [name.as_str().as_bytes(), b": ", value, b"\r\n"] {
-            self.extend_from_slice(part);
-        }
+        self.extend_from_slice(name.as_str().as_bytes());
+        self.extend_from_slice(b": ");
+        self.extend_from_slice(value);
+        self.extend_from_slice(b"\r\n");
     }
 }

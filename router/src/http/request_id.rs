@@ -12,7 +12,8 @@ const BYTES_MAX: usize = 128;
 /// Hands out names: a random prefix of the worker and a count.
 #[derive(Debug)]
 pub(crate) struct RequestIds {
-    prefix: u64,
+    /// With room for the count.
+    prefix: [u8; 24],
     next: AtomicU64,
 }
 
@@ -43,7 +44,9 @@ impl RequestTag {
 impl RequestIds {
     /// `prefix` is a random number.
     pub(crate) fn new(prefix: u64) -> Self {
-        Self { prefix, next: AtomicU64::new(0) }
+        let mut text = [b'0'; 24];
+        hex(prefix, &mut text[..16]);
+        Self { prefix: text, next: AtomicU64::new(0) }
     }
 
     /// The caller's name, if it is 1 to 128 characters of `[A-Za-z0-9._:/+=-]`.
@@ -58,8 +61,7 @@ impl RequestIds {
 
     fn fresh(&self) -> RequestTag {
         let n = self.next.fetch_add(1, Ordering::Relaxed);
-        let mut text = [b'0'; 24];
-        hex(self.prefix, &mut text[..16]);
+        let mut text = self.prefix;
         hex(n, &mut text[16..]);
         RequestTag::Made(text)
     }

@@ -40,6 +40,9 @@ pub(super) fn decoded<'a>(
     location: &Location<'_>,
     path: &[&str],
 ) -> Result<Cow<'a, str>, FieldFault> {
+    if memchr::memchr(b'%', encoded.as_bytes()).is_none() {
+        return Ok(Cow::Borrowed(encoded));
+    }
     percent_decode_str(encoded).decode_utf8().map_err(|_| {
         location.fault("string_unicode", path, "The text is not UTF-8 once percent-decoded").with_text(encoded)
     })

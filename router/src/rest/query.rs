@@ -74,6 +74,9 @@ pub struct BackendQuery {
 
 /// Reads the query of get and get-batch.
 pub fn read(query: Option<&str>) -> Result<ReadQuery, ApiError> {
+    if query.is_none() {
+        return Ok(ReadQuery::default());
+    }
     let mut params = Params::read(query, &READ);
     let backend = params.backend();
     let consistency = match params.one_of("consistency", ["fresh", "strict"]) {

@@ -1,6 +1,6 @@
 //! One worker's connections to the nodes.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -26,7 +26,7 @@ pub(crate) struct Nodes {
 #[derive(Debug, Default)]
 struct Known {
     cluster: ClusterId,
-    data: HashMap<NodeId, Arc<Process>>,
+    data: BTreeMap<NodeId, Arc<Process>>,
 }
 
 /// One run of a node.
@@ -96,7 +96,7 @@ impl Nodes {
 
     fn identify(&self, known: &mut Known, cluster: ClusterId) {
         if known.cluster != cluster {
-            *known = Known { cluster, data: HashMap::new() };
+            *known = Known { cluster, data: BTreeMap::new() };
             self.callers.identify(CallersOptions { cluster, from: None });
         }
     }

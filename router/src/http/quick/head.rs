@@ -9,6 +9,7 @@
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
+use ringhold_model::text::utf8;
 
 use crate::{
     api::{ItemCall, frequent_call},
@@ -50,7 +51,7 @@ pub(super) struct Plain {
 impl Plain {
     /// Path and query, in the head that they came with.
     pub(super) fn target<'h>(&self, head: &'h [u8]) -> (&'h str, Option<&'h str>) {
-        let text = |part| std::str::from_utf8(part).unwrap_or_default();
+        let text = |part| utf8(part).unwrap_or_default();
         let path = text(&head[self.method.as_str().len() + 1..self.path_end]);
         (path, (self.path_end < self.target_end).then(|| text(&head[self.path_end + 1..self.target_end])))
     }
@@ -164,7 +165,7 @@ fn first_line(line: &[u8]) -> Option<Plain> {
     if !target[start..path_end].iter().all(is_plain) || !target[path_end..].iter().skip(1).all(is_plain) {
         return None;
     }
-    let call = frequent_call(&method, std::str::from_utf8(&target[start..path_end]).ok()?)?;
+    let call = frequent_call(&method, utf8(&target[start..path_end])?)?;
     Some(Plain { call, method, path_end, target_end, head_bytes: 0, body_bytes: 0 })
 }
 
