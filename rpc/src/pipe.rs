@@ -111,8 +111,12 @@ impl<S: Stream> Pipe<S> {
     }
 
     fn make_room(&mut self) {
-        if self.inbox.is_empty() && self.inbox.capacity() > KEEP_BYTES_MAX {
-            self.inbox = BytesMut::new();
+        if self.inbox.is_empty() {
+            // From its beginning again, which is still near the processor.
+            let _ = self.inbox.try_reclaim(self.inbox.capacity() + 1);
+            if self.inbox.capacity() > KEEP_BYTES_MAX {
+                self.inbox = BytesMut::new();
+            }
         }
         let wanted = frame::room_wanted(&self.inbox);
         let room = self.inbox.capacity() - self.inbox.len();

@@ -82,10 +82,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
         }
     }
 
-    /// Gives back memory that a large request took.
+    /// Gives back memory that a large request took. Else the next request comes where the last one lay, which is still near the processor.
     pub(crate) fn tidy(&mut self) {
-        if self.inbox.is_empty() && self.inbox.capacity() > BUFFER_BYTES {
-            self.inbox = BytesMut::new();
+        if self.inbox.is_empty() {
+            let _ = self.inbox.try_reclaim(self.inbox.capacity() + 1);
+            if self.inbox.capacity() > BUFFER_BYTES {
+                self.inbox = BytesMut::new();
+            }
         }
     }
 

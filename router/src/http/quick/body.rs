@@ -12,6 +12,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::connections::{BUFFER_BYTES, TimedIo};
 
+/// Longest body that is given in one piece, which nobody has to copy.
+const WHOLE_BYTES_MAX: usize = 4 * BUFFER_BYTES;
+
 /// What is left of it.
 pub(super) struct Rest<'c, S> {
     pub(super) io: &'c mut TimedIo<S>,
@@ -30,7 +33,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Body for Rest<'_, S> {
         if self.left == 0 {
             return Poll::Ready(None);
         }
-        let wanted = self.left.min(BUFFER_BYTES);
+        let wanted = if self.left <= WHOLE_BYTES_MAX { self.left } else { BUFFER_BYTES };
         while self.io.inbox.len() < wanted {
             if ready!(self.io.poll_fill(wanted, context)).map_err(axum::Error::new)? == 0 {
                 return Poll::Ready(Some(Err(axum::Error::new(io::Error::from(io::ErrorKind::UnexpectedEof)))));

@@ -89,6 +89,7 @@ impl Quick {
             let asked = Asked { method, path, query, headers, said, body: &mut body, start };
             let finished = api.answer(plain.call, asked, peer).await;
             let is_read = body.left == 0;
+            drop(line);
             if !self.send(io, api, finished, is_read).await? {
                 return Ok(Left::Nothing);
             }
@@ -109,8 +110,12 @@ impl Quick {
         }
         let out = &mut self.out;
         out.clear();
-        for part in ["HTTP/1.1 ", status.as_str(), " ", status.canonical_reason().unwrap_or_default(), "\r\n"] {
-            out.extend_from_slice(part.as_bytes());
+        if status == StatusCode::OK {
+            out.extend_from_slice(b"HTTP/1.1 200 OK\r\n");
+        } else {
+            for part in ["HTTP/1.1 ", status.as_str(), " ", status.canonical_reason().unwrap_or_default(), "\r\n"] {
+                out.extend_from_slice(part.as_bytes());
+            }
         }
         finished.put_fields(out);
         date::put(now, out);
