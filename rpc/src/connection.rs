@@ -2,12 +2,16 @@
 
 use std::{
     future::poll_fn,
-    io,
+    io, mem,
+    pin::pin,
     sync::Arc,
     task::{Context, Poll, Waker},
 };
 
-use tokio::time::{Instant, timeout};
+use tokio::{
+    task::yield_now,
+    time::{Instant, timeout},
+};
 
 use crate::{
     alarm::Alarm,
@@ -21,6 +25,8 @@ use crate::{
 
 /// While more than this waits for the socket, requests stay queued, where they still count as not sent.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
+/// So many bytes of requests do not wait for others.
+const GATHER_BYTES: usize = 16 << 10;
 /// No call has this id.
 const PROBE_ID: u64 = u64::MAX;
 
@@ -98,6 +104,8 @@ struct Connection<'a, S> {
     alarm: Alarm,
     is_leaving: bool,
     was_heard: bool,
+    /// Its last turn went to others.
+    has_yielded: bool,
     /// Kept for its capacity.
     wakers: Vec<Waker>,
 }
@@ -112,12 +120,19 @@ impl<'a, S: Stream> Connection<'a, S> {
             silence,
             is_leaving: false,
             was_heard: false,
+            has_yielded: false,
             wakers: Vec::new(),
         }
     }
 
     /// Moves what can be moved; ready when the connection is over.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<End> {
+        if !mem::take(&mut self.has_yielded) && self.is_gathering() {
+            self.has_yielded = true;
+            // Polled once, it has the task woken when the runtime has looked at its sockets.
+            let _ = pin!(yield_now()).poll(cx);
+            return Poll::Pending;
+        }
         loop {
             match self.step(cx) {
                 Ok(Step::Again) => {}
@@ -128,6 +143,13 @@ impl<'a, S: Stream> Connection<'a, S> {
                 }
             }
         }
+    }
+
+    /// Whether more calls are likely to come in a moment. A write costs both sides as much as many small calls do, so one that would be
+    /// small lets the worker take what has arrived meanwhile, once. A call that comes alone leaves at once.
+    fn is_gathering(&self) -> bool {
+        let (calls, bytes) = self.link.queued();
+        calls > 1 && bytes < GATHER_BYTES
     }
 
     fn step(&mut self, cx: &mut Context<'_>) -> io::Result<Step> {

@@ -84,6 +84,12 @@ impl Link {
         self.state.lock().calls.waiting()
     }
 
+    /// How many requests the task has not taken yet, and their bytes.
+    pub(crate) fn queued(&self) -> (usize, usize) {
+        let state = self.state.lock();
+        (state.queued.len(), state.queue.len())
+    }
+
     /// Queues a call whose body `write` appends, and sees to it that there is a task to send it.
     pub(crate) fn start(
         link: &Arc<Self>,
