@@ -12,7 +12,7 @@
 //! the caller knows whether a repetition is safe.
 //!
 //! Reading order: `deadline` → `error` → `frame` → `hello` → `transport` → `caller` → `link` → `connection` → `pool` →
-//! `serve` → `session` → `listen` → `tls` → `trace` → `memory`.
+//! `serve` → `session` → `later` → `listen` → `tls` → `trace` → `memory`.
 
 mod alarm;
 mod backoff;
@@ -23,6 +23,7 @@ mod deadline;
 mod error;
 mod frame;
 mod hello;
+mod later;
 mod link;
 mod listen;
 pub mod memory;

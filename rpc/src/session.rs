@@ -1,7 +1,6 @@
 //! The task that owns a served connection: reads requests, handles them, writes the replies, until it ends.
 
 use std::{
-    collections::HashMap,
     future::poll_fn,
     io,
     pin::{Pin, pin},
@@ -11,13 +10,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures_util::{
-    Stream as _,
-    future::{AbortHandle, abortable},
-    stream::FuturesUnordered,
-};
 use ringhold_model::wire::{Fault, Method, encode_onto};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 
 use crate::{
@@ -25,8 +19,9 @@ use crate::{
     deadline::Deadline,
     frame::{self, FrameError, PROBE, RequestHead, Status},
     hello::Hello,
+    later::LaterReplies,
     pipe::{Moved, Pipe},
-    serve::{Call, Handled, LaterReply, ReplyBuffer, ServeLimits, Service},
+    serve::{Call, Handled, ReplyBuffer, ServeLimits, Service},
     trace::TraceContext,
     transport::Stream,
 };
@@ -34,17 +29,12 @@ use crate::{
 /// How often the limits of time are looked at.
 const CHECK: Duration = Duration::from_secs(1);
 
-type Reply = Result<Vec<u8>, Fault>;
-type Tagged = Pin<Box<dyn Future<Output = (u64, Reply)> + Send>>;
-
 pub(crate) struct Session<S> {
     pipe: Pipe<S>,
     hello: Hello,
     service: Arc<dyn Service>,
     limits: ServeLimits,
-    later: FuturesUnordered<Tagged>,
-    /// Those of them that may take long, by the ids of their calls: their callers say when they give one up.
-    long: HashMap<u64, AbortHandle>,
+    later: LaterReplies,
     alarm: Alarm,
     next_check: Instant,
     /// When the requests in the inbox arrived.
@@ -63,8 +53,7 @@ impl<S: Stream> Session<S> {
             hello,
             service,
             limits,
-            later: FuturesUnordered::new(),
-            long: HashMap::new(),
+            later: LaterReplies::default(),
             alarm: Alarm::new(now + CHECK),
             next_check: now + CHECK,
             received_at: now,
@@ -86,12 +75,12 @@ impl<S: Stream> Session<S> {
     fn poll(
         &mut self,
         cx: &mut Context<'_>,
-        mut cancelled: Pin<&mut WaitForCancellationFuture<'_>>,
+        cancelled: Pin<&mut WaitForCancellationFuture<'_>>,
     ) -> Poll<io::Result<()>> {
+        if self.leave_at.is_none() && cancelled.poll(cx).is_ready() {
+            self.begin_leaving()?;
+        }
         loop {
-            if self.leave_at.is_none() && cancelled.as_mut().poll(cx).is_ready() {
-                self.begin_leaving()?;
-            }
             match self.step(cx) {
                 Ok(Step::Again) => {}
                 Ok(Step::Wait) => return Poll::Pending,
@@ -140,9 +129,9 @@ impl<S: Stream> Session<S> {
 
     /// Appends the replies that have become ready.
     fn collect_later(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        while !self.later.is_empty() && !self.is_full() {
-            let Poll::Ready(Some((id, reply))) = Pin::new(&mut self.later).poll_next(cx) else { break };
-            self.long.remove(&id);
+        while !self.is_full()
+            && let Some((id, reply)) = self.later.next_ready(cx)
+        {
             match reply {
                 Ok(body) => self.reply(id, &body)?,
                 Err(fault) => self.fail(id, &fault)?,
@@ -154,6 +143,8 @@ impl<S: Stream> Session<S> {
     /// Handles the complete requests in the inbox, as long as there is room for their replies.
     fn handle_arrived(&mut self) -> io::Result<()> {
         let now = Instant::now();
+        // Here too: a connection that always has something to read never gets to its alarm.
+        self.later.expire(now);
         if frame::peek_requests(self.pipe.inbox()).nth(1).is_some() {
             self.service.prefetch(&mut frame::peek_requests(self.pipe.inbox()));
         }
@@ -169,10 +160,7 @@ impl<S: Stream> Session<S> {
         if head.method == PROBE {
             return self.reply(head.id, &[]);
         }
-        if head.timeout_ms == 0
-            && let Some(given_up) = self.long.remove(&head.id)
-        {
-            given_up.abort();
+        if head.timeout_ms == 0 && self.later.give_up(head.id) {
             return Ok(());
         }
         let deadline = Deadline::since(self.received_at, Duration::from_millis(head.timeout_ms.into()));
@@ -213,14 +201,8 @@ impl<S: Stream> Session<S> {
             Handled::Replied => finished.or_else(|error| self.fail(id, &error.as_fault())),
             Handled::Failed(fault) => self.fail(id, &fault),
             Handled::Later(_) if self.later.len() >= self.limits.in_flight_max => self.fail(id, &Fault::Overloaded),
-            Handled::Later(future) if method.may_take_long() => {
-                let (answer, handle) = abortable(until(id, deadline, future));
-                self.long.insert(id, handle);
-                self.later.push(Box::pin(async move { answer.await.unwrap_or((id, Err(Fault::DeadlinePassed))) }));
-                Ok(())
-            }
-            Handled::Later(future) => {
-                self.later.push(Box::pin(until(id, deadline, future)));
+            Handled::Later(reply) => {
+                self.later.add(id, deadline, reply, method.may_take_long());
                 Ok(())
             }
         }
@@ -250,10 +232,13 @@ impl<S: Stream> Session<S> {
     }
 
     fn look_at_the_clock(&mut self, cx: &mut Context<'_>) -> io::Result<Step> {
-        if self.alarm.poll(cx, self.next_check).is_pending() {
+        let earliest = self.later.earliest();
+        if self.alarm.poll(cx, earliest.map_or(self.next_check, |earliest| earliest.min(self.next_check))).is_pending()
+        {
             return Ok(Step::Wait);
         }
         let now = Instant::now();
+        self.later.expire(now);
         if now < self.next_check {
             return Ok(Step::Again);
         }
@@ -275,11 +260,6 @@ enum Step {
     Again,
     Wait,
     Over,
-}
-
-/// The reply of `future`, if it comes in time.
-async fn until(id: u64, deadline: Deadline, future: LaterReply) -> (u64, Reply) {
-    (id, timeout_at(deadline.instant(), future).await.unwrap_or(Err(Fault::DeadlinePassed)))
 }
 
 fn breach(error: FrameError) -> io::Error {

@@ -14,17 +14,21 @@ use super::*;
 use crate::serve::serve_connection;
 
 const ECHO: u8 = Method::Point as u8;
+const NEVER: u8 = Method::Replicate as u8;
 const HELLO: Hello =
     Hello { channel: Channel::Data, cluster: ClusterId(0), from: None, target: None, level: FeatureLevel::NEWEST };
 const REPLY_BYTES: usize = 10_000;
 
-/// Replies to everything with 10 kB and counts.
+/// Replies to everything but `NEVER` with 10 kB and counts.
 #[derive(Default)]
 struct Counting(AtomicUsize);
 
 impl Service for Counting {
     fn call(&self, call: Call<'_>) -> Handled {
         self.0.fetch_add(1, Ordering::SeqCst);
+        if call.method as u8 == NEVER {
+            return Handled::later(std::future::pending());
+        }
         call.reply.extend_from_slice(&[7; REPLY_BYTES]);
         Handled::Replied
     }
@@ -91,6 +95,19 @@ async fn a_request_without_time_left_is_not_executed() {
     peer.send(1, ECHO, 0).await;
     assert_eq!(peer.next_fault().await, (1, Fault::DeadlinePassed));
     assert_eq!(peer.executed(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_reply_that_does_not_come_ends_at_its_own_deadline() {
+    let (mut peer, start) = (Peer::new(ServeLimits::default()), Instant::now());
+    for timeout_ms in [300, 2_500, 40] {
+        peer.send(timeout_ms.into(), NEVER, timeout_ms).await;
+    }
+    for timeout_ms in [40, 300, 2_500] {
+        let ended = timeout(Duration::from_secs(5), peer.next_fault()).await;
+        assert_eq!(ended, Ok((timeout_ms, Fault::DeadlinePassed)));
+        assert!((timeout_ms..=timeout_ms + 1).contains(&(start.elapsed().as_millis() as u64)), "{:?}", start.elapsed());
+    }
 }
 
 #[tokio::test]
