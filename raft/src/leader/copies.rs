@@ -24,11 +24,13 @@ pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
     }
     let mut total: usize = pending.values().sum();
     let copies_wanted = usize::from(facts.state.settings.replication_factor).min(facts.able().len());
+    let lacks = |assignment: &Assignment<'_>| assignment.wanted.iter().any(|id| !assignment.has_copy(*id));
     let waits = |assignment: &Assignment<'_>| {
         let members = &assignment.record.in_sync;
         assignment.record.pending.is_some() || members.iter().any(|member| facts.is_away(member.node))
     };
-    let mut assignments: Vec<_> = facts.assignments().filter(|assignment| !waits(assignment)).collect();
+    let mut assignments: Vec<_> =
+        facts.assignments().filter(|assignment| lacks(assignment) && !waits(assignment)).collect();
     assignments.sort_by_key(|assignment| facts.living_copies(assignment.record));
     let mut moves = Vec::new();
     for assignment in assignments {

@@ -52,17 +52,13 @@ fn would_change(record: &RangeRecord, down: NodeId, lives: impl Fn(NodeId) -> bo
 /// at any living node, evenly.
 pub(super) fn resets(facts: &Facts<'_>) -> Vec<Restart> {
     let able = facts.able();
-    if !facts.leases.may_remove || able.is_empty() {
+    let patience_ms = u64::from(facts.state.settings.reset_after_s) * 1_000;
+    let is_down = |node: NodeId| facts.leases.down_ms(node).is_some_and(|ms| ms >= patience_ms);
+    if !facts.leases.may_remove || able.is_empty() || !facts.state.nodes.keys().copied().any(is_down) {
         return Vec::new();
     }
-    let patience_ms = u64::from(facts.state.settings.reset_after_s) * 1_000;
     let is_lost = |assignment: &Assignment<'_>| {
-        !assignment.record.in_sync.is_empty()
-            && assignment
-                .record
-                .in_sync
-                .iter()
-                .all(|member| facts.leases.down_ms(member.node).is_some_and(|ms| ms >= patience_ms))
+        !assignment.record.in_sync.is_empty() && assignment.record.in_sync.iter().all(|member| is_down(member.node))
     };
     let step = |assignment: Assignment<'_>| {
         let planned = assignment.wanted.iter().copied().find(|id| able.contains(id));

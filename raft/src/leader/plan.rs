@@ -41,6 +41,9 @@ fn absent(facts: &Facts<'_>) -> BTreeSet<NodeId> {
 /// nobody else is to make them.
 fn is_deserted(facts: &Facts<'_>, plan: &Plan) -> bool {
     let leaving: Vec<NodeId> = in_state(facts, NodeState::Leaving).collect();
+    if leaving.is_empty() {
+        return false;
+    }
     let is_wanted = |id: &NodeId| plan.owners.iter().flatten().any(|owner| owner == id);
     leaving.iter().any(|id| is_wanted(id) && is_away(facts, *id))
         || facts

@@ -13,6 +13,11 @@ const BALANCING_MAX: usize = 64;
 pub(super) fn relieved(facts: &Facts<'_>) -> Vec<Move> {
     let leases = facts.leases;
     let is_stopping = |id: NodeId| leases.nodes.get(&id).is_some_and(|standing| standing.is_stopping);
+    // This is asked many times a second, and nearly always all is well.
+    let is_in_question = |id: &NodeId| leases.missing == Some(*id) || facts.is_away(*id) || is_stopping(*id);
+    if !facts.state.nodes.keys().any(is_in_question) {
+        return Vec::new();
+    }
     let heir = |assignment: Assignment<'_>| {
         let primary = assignment.record.primary?;
         let is_missing = leases.missing == Some(primary) && facts.state.keeps_members();
@@ -37,15 +42,16 @@ pub(super) fn balanced(facts: &Facts<'_>) -> Vec<Move> {
     if facts.state.settings.moves_paused {
         return Vec::new();
     }
+    let is_elsewhere = |assignment: &Assignment<'_>| assignment.wanted.first() != assignment.record.primary.as_ref();
     let is_complete = |assignment: &Assignment<'_>| {
         let lives = assignment.record.primary.is_some_and(|primary| facts.leases.holds(primary));
         lives
             && assignment.record.pending.is_none()
             && assignment.wanted.iter().all(|id| assignment.has_copy(*id) || !facts.leases.stays(*id))
     };
-    let moves = facts.assignments().filter(is_complete).filter_map(|assignment| {
+    let moves = facts.assignments().filter(is_elsewhere).filter(is_complete).filter_map(|assignment| {
         let first = assignment.wanted.first().copied()?;
-        let may_lead = Some(first) != assignment.record.primary && assignment.has_copy(first) && facts.is_able(first);
+        let may_lead = assignment.has_copy(first) && facts.is_able(first);
         may_lead.then(|| step(&assignment, first))
     });
     moves.take(BALANCING_MAX).collect()
