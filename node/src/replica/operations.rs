@@ -124,6 +124,10 @@ impl Router {
         while self.results.front().is_some_and(|(n, _)| *n < self.lowest_open) {
             self.results.pop_front();
         }
+        if self.results.is_empty() {
+            // The next one comes to the first place again, so that fewer cache lines are in use.
+            self.results.clear();
+        }
         before - self.results.len()
     }
 
@@ -197,9 +201,9 @@ impl Operations {
         })
     }
 
-    /// For who looks ahead: the oldest results of the first router, which are forgotten next, and its newest.
-    pub(crate) fn outer_results(&self) -> impl Iterator<Item = &impl Sized> {
-        self.routers.first().into_iter().flat_map(|router| router.results.iter().take(3).chain(router.results.back()))
+    /// For who looks ahead: the results of the first router.
+    pub(crate) fn first_results(&self) -> Option<&VecDeque<impl Sized>> {
+        self.routers.first().map(|router| &router.results)
     }
 
     fn router(&mut self, id: RouterId) -> &mut Router {

@@ -261,8 +261,8 @@ impl<E: Keyed> Range<E> {
     }
 
     /// The effects that are kept; the first is trimmed next.
-    pub(crate) fn kept(&self) -> impl DoubleEndedIterator<Item = &Entry<E>> {
-        self.tail.iter()
+    pub(crate) const fn kept(&self) -> &VecDeque<Entry<E>> {
+        &self.tail
     }
 
     pub(super) fn first_kept(&self) -> u64 {
@@ -370,6 +370,10 @@ impl<E: Keyed> Range<E> {
         let needed = self.lead.as_ref().map_or(self.committed, |lead| lead.lowest_needed(self.committed));
         while self.tail.front().is_some_and(|entry| entry.version.seq <= needed) {
             self.tail_bytes -= self.tail.pop_front().map_or(0, |entry| entry.effect.bytes());
+        }
+        if self.tail.is_empty() {
+            // The next effect comes to the first place again, so that fewer cache lines are in use.
+            self.tail.clear();
         }
     }
 }

@@ -15,6 +15,7 @@ use std::{borrow::Cow, cell::RefCell};
 use ringhold_model::{
     Version,
     config::Strategy,
+    text::utf8,
     value::{Form, Kind},
     wire::{History, NewRecord, Ttl},
 };
@@ -170,13 +171,13 @@ impl Block {
         while let Some((&length, rest)) = tags.split_first() {
             let tag;
             (tag, tags) = rest.split_at_checked(usize::from(length))?;
-            std::str::from_utf8(tag).ok()?;
+            utf8(tag)?;
         }
         if kind.is_json() {
             head.0[0] = head.0[0] & !(HAS_ROW | IS_SEALED) | form_of_json(value);
         }
         let is_sound = head.0[0] & FREE == 0 && (head.0[0] & HAS_ROW == 0 || stub::read(value).is_some());
-        let key = std::str::from_utf8(&bytes[..shape.key]).ok()?;
+        let key = utf8(&bytes[..shape.key])?;
         if !is_sound || key.is_empty() || (kind.is_structure() && head.0[0] & (HAS_ROW | IS_SEALED) != 0) {
             return None;
         }
@@ -213,6 +214,7 @@ impl Block {
     }
 
     /// The version of the record.
+    #[inline]
     pub fn version(&self) -> Version {
         self.head().version()
     }
@@ -233,6 +235,7 @@ impl Block {
     }
 
     /// The key's bytes.
+    #[inline]
     pub fn key_bytes(&self) -> &[u8] {
         &self.0.slice[..self.shape().key]
     }
@@ -243,23 +246,27 @@ impl Block {
     }
 
     /// The metadata: text of a JSON object; `None`: null.
+    #[inline]
     pub fn metadata(&self) -> Option<&[u8]> {
         let shape = self.shape();
         (shape.metadata > 0).then(|| &self.0.slice[shape.key..shape.key + shape.metadata])
     }
 
     /// What memory has of the value; empty: nothing.
+    #[inline]
     pub fn value(&self) -> &[u8] {
         let stored = self.stored();
         if self.has_row() { &stored[stub::STUB_BYTES..] } else { stored }
     }
 
     /// The same after the stub, if there is one.
+    #[inline]
     pub(crate) fn stored(&self) -> &[u8] {
         &self.0.slice[self.head().value_at()..]
     }
 
     /// Whether a backend has a row of the value.
+    #[inline]
     pub(super) fn has_row(&self) -> bool {
         self.head().0[0] & HAS_ROW != 0
     }
@@ -271,12 +278,17 @@ impl Block {
 
     /// The tags.
     pub fn tags(&self) -> impl Iterator<Item = &str> {
+        self.each_tag().map(|tag| utf8(tag).expect("tags were copied from strs"))
+    }
+
+    /// The bytes of each.
+    pub(super) fn each_tag(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = self.tag_bytes();
         std::iter::from_fn(move || {
             let (&length, after) = rest.split_first()?;
             let (tag, after) = after.split_at(usize::from(length));
             rest = after;
-            Some(std::str::from_utf8(tag).expect("tags were copied from strs"))
+            Some(tag)
         })
     }
 
@@ -298,6 +310,7 @@ impl Block {
     }
 
     /// True when the record has a tag.
+    #[inline]
     pub fn is_tagged(&self) -> bool {
         self.shape().tags > 0
     }
@@ -312,10 +325,12 @@ impl Block {
         self.0.slice.len()
     }
 
+    #[inline]
     fn head(&self) -> Head {
         self.0.header.header.head()
     }
 
+    #[inline]
     fn shape(&self) -> Shape {
         self.head().shape()
     }

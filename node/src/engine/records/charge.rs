@@ -21,7 +21,16 @@ pub type Charge = fn(&Block) -> u64;
 
 /// The charge of an item: its block as the allocator rounds it, its slot, its share of the indexes.
 pub fn full(block: &Block) -> u64 {
-    let tags = if block.is_tagged() { block.tags().count() as u64 } else { 0 };
+    if block.has_row() || block.is_tagged() || block.structure().is_some() {
+        return with_parts(block);
+    }
+    allocated((BLOCK_HEAD_BYTES + block.own_bytes()) as u64) + SLOT_BYTES + INDEX_BYTES
+}
+
+/// The same of one with tags, members or a row.
+#[inline(never)]
+fn with_parts(block: &Block) -> u64 {
+    let tags = block.each_tag().count() as u64;
     let bytes = (BLOCK_HEAD_BYTES + block.own_bytes()) as u64;
     // What a backend outside keeps counts as if it were here: so limits bound what is kept there, and it does not matter in which of
     // its forms a record is. Of two tiers the limits bound the one in memory.
@@ -33,7 +42,7 @@ pub fn full(block: &Block) -> u64 {
 
 /// What an item counts towards a limit of items: nothing where only a backend has its value, or will soon, of a record in two tiers.
 pub fn items(block: &Block) -> u64 {
-    u64::from(!block.is_uncached() && !block.is_passing())
+    u64::from(!block.has_row() || (!block.is_uncached() && !block.is_passing()))
 }
 
 #[cfg(test)]

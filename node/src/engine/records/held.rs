@@ -9,6 +9,7 @@ use super::{
 
 impl Block {
     /// The row that a backend has of the value, whether memory has it too or not.
+    #[inline]
     pub fn stub(&self) -> Option<Stub> {
         if self.has_row() { read(self.stored()) } else { None }
     }
@@ -18,26 +19,36 @@ impl Block {
         self.stub().filter(|_| self.value().is_empty())
     }
 
+    #[inline]
     fn tier(&self) -> Option<Tier> {
-        self.has_row().then(|| TIERS[usize::from(self.stored()[0])])
+        self.has_row().then(|| self.tier_of_row())
+    }
+
+    #[inline(never)]
+    fn tier_of_row(&self) -> Tier {
+        TIERS[usize::from(self.stored()[0])]
     }
 
     /// Whether the record is in two tiers, with its value or without.
+    #[inline]
     pub fn is_in_tiers(&self) -> bool {
         self.tier().is_some_and(|tier| tier != Tier::Backend)
     }
 
     /// Whether its row is not written yet.
+    #[inline]
     pub fn is_dirty(&self) -> bool {
         self.tier() == Some(Tier::Dirty)
     }
 
     /// Whether its value is in memory only until this node's disk has taken it.
+    #[inline]
     pub(crate) fn is_passing(&self) -> bool {
         self.tier() == Some(Tier::Passing)
     }
 
     /// Whether only the backend has the value of a record in two tiers.
+    #[inline]
     pub fn is_uncached(&self) -> bool {
         self.is_in_tiers() && self.value().is_empty()
     }

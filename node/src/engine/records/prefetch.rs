@@ -2,6 +2,15 @@
 
 #![expect(unsafe_code, reason = "there is no safe word for a prefetch")]
 
+use std::collections::VecDeque;
+
+/// The place behind the last one of a queue, where the next one mostly comes. A store that misses holds up the next atomic operation.
+pub(crate) fn fetch_end<T>(queue: &VecDeque<T>) {
+    let (first, second) = queue.as_slices();
+    let end = if second.is_empty() { first } else { second }.as_ptr_range().end;
+    fetch_lines(end.cast(), size_of::<T>().div_ceil(64) + 1);
+}
+
 /// All cache lines of a value.
 pub(crate) fn fetch<T>(value: &T) {
     let first = std::ptr::from_ref(value).cast::<u8>();

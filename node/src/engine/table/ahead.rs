@@ -14,7 +14,7 @@ use super::{
     shard::Shard,
     space::Space,
 };
-use crate::engine::records::{fetch, fetch_lines};
+use crate::engine::records::{fetch, fetch_end, fetch_lines};
 
 /// Keys of one round.
 pub(crate) const ROUND: usize = 128;
@@ -55,8 +55,7 @@ pub(crate) const FOR_WRITES: [Step; 4] = [
     },
     |shard, space, part, hash| {
         space.index.fetch_first(&shard.slots, hash);
-        part.range.operations.outer_results().for_each(fetch);
-        part.fetch_members();
+        part.fetch_ends();
     },
     FOR_READS[2],
     |shard, space, _, hash| {
@@ -71,7 +70,7 @@ pub(crate) const FOR_COPIES: [Step; 4] = [
     FOR_WRITES[0],
     |shard, space, part, hash| {
         FOR_WRITES[1](shard, space, part, hash);
-        part.range.kept().take(EFFECTS).for_each(fetch);
+        part.range.kept().iter().take(EFFECTS).for_each(fetch);
     },
     |shard, space, part, hash| {
         FOR_WRITES[2](shard, space, part, hash);
@@ -88,10 +87,10 @@ pub(crate) const FOR_MESSAGES: [PartStep; 3] = [
     Part::fetch,
     |part| {
         part.fetch_members();
-        part.range.kept().rev().take(EFFECTS).for_each(fetch);
+        part.range.kept().iter().rev().take(EFFECTS).for_each(fetch);
     },
     |part| {
-        let blocks = part.range.kept().rev().take(EFFECTS).flat_map(|entry| entry.effect.blocks().take(1));
+        let blocks = part.range.kept().iter().rev().take(EFFECTS).flat_map(|entry| entry.effect.blocks().take(1));
         blocks.for_each(|block| fetch_lines(block.address(), READ_LINES));
     },
 ];
@@ -100,7 +99,7 @@ pub(crate) const FOR_ANSWERS: [PartStep; 3] = [
     Part::fetch,
     |part| {
         part.fetch_members();
-        part.range.kept().take(EFFECTS).for_each(fetch);
+        part.range.kept().iter().take(EFFECTS).for_each(fetch);
     },
     Part::fetch_oldest,
 ];
@@ -185,16 +184,28 @@ impl Part {
         fetch_lines(std::ptr::from_ref(self).cast(), size_of::<Self>().div_ceil(64));
     }
 
-    /// Where there are copies: what is known of them, who waits for them, and the last effect, behind which the next one comes.
+    /// What a write looks at and adds to: results, and where there are copies what is known of them, effects, and who waits.
+    fn fetch_ends(&self) {
+        if let Some(results) = self.range.operations.first_results() {
+            results.iter().take(EFFECTS).for_each(fetch);
+            fetch_end(results);
+        }
+        if self.range.copies() > 1 {
+            self.range.first_peer().into_iter().for_each(fetch);
+            fetch_end(self.range.kept());
+            fetch_end(self.waiters.queue());
+        }
+    }
+
+    /// What is known of the copies, and who waits for them.
     fn fetch_members(&self) {
         self.range.first_peer().into_iter().for_each(fetch);
-        self.waiters.first().into_iter().for_each(fetch);
-        self.range.kept().next_back().into_iter().for_each(fetch);
+        self.waiters.queue().front().into_iter().for_each(fetch);
     }
 
     /// The records that the oldest effects keep.
     fn fetch_oldest(&self) {
-        for entry in self.range.kept().take(EFFECTS) {
+        for entry in self.range.kept().iter().take(EFFECTS) {
             entry.effect.blocks().for_each(|block| fetch_lines(block.address(), HEAD_LINES));
         }
     }

@@ -123,9 +123,9 @@ impl Waiters {
         self.0.retain(|ticket| Arc::strong_count(&ticket.pending) > 1);
     }
 
-    /// The next one that is punched: for who looks ahead.
-    pub(crate) fn first(&self) -> Option<&impl Sized> {
-        self.0.front()
+    /// For who looks ahead.
+    pub(crate) const fn queue(&self) -> &VecDeque<impl Sized> {
+        &self.0
     }
 
     /// Everything up to `seq` is committed and held by `copies`. Says how many tickets that was.
