@@ -4,6 +4,7 @@ use std::{
     collections::HashMap,
     pin::Pin,
     task::{Context, Poll, Waker},
+    time::Duration,
 };
 
 use futures_util::{
@@ -32,8 +33,8 @@ pub(crate) struct LaterReplies {
 struct Later {
     id: u64,
     deadline: Deadline,
-    /// `None`: the deadline has passed.
-    reply: Option<LaterReply>,
+    reply: LaterReply,
+    is_expired: bool,
     /// Has it polled again.
     waker: Option<Waker>,
 }
@@ -47,9 +48,9 @@ impl LaterReplies {
         self.all.is_empty()
     }
 
-    /// When to call [`LaterReplies::expire`].
-    pub(crate) const fn earliest(&self) -> Option<Instant> {
-        self.earliest
+    /// When to call [`LaterReplies::expire`]: a tick of the timers after the first deadline, so that one look at all is for all of that tick.
+    pub(crate) fn due_at(&self) -> Option<Instant> {
+        self.earliest.map(|earliest| earliest + Duration::from_millis(1))
     }
 
     /// Adds one; if it `may_take_long`, it can be given up.
@@ -60,7 +61,7 @@ impl LaterReplies {
             reply = Box::pin(async move { answer.await.unwrap_or(Err(Fault::DeadlinePassed)) });
         }
         self.earliest = Some(self.earliest.map_or(deadline.instant(), |known| known.min(deadline.instant())));
-        self.all.push(Later { id, deadline, reply: Some(reply), waker: None });
+        self.all.push(Later { id, deadline, reply, is_expired: false, waker: None });
     }
 
     /// Ends one that may take long. False: there is none of this id.
@@ -80,17 +81,17 @@ impl LaterReplies {
         Some((id, reply))
     }
 
-    /// Ends those whose deadline has passed: they are ready, with a fault.
-    pub(crate) fn expire(&mut self, now: Instant) {
-        if self.earliest.is_none_or(|earliest| now < earliest) {
+    /// Ends those whose deadline is not after `passed`: they are polled once more, and then answered with a fault. Timers up to that moment
+    /// have to have rung, so that a wait inside with the same deadline comes to its own end: backends count it as their failure.
+    pub(crate) fn expire(&mut self, passed: Instant) {
+        if self.earliest.is_none_or(|earliest| passed < earliest) {
             return;
         }
-        for later in self.all.iter_mut().filter(|later| later.deadline.instant() <= now) {
-            later.reply = None;
+        for later in self.all.iter_mut().filter(|later| later.deadline.instant() <= passed) {
+            later.is_expired = true;
             later.waker.take().into_iter().for_each(Waker::wake);
         }
-        self.earliest =
-            self.all.iter().filter(|later| later.reply.is_some()).map(|later| later.deadline.instant()).min();
+        self.earliest = self.all.iter().filter(|later| !later.is_expired).map(|later| later.deadline.instant()).min();
     }
 }
 
@@ -98,12 +99,14 @@ impl Future for Later {
     type Output = Answered;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Answered> {
-        let polled =
-            self.reply.as_mut().map_or(Poll::Ready(Err(Fault::DeadlinePassed)), |reply| reply.as_mut().poll(cx));
-        if polled.is_pending() {
-            // The set gives each of its futures the same one every time.
-            self.waker.get_or_insert_with(|| cx.waker().clone());
+        match self.reply.as_mut().poll(cx) {
+            Poll::Pending if self.is_expired => Poll::Ready((self.id, Err(Fault::DeadlinePassed))),
+            Poll::Pending => {
+                // The set gives each of its futures the same one every time.
+                self.waker.get_or_insert_with(|| cx.waker().clone());
+                Poll::Pending
+            }
+            Poll::Ready(reply) => Poll::Ready((self.id, reply)),
         }
-        polled.map(|reply| (self.id, reply))
     }
 }

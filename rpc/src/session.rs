@@ -28,6 +28,8 @@ use crate::{
 
 /// How often the limits of time are looked at.
 const CHECK: Duration = Duration::from_secs(1);
+/// After so long a timer has rung, also on a busy thread.
+const TIMERS_LATE_MAX: Duration = Duration::from_millis(100);
 
 pub(crate) struct Session<S> {
     pipe: Pipe<S>,
@@ -144,7 +146,9 @@ impl<S: Stream> Session<S> {
     fn handle_arrived(&mut self) -> io::Result<()> {
         let now = Instant::now();
         // Here too: a connection that always has something to read never gets to its alarm.
-        self.later.expire(now);
+        if let Some(passed) = now.checked_sub(TIMERS_LATE_MAX) {
+            self.later.expire(passed);
+        }
         if frame::peek_requests(self.pipe.inbox()).nth(1).is_some() {
             self.service.prefetch(&mut frame::peek_requests(self.pipe.inbox()));
         }
@@ -232,13 +236,12 @@ impl<S: Stream> Session<S> {
     }
 
     fn look_at_the_clock(&mut self, cx: &mut Context<'_>) -> io::Result<Step> {
-        let earliest = self.later.earliest();
-        if self.alarm.poll(cx, earliest.map_or(self.next_check, |earliest| earliest.min(self.next_check))).is_pending()
-        {
+        let at = self.later.due_at().map_or(self.next_check, |due_at| due_at.min(self.next_check));
+        if self.alarm.poll(cx, at).is_pending() {
             return Ok(Step::Wait);
         }
         let now = Instant::now();
-        self.later.expire(now);
+        self.later.expire(at.min(now));
         if now < self.next_check {
             return Ok(Step::Again);
         }

@@ -15,11 +15,13 @@ use crate::serve::serve_connection;
 
 const ECHO: u8 = Method::Point as u8;
 const NEVER: u8 = Method::Replicate as u8;
+/// Waits until its deadline, and then has a fault of its own.
+const GIVES_UP: u8 = Method::Settle as u8;
 const HELLO: Hello =
     Hello { channel: Channel::Data, cluster: ClusterId(0), from: None, target: None, level: FeatureLevel::NEWEST };
 const REPLY_BYTES: usize = 10_000;
 
-/// Replies to everything but `NEVER` with 10 kB and counts.
+/// Replies to everything else with 10 kB and counts.
 #[derive(Default)]
 struct Counting(AtomicUsize);
 
@@ -28,6 +30,13 @@ impl Service for Counting {
         self.0.fetch_add(1, Ordering::SeqCst);
         if call.method as u8 == NEVER {
             return Handled::later(std::future::pending());
+        }
+        if call.method as u8 == GIVES_UP {
+            let timer = tokio::time::sleep_until(call.deadline.instant());
+            return Handled::later(async {
+                timer.await;
+                Err(Fault::Busy)
+            });
         }
         call.reply.extend_from_slice(&[7; REPLY_BYTES]);
         Handled::Replied
@@ -106,8 +115,22 @@ async fn each_reply_that_does_not_come_ends_at_its_own_deadline() {
     for timeout_ms in [40, 300, 2_500] {
         let ended = timeout(Duration::from_secs(5), peer.next_fault()).await;
         assert_eq!(ended, Ok((timeout_ms, Fault::DeadlinePassed)));
-        assert!((timeout_ms..=timeout_ms + 1).contains(&(start.elapsed().as_millis() as u64)), "{:?}", start.elapsed());
+        assert!((timeout_ms..=timeout_ms + 2).contains(&(start.elapsed().as_millis() as u64)), "{:?}", start.elapsed());
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_with_the_deadline_of_its_call_comes_to_its_own_end_while_others_arrive() {
+    let mut peer = Peer::new(ServeLimits::default());
+    // Between two ticks of the timers, so that the deadline passes before its timer rings.
+    tokio::time::advance(Duration::from_micros(300)).await;
+    peer.send(1, GIVES_UP, 250).await;
+    for (id, pause_us) in [(2, 0), (3, 250_200)] {
+        tokio::time::advance(Duration::from_micros(pause_us)).await;
+        peer.send(id, PROBE, 1_000).await;
+        assert_eq!(peer.next().await, (id, Status::Done, Bytes::new()));
+    }
+    assert_eq!(peer.next_fault().await, (1, Fault::Busy));
 }
 
 #[tokio::test]
