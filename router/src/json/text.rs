@@ -76,7 +76,8 @@ pub fn as_it_stands(raw: &str) -> Option<&str> {
 
 /// The text of a valid raw JSON string (with its quotes), borrowing when it holds no escape.
 pub fn unescape(raw: &str) -> Result<Cow<'_, str>, JsonFault> {
-    as_it_stands(raw).map_or_else(|| unescape_all(raw), |text| Ok(Cow::Borrowed(text)))
+    let inner = raw.get(1..raw.len().saturating_sub(1)).unwrap_or_default();
+    if memchr::memchr(b'\\', inner.as_bytes()).is_none() { Ok(Cow::Borrowed(inner)) } else { unescape_all(raw) }
 }
 
 #[inline(never)]

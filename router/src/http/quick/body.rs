@@ -25,7 +25,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Body for Rest<'_, S> {
     type Data = Bytes;
     type Error = axum::Error;
 
-    /// Waits for all that is left, or for a buffer full of it, so that most bodies come in one piece.
+    /// Waits for all that is left, or of a long body for a buffer full.
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
