@@ -37,7 +37,7 @@ impl<'a> Parts<'a> {
     /// A truth value.
     #[inline(always)]
     pub fn flag(&mut self) -> Option<bool> {
-        [false, true].get(usize::from(*self.0.split_off_first()?)).copied()
+        self.one_of(&[false, true])
     }
 
     /// A text.
@@ -63,10 +63,10 @@ impl<'a> Parts<'a> {
         }
     }
 
-    /// One of the variants of an enum that have no fields.
+    /// One of the variants of an enum that have no fields, of at most 128.
     #[inline(always)]
     pub fn one_of<T: Copy>(&mut self, all: &[T]) -> Option<T> {
-        all.get(self.number()? as usize).copied()
+        all.get(usize::from(*self.0.split_off_first()?)).copied()
     }
 }
 
