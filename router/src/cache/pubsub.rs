@@ -43,11 +43,7 @@ impl Cache {
             }
             let tell = |node| async move {
                 let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
-                let frame = self
-                    .dispatcher
-                    .nodes
-                    .call(&self.dispatcher.view.load_full(), node, Method::PubSub, request, attempt)
-                    .await;
+                let frame = self.dispatcher.call(node, Method::PubSub, request, attempt).await;
                 decode::<PublishReply>(&frame.ok()?).ok()
             };
             let told = self.dispatcher.ask_lease_holders(nodes.iter().copied(), tell, deadline).await;
@@ -133,11 +129,7 @@ impl Cache {
     }
 
     async fn ask_feed(&self, feed: &Feed, request: &PubSubRequest<'_>, deadline: Deadline) -> Result<Bytes, Failure> {
-        let frame = self
-            .dispatcher
-            .nodes
-            .call(&self.dispatcher.view.load_full(), feed.node, Method::PubSub, request, deadline)
-            .await;
+        let frame = self.dispatcher.call(feed.node, Method::PubSub, request, deadline).await;
         let frame = frame.map_err(|_| over())?;
         let is_open = decode::<FeedReply<'_>>(&frame).is_ok_and(|reply| reply.is_open);
         is_open.then_some(frame).ok_or_else(over)
