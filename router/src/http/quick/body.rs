@@ -12,7 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::connections::{BUFFER_BYTES, TimedIo};
 
-/// Longest body that is given in one piece, which nobody has to copy.
+/// Longest body that is given in one piece.
 const WHOLE_BYTES_MAX: usize = 4 * BUFFER_BYTES;
 
 /// What is left of it.
@@ -35,7 +35,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Body for Rest<'_, S> {
         }
         let wanted = if self.left <= WHOLE_BYTES_MAX { self.left } else { BUFFER_BYTES };
         while self.io.inbox.len() < wanted {
-            if ready!(self.io.poll_fill(wanted, context)).map_err(axum::Error::new)? == 0 {
+            // A head alone gets no more room than a buffer.
+            let room = if self.io.inbox.len() < BUFFER_BYTES { wanted.min(BUFFER_BYTES) } else { wanted };
+            if ready!(self.io.poll_fill(room, context)).map_err(axum::Error::new)? == 0 {
                 return Poll::Ready(Some(Err(axum::Error::new(io::Error::from(io::ErrorKind::UnexpectedEof)))));
             }
         }
