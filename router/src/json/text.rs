@@ -161,6 +161,11 @@ mod tests {
     }
 
     #[test]
+    fn a_quoted_text_that_is_no_json_is_taken_as_it_stands() {
+        assert_eq!(unescape("\"a\t\"b\"").unwrap(), "a\t\"b");
+    }
+
+    #[test]
     fn half_a_pair_is_no_text() {
         assert!(unescape(r#""\ud83d""#).is_err());
         assert_eq!(unescape(r#""\ud83d\ude00""#).unwrap(), "\u{1f600}");
