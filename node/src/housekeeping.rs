@@ -9,10 +9,7 @@ use std::{
 };
 
 use ringhold_model::{cluster::ClusterState, stats::Room};
-use tokio::{
-    runtime,
-    time::{MissedTickBehavior, timeout},
-};
+use tokio::{runtime, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -92,10 +89,8 @@ async fn act(node: &Node, state: &Arc<ClusterState>, disks: &mut Disks) {
 
 /// Moves records to the lists of a new config, on a thread of its own: the others of this one would wait for seconds.
 async fn switch(node: &Arc<Node>) {
-    let mut ticks = tokio::time::interval(SWEEP_EVERY);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        ticks.tick().await;
+        node.ticks.next(SWEEP_EVERY).await;
         if node.engine().is_some_and(Engine::is_switching) {
             let moving = node.clone();
             let work = move || Ok(moving.engine().map(Engine::finish_switches));
@@ -108,10 +103,8 @@ async fn switch(node: &Arc<Node>) {
 async fn sweep(node: &Arc<Node>) {
     let mut forget_at = Instant::now();
     let mut is_told = false;
-    let mut ticks = tokio::time::interval(SWEEP_EVERY);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        ticks.tick().await;
+        node.ticks.next(SWEEP_EVERY).await;
         let Some(engine) = node.engine() else { continue };
         while engine.step(node.clock.now()) {
             tokio::task::yield_now().await;

@@ -20,7 +20,7 @@ const PROPOSE_WAIT: Duration = Duration::from_secs(2);
 /// Pause between attempts.
 const PAUSE: Duration = Duration::from_millis(50);
 /// How often the engine is asked what it wishes.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const LOOK_EVERY: Duration = Duration::from_millis(25);
 
 /// Proposes what the engine wishes.
 pub(crate) async fn fulfil(node: &Arc<Node>) {
@@ -29,9 +29,11 @@ pub(crate) async fn fulfil(node: &Arc<Node>) {
 
 /// Copies that are complete, and that serve no longer: one batch after the other.
 async fn go_on_with(node: &Arc<Node>) {
-    let mut looks = looks();
+    let mut tick = node.ticks.next(LOOK_EVERY);
     loop {
-        looks.tick().await;
+        tick.await;
+        // Set before the work: after one that takes longer, the next begins at once.
+        tick = node.ticks.next(LOOK_EVERY);
         let Some(engine) = node.engine() else { continue };
         let (promoted, removed) = sorted(engine.wishes(CHANGES_MAX));
         let promoted = local::ready(node, promoted).await;
@@ -46,21 +48,15 @@ async fn go_on_with(node: &Arc<Node>) {
 
 /// Tells the leader of copies that ranges wait for in vain (rule L9).
 async fn go_on_without(node: &Arc<Node>) {
-    let (mut looks, mut silences) = (looks(), Silences::new());
+    let mut silences = Silences::new();
     loop {
-        looks.tick().await;
+        node.ticks.next(LOOK_EVERY).await;
         if let Some(engine) = node.engine().filter(|_| node.control.state().keeps_members()) {
             let mut members = engine.exclusions(&mut silences);
             members.truncate(CHANGES_MAX);
             node.control.set_waits_for(members);
         }
     }
-}
-
-fn looks() -> tokio::time::Interval {
-    let mut looks = tokio::time::interval(LOOK_EVERY);
-    looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    looks
 }
 
 /// Proposes the removal of copies that serve no longer, and waits until this node acts by it. False: that cannot be.

@@ -29,7 +29,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = cancel.cancelled() => break,
-            () = tokio::time::sleep(LOOK) => {}
+            () = shared.ticks.next(LOOK) => {}
         }
         tokio::select! {
             () = cancel.cancelled() => break,

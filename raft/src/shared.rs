@@ -15,7 +15,7 @@ use ringhold_model::{
     fail_point::FailPoint,
     wire::{self, KnownNode, NodeStatus},
 };
-use ringhold_rpc::{Callers, Deadline};
+use ringhold_rpc::{Callers, Deadline, Ticks};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -97,6 +97,8 @@ pub(crate) struct Shared {
     /// Callers that say nothing of themselves, for bootstrap and proposals.
     pub(crate) strangers: Callers,
     pub(crate) cancel: CancellationToken,
+    /// For all loops that look from time to time.
+    pub(crate) ticks: Ticks,
     pub(crate) consents: mpsc::Sender<ConsentCall>,
     pub(crate) election: Election,
     pub(crate) leasing: Leasing,
@@ -130,6 +132,7 @@ impl Shared {
             peers: parts.peers,
             strangers: parts.strangers,
             cancel: CancellationToken::new(),
+            ticks: Ticks::default(),
             consents: parts.consents,
             election: Election::new(),
             leasing: parts.leasing,

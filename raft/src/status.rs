@@ -30,7 +30,7 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
         }
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = tokio::time::sleep(TICK) => {}
+            () = shared.ticks.next(TICK) => {}
         }
     }
 }

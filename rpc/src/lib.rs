@@ -32,6 +32,7 @@ mod pool;
 mod serve;
 mod session;
 mod silence;
+mod ticks;
 pub mod tls;
 pub mod trace;
 mod transport;
@@ -48,4 +49,5 @@ pub use pool::{Callers, CallersOptions};
 pub use serve::{
     Call, Handled, LaterReply, ReplyBuffer, ServeLimits, Service, for_role, not_for_routers, serve_connection,
 };
+pub use ticks::Ticks;
 pub use transport::{BoxedStream, Connector, Stream, TcpConnector};

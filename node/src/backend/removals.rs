@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use ringhold_model::{config::Backend, wire::Fault};
 use ringhold_rpc::Deadline;
-use tokio::time::MissedTickBehavior;
 
 use super::{
     error::Error,
@@ -29,11 +28,9 @@ const ROWS_MAX: usize = 256;
 
 pub(super) async fn run(node: &Node, (rows, store): (Rows, &Store)) {
     let backend = backend_of(rows);
-    let mut ticks = tokio::time::interval(LOOK_EVERY);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         tokio::select! {
-            _ = ticks.tick() => {}
+            () = node.ticks.next(LOOK_EVERY) => {}
             () = store.removals(backend).notified() => {}
         }
         let Some(engine) = node.engine() else { continue };

@@ -18,7 +18,7 @@ use ringhold_model::{
 };
 use ringhold_raft::Handle;
 use ringhold_rpc::{
-    Call, Connector, Deadline, Handled, Service,
+    Call, Connector, Deadline, Handled, Service, Ticks,
     trace::{Kind, Span, TraceContext},
 };
 use tokio::sync::watch;
@@ -51,6 +51,8 @@ pub(crate) struct Node {
     applied_index: watch::Sender<u64>,
     pub(crate) control: Handle,
     pub(crate) clock: Clock,
+    /// For the loops of housekeeping.
+    pub(crate) ticks: Ticks,
     pub(crate) times: Times,
     pub(crate) history: History,
     pub(crate) turns: Arc<Turns>,
@@ -104,6 +106,7 @@ impl Node {
             engine: OnceLock::new(),
             applied_index: watch::Sender::new(0),
             clock: Clock::new(),
+            ticks: Ticks::default(),
             times: Times::new(tracking),
             history: History::default(),
             turns: Arc::default(),

@@ -43,7 +43,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = tokio::time::sleep(LOOK) => {}
+            () = shared.ticks.next(LOOK) => {}
             Some(_) = words.join_next() => continue,
         }
         let now = now_ms();

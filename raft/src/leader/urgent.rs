@@ -19,7 +19,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = sleep(LOOK) => {}
+            () = shared.ticks.next(LOOK) => {}
             Some(Ok(name)) = proposed.join_next() => {
                 names.remove(&name);
                 continue;

@@ -45,7 +45,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = tokio::time::sleep(TICK) => {}
+            () = shared.ticks.next(TICK) => {}
             () = shared.leasing.duties_due.notified() => {}
             Ok(()) = changes.changed() => tokio::time::sleep(DEBOUNCE).await,
         }

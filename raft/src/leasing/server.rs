@@ -1,6 +1,6 @@
 //! The leader's lease server: grants leases to those who ask, all that wait in one round of Raft (rule L2).
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
 use ringhold_model::{
     FeatureLevel, NodeId,
@@ -9,11 +9,7 @@ use ringhold_model::{
     },
 };
 use ringhold_rpc::Deadline;
-use tokio::{
-    sync::oneshot,
-    task::JoinSet,
-    time::{Instant, MissedTickBehavior},
-};
+use tokio::{sync::oneshot, task::JoinSet, time::Instant};
 
 use super::{Held, Inbox, clock::now_ms, leadership, leadership::Lead};
 use crate::{lease::Admission, runtime::CALL_MAX, shared::Shared};
@@ -64,8 +60,8 @@ struct LeaseServer {
 /// Serves whenever this node leads, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>, mut inbox: Inbox) {
     let cancel = shared.cancel.clone();
-    let mut looks = tokio::time::interval(LOOK);
-    looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let ticks = shared.ticks;
+    let mut look = pin!(ticks.next(LOOK));
     let mut server = LeaseServer {
         shared,
         waiting: Vec::new(),
@@ -79,7 +75,10 @@ pub(crate) async fn run(shared: Arc<Shared>, mut inbox: Inbox) {
         let may_begin = server.rounds.len() < ROUNDS_MAX && !server.waiting.is_empty();
         tokio::select! {
             () = cancel.cancelled() => break,
-            _ = looks.tick() => server.look(),
+            () = &mut look => {
+                look.set(ticks.next(LOOK));
+                server.look();
+            }
             Some(ask) = inbox.asks.recv() => server.take_in(ask),
             () = tokio::time::sleep_until(server.next_round), if may_begin => server.begin(),
             Some(Ok(round)) = server.rounds.join_next() => server.answer(round),

@@ -32,17 +32,15 @@ const STALL_MAX: Duration = Duration::from_secs(2);
 
 pub(in crate::backend) async fn run(node: &Node, (backend, store): (Backend, &Store)) {
     let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
-    let mut pause = LOOK_EVERY;
     loop {
-        tokio::time::sleep(pause).await;
-        pause = LOOK_EVERY;
+        node.ticks.next(LOOK_EVERY).await;
         let Some(engine) = node.engine().filter(|engine| engine.has_behind()) else { continue };
         match pass(node, engine, (backend, store)).await {
             Ok(()) => backoff.reset(),
             Err(error) => {
                 node.stores.behind.count_retry(backend);
                 tracing::debug!(%backend, %error, "what is written behind waits");
-                pause = backoff.pause();
+                tokio::time::sleep(backoff.pause()).await;
             }
         }
     }

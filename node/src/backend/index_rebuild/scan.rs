@@ -33,7 +33,7 @@ const READS: usize = 4;
 pub(in crate::backend) async fn run(node: &Node, (backend, store): (Backend, &Store)) {
     let mut whole: Option<(u64, Instant)> = None;
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        node.ticks.next(LOOK_EVERY).await;
         let lacking_since = node.stores.lacking_since();
         let Some(engine) = node.engine() else { continue };
         let applied_index = engine.applied_index();

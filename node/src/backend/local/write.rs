@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, time::Duration};
 use futures_util::{StreamExt as _, stream};
 use ringhold_model::{Epoch, Version};
 use ringhold_rpc::Deadline;
-use tokio::time::MissedTickBehavior;
 
 use crate::{
     backend::{Error, Home, Put, Row, RowKey, Stamp, journal_folder, row::body_of},
@@ -14,7 +13,7 @@ use crate::{
 };
 
 /// How often records without a row are looked for.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const LOOK_EVERY: Duration = Duration::from_millis(25);
 /// How long a disk that refuses is left alone.
 const PAUSE: Duration = Duration::from_millis(500);
 const WAIT: Duration = Duration::from_secs(5);
@@ -27,10 +26,11 @@ const BATCHES: usize = 4;
 const BATCH_BYTES: usize = 1 << 20;
 
 pub(super) async fn run(node: &Node) {
-    let mut ticks = tokio::time::interval(LOOK_EVERY);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut tick = node.ticks.next(LOOK_EVERY);
     loop {
-        ticks.tick().await;
+        tick.await;
+        // Set before the work: after one that takes longer, the next begins at once.
+        tick = node.ticks.next(LOOK_EVERY);
         let Some(engine) = node.engine() else { continue };
         let (mut after, mut is_whole) = (None, true);
         while is_whole {
