@@ -15,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     backend::{clean, local::Disks},
     data::{Node, blocking},
-    engine::Engine,
+    engine::{Engine, free_spare_blocks},
     filled, proposals,
 };
 
@@ -109,6 +109,7 @@ async fn sweep(node: &Arc<Node>) {
         while engine.step(node.clock.now()) {
             tokio::task::yield_now().await;
         }
+        free_spare_blocks();
         if node.history.is_due(node.clock.now()) {
             let noted = node.clone();
             let note = move || {

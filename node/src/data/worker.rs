@@ -1,6 +1,6 @@
 //! The threads that serve data connections. What goes on to copies is sent from there, too.
 
-use std::{io, sync::Arc, thread};
+use std::{io, sync::Arc, thread, time::Duration};
 
 use ringhold_raft::DataConnection;
 use ringhold_rpc::{ServeLimits, Service, for_role, serve_connection};
@@ -11,7 +11,10 @@ use tokio::{
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::turns::TURNS_MAX;
-use crate::housekeeping::END_MAX;
+use crate::{engine::free_spare_blocks, housekeeping::END_MAX};
+
+/// For how long the memory of overwritten records waits for others.
+const SPARES_KEPT: Duration = Duration::from_secs(1);
 
 /// Threads of one worker for what blocks: those that look at many records leave some for disks and large replies.
 const BLOCKING_THREADS_MAX: usize = TURNS_MAX + 4;
@@ -68,7 +71,10 @@ pub(crate) fn spawn_workers(
         let (drained, end) = (drained.clone(), workers.end.clone());
         workers.threads.push(thread::Builder::new().name(format!("data-{at}")).spawn(move || {
             runtime.block_on(end.run_until_cancelled(async {
-                work(&queue, (&service, limits), &cancel).await;
+                tokio::select! {
+                    () = work(&queue, (&service, limits), &cancel) => {}
+                    () = free_spares() => {}
+                }
                 drop(drained);
                 std::future::pending::<()>().await;
             }));
@@ -100,4 +106,11 @@ async fn work(queue: &Queue, (service, limits): (&Arc<dyn Service>, ServeLimits)
     }
     tracker.close();
     tracker.wait().await;
+}
+
+async fn free_spares() {
+    loop {
+        tokio::time::sleep(SPARES_KEPT).await;
+        free_spare_blocks();
+    }
 }

@@ -43,7 +43,7 @@ pub use self::{
         prepare::Prepared,
         stub_write::{StubWrite, incremented},
     },
-    records::{Block, DroppedRow, Reason, RecordLocation, Rows, STUB_BYTES, WantedRow, charge},
+    records::{Block, DroppedRow, Reason, RecordLocation, Rows, STUB_BYTES, WantedRow, charge, free_spare_blocks},
     replication::gather::{Batch, GatherLimits, Spoken},
     table::{
         Always, CHUNK_BYTES, Commit, CommitOutcome, Engine, Executed, Item, Lease, Now, Options, Outcome, SHARDS_MAX,

@@ -66,6 +66,9 @@ pub trait Keyed {
 
     /// About how many bytes it keeps in memory; at least what is sent of it.
     fn bytes(&self) -> usize;
+
+    /// Nobody needs it any more.
+    fn discard(self);
 }
 
 /// Place of a new effect.
@@ -368,8 +371,9 @@ impl<E: Keyed> Range<E> {
     /// Drops effects that nobody needs any more: committed, and held by every member that is sent any.
     fn trim(&mut self) {
         let needed = self.lead.as_ref().map_or(self.committed, |lead| lead.lowest_needed(self.committed));
-        while self.tail.front().is_some_and(|entry| entry.version.seq <= needed) {
-            self.tail_bytes -= self.tail.pop_front().map_or(0, |entry| entry.effect.bytes());
+        while let Some(Entry { effect, .. }) = self.tail.pop_front_if(|entry| entry.version.seq <= needed) {
+            self.tail_bytes -= effect.bytes();
+            effect.discard();
         }
         if self.tail.is_empty() {
             // The next effect comes to the first place again, so that fewer cache lines are in use.

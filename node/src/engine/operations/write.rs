@@ -199,7 +199,7 @@ impl Engine {
         let draft = write.draft.take().expect("a write that has room is done once");
         let (outcome, replaced) = self.put(frame, &mut shard, op, (write, draft), (existing, tick), waits);
         drop(shard);
-        drop(replaced);
+        replaced.into_iter().for_each(Block::recycle);
         Ok(Ok(outcome))
     }
 

@@ -19,17 +19,16 @@ use ringhold_model::{
     value::{Form, Kind},
     wire::{History, NewRecord, Ttl},
 };
-use triomphe::{Arc, ThinArc};
 
 use super::{
+    allocation::Allocation,
     head::{FREE, GETS_STALE, HAS_ROW, Head, IS_SEALED, Kept, LOW_48, STALE_BYTES, Shape},
+    spare,
     structure::Structure,
     stub,
 };
 use crate::seal;
 
-/// Bytes of a block besides key, metadata, tags and value.
-pub(crate) const BLOCK_HEAD_BYTES: usize = 40;
 /// Longest time that an item is stale.
 const STALE_MS_MAX: u64 = (1 << (8 * STALE_BYTES)) - 1;
 /// Scratch space that a thread keeps between two writes.
@@ -41,7 +40,7 @@ thread_local! {
 
 /// An item's bytes; cloning counts a reference and copies nothing.
 #[derive(Clone, Debug)]
-pub struct Block(ThinArc<Kept, u8>);
+pub struct Block(Allocation);
 
 const WORDS_CHECKED: &str = "the words of a block were checked when it was made";
 
@@ -83,7 +82,7 @@ impl Block {
 
     /// A structure's block of all that comes before the value.
     fn holding(head: Head, structure: Structure, bytes: &[u8]) -> Self {
-        Self(ThinArc::from_header_and_slice(Kept::Structure(Box::new((head, structure))), bytes))
+        Self(Allocation::new(Kept::Structure(Box::new((head, structure))), bytes))
     }
 
     /// A structure that is nothing but its members. `None`: the key is too long.
@@ -94,12 +93,12 @@ impl Block {
 
     /// The same record with other members. The version is stamped later.
     pub(crate) fn with_members(&self, structure: Structure) -> Self {
-        Self::holding(self.head(), structure, &self.0.slice)
+        Self::holding(self.head(), structure, self.0.bytes())
     }
 
     /// Its members, if it is a structure.
     pub(crate) fn structure(&self) -> Option<&Structure> {
-        match &self.0.header.header {
+        match self.0.head() {
             Kept::Value { .. } => None,
             Kept::Structure(held) => Some(&held.1),
         }
@@ -119,7 +118,7 @@ impl Block {
     pub(crate) fn with(&self, form: Form, value: &[u8]) -> Self {
         SCRATCH.with_borrow_mut(|scratch| {
             scratch.clear();
-            scratch.extend_from_slice(&self.0.slice[..self.head().value_at()]);
+            scratch.extend_from_slice(&self.0.bytes()[..self.head().value_at()]);
             Self::finished(self.head(), scratch, form, value)
         })
     }
@@ -135,7 +134,7 @@ impl Block {
             head.0[0] |= IS_SEALED;
         }
         scratch.extend_from_slice(value);
-        Self(ThinArc::from_header_and_slice(head.into(), scratch))
+        Self(spare::filled(head.into(), scratch))
     }
 
     /// What is known of the item, as a new record.
@@ -156,7 +155,7 @@ impl Block {
 
     /// The same bytes in an allocation of their own, to be stamped with another version.
     pub(crate) fn copied(&self) -> Self {
-        Self(ThinArc::from_header_and_slice(self.0.header.header.clone(), &self.0.slice))
+        Self(Allocation::new(self.0.head().clone(), self.0.bytes()))
     }
 
     /// A block from what [`Block::head_words`] and [`Block::payload`] gave. `None`: the head does not fit the bytes, which may be
@@ -184,7 +183,12 @@ impl Block {
         if kind.is_structure() {
             return Some(Self::holding(head, Structure::read(kind, value)?, &bytes[..value_at]));
         }
-        Some(Self(ThinArc::from_header_and_slice(head.into(), bytes)))
+        Some(Self(spare::filled(head.into(), bytes)))
+    }
+
+    /// Another record has taken its place: its memory may serve the next one.
+    pub(crate) fn recycle(self) {
+        spare::keep(self.0);
     }
 
     /// What other nodes are told of the block besides its bytes. In what form JSON text is held they see by its first byte, as commit
@@ -197,20 +201,20 @@ impl Block {
 
     /// Where it lies.
     pub(crate) fn address(&self) -> *const u8 {
-        self.0.heap_ptr().cast()
+        self.0.address()
     }
 
     /// Key, metadata, tags and value.
     pub(crate) fn payload(&self) -> Cow<'_, [u8]> {
         match self.structure() {
-            None => Cow::Borrowed(&self.0.slice),
-            Some(structure) => [&self.0.slice, &structure.value()].concat().into(),
+            None => Cow::Borrowed(self.0.bytes()),
+            Some(structure) => [self.0.bytes(), &structure.value()].concat().into(),
         }
     }
 
     /// Sets the version of a block that nobody else holds yet.
     pub(crate) fn stamp(&mut self, version: Version) {
-        self.0.with_arc_mut(|arc| Arc::get_mut(arc).expect("a new block has one owner").header_mut().stamp(version));
+        self.0.head_mut().expect("a new block has one owner").stamp(version);
     }
 
     /// The version of the record.
@@ -237,7 +241,7 @@ impl Block {
     /// The key's bytes.
     #[inline]
     pub fn key_bytes(&self) -> &[u8] {
-        &self.0.slice[..self.shape().key]
+        &self.0.bytes()[..self.shape().key]
     }
 
     /// The key.
@@ -249,7 +253,7 @@ impl Block {
     #[inline]
     pub fn metadata(&self) -> Option<&[u8]> {
         let shape = self.shape();
-        (shape.metadata > 0).then(|| &self.0.slice[shape.key..shape.key + shape.metadata])
+        (shape.metadata > 0).then(|| &self.0.bytes()[shape.key..shape.key + shape.metadata])
     }
 
     /// What memory has of the value; empty: nothing.
@@ -262,7 +266,7 @@ impl Block {
     /// The same after the stub, if there is one.
     #[inline]
     pub(crate) fn stored(&self) -> &[u8] {
-        &self.0.slice[self.head().value_at()..]
+        &self.0.bytes()[self.head().value_at()..]
     }
 
     /// Whether a backend has a row of the value.
@@ -295,7 +299,7 @@ impl Block {
     /// The tags as they are kept.
     pub(super) fn tag_bytes(&self) -> &[u8] {
         let shape = self.shape();
-        &self.0.slice[shape.key + shape.metadata..][..shape.tags]
+        &self.0.bytes()[shape.key + shape.metadata..][..shape.tags]
     }
 
     /// For how many milliseconds after its time the item is kept, as a stale one.
@@ -305,7 +309,7 @@ impl Block {
             return 0;
         }
         let (mut bytes, end) = ([0; 8], head.value_at());
-        bytes[..STALE_BYTES].copy_from_slice(&self.0.slice[end - STALE_BYTES..end]);
+        bytes[..STALE_BYTES].copy_from_slice(&self.0.bytes()[end - STALE_BYTES..end]);
         u64::from_le_bytes(bytes)
     }
 
@@ -317,17 +321,17 @@ impl Block {
 
     /// Length of all parts together.
     pub(crate) fn payload_bytes(&self) -> usize {
-        self.0.slice.len() + self.structure().map_or(0, |structure| structure.size() as usize)
+        self.0.bytes().len() + self.structure().map_or(0, |structure| structure.size() as usize)
     }
 
     /// Length of those that lie here.
     pub(super) fn own_bytes(&self) -> usize {
-        self.0.slice.len()
+        self.0.bytes().len()
     }
 
     #[inline]
     fn head(&self) -> Head {
-        self.0.header.header.head()
+        self.0.head().head()
     }
 
     #[inline]

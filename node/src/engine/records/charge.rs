@@ -1,10 +1,7 @@
 //! What an item costs: the bytes that limits and statistics count.
 
 pub use super::size_class::{allocated, size_class};
-use super::{
-    block::{BLOCK_HEAD_BYTES, Block},
-    stub::STUB_BYTES,
-};
+use super::{BLOCK_HEAD_BYTES, block::Block, stub::STUB_BYTES};
 
 /// Bytes of a slot.
 pub const SLOT_BYTES: u64 = 56;

@@ -1,5 +1,6 @@
 //! What a record is, what it costs, where it lies and how it is found.
 
+mod allocation;
 pub(super) mod block;
 pub(super) mod budget;
 pub mod charge;
@@ -12,14 +13,15 @@ pub(super) mod reason;
 pub(super) mod rows;
 mod size_class;
 pub(super) mod slab;
+mod spare;
 pub(super) mod structure;
 pub(super) mod stub;
 pub(super) mod tags;
 mod tree;
 pub(super) mod wheel;
 
-pub use self::{block::*, reason::*, rows::*, stub::*};
 pub(crate) use self::{
+    allocation::BLOCK_HEAD_BYTES,
     budget::*,
     charge::{Charge, items},
     due::*,
@@ -30,6 +32,7 @@ pub(crate) use self::{
     tags::*,
     wheel::*,
 };
+pub use self::{block::*, reason::*, rows::*, spare::free_spare_blocks, stub::*};
 
 /// What `budget` and `due` are made of; the tests that try all orders put others in their place.
 mod atomic {

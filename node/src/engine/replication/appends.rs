@@ -51,7 +51,7 @@ impl Engine {
                     next = own.next();
                 }
                 drop(shard);
-                hands.gone.clear();
+                hands.gone.drain(..).for_each(Block::recycle);
                 hands.woken.tell();
                 if let Some(at) = next {
                     said[round.start + at] = self.do_as_told(visit, round.start + at, hands);

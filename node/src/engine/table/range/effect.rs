@@ -184,6 +184,12 @@ impl Keyed for Effect {
         // What is kept of the former record is in no budget; so it counts here, although it is not sent.
         HEAD_BYTES + payload + self.before.as_ref().map_or(0, |record| record.block.payload_bytes())
     }
+
+    fn discard(self) {
+        if let (Change::Store(_), Some(overwritten)) = (&self.change, self.before) {
+            overwritten.block.recycle();
+        }
+    }
 }
 
 impl Name {

@@ -1,0 +1,199 @@
+//! The memory of a block: a count of its owners, its head and its bytes behind one thin pointer.
+//!
+//! Libraries have that, but not that the length may change. A short block here has all the room of its size class, which the allocator
+//! would give it anyway, so that its memory can take any other record of that class.
+
+#![expect(unsafe_code, reason = "there is no safe word for a thin pointer to bytes of any length")]
+
+use std::{
+    alloc::{Layout, alloc, dealloc, handle_alloc_error},
+    fmt,
+    ptr::{self, NonNull},
+    slice,
+    sync::atomic::{
+        AtomicUsize,
+        Ordering::{Acquire, Relaxed, Release},
+        fence,
+    },
+};
+
+use super::{head::Kept, size_class::allocated};
+
+/// Bytes of a block besides key, metadata, tags and value.
+pub(crate) const BLOCK_HEAD_BYTES: usize = size_of::<Start>();
+/// Largest one that has all the room of its class.
+pub(super) const ROOMY_BYTES_MAX: usize = 4 << 10;
+
+/// What lies before the bytes.
+#[repr(C)]
+struct Start {
+    owners: AtomicUsize,
+    length: usize,
+    head: Kept,
+}
+
+/// See the module. Invariant: it points to a `Start` and `length` bytes after it, in memory of `layout(length)`; they change only while
+/// there is one owner.
+pub(super) struct Allocation(NonNull<Start>);
+
+// SAFETY: as for an `Arc` of a head and bytes, which threads may share and send.
+unsafe impl Send for Allocation where Kept: Send + Sync {}
+// SAFETY: as above.
+unsafe impl Sync for Allocation where Kept: Send + Sync {}
+
+/// The room that a block has with so many bytes after its head.
+pub(super) fn room_for(length: usize) -> usize {
+    let bytes = BLOCK_HEAD_BYTES + length;
+    if bytes <= ROOMY_BYTES_MAX { allocated(bytes as u64) as usize } else { bytes }
+}
+
+fn layout(length: usize) -> Layout {
+    Layout::from_size_align(room_for(length), align_of::<Start>()).expect("the bytes are those of a slice")
+}
+
+impl Allocation {
+    pub(super) fn new(head: Kept, bytes: &[u8]) -> Self {
+        let layout = layout(bytes.len());
+        // SAFETY: the layout is not empty; it has room for the start and the bytes, and nobody else knows the memory.
+        unsafe {
+            let Some(start) = NonNull::new(alloc(layout).cast::<Start>()) else { handle_alloc_error(layout) };
+            start.write(Start { owners: AtomicUsize::new(1), length: bytes.len(), head });
+            ptr::copy_nonoverlapping(bytes.as_ptr(), start.add(1).cast().as_ptr(), bytes.len());
+            Self(start)
+        }
+    }
+
+    /// Puts another record into its place.
+    ///
+    /// # Panics
+    /// When it has other owners, or the record needs other room.
+    pub(super) fn refill(&mut self, head: Kept, bytes: &[u8]) {
+        assert_eq!(room_for(bytes.len()), self.room(), "its layout stays");
+        *self.head_mut().expect("it has one owner") = head;
+        // SAFETY: the one owner is borrowed, so `bytes` lie elsewhere; the layout for them is the one that it has.
+        unsafe {
+            (*self.0.as_ptr()).length = bytes.len();
+            ptr::copy_nonoverlapping(bytes.as_ptr(), self.0.add(1).cast().as_ptr(), bytes.len());
+        }
+    }
+
+    #[inline]
+    pub(super) fn head(&self) -> &Kept {
+        &self.start().head
+    }
+
+    /// `None`: it has other owners.
+    pub(super) fn head_mut(&mut self) -> Option<&mut Kept> {
+        // SAFETY: the one owner is borrowed, and all that former ones did came before the load.
+        (self.start().owners.load(Acquire) == 1).then(|| unsafe { &mut (*self.0.as_ptr()).head })
+    }
+
+    #[inline]
+    pub(super) fn bytes(&self) -> &[u8] {
+        // SAFETY: by the invariant.
+        unsafe { slice::from_raw_parts(self.0.add(1).cast().as_ptr(), self.start().length) }
+    }
+
+    /// Bytes that it takes.
+    pub(super) fn room(&self) -> usize {
+        room_for(self.start().length)
+    }
+
+    /// Where it lies; nothing is read for that.
+    pub(super) fn address(&self) -> *const u8 {
+        self.0.as_ptr().cast()
+    }
+
+    #[inline]
+    fn start(&self) -> &Start {
+        // SAFETY: by the invariant.
+        unsafe { self.0.as_ref() }
+    }
+
+    #[inline(never)]
+    fn free(&mut self) {
+        fence(Acquire);
+        let layout = layout(self.start().length);
+        // SAFETY: the last owner is being dropped, and all that the others did came before the fence.
+        unsafe {
+            self.0.drop_in_place();
+            dealloc(self.0.cast().as_ptr(), layout);
+        }
+    }
+}
+
+impl Clone for Allocation {
+    #[inline]
+    fn clone(&self) -> Self {
+        // Only owners that were leaked without end could bring the count round to zero.
+        if self.start().owners.fetch_add(1, Relaxed) > isize::MAX as usize {
+            std::process::abort();
+        }
+        Self(self.0)
+    }
+}
+
+impl Drop for Allocation {
+    #[inline]
+    fn drop(&mut self) {
+        if self.start().owners.fetch_sub(1, Release) == 1 {
+            self.free();
+        }
+    }
+}
+
+impl fmt::Debug for Allocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Allocation").field(self.head()).field(&self.bytes()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{super::head::Head, *};
+
+    fn head(word: u64) -> Kept {
+        Head([0, word, 0]).into()
+    }
+
+    #[test]
+    fn it_has_room_for_its_bytes_and_costs_no_more_than_they_would() {
+        for length in 0..3 * ROOMY_BYTES_MAX {
+            let (needed, room) = ((BLOCK_HEAD_BYTES + length) as u64, room_for(length) as u64);
+            assert!(room >= needed && allocated(room) == allocated(needed), "{length}");
+        }
+    }
+
+    #[test]
+    fn it_takes_every_record_of_its_class() {
+        let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(ROOMY_BYTES_MAX + 100).collect();
+        let mut memory = Allocation::new(head(0), &[]);
+        for length in 0..bytes.len() {
+            let record = &bytes[bytes.len() - length..];
+            match memory.room() == room_for(length) {
+                true => memory.refill(head(length as u64), record),
+                false => memory = Allocation::new(head(length as u64), record),
+            }
+            assert_eq!((memory.head().head().0[1], memory.bytes()), (length as u64, record));
+        }
+    }
+
+    #[test]
+    #[should_panic(expected = "its layout stays")]
+    fn it_takes_none_of_another_class() {
+        Allocation::new(head(0), &[1; 216]).refill(head(1), &[2; 217]);
+    }
+
+    #[test]
+    fn it_changes_only_when_all_other_owners_are_gone() {
+        let mut memory = Allocation::new(head(1), b"bytes");
+        let others = vec![memory.clone(); 4];
+        assert!(memory.head_mut().is_none());
+        std::thread::scope(|scope| {
+            for other in others {
+                scope.spawn(move || (0..1_000).for_each(|_| assert_eq!(other.clone().bytes(), b"bytes")));
+            }
+        });
+        assert!(memory.head_mut().is_some());
+    }
+}
