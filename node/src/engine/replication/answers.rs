@@ -2,10 +2,8 @@
 
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
-use ringhold_model::{
-    NodeId, RangeId,
-    key::{range_of, range_start},
-};
+use ringhold_model::{NodeId, RangeId, key::range_of};
+use smallvec::SmallVec;
 
 use super::{
     elsewhere,
@@ -14,7 +12,7 @@ use super::{
     plan::Plan,
 };
 use crate::{
-    engine::table::{ByShard, Effect, Engine, FOR_ANSWERS, Now, Part, ROUND, Shard, Shortage, View, Woken},
+    engine::table::{Effect, Engine, FOR_ANSWERS, Now, Part, ROUND, Shard, Shortage, View, Wanted, Woken},
     replica::{
         Entry, Output, Refusal, Wish,
         message::{Answer, EffectRef, Reply},
@@ -61,11 +59,14 @@ impl Engine {
 
     /// Takes answers shard by shard. Those about one range stay in order.
     fn take_round_of_answers(&self, sent: &[Sent], answers: &[Answer<'_>], heard: &mut Heard) {
-        let shard_of = |sent: &Sent| self.shard_number(range_start(sent.range, self.shared.range_bits as u8));
-        let by_shard = ByShard::new(sent.iter().map(shard_of));
-        self.fetch_parts(&by_shard, FOR_ANSWERS, |at| sent[at].range);
-        for (shard, own) in by_shard.each() {
-            let (mut shard, mut own, mut may_move) = (self.shards[shard].lock(), own.peekable(), MOVED_AT_ONCE);
+        // Nothing waits until a member has heard of a commit, and each effect has an answer of its own.
+        let has_news = |at: &usize| !(sent[*at].is_tell && matches!(answers[*at], Answer::Acked { .. }));
+        let news: SmallVec<[usize; ROUND]> = (0..sent.len()).filter(has_news).collect();
+        let range = |at: usize| sent[news[at]].range;
+        let wanted = |at| Wanted::Part(&FOR_ANSWERS, range(at));
+        for (shard, own) in self.look_ahead(news.len(), |at| self.start_of(range(at)), wanted).each() {
+            let (mut shard, mut own, mut may_move) =
+                (self.shards[shard].lock(), own.map(|at| news[at]).peekable(), MOVED_AT_ONCE);
             while let Some(at) = own.next() {
                 let is_ack = |at: usize| matches!(answers[at], Answer::Acked { .. });
                 let is_same = |next: usize| sent[next].range == sent[at].range && sent[next].to == sent[at].to;
@@ -248,7 +249,7 @@ impl Engine {
     /// Does something to a range under its shard's lock, and then what the range wants done.
     fn with_part<T>(&self, range: RangeId, f: impl FnOnce(&mut Shard, usize, &mut Vec<Output>) -> T) -> T {
         let Heard { mut outputs, mut woken } = Heard::default();
-        let mut shard = self.shard_of(range_start(range, self.shared.range_bits as u8)).lock();
+        let mut shard = self.shard_of(self.start_of(range)).lock();
         let part = shard.part_of(range);
         let result = f(&mut shard, part, &mut outputs);
         shard.parts[part].act(&self.shared.ranges, &mut outputs, &mut woken);

@@ -3,13 +3,13 @@
 
 use std::ops::Range;
 
-use ringhold_model::{fail_point::FailPoint, key::range_start};
+use ringhold_model::fail_point::FailPoint;
 
 use super::follow::{Hands, Said, Visit, keep};
 use crate::{
     engine::{
         records::{Block, Margin},
-        table::{ByShard, Change, Effect, Engine, FOR_ANSWERS, FOR_COPIES, Incoming, Now, Shard, View, release},
+        table::{Change, Effect, Engine, FOR_ANSWERS, FOR_COPIES, Incoming, Now, Shard, View, Wanted, release},
     },
     replica::{
         Disposition, Entry, Refusal,
@@ -30,17 +30,14 @@ impl Engine {
         said: &mut [Result<Said, Refusal>],
     ) {
         let messages = &visit.messages[round.clone()];
-        let range_bits = self.shared.range_bits as u8;
-        let by_shard =
-            ByShard::new(messages.iter().map(|message| self.shard_number(range_start(message.range, range_bits))));
-        if messages.iter().any(|message| matches!(message.body, Body::Committed { .. })) {
-            self.fetch_parts(&by_shard, FOR_ANSWERS, |at| messages[at].range);
-        }
-        self.fetch_all(&by_shard, FOR_COPIES, |at| {
-            let Body::Append { effect, .. } = &messages[at].body else { return None };
-            Some((view.space(effect.namespace, effect.backend)?.number, effect.hash))
-        });
-        for (shard, mut own) in by_shard.each() {
+        let wanted = |at: usize| match &messages[at].body {
+            Body::Append { effect, .. } => view
+                .space(effect.namespace, effect.backend)
+                .map_or(Wanted::Nothing, |info| Wanted::Key(&FOR_COPIES, info.number, effect.hash)),
+            Body::Committed { .. } => Wanted::Part(&FOR_ANSWERS, messages[at].range),
+            _ => Wanted::Nothing,
+        };
+        for (shard, mut own) in self.look_ahead(messages.len(), |at| self.start_of(messages[at].range), wanted).each() {
             let mut next = own.next();
             while next.is_some() {
                 let mut shard = self.shards[shard].lock();
@@ -70,7 +67,7 @@ impl Engine {
         message: &Message<'_>,
         hands: &mut Hands<'_>,
     ) -> Option<u64> {
-        let part = shard.part_checked(&self.shared, range_start(message.range, self.shared.range_bits as u8))?;
+        let part = shard.part_checked(&self.shared, self.start_of(message.range))?;
         let range = &shard.parts[part].range;
         if range.id() != message.range || range.check_sender(message.epoch, message.membership).is_err() {
             return None;

@@ -7,10 +7,10 @@ use std::{
     sync::atomic::Ordering::SeqCst,
 };
 
-use ringhold_model::{NodeId, RangeId, cluster::Member, key::range_start, wire::encode};
+use ringhold_model::{NodeId, RangeId, cluster::Member, wire::encode};
 
 use crate::{
-    engine::table::{ByShard, Demand, Engine, FOR_MESSAGES, Now, ROUND, Shard, Shared, Shortage, Wake},
+    engine::table::{Demand, Engine, FOR_MESSAGES, Now, ROUND, Shard, Shared, Shortage, Wake, Wanted},
     replica::{
         Addressee, Entry, Next,
         message::{Body, Message},
@@ -84,6 +84,8 @@ pub(crate) struct Sent {
     pub(crate) to: Addressee,
     /// Records and bytes of a chunk.
     pub(crate) chunk: (u64, u64),
+    /// It only told of a commit.
+    pub(crate) is_tell: bool,
 }
 
 /// A batch being made. What ranges say is written at once, while it is near the processor; a record is copied once, under its shard's lock.
@@ -132,10 +134,8 @@ impl Engine {
 
     /// Takes what ranges have to say, shard by shard. Those that have more to say than fits are in the queue again.
     fn gather_round(&self, to: NodeId, ranges: &[RangeId], draft: &mut Draft) {
-        let shard_of = |range: &RangeId| self.shard_number(range_start(*range, self.shared.range_bits as u8));
-        let by_shard = ByShard::new(ranges.iter().map(shard_of));
-        self.fetch_parts(&by_shard, FOR_MESSAGES, |at| ranges[at]);
-        for (shard, own) in by_shard.each() {
+        let wanted = |at| Wanted::Part(&FOR_MESSAGES, ranges[at]);
+        for (shard, own) in self.look_ahead(ranges.len(), |at| self.start_of(ranges[at]), wanted).each() {
             let mut shard = self.shards[shard].lock();
             for range in own.map(|at| ranges[at]) {
                 let part = shard.part_of(range);
@@ -191,7 +191,7 @@ impl Draft {
     fn say(&mut self, shared: &Shared, shard: &mut Shard, at: usize, to: Addressee, next: Next) {
         let now_ms = self.now.mono_ms;
         let part = &mut shard.parts[at];
-        let sent = Sent { range: part.range.id(), to, chunk: (0, 0) };
+        let sent = Sent { range: part.range.id(), to, chunk: (0, 0), is_tell: matches!(next, Next::Committed { .. }) };
         let body = match next {
             Next::Take { applied } => Body::Take { applied },
             Next::Begin { start } => {
@@ -223,7 +223,7 @@ impl Draft {
         let member = Member { node: NodeId(0), membership: demand.membership };
         let to = Addressee { member, epoch: demand.epoch };
         let Shortage { space, items, bytes } = demand.shortage;
-        self.add(Sent { range: demand.range, to, chunk: (0, 0) }, Body::Evict { space, items, bytes });
+        self.add(Sent { range: demand.range, to, chunk: (0, 0), is_tell: false }, Body::Evict { space, items, bytes });
     }
 
     fn add(&mut self, sent: Sent, body: Body<'_>) {
@@ -266,7 +266,7 @@ mod tests {
     #[test]
     fn a_batch_is_the_request_that_nodes_have_always_read() {
         let to = Addressee { member: Member { node: NodeId(2), membership: MembershipId(300) }, epoch: Epoch(7) };
-        let sent = |range| Sent { range: RangeId(range), to, chunk: (0, 0) };
+        let sent = |range| Sent { range: RangeId(range), to, chunk: (0, 0), is_tell: true };
         for count in [1, 127, 128, 1_000] {
             for view in [0, 200, u64::MAX] {
                 let limits = GatherLimits { bytes_max: 100, fill_bytes_max: 0, tells: false };

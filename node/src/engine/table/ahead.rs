@@ -1,7 +1,8 @@
 //! Frames of many operations, and messages of many effects: a record lies in three places that know of each other one after the other
 //! (bucket, slot, block), each of them far from the processor in a large cache, and so does what is known of its range. So they are done
 //! in rounds, and each begins by sending for all that its keys lead to: first for all buckets, then for all slots, then for all blocks, so
-//! that nothing is looked at before it had time to come. Only hints: nothing is decided by what is seen here.
+//! that nothing is looked at before it had time to come. Not spread over the work: a processor waits for a prefetch until it has found its
+//! page, and only those that follow each other closely wait together. Only hints: nothing is decided by what is seen here.
 
 use std::iter;
 
@@ -18,8 +19,10 @@ use crate::engine::records::{fetch, fetch_end, fetch_lines};
 
 /// Keys of one round.
 pub(crate) const ROUND: usize = 128;
-/// Rounds with fewer do not look ahead.
+/// Fewer keys are not prefetched.
 const KEYS_MIN: usize = 4;
+/// Steps in which all of a key is prefetched.
+const STEPS: usize = 4;
 /// Cache lines of a block that are read at least: counts, key, and a value of up to 200 bytes.
 const READ_LINES: usize = 4;
 /// Those of its head and key: a block may begin anywhere in a line.
@@ -28,15 +31,26 @@ const HEAD_LINES: usize = 2;
 const EFFECTS: usize = 3;
 /// No further key of a shard.
 const END: u8 = u8::MAX;
+const _: () = assert!(ROUND <= END as usize && SHARDS_MAX <= u64::BITS as usize);
 
-/// Lets something that a hash leads to begin to come into the processor's caches.
-type Step = fn(&Shard, &Space, &Part, u64);
+/// Prefetches what a hash leads to.
+pub(crate) type KeySteps = [fn(&Shard, &Space, &Part, u64); STEPS];
 
 /// The same of a range.
-type PartStep = fn(&Part);
+pub(crate) type PartSteps = [fn(&Part); STEPS - 1];
+
+/// What will be looked at.
+pub(crate) enum Wanted {
+    /// A key, by the number of its space and its hash.
+    Key(&'static KeySteps, u16, u64),
+    /// What is known of a range.
+    Part(&'static PartSteps, RangeId),
+    /// Nothing far away.
+    Nothing,
+}
 
 /// What reads look at.
-pub(crate) const FOR_READS: [Step; 4] = [
+pub(crate) const FOR_READS: KeySteps = [
     |_, space, part, hash| {
         space.index.fetch(hash);
         fetch_lines(std::ptr::from_ref(part).cast(), 2);
@@ -48,7 +62,7 @@ pub(crate) const FOR_READS: [Step; 4] = [
     },
 ];
 /// What writes look at.
-pub(crate) const FOR_WRITES: [Step; 4] = [
+pub(crate) const FOR_WRITES: KeySteps = [
     |_, space, part, hash| {
         space.index.fetch(hash);
         part.fetch();
@@ -66,7 +80,7 @@ pub(crate) const FOR_WRITES: [Step; 4] = [
     },
 ];
 /// What a copy looks at that takes an effect: the same, and the effect before it, which is committed by now.
-pub(crate) const FOR_COPIES: [Step; 4] = [
+pub(crate) const FOR_COPIES: KeySteps = [
     FOR_WRITES[0],
     |shard, space, part, hash| {
         FOR_WRITES[1](shard, space, part, hash);
@@ -83,7 +97,7 @@ pub(crate) const FOR_COPIES: [Step; 4] = [
     },
 ];
 /// What a primary looks at that sends effects: the last ones.
-pub(crate) const FOR_MESSAGES: [PartStep; 3] = [
+pub(crate) const FOR_MESSAGES: PartSteps = [
     Part::fetch,
     |part| {
         part.fetch_members();
@@ -95,7 +109,7 @@ pub(crate) const FOR_MESSAGES: [PartStep; 3] = [
     },
 ];
 /// What it looks at when a copy has taken one; and a copy, when one is committed.
-pub(crate) const FOR_ANSWERS: [PartStep; 3] = [
+pub(crate) const FOR_ANSWERS: PartSteps = [
     Part::fetch,
     |part| {
         part.fetch_members();
@@ -106,75 +120,105 @@ pub(crate) const FOR_ANSWERS: [PartStep; 3] = [
 
 /// The keys of a round, by shard.
 pub(crate) struct ByShard {
-    /// Of each shard the first.
-    firsts: [u8; SHARDS_MAX],
+    /// The shards that have any, ascending, each with its first.
+    firsts: SmallVec<[(u8, u8); SHARDS_MAX]>,
     /// Of each key the next one of its shard.
     nexts: [u8; ROUND],
-    keys: usize,
+}
+
+/// The places of a shard's keys in their round, ascending.
+#[derive(Clone, Copy)]
+pub(crate) struct Places<'r> {
+    nexts: &'r [u8; ROUND],
+    next: u8,
+}
+
+impl Iterator for Places<'_> {
+    type Item = usize;
+
+    fn next(&mut self) -> Option<usize> {
+        let at = usize::from(self.next);
+        self.next = *self.nexts.get(at)?;
+        Some(at)
+    }
 }
 
 impl ByShard {
     /// Of each key the number of its shard; at most [`ROUND`].
-    pub(crate) fn new(shards: impl DoubleEndedIterator<Item = usize> + ExactSizeIterator) -> Self {
-        let (mut firsts, mut nexts, keys) = ([END; SHARDS_MAX], [END; ROUND], shards.len());
+    fn new(shards: impl DoubleEndedIterator<Item = usize> + ExactSizeIterator) -> Self {
+        let (mut firsts, mut nexts, mut used) = ([END; SHARDS_MAX], [END; ROUND], 0_u64);
         for (at, shard) in shards.enumerate().rev() {
             nexts[at] = std::mem::replace(&mut firsts[shard], at as u8);
+            used |= 1 << shard;
         }
-        Self { firsts, nexts, keys }
+        let rests =
+            iter::successors(Some(used), |rest| Some(rest & rest.wrapping_sub(1))).take_while(|rest| *rest != 0);
+        let firsts = rests.map(u64::trailing_zeros).map(|shard| (shard as u8, firsts[shard as usize])).collect();
+        Self { firsts, nexts }
     }
 
-    /// The shards that have any, with the places of theirs in the round, ascending.
-    pub(crate) fn each(&self) -> impl Iterator<Item = (usize, impl Iterator<Item = usize> + Clone)> {
-        let place = |at: u8| (at != END).then_some(usize::from(at));
-        let next = move |at: &usize| place(self.nexts[*at]);
-        let firsts = self.firsts.iter().enumerate();
-        firsts.filter_map(move |(shard, first)| Some((shard, iter::successors(Some(place(*first)?), next))))
+    /// The shards that have any, with their keys.
+    pub(crate) fn each(&self) -> impl Iterator<Item = (usize, Places<'_>)> {
+        self.firsts.iter().map(|&(shard, next)| (usize::from(shard), Places { nexts: &self.nexts, next }))
     }
 }
 
 impl Engine {
-    /// Sends for what frames of one operation each will look at, as if they were one frame.
+    /// Prefetches what frames of one operation each will look at, as if they were one frame.
     pub(crate) fn prefetch(&self, frames: impl Iterator<Item = Glimpse>) {
-        let (view, mut are_gets) = (self.view.load(), true);
-        let mut keys = SmallVec::<[(u16, u64); ROUND]>::new();
-        for Glimpse { space, hash, is_get } in frames.take(ROUND) {
-            are_gets &= is_get;
-            keys.extend(view.space(space.0, space.1).map(|info| (info.number, hash)));
+        let view = self.view.load();
+        let key = |Glimpse { space, hash, is_get }| {
+            Some((if is_get { &FOR_READS } else { &FOR_WRITES }, view.space(space.0, space.1)?.number, hash))
+        };
+        let keys: SmallVec<[_; ROUND]> = frames.take(ROUND).filter_map(key).collect();
+        let wanted = |at: usize| Wanted::Key(keys[at].0, keys[at].1, keys[at].2);
+        self.look_ahead(keys.len(), |at| keys[at].2, wanted);
+    }
+
+    /// Prefetches for the keys of a round, with one hold of each lock a step, and tells them by shard. Of the key at a place `hash` tells
+    /// the hash, or any of its range, and `wanted` what will be looked at.
+    pub(crate) fn look_ahead(
+        &self,
+        count: usize,
+        hash: impl Fn(usize) -> u64,
+        wanted: impl Fn(usize) -> Wanted,
+    ) -> ByShard {
+        let by_shard = ByShard::new((0..count).map(|at| self.shard_number(hash(at))));
+        if count >= KEYS_MIN {
+            self.take_steps(&by_shard, &(0..count).map(wanted).collect::<SmallVec<[_; ROUND]>>());
         }
-        let by_shard = ByShard::new(keys.iter().map(|(_, hash)| self.shard_number(*hash)));
-        self.fetch_all(&by_shard, if are_gets { FOR_READS } else { FOR_WRITES }, |at| Some(keys[at]));
+        by_shard
     }
 
-    /// Sends for what the keys of a round lead to. `key` tells the number of its space, and the hash.
-    pub(crate) fn fetch_all(&self, by_shard: &ByShard, steps: [Step; 4], key: impl Fn(usize) -> Option<(u16, u64)>) {
-        self.in_steps(by_shard, steps, |step, shard, at| {
-            let Some((number, hash)) = key(at) else { return };
-            let part = shard.part_checked(&self.shared, hash);
-            if let (Some(Some(space)), Some(part)) = (shard.spaces.get(usize::from(number)), part) {
-                step(shard, space, &shard.parts[part], hash);
-            }
-        });
-    }
-
-    /// The same for what is said about ranges.
-    pub(crate) fn fetch_parts(&self, by_shard: &ByShard, steps: [PartStep; 3], range: impl Fn(usize) -> RangeId) {
-        self.in_steps(by_shard, steps, |step, shard, at| {
-            if let Some(part) = shard.part_checked(&self.shared, range_start(range(at), self.shared.range_bits as u8)) {
-                step(&shard.parts[part]);
-            }
-        });
-    }
-
-    /// Takes each step for all keys, with one hold of each lock.
-    fn in_steps<S, const N: usize>(&self, by_shard: &ByShard, steps: [S; N], take: impl Fn(&S, &Shard, usize)) {
-        if by_shard.keys < KEYS_MIN {
-            return;
-        }
-        for step in steps {
-            for (shard, own) in by_shard.each() {
+    fn take_steps(&self, by_shard: &ByShard, wanted: &[Wanted]) {
+        let steps = if wanted.iter().any(|wanted| matches!(wanted, Wanted::Key(..))) { STEPS } else { STEPS - 1 };
+        for step in 0..steps {
+            for (shard, places) in by_shard.each() {
                 let shard = self.shards[shard].lock();
-                own.for_each(|at| take(&step, &shard, at));
+                places.for_each(|at| self.take_step(step, &shard, &wanted[at]));
             }
+        }
+    }
+
+    /// The lowest hash of a range.
+    pub(crate) fn start_of(&self, range: RangeId) -> u64 {
+        range_start(range, self.shared.range_bits as u8)
+    }
+
+    fn take_step(&self, step: usize, shard: &Shard, wanted: &Wanted) {
+        let part = |hash| shard.part_checked(&self.shared, hash).map(|part| &shard.parts[part]);
+        match *wanted {
+            Wanted::Key(steps, number, hash) => {
+                if let (Some(Some(space)), Some(part)) = (shard.spaces.get(usize::from(number)), part(hash)) {
+                    steps[step](shard, space, part, hash);
+                }
+            }
+            Wanted::Part(steps, range) => {
+                if let (Some(step), Some(part)) = (steps.get(step), part(self.start_of(range))) {
+                    step(part);
+                }
+            }
+            Wanted::Nothing => {}
         }
     }
 }
