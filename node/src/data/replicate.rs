@@ -3,10 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ringhold_model::{
-    ClusterId,
-    wire::{Fault, encode_onto},
-};
+use ringhold_model::{ClusterId, wire::Fault};
 use ringhold_rpc::{Call, Handled, Hello, ReplyBuffer};
 
 use super::Node;
@@ -23,7 +20,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let Ok(request) = Request::read(&call.body) else { return Handled::Failed(Fault::Malformed) };
     match node.engine() {
         Some(engine) if request.view <= engine.applied_index() => {
-            let written = engine.follow(&request, node.clock.now(), |reply| call.reply.write(reply));
+            let written = engine.follow(&request, node.clock.now(), |reply| reply.write(call.reply.end()));
             request.recycle();
             written.map_or(Handled::Failed(Fault::Malformed), |()| Handled::Replied)
         }
@@ -39,7 +36,7 @@ fn late(node: Arc<Node>, view: u64, body: Bytes) -> Handled {
         let engine = node.engine().ok_or(Fault::NotFormed)?;
         let request = Request::read(&body).map_err(|_| Fault::Malformed)?;
         let mut encoded = Vec::new();
-        let write = |reply: &Reply<'_>| encode_onto(reply, &mut encoded);
+        let write = |reply: &Reply<'_>| reply.write(&mut encoded);
         engine.follow(&request, node.clock.now(), write).map_err(|_| Fault::Malformed)?;
         Ok(encoded)
     })

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures_util::{StreamExt as _, stream::FuturesOrdered};
 use ringhold_model::{
     Incarnation, NodeId,
-    wire::{Channel, Method, decode, encode},
+    wire::{Channel, Method, encode},
 };
 use ringhold_rpc::{Backoff, CallError, Caller, Deadline};
 use tokio::{
@@ -173,7 +173,7 @@ impl Peer {
         let Landed { batch, weight, sent_at, reply } = landed;
         self.in_flight -= weight;
         let taken = reply.and_then(|frame| {
-            let reply: Reply<'_> = decode(&frame)?;
+            let reply = Reply::read(&frame)?;
             if let (Some(batch), Some(engine)) = (&batch, self.shared.node.engine()) {
                 engine.take_answers(self.id, batch, &reply, self.shared.node.clock.now());
                 self.shared.node.replication.observe(sent_at.elapsed().as_secs_f64());

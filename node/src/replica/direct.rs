@@ -1,5 +1,5 @@
-//! What primaries say most, that a record was stored, written and read without serde. The bytes are those that serde makes and reads, which
-//! does all else, so that nobody can tell.
+//! What nodes say most, written and read without serde: that a record was stored, that it is committed, and that a copy has it. The bytes
+//! are those that serde makes and reads, which does all else, so that nobody can tell.
 
 use std::cell::Cell;
 
@@ -13,7 +13,7 @@ use ringhold_model::{
 };
 
 use super::{
-    message::{Body, ChangeRef, EffectRef, Message, OpRecord, RecordRef, Request},
+    message::{Answer, Body, ChangeRef, EffectRef, Message, OpRecord, RecordRef, Reply, Request},
     operations::OpResult,
 };
 
@@ -21,6 +21,8 @@ use super::{
 const FORESEEN_MAX: usize = 1_024;
 /// Places of what is written here among the variants of its enum.
 const APPEND: u8 = 2;
+const COMMITTED: u8 = 3;
+const ACKED: u8 = 0;
 const STORE: u8 = 0;
 const STORED: u8 = 0;
 
@@ -37,7 +39,7 @@ impl<'a> Request<'a> {
         messages.reserve(count.min(FORESEEN_MAX));
         for _ in 0..count {
             let mut parts = Parts(rest);
-            let (message, after) = match stored(&mut parts) {
+            let (message, after) = match usual(&mut parts) {
                 Some(message) => (message, parts.0),
                 None => decode_next(rest)?,
             };
@@ -59,7 +61,16 @@ impl<'a> Request<'a> {
 impl Message<'_> {
     /// Appends it to a request. After an error `out` may end in a part of it.
     pub(crate) fn write(&self, out: &mut Vec<u8>) -> Result<(), WireError> {
-        let Body::Append { effect, committed } = &self.body else { return encode_onto(self, out) };
+        let (effect, committed) = match &self.body {
+            Body::Append { effect, committed } => (effect, committed),
+            Body::Committed { seq } => {
+                for word in [self.range.0.into(), self.epoch.0, self.membership.0, COMMITTED.into(), *seq] {
+                    number(out, word);
+                }
+                return Ok(());
+            }
+            _ => return encode_onto(self, out),
+        };
         let (ChangeRef::Store(record), Some(OpRecord { id, lowest_open, result })) = (&effect.change, effect.op) else {
             return encode_onto(self, out);
         };
@@ -89,16 +100,51 @@ impl Message<'_> {
     }
 }
 
+impl<'a> Reply<'a> {
+    /// Reads a whole reply. Bytes left over are an error.
+    pub(crate) fn read(bytes: &'a [u8]) -> Result<Self, WireError> {
+        let ((view, count), mut rest) = decode_next::<(u64, usize)>(bytes)?;
+        let mut answers = Vec::with_capacity(count.min(FORESEEN_MAX));
+        for _ in 0..count {
+            let mut parts = Parts(rest);
+            let (answer, after) = match parts.is_next(ACKED).and_then(|()| parts.number()) {
+                Some(applied) => (Answer::Acked { applied }, parts.0),
+                None => decode_next(rest)?,
+            };
+            answers.push(answer);
+            rest = after;
+        }
+        decode::<()>(rest)?;
+        Ok(Self { view, answers })
+    }
+
+    /// Appends it to a frame. After an error `out` may end in a part of it.
+    pub(crate) fn write(&self, out: &mut Vec<u8>) -> Result<(), WireError> {
+        number(out, self.view);
+        number(out, self.answers.len() as u64);
+        self.answers.iter().try_for_each(|answer| {
+            let Answer::Acked { applied } = answer else { return encode_onto(answer, out) };
+            out.push(ACKED);
+            number(out, *applied);
+            Ok(())
+        })
+    }
+}
+
 /// The same memory without the messages.
 fn emptied<'b>(messages: Vec<Message<'_>>) -> Vec<Message<'b>> {
     messages.into_iter().map_while(|_| None).collect()
 }
 
-/// The message that a write stored a record; `None`: it is another one.
-fn stored<'a>(parts: &mut Parts<'a>) -> Option<Message<'a>> {
+/// The message that a write stored a record, or that effects are committed; `None`: it is another one.
+fn usual<'a>(parts: &mut Parts<'a>) -> Option<Message<'a>> {
     let range = RangeId(parts.number()?.try_into().ok()?);
     let (epoch, membership) = (Epoch(parts.number()?), MembershipId(parts.number()?));
-    parts.is_next(APPEND)?;
+    match *parts.0.split_off_first()? {
+        APPEND => {}
+        COMMITTED => return Some(Message { range, epoch, membership, body: Body::Committed { seq: parts.number()? } }),
+        _ => return None,
+    }
     let effect = EffectRef {
         version: parts.version()?,
         namespace: NamespaceId(parts.number()?),
@@ -135,7 +181,7 @@ mod tests {
     use ringhold_model::{Version, wire::encode};
 
     use super::*;
-    use crate::engine::Reason;
+    use crate::{engine::Reason, replica::Refusal};
 
     /// Of all lengths.
     fn numbers() -> impl Generated<Value = u64> {
@@ -189,6 +235,26 @@ mod tests {
             prop_assert_eq!(Request::read(&whole), decode(&whole));
             whole.truncate(cut.index(whole.len()));
             prop_assert_eq!(Request::read(&whole), decode(&whole));
+        }
+
+        #[test]
+        fn replies_are_written_and_read_as_serde_does(
+            (view, applied) in (numbers(), prop::collection::vec(numbers(), 0..200)),
+            (place, byte, cut) in any::<(prop::sample::Index, u8, prop::sample::Index)>(),
+        ) {
+            let answer = |applied| match applied % 4 {
+                0 => Answer::Refused(Refusal::Gap { applied }),
+                _ => Answer::Acked { applied },
+            };
+            let (reply, mut whole) = (Reply { view, answers: applied.into_iter().map(answer).collect() }, Vec::new());
+            reply.write(&mut whole).unwrap();
+            prop_assert_eq!(&whole, &encode(&reply).unwrap());
+            prop_assert_eq!(Reply::read(&whole), Ok(reply));
+            let place = place.index(whole.len());
+            whole[place] = byte;
+            prop_assert_eq!(Reply::read(&whole), decode(&whole));
+            whole.truncate(cut.index(whole.len()));
+            prop_assert_eq!(Reply::read(&whole), decode(&whole));
         }
     }
 }

@@ -45,9 +45,9 @@ impl Engine {
                 said[at] = self.do_with_room(&visit, at, &mut hands);
             }
         }
-        let said: Vec<_> =
-            said.into_iter().map(|said| said.unwrap_or_else(|refusal| Said::Plain(Answer::Refused(refusal)))).collect();
-        let answers = said.iter().map(|said| said.to_answer(now)).collect();
+        let answer =
+            |at: usize| said[at].as_ref().map_or_else(|refusal| Answer::Refused(*refusal), |said| said.to_answer(now));
+        let answers = (0..said.len()).map(answer).collect();
         write(&Reply { view: view.index, answers })
     }
 
