@@ -26,8 +26,9 @@ impl<'a> Parts<'a> {
     /// A number.
     #[inline(always)]
     pub fn number(&mut self) -> Option<u64> {
-        let (value, length) = match *self.0.first()? {
-            small @ ..0x80 => (small.into(), 1),
+        let (value, length) = match *self.0 {
+            [small @ ..0x80, ..] => (small.into(), 1),
+            [low, high @ ..0x80, ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, 2),
             _ => read_long(self.0),
         };
         self.0 = self.0.get(length..)?;
@@ -94,7 +95,11 @@ pub fn version(out: &mut Vec<u8>, version: Version) {
 /// Appends a number: seven bits a byte, the lowest first; the highest bit says that more follow.
 #[inline(always)]
 pub fn number(out: &mut Vec<u8>, value: u64) {
-    if value < 0x80 { out.push(value as u8) } else { write_long(out, value) }
+    match value {
+        ..0x80 => out.push(value as u8),
+        0x80..0x4000 => out.extend_from_slice(&[value as u8 | 0x80, (value >> 7) as u8]),
+        _ => write_long(out, value),
+    }
 }
 
 /// Bytes of the longest number.
