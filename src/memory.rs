@@ -1,4 +1,4 @@
-//! The allocator of the process: mimalloc, which gives back at once what it does not need, on pages of the usual size, and whose
+//! The allocator of the process: mimalloc, which soon gives back what it does not need, on pages of the usual size, and whose
 //! threads share what they can.
 
 #![expect(unsafe_code, reason = "an allocator is unsafe by its interface")]
@@ -6,6 +6,9 @@
 use std::{
     alloc::{GlobalAlloc, Layout},
     ffi::c_long,
+    hint::black_box,
+    io, thread,
+    time::Duration,
 };
 
 use libmimalloc_sys as mi;
@@ -14,9 +17,9 @@ use libmimalloc_sys as mi;
 const PURGE_DELAY: mi::mi_option_t = 15;
 /// Options, which the bindings do not name, and what they are set to.
 const OPTIONS: [(mi::mi_option_t, c_long); 4] = [
-    // Freed pages go back to the system at once instead of after a while, in which a cache whose sizes shift would need
-    // both the old pages and the new ones.
-    (PURGE_DELAY, 0),
+    // Freed pages go back to the system after a tenth of a second. At once, the buffers of each batch would come with faults; after a
+    // second, as by mimalloc's own number, a cache whose sizes shift would need both the old pages and the new ones.
+    (PURGE_DELAY, 100),
     // The others are about what a thread keeps to itself: of each size class a few pages, which others cannot fill. 64 threads that
     // fill a cache whose sizes shift keep 90 MiB that way, and 300 MiB by mimalloc's own numbers.
     // generic_collect: it looks for empty pages among its own after so many slow allocations (else 10,000).
@@ -26,6 +29,8 @@ const OPTIONS: [(mi::mi_option_t, c_long); 4] = [
     // page_full_retain: it keeps no full pages (else 2).
     (36, 0),
 ];
+/// How often freed pages go back to the system when nothing else happens.
+const PURGE_EVERY: Duration = Duration::from_secs(1);
 /// What every block is aligned to, if it is at least as large.
 const ALIGNED: usize = 16;
 
@@ -41,6 +46,21 @@ pub(crate) fn prepare() {
         unsafe { mi::mi_option_set(option, value) }
     }
     use_small_pages();
+}
+
+/// For a process that holds items. mimalloc sees that the time of freed pages is over only when it frees others, so a node that is quiet
+/// after a clear would keep them all. The thread ends with the process.
+pub(crate) fn purge_while_quiet() -> io::Result<()> {
+    let purge = || {
+        // Only a thread that has allocated is listened to.
+        drop(black_box(Box::new(0)));
+        loop {
+            thread::sleep(PURGE_EVERY);
+            // SAFETY: any thread may ask for this at any time.
+            unsafe { mi::mi_collect(true) }
+        }
+    };
+    thread::Builder::new().name("purge".into()).spawn(purge).map(drop)
 }
 
 /// For a process that holds no items: what a request frees the next one needs again, and each page that comes back costs a fault.

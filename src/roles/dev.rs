@@ -17,7 +17,10 @@ use super::{
     parts::{self, NodeLocation},
     port,
 };
-use crate::settings::{DevRedisPort, REDIS_PORT, Settings};
+use crate::{
+    memory,
+    settings::{DevRedisPort, REDIS_PORT, Settings},
+};
 
 /// First internal port that is tried, unless another is given; the following nodes try the following ports.
 const NODE_PORT: u16 = 7_400;
@@ -30,6 +33,7 @@ const TO_HEALTH: u16 = 80;
 pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Result<()> {
     let address = port::free(settings.router.listen_addr()?, settings.dev.is_port_given, "ringhold dev")?;
     let (redis, note) = redis_address(settings)?;
+    memory::purge_while_quiet()?;
     let nodes = build_nodes(settings)?;
     let build = |redis| {
         Router::build(Options {

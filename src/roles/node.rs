@@ -5,7 +5,7 @@ use ringhold_rpc::tls::Role;
 use tokio_util::sync::CancellationToken;
 
 use super::parts::{self, NodeLocation};
-use crate::settings::NodeSettings;
+use crate::{memory, settings::NodeSettings};
 
 /// Builds the node, announces where it listens, and runs it until `cancel`; then it hands over what it holds, and drains.
 pub(super) fn run(settings: &NodeSettings, cancel: &CancellationToken) -> anyhow::Result<()> {
@@ -24,6 +24,7 @@ pub(super) fn run(settings: &NodeSettings, cancel: &CancellationToken) -> anyhow
     options.advertise_health.clone_from(&settings.advertise_health);
     options.tls = parts::internal_tls(settings.internal_tls.as_ref(), Role::Node)?;
     options.encrypts_health = settings.health_tls;
+    memory::purge_while_quiet()?;
     let node = Node::build(options)?;
     tracing::info!(
         node.address = advertise,

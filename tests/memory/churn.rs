@@ -82,6 +82,14 @@ impl Churn {
         }
     }
 
+    /// Writes so many bytes of small values, and then others under the same keys.
+    pub(crate) async fn overwrite(&mut self, bytes: u64) {
+        for _ in 0..2 {
+            self.writers.iter_mut().for_each(|writer| writer.written = 0);
+            self.write((1_024, 3_072), bytes).await;
+        }
+    }
+
     async fn write(&mut self, sizes: (u64, u64), bytes: u64) {
         let each = bytes / self.writers.len() as u64;
         join_all(self.writers.iter_mut().map(|writer| writer.write(sizes, each))).await;

@@ -1,8 +1,10 @@
 //! Resident memory stays near what is reported.
 
+use serde_json::json;
+
 use crate::{
     churn::{Churn, mib},
-    harness::oracle::report::LONG,
+    harness::{oracle::report::LONG, wait::until},
 };
 
 const MIB: u64 = 1 << 20;
@@ -31,6 +33,15 @@ async fn under_lfu_and_the_like_it_takes_a_little_more() {
     for strategy in ["lfu", "s3fifo", "w_tinylfu", "sieve"] {
         takes_little_more(strategy, SCATTERED).await;
     }
+}
+
+#[tokio::test]
+async fn after_a_clear_a_quiet_node_gives_its_memory_back() {
+    let mut churn = Churn::start(256 * MIB, "lru").await;
+    churn.overwrite(128 * MIB).await;
+    assert!(churn.resident() > FIXED + 64 * MIB, "{} MiB", mib(churn.resident()));
+    churn.fleet.api().post("/api/cache/clear", &json!({})).await.ok();
+    until("the memory to go back", || async { (churn.resident() < FIXED).then_some(()) }).await;
 }
 
 async fn takes_little_more(strategy: &str, (median_max, worst_max): (u64, u64)) {
