@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 
 use super::{
     compact::{DEPTH_MAX, JsonFault},
-    text::{CHUNK, plain, specials},
+    text::{CHUNK, escapes, plain, specials},
 };
 
 /// What is known of the last value besides its end.
@@ -131,6 +131,12 @@ impl Scanner {
         while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
             let padded = || std::array::from_fn(|place| rest.get(place).copied().unwrap_or(b' '));
             let (mut specials, mut next) = (specials(rest.first_chunk().copied().unwrap_or_else(padded)), CHUNK);
+            // With no other backslash in the chunk none of these is escaped, and what follows each is no end.
+            let usual = rest.first_chunk().map_or(0, escapes);
+            if specials & !(usual | usual << 1) == 0 {
+                at += CHUNK + (usual >> (CHUNK - 1)) as usize;
+                continue;
+            }
             while specials != 0 {
                 let place = specials.trailing_zeros() as usize;
                 match rest[place..] {

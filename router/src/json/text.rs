@@ -58,10 +58,38 @@ pub(super) fn specials(bytes: [u8; CHUNK]) -> u32 {
     }
 }
 
-#[cfg(not(target_arch = "x86_64"))]
-pub(super) use specials_anywhere as specials;
+/// The same for each backslash that begins one of the usual escapes, unless it is escaped itself. The last byte only follows.
+#[cfg(target_arch = "x86_64")]
+#[inline(always)]
+#[expect(unsafe_code, reason = "as above")]
+pub(super) fn escapes(bytes: &[u8; CHUNK + 1]) -> u32 {
+    use std::arch::x86_64::*;
+    // SAFETY: every x86-64 has SSE2, and each load reads sixteen of the seventeen bytes that are there.
+    unsafe {
+        let (firsts, seconds) = (_mm_loadu_si128(bytes.as_ptr().cast()), _mm_loadu_si128(bytes[1..].as_ptr().cast()));
+        let is = |bytes, byte: u8| _mm_cmpeq_epi8(bytes, _mm_set1_epi8(byte as i8));
+        let is_usual =
+            USUAL_ESCAPES.iter().fold(_mm_setzero_si128(), |any, byte| _mm_or_si128(any, is(seconds, *byte)));
+        _mm_movemask_epi8(_mm_and_si128(is(firsts, b'\\'), is_usual)) as u32
+    }
+}
 
-/// The same on any processor.
+/// What mostly follows a backslash: in texts with lines, JSON inside JSON, and what PHP writes.
+const USUAL_ESCAPES: [u8; 5] = *b"\"nrt/";
+
+#[cfg(not(target_arch = "x86_64"))]
+pub(super) use {escapes_anywhere as escapes, specials_anywhere as specials};
+
+/// [`escapes`] on any processor.
+#[cfg(any(test, not(target_arch = "x86_64")))]
+pub(super) fn escapes_anywhere(bytes: &[u8; CHUNK + 1]) -> u32 {
+    bytes
+        .windows(2)
+        .rev()
+        .fold(0, |bits, two| bits << 1 | u32::from(two[0] == b'\\' && USUAL_ESCAPES.contains(&two[1])))
+}
+
+/// [`specials`] on any processor.
 #[cfg(any(test, not(target_arch = "x86_64")))]
 pub(super) fn specials_anywhere(bytes: [u8; CHUNK]) -> u32 {
     bytes.iter().rev().fold(0, |bits, byte| bits << 1 | u32::from(matches!(byte, b'"' | b'\\' | ..0x20)))
@@ -150,6 +178,16 @@ mod tests {
                     assert_eq!(specials(*chunk), specials_anywhere(*chunk));
                 }
             }
+        }
+    }
+
+    #[test]
+    fn every_usual_escape_is_found_at_every_place() {
+        for (at, byte) in (0..CHUNK).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
+            let mut bytes = [b'a'; CHUNK + 1];
+            (bytes[at], bytes[at + 1]) = (b'\\', byte);
+            let expected = u32::from(matches!(byte, b'"' | b'n' | b'r' | b't' | b'/')) << at;
+            assert_eq!((escapes(&bytes), escapes_anywhere(&bytes)), (expected, expected), "{byte} at {at}");
         }
     }
 

@@ -89,6 +89,15 @@ proptest! {
     }
 
     #[test]
+    fn a_string_full_of_escapes_ends_where_serde_json_says(
+        inside in r#"(\\["nrt/]|[ant/]){0,40}([\\"\n]|\\[\\bx]){0,2}(\\["nrt/]|[ant/]){0,40}"#,
+    ) {
+        let text = format!(r#""{inside}","and more than a chunk after it""#);
+        let known = <&RawValue as serde::Deserialize>::deserialize(&mut serde_json::Deserializer::from_str(&text));
+        prop_assert_eq!(Reader::new(&text).value().map(|value| value.raw), known.ok().map(RawValue::get));
+    }
+
+    #[test]
     fn lists_and_objects_are_cut_where_serde_json_cuts_them(text in damaged()) {
         let is_valid = serde_json::from_str::<&RawValue>(&text).is_ok();
         match list(&text, 3) {
