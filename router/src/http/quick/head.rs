@@ -5,7 +5,9 @@
 //! where the request ends or whom it is for. Whatever else a head may hold, or hold twice, is not for here, so that nobody before or behind
 //! this router sees another request than it does.
 //!
-//! A client's requests mostly have the same fields. They are read once, and then only compared.
+//! A client's requests mostly have the same fields, but for the length of the body. They are read once, and then only compared.
+
+use std::ops::Range;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, header};
@@ -62,6 +64,8 @@ impl Plain {
 pub(super) struct Heads {
     /// As they came, with the empty line after them.
     text: Bytes,
+    /// Where the digits of the body's length are in it.
+    digits: Option<Range<usize>>,
     fields: HeaderMap,
     body_bytes: usize,
     /// Whether they are others than before.
@@ -88,19 +92,38 @@ impl Heads {
             _ => return Found::Other,
         }
         let fields = &inbox[line_end + 2..];
-        if self.text.is_empty() || !fields.starts_with(&self.text) {
-            match self.read(fields) {
-                Some(true) => {}
+        let fields_bytes = match self.recognise(fields) {
+            Some(bytes) => bytes,
+            None => match self.read(fields) {
+                Some(true) => self.text.len(),
                 Some(false) => return part,
                 None => return Found::Other,
-            }
-        }
-        let (head_bytes, body_bytes) = (line_end + 2 + self.text.len(), self.body_bytes);
+            },
+        };
+        let (head_bytes, body_bytes) = (line_end + 2 + fields_bytes, self.body_bytes);
         // A body that nobody asks for.
         if body_bytes > 0 && plain.method == Method::GET {
             return Found::Other;
         }
         Found::Plain(Plain { head_bytes, body_bytes, ..plain })
+    }
+
+    /// How many bytes the fields have, if they are the known ones; their length of the body is taken, whatever it is.
+    fn recognise(&mut self, text: &[u8]) -> Option<usize> {
+        if self.text.is_empty() {
+            return None;
+        }
+        let Some(known) = &self.digits else { return text.starts_with(&self.text).then_some(self.text.len()) };
+        let rest = text.strip_prefix(&self.text[..known.start])?;
+        let (digits, rest) =
+            rest.split_at(rest.iter().take(DIGITS_MAX).take_while(|byte| byte.is_ascii_digit()).count());
+        rest.starts_with(&self.text[known.end..]).then_some(())?;
+        self.body_bytes = length_of(digits)?;
+        let field = self.fields.get_mut(header::CONTENT_LENGTH)?;
+        if field != digits {
+            *field = HeaderValue::from_bytes(digits).ok()?;
+        }
+        Some(self.text.len() - known.len() + digits.len())
     }
 
     /// Takes new fields. False: there are more to come. `None`: they are not plain.
@@ -113,7 +136,7 @@ impl Heads {
         };
         let (kept, mut rest) = (Bytes::copy_from_slice(&text[..length]), text);
         self.fields.clear();
-        self.body_bytes = 0;
+        (self.digits, self.body_bytes) = (None, 0);
         for line in lines {
             // As everybody writes it, to the byte.
             rest = rest.strip_prefix(line.name.as_bytes())?.strip_prefix(b": ")?;
@@ -121,6 +144,9 @@ impl Heads {
             rest = rest.strip_prefix(line.value)?.strip_prefix(b"\r\n")?;
             let name = HeaderName::from_bytes(line.name.as_bytes()).ok()?;
             self.judge(&name, line.value)?;
+            if name == header::CONTENT_LENGTH {
+                (self.digits, self.body_bytes) = (Some(at..at + line.value.len()), length_of(line.value)?);
+            }
             let value = HeaderValue::from_maybe_shared(kept.slice(at..at + line.value.len())).ok()?;
             self.fields.append(name, value);
         }
@@ -133,14 +159,9 @@ impl Heads {
     }
 
     /// `None`: the field, or another one of this name, may mean something that is not for here.
-    fn judge(&mut self, name: &HeaderName, value: &[u8]) -> Option<()> {
+    fn judge(&self, name: &HeaderName, value: &[u8]) -> Option<()> {
         let is_fit = match *name {
-            header::CONTENT_LENGTH => {
-                let is_number = (1..=DIGITS_MAX).contains(&value.len()) && value.iter().all(u8::is_ascii_digit);
-                self.body_bytes = std::str::from_utf8(value).ok()?.parse().ok()?;
-                is_number && !self.fields.contains_key(name)
-            }
-            header::HOST => !self.fields.contains_key(name),
+            header::CONTENT_LENGTH | header::HOST => !self.fields.contains_key(name),
             header::CONNECTION => value.eq_ignore_ascii_case(b"keep-alive"),
             header::TRANSFER_ENCODING | header::EXPECT | header::UPGRADE | header::TE | header::TRAILER => false,
             // Pages are told what their browsers may do with the answer.
@@ -149,6 +170,12 @@ impl Heads {
         };
         (is_fit && value.iter().all(|byte| matches!(byte, b' '..=b'~'))).then_some(())
     }
+}
+
+/// The length of a body, if it is nothing but digits.
+fn length_of(digits: &[u8]) -> Option<usize> {
+    let is_number = (1..=DIGITS_MAX).contains(&digits.len()) && digits.iter().all(u8::is_ascii_digit);
+    is_number.then(|| digits.iter().fold(0, |length, digit| length * 10 + u64::from(digit - b'0')))?.try_into().ok()
 }
 
 /// Reads a line without its end, if it names a call about items.

@@ -77,6 +77,25 @@ fn what_clients_send_is_taken() {
 }
 
 #[test]
+fn fields_that_differ_only_in_the_length_are_not_read_again() {
+    let head = |length: &str| format!("{SET}Host: cache\r\nContent-Length: {length}\r\nAccept: */*\r\n\r\n");
+    let mut heads = Heads::default();
+    for (at, length) in ["21", "7", "1234567890", "0", "007", "21"].into_iter().enumerate() {
+        let head = head(length);
+        assert_eq!(by_hand(&mut heads, head.as_bytes()), by_hyper(head.as_bytes()), "{length}");
+        assert!(
+            matches!(heads.find(head.as_bytes()), Found::Plain(plain) if plain.head_bytes == head.len()),
+            "{length}"
+        );
+        assert_eq!(std::mem::take(&mut heads.are_new), at == 0, "{length}");
+    }
+    for length in ["", "+5", "5 ", "5, 5", "5x", "12345678901", "5\r\nContent-Length: 5", "5\r\nTE: gzip"] {
+        assert!(by_hand(&mut heads, head("21").as_bytes()).is_some());
+        assert!(matches!(heads.find(head(length).as_bytes()), Found::Other), "{length}");
+    }
+}
+
+#[test]
 fn a_part_of_a_head_is_waited_for() {
     let head = format!("{SET}Host: cache\r\nContent-Length: 21\r\n\r\n");
     let mut heads = Heads::default();
@@ -160,7 +179,8 @@ proptest! {
         pieces in prop::collection::vec(piece(), 0..5),
         changes in prop::collection::vec((any::<Index>(), 0..3_u8, any::<u8>()), 0..3),
     ) {
-        let mut bytes = format!("{line}Host: cache\r\n{}\r\n", pieces.concat()).into_bytes();
+        let whole = format!("{line}Host: cache\r\n{}\r\n", pieces.concat());
+        let mut bytes = whole.clone().into_bytes();
         for (at, change, byte) in changes {
             let at = at.index(bytes.len());
             match change {
@@ -175,7 +195,9 @@ proptest! {
             prop_assert_eq!(&alone, &by_hyper(&bytes));
         }
         // Nor does it matter what came before.
-        by_hand(&mut heads, format!("{GET}Host: cache\r\n\r\n").as_bytes());
-        prop_assert_eq!(alone, by_hand(&mut heads, &bytes));
+        for before in [format!("{GET}Host: cache\r\n\r\n"), whole.replace(": 5", ": 123"), whole] {
+            by_hand(&mut heads, before.as_bytes());
+            prop_assert_eq!(&alone, &by_hand(&mut heads, &bytes));
+        }
     }
 }
