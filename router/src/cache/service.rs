@@ -140,6 +140,9 @@ impl Cache {
             tell(at, outcome);
         };
         self.dispatcher.execute(Scope { namespace, reads, deadline }, ops, &mut tell_all).await;
+        if lost.is_empty() {
+            return self.whole();
+        }
         let view = self.dispatcher.view.load();
         let lost = lost.iter().filter_map(|at| ops.subject(*at));
         Coverage::without(&view, lost.map(|subject| view.hash(namespace, subject.key)))

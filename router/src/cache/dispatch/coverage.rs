@@ -22,17 +22,17 @@ pub(crate) struct Coverage {
 impl Coverage {
     /// Nothing is missing.
     pub(crate) fn whole(view: &View) -> Self {
-        Self::without(view, std::iter::empty())
+        let (nodes_total, ranges) = (view.holders(), view.ranges());
+        Self { nodes_total, ranges_total: ranges, ranges_done: ranges, missing: BTreeSet::new() }
     }
 
     /// The owners of these hashes did not answer for them.
     pub(crate) fn without(view: &View, lost: impl Iterator<Item = u64>) -> Self {
         let lost: BTreeSet<RangeId> = lost.map(|hash| view.state.range_of(hash)).collect();
         Self {
-            nodes_total: view.holders(),
-            ranges_total: view.ranges(),
             ranges_done: view.ranges().saturating_sub(lost.len()),
             missing: lost.iter().filter_map(|range| view.route_of(*range).primary).collect(),
+            ..Self::whole(view)
         }
     }
 
