@@ -236,3 +236,26 @@ async fn calls_from_several_threads_are_all_answered() {
         joined.unwrap();
     }
 }
+
+#[tokio::test]
+async fn small_calls_wait_one_turn_for_others_and_one_that_is_alone_does_not() {
+    for (first, together) in [(2, vec![3]), (1, vec![])] {
+        let (lab, net) = (Lab::new(), Net::memory());
+        let server = net.serve(&lab).await;
+        let caller = net.caller(&server.address);
+        caller.call(ECHO, b"connects", soon()).await.unwrap();
+        let start = |caller: &ringhold_rpc::Caller| caller.start(ECHO, (soon(), None), |_| Ok(())).unwrap();
+        let calls: Vec<_> = (0..first).map(|_| start(&caller)).collect();
+        // Its turn comes after that of the connection's task, and of the server's if that was woken.
+        let other = caller.clone();
+        let mut tasks = tokio::task::JoinSet::new();
+        tasks.spawn(async move {
+            let mut tasks = tokio::task::JoinSet::new();
+            tasks.spawn(async move { start(&other).await });
+            tasks.join_all().await
+        });
+        let (answers, later) = tokio::join!(join_all(calls), tasks.join_all());
+        assert!(answers.iter().chain(later.iter().flatten()).all(Result::is_ok));
+        assert_eq!(*lab.together.lock(), together, "{first} at first");
+    }
+}

@@ -62,6 +62,8 @@ pub(crate) struct Lab {
     /// Answers that were given up, or ended with their connection.
     pub(crate) dropped: Arc<AtomicU64>,
     pub(crate) seen: Mutex<HashSet<Bytes>>,
+    /// How many calls came each time that several did.
+    pub(crate) together: Mutex<Vec<usize>>,
 }
 
 impl Lab {
@@ -71,6 +73,7 @@ impl Lab {
             executed: AtomicU64::new(0),
             dropped: Arc::default(),
             seen: Mutex::default(),
+            together: Mutex::default(),
         })
     }
 
@@ -81,6 +84,10 @@ impl Lab {
 }
 
 impl Service for Lab {
+    fn prefetch(&self, calls: &mut dyn Iterator<Item = (Method, &[u8])>) {
+        self.together.lock().push(calls.count());
+    }
+
     fn call(&self, call: Call<'_>) -> Handled {
         self.executed.fetch_add(1, Ordering::SeqCst);
         self.seen.lock().insert(call.body.clone());

@@ -54,3 +54,31 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Body for Rest<'_, S> {
         SizeHint::with_exact(self.left as u64)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use futures_util::FutureExt;
+    use http_body_util::BodyExt;
+    use tokio::io::{AsyncWriteExt, duplex};
+    use tokio_util::sync::CancellationToken;
+
+    use super::*;
+    use crate::connections::{Activity, ServeOptions};
+
+    #[tokio::test]
+    async fn a_declared_length_gets_no_more_than_a_buffer_before_that_is_full() {
+        let (mut client, server) = duplex(WHOLE_BYTES_MAX);
+        let time = Duration::from_secs(60);
+        let options = ServeOptions { head_timeout: time, idle_timeout: time, write_stall: time, grace: time };
+        let mut io = TimedIo::new(server, Activity::begin(CancellationToken::new()), options);
+        let mut body = Rest { io: &mut io, left: WHOLE_BYTES_MAX };
+        client.write_all(b"[").await.unwrap();
+        assert!(body.frame().now_or_never().is_none());
+        assert_eq!((body.io.inbox.len(), body.io.inbox.capacity()), (1, BUFFER_BYTES));
+        client.write_all(&vec![b' '; WHOLE_BYTES_MAX - 1]).await.unwrap();
+        let whole = body.frame().await.unwrap().unwrap().into_data().unwrap();
+        assert_eq!(whole.len(), WHOLE_BYTES_MAX);
+    }
+}
