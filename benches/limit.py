@@ -2,6 +2,7 @@
 
 import json
 import os
+import random
 import re
 import signal
 import socket
@@ -22,6 +23,7 @@ ONLY = os.environ.get("ONLY", "")
 # As a program in Python writes it: blanks, escapes, tags, a kilobyte.
 LARGE = {**VALUE, "name": 'Zoë "Z" O\'Hara', "bio": "line\n" * 170}
 LARGE_METADATA = {"source": "import", "tags": ["users", "région:eu"]}
+MIXED = random.Random(1)
 MANY = 200
 # A shared machine changes its speed from second to second, so servers take short turns.
 TURNS_PER_SECOND = 5
@@ -42,6 +44,13 @@ def numbers(seed: int, count: int) -> list[int]:
     return found
 
 
+def value_of(work: str) -> dict[str, object]:
+    """Of mixed sizes a key's value has 90 to 490 bytes, and seldom the length that it had before."""
+    if "mixed" in work:
+        return {**VALUE, "bio": "x" * MIXED.randrange(400)}
+    return LARGE if "1 kB" in work else VALUE
+
+
 def rest(work: str) -> list[Request]:
     """Requests that Ringhold and the plain handler take."""
     is_large = "1 kB" in work
@@ -49,7 +58,7 @@ def rest(work: str) -> list[Request]:
     def item(n: int) -> dict[str, object]:
         if is_large:
             return {"key": key(n), "value": LARGE, "ttl": 3600, "metadata": LARGE_METADATA}
-        return {"key": key(n), "value": VALUE, "data_type": "json", "ttl": 3600}
+        return {"key": key(n), "value": value_of(work), "data_type": "json", "ttl": 3600}
 
     def body(of: object) -> str:
         return json.dumps(of, separators=None if is_large else (",", ":"))
@@ -67,12 +76,15 @@ def rest(work: str) -> list[Request]:
 
 def webdis(work: str) -> list[Request]:
     """The same in the words of webdis."""
-    value = urllib.parse.quote(json.dumps(LARGE if "1 kB" in work else VALUE, separators=(",", ":")), safe="")
+
+    def value() -> str:
+        return urllib.parse.quote(json.dumps(value_of(work), separators=(",", ":")), safe="")
+
     of = {
         "GET": lambda keys: "GET/" + keys[0],
-        "SET": lambda keys: f"SET/{keys[0]}/{value}/EX/3600",
+        "SET": lambda keys: f"SET/{keys[0]}/{value()}/EX/3600",
         "get-batch": lambda keys: "MGET/" + "/".join(keys),
-        "set-batch": lambda keys: "MSET/" + "/".join(f"{one}/{value}" for one in keys),
+        "set-batch": lambda keys: "MSET/" + "/".join(f"{one}/{value()}" for one in keys),
     }[work.split()[0]]
     return [("POST", "/", of([key(n) for n in numbers(at + 1, BATCH)])) for at in range(MANY)]
 
@@ -246,7 +258,8 @@ def row(title: str, figures: dict[str, list[float]]) -> str:
 
 def main() -> None:
     binary = os.path.abspath(os.path.join(BIN, "ringhold"))
-    works = ["GET", "SET", f"get-batch of {BATCH}", f"set-batch of {BATCH}", "SET of 1 kB", f"set-batch of {BATCH} of 1 kB"]
+    works = ["GET", "SET", f"get-batch of {BATCH}", f"set-batch of {BATCH}"]
+    works += [f"{work} of {values}" for values in ("mixed sizes", "1 kB") for work in ("SET", f"set-batch of {BATCH}")]
     with tempfile.TemporaryDirectory() as folder:
         servers: dict[str, Server] = {}
         try:
