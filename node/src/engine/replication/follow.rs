@@ -2,10 +2,7 @@
 
 use std::cell::Cell;
 
-use ringhold_model::{
-    fail_point::FailPoint,
-    key::{range_of, range_start},
-};
+use ringhold_model::{fail_point::FailPoint, key::range_of};
 
 use super::plan::Plan;
 use crate::{
@@ -72,8 +69,7 @@ impl Engine {
         if u32::from(message.range.0) >> self.shared.range_bits != 0 {
             return Err(Refusal::NotMine);
         }
-        let range_bits = self.shared.range_bits as u8;
-        let first = range_start(message.range, range_bits);
+        let first = self.start_of(message.range);
         match &message.body {
             Body::Append { .. } => return self.take_effect(visit, at, hands),
             Body::Chunk(chunk) => return self.take_chunk(visit, (message, chunk), hands),
@@ -146,7 +142,7 @@ impl Engine {
     /// Takes consecutive effects: the first, and as many more as it takes until they fit as a whole. If they do not, they stay at hand.
     fn take_run(&self, visit: &Visit<'_>, message: &Message<'_>, hands: &mut Hands<'_>) -> Result<Said, Refusal> {
         let Hands { plan, run, gone, outputs, woken } = hands;
-        let mut shard = self.shard_of(range_start(message.range, self.shared.range_bits as u8)).lock();
+        let mut shard = self.shard_of(self.start_of(message.range)).lock();
         let part = shard.part_of(message.range);
         shard.parts[part].range.check_sender(message.epoch, message.membership)?;
         let count = fit_run(plan, &shard, part, run)?;
@@ -173,7 +169,7 @@ impl Engine {
         Hands { plan, gone, .. }: &mut Hands<'_>,
     ) -> Result<Said, Refusal> {
         let records = self.check_chunk(message, chunk, visit.now).ok_or(Refusal::Damaged)?;
-        let mut shard = self.shard_of(range_start(message.range, self.shared.range_bits as u8)).lock();
+        let mut shard = self.shard_of(self.start_of(message.range)).lock();
         let part = shard.part_of(message.range);
         let range = &mut shard.parts[part].range;
         range.check_sender(message.epoch, message.membership)?;
@@ -200,7 +196,7 @@ impl Engine {
 
     /// A member needs room, and only this node orders the end of the range's records.
     fn evict_for_member(&self, visit: &Visit<'_>, message: &Message<'_>, shortage: Shortage) -> Result<Said, Refusal> {
-        let first = range_start(message.range, self.shared.range_bits as u8);
+        let first = self.start_of(message.range);
         let member = {
             let shard = self.shard_of(first).lock();
             let part = shard.part_of(message.range);

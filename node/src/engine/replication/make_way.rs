@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
 };
 
-use ringhold_model::{Epoch, MembershipId, NodeId, RangeId, config::Strategy, key::range_start};
+use ringhold_model::{Epoch, MembershipId, NodeId, RangeId, config::Strategy};
 
 use crate::{
     engine::{
@@ -62,7 +62,7 @@ impl Engine {
     pub(crate) fn make_way(&self, range: RangeId, shortage: Shortage, now: Now) -> bool {
         let view = self.view.load();
         let only = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
-        let first = range_start(range, self.shared.range_bits as u8);
+        let first = self.start_of(range);
         let (primary, copies, is_again) = {
             let mut shard = self.shard_of(first).lock();
             let part = shard.part_of(range);

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use ringhold_model::{RangeId, key::range_start};
+use ringhold_model::RangeId;
 
 use crate::engine::{
     eviction::{Cause, compares, most_over_its_share},
@@ -42,7 +42,7 @@ impl Engine {
         let view = self.view.load();
         let Shortage { space, items, bytes } = shortage;
         let Some((only, pools)) = view.pools_short(space) else { return false };
-        let mut shard = self.shard_of(range_start(range, self.shared.range_bits as u8)).lock();
+        let mut shard = self.shard_of(self.start_of(range)).lock();
         let mut search = Search { part: shard.part_of(range), only, items, bytes, looks: LOOKS_MAX, newest };
         let (mut gone, mut without) = (Vec::new(), [false; POOL_LISTS]);
         while !search.is_over(&gone) {

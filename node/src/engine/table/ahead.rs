@@ -6,7 +6,7 @@
 
 use std::iter;
 
-use ringhold_model::{RangeId, key::range_start, wire::Glimpse};
+use ringhold_model::{RangeId, wire::Glimpse};
 use smallvec::SmallVec;
 
 use super::{
@@ -198,11 +198,6 @@ impl Engine {
                 places.for_each(|at| self.take_step(step, &shard, &wanted[at]));
             }
         }
-    }
-
-    /// The lowest hash of a range.
-    pub(crate) fn start_of(&self, range: RangeId) -> u64 {
-        range_start(range, self.shared.range_bits as u8)
     }
 
     fn take_step(&self, step: usize, shard: &Shard, wanted: &Wanted) {

@@ -10,7 +10,7 @@ use std::{
 
 use arc_swap::ArcSwap;
 use parking_lot::{Mutex, MutexGuard};
-use ringhold_model::{Incarnation, config::Backend};
+use ringhold_model::{Incarnation, RangeId, config::Backend, key::range_start};
 
 use super::{
     insight::times::Times,
@@ -156,6 +156,11 @@ impl Engine {
         let shard = self.shard_of(location.hash).lock();
         let at = shard.find(number, location.hash, key)?;
         Some((shard, at))
+    }
+
+    /// The lowest hash of a range.
+    pub(crate) fn start_of(&self, range: RangeId) -> u64 {
+        range_start(range, self.shared.range_bits as u8)
     }
 
     pub(crate) fn shard_of(&self, hash: u64) -> &Mutex<Shard> {
