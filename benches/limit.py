@@ -45,7 +45,7 @@ def numbers(seed: int, count: int) -> list[int]:
 
 
 def value_of(work: str) -> dict[str, object]:
-    """Of mixed sizes a key's value has 90 to 490 bytes, and seldom the length that it had before."""
+    """Mixed sizes differ by up to 400 bytes from item to item. The requests repeat, so a key mostly keeps its size."""
     if "mixed" in work:
         return {**VALUE, "bio": "x" * MIXED.randrange(400)}
     return LARGE if "1 kB" in work else VALUE
