@@ -188,6 +188,25 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
+    fn freed_pages_go_back_although_nothing_else_is_freed() {
+        const BYTES: usize = 256 << 20;
+        let resident = || {
+            let pages = std::fs::read_to_string("/proc/self/statm").unwrap();
+            pages.split(' ').nth(1).unwrap().parse::<usize>().unwrap() * rustix::param::page_size()
+        };
+        prepare();
+        purge_while_quiet().unwrap();
+        let block = black_box(vec![1_u8; BYTES]);
+        let (full, start) = (resident(), std::time::Instant::now());
+        drop(block);
+        while resident() > full - BYTES / 2 {
+            assert!(start.elapsed() < 30 * PURGE_EVERY, "waited in vain for the pages to go back");
+            thread::sleep(PURGE_EVERY / 10);
+        }
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
     fn no_page_is_huge() {
         prepare();
         assert_eq!(rustix::thread::transparent_huge_pages_are_disabled(), Ok(true));
