@@ -106,12 +106,8 @@ def wait_for(base, path):
 
 
 def cpu_seconds(processes):
-    total = 0
-    for process in processes:
-        for task in os.listdir(f"/proc/{process.pid}/task"):
-            with open(f"/proc/{process.pid}/task/{task}/schedstat") as f:
-                total += int(f.read().split()[0])
-    return total / 1e9
+    """By the clock that Linux keeps of each process (clock_getcpuclockid): it counts threads that have ended, too."""
+    return sum(time.clock_gettime(~process.pid << 3 | 2) for process in processes)
 
 
 def load(base, lua, folder, connections=64):
