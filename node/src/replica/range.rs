@@ -268,6 +268,11 @@ impl<E: Keyed> Range<E> {
         &self.tail
     }
 
+    /// Those of them up to a number.
+    pub(crate) fn kept_until(&self, seq: u64) -> impl Iterator<Item = &Entry<E>> {
+        self.tail.range(..self.place_after(seq))
+    }
+
     pub(super) fn first_kept(&self) -> u64 {
         self.applied + 1 - self.tail.len() as u64
     }

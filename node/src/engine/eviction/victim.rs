@@ -172,7 +172,7 @@ impl Shard {
     /// After an eviction from a queue: what the next ones will look at begins to come into the processor's caches. An item comes in three
     /// steps, one an eviction: its slot, what that leads to, and what is before it in its bucket.
     fn fetch_victims(&self, pool: &Pool, queue: (usize, usize)) {
-        let index_of = |slot: &Slot| Some(&self.spaces.get(usize::from(slot.space))?.as_ref()?.index);
+        let index_of = |slot: &Slot| Some(&self.space_at(slot.space)?.index);
         let mut next = self.lists.next(&self.slots, pool, queue);
         let Some(first) = next.next() else { return };
         let (second, third) = (next.next(), next.next());
@@ -181,7 +181,7 @@ impl Shard {
         }
         let slot = self.slots.get(first);
         if let Some(index) = index_of(slot) {
-            index.fetch_first(&self.slots, slot.hash);
+            index.probe(&self.slots, slot.hash);
         }
         let at = second.unwrap_or(first);
         let slot = self.slots.get(at);

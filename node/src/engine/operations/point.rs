@@ -9,7 +9,7 @@ use super::{
     stub_write::StubWrite,
     write::Kind,
 };
-use crate::engine::table::{Engine, Executed, FOR_WRITES, Now, Outcome, ROUND, Tickets, Wanted};
+use crate::engine::table::{Access, Engine, Executed, Now, Outcome, ROUND, Tickets, Wanted};
 
 impl Engine {
     /// Does the operations of a frame in order; one outcome each.
@@ -58,9 +58,8 @@ impl Engine {
         let mut tickets = Tickets::default();
         let mut ordered = |(at, op): (usize, &PointOp<'_>)| {
             if at % ROUND == 0 && request.ops.len() > 1 {
-                let hash = |later: usize| request.ops[at + later].hash;
-                let wanted = |later| Wanted::Key(&FOR_WRITES, info.number, hash(later));
-                self.look_ahead(ROUND.min(request.ops.len() - at), hash, wanted);
+                let wanted = |later: usize| Wanted::key(Access::Write, info.number, request.ops[at + later].hash);
+                self.look_ahead(ROUND.min(request.ops.len() - at), wanted);
             }
             if held.contains(&op.hash) {
                 return Outcome::Failed(Fault::Busy);

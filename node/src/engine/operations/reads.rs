@@ -11,7 +11,7 @@ use ringhold_model::{
 use super::frame::Frame;
 use crate::engine::{
     records::Slot,
-    table::{Engine, FOR_READS, Item, Outcome, ROUND, Shard, Wanted},
+    table::{Access, Engine, Item, Outcome, ROUND, Shard, Wanted},
 };
 
 impl Engine {
@@ -38,9 +38,8 @@ impl Engine {
 
     fn read_round(&self, frame: &Frame<'_>, ops: &[PointOp<'_>], outcomes: &mut [Outcome]) {
         let mut first_tick = self.shared.ticks(ops.len() as u64);
-        let hash = |at: usize| ops[at].hash;
-        let wanted = |at| Wanted::Key(&FOR_READS, frame.info.number, hash(at));
-        for (shard, own) in self.look_ahead(ops.len(), hash, wanted).each() {
+        let wanted = |at: usize| Wanted::key(Access::Read, frame.info.number, ops[at].hash);
+        for (shard, own) in self.look_ahead(ops.len(), wanted).each() {
             let mut shard = self.shards[shard].lock();
             for at in own {
                 let outcome = self.read_in(frame, &mut shard, &ops[at], (&mut first_tick, at as u64));

@@ -12,7 +12,7 @@
 
 use super::{
     prefetch::fetch_line,
-    slab::{NIL, SLOTS_MAX, Slab},
+    slab::{NIL, SLOTS_MAX, Slab, Slot},
 };
 
 const BUCKET_BITS_MIN: u32 = 4;
@@ -55,6 +55,38 @@ pub(crate) struct Bucket {
 #[derive(Debug, Default)]
 struct Table(Vec<Box<[u32]>>);
 
+/// How far the search for a hash is that prefetches what it will look at next. Only a hint: the slots may change between its steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Probe {
+    /// This slot may have the hash.
+    At(u32),
+    /// One behind this slot may.
+    After(u32),
+    /// There is nothing more to look at.
+    Over,
+}
+
+impl Probe {
+    fn at(slots: &Slab, at: u32) -> Self {
+        slots.fetch(at);
+        if at == NIL { Self::Over } else { Self::At(at) }
+    }
+
+    /// The slot that it has come to, if that has the hash.
+    pub(crate) fn found(self, slots: &Slab, hash: u64) -> Option<(u32, &Slot)> {
+        let Self::At(at) = self else { return None };
+        slots.live(at).filter(|slot| slot.hash == hash).map(|slot| (at, slot))
+    }
+
+    /// Goes on to the next slot of the bucket.
+    pub(crate) fn next(self, slots: &Slab) -> Self {
+        match self {
+            Self::At(at) | Self::After(at) if slots.has(at) => Self::at(slots, slots.chain(at)),
+            _ => Self::Over,
+        }
+    }
+}
+
 impl Index {
     pub(crate) fn new(shard_bits: u32) -> Self {
         let mut coarse = Table::default();
@@ -90,23 +122,21 @@ impl Index {
         fetch_line(self.head(self.bucket_of(hash)));
     }
 
-    /// After that: the first slot of the bucket, or its links if the one behind it is wanted.
-    pub(crate) fn fetch_first(&self, slots: &Slab, hash: u64) {
+    /// After that: the first slot of the bucket, or its links if one behind it is wanted.
+    pub(crate) fn probe(&self, slots: &Slab, hash: u64) -> Probe {
         let head = *self.head(self.bucket_of(hash));
         if may_be(head, hash) {
-            slots.fetch(slot_of(head));
+            Probe::at(slots, slot_of(head))
         } else if head & ALONE == 0 {
             slots.fetch_links(slot_of(head));
+            Probe::After(slot_of(head))
+        } else {
+            Probe::Over
         }
     }
 
-    /// After that: the slot with this hash, without a look at its key.
-    pub(crate) fn find_hash(&self, slots: &Slab, hash: u64) -> Option<u32> {
-        chain(slots, self.first(slots, hash)).find(|at| slots.get(*at).hash == hash)
-    }
-
     /// The first slot that may have this hash, or `NIL`; others may follow in its chain.
-    pub(crate) fn first(&self, slots: &Slab, hash: u64) -> u32 {
+    fn first(&self, slots: &Slab, hash: u64) -> u32 {
         let head = *self.head(self.bucket_of(hash));
         if may_be(head, hash) {
             slot_of(head)

@@ -327,6 +327,11 @@ impl Slab {
         self.fetch_links(self.wheel_next(at));
     }
 
+    /// Whether there is a slot of this number, in use or not.
+    pub(crate) fn has(&self, at: u32) -> bool {
+        at as usize / CHUNK_SLOTS < self.chunks.len()
+    }
+
     /// The slot, if it is in use.
     pub(crate) fn live(&self, at: u32) -> Option<&Slot> {
         let slot = self.chunks.get(at as usize / CHUNK_SLOTS)?.slots.get(at as usize % CHUNK_SLOTS)?;

@@ -12,7 +12,7 @@ use super::{
     plan::Plan,
 };
 use crate::{
-    engine::table::{Effect, Engine, FOR_ANSWERS, Now, Part, ROUND, Shard, Shortage, View, Wanted, Woken},
+    engine::table::{Effect, Effects, Engine, Now, Part, ROUND, Shard, Shortage, View, Wanted, Woken},
     replica::{
         Entry, Output, Refusal, Wish,
         message::{Answer, EffectRef, Reply},
@@ -59,23 +59,26 @@ impl Engine {
 
     /// Takes answers shard by shard. Those about one range stay in order.
     fn take_round_of_answers(&self, sent: &[Sent], answers: &[Answer<'_>], heard: &mut Heard) {
+        let acked =
+            |at: usize| if let Some(&Answer::Acked { applied }) = answers.get(at) { Some(applied) } else { None };
+        // An acknowledgement says all that one before it does.
+        let is_followed = |at: usize| {
+            acked(at + 1).is_some()
+                && matches!(&sent[at..], [one, next, ..] if (one.range, one.to) == (next.range, next.to) && !next.is_tell)
+        };
         // Nothing waits until a member has heard of a commit, and each effect has an answer of its own.
-        let has_news = |at: &usize| !(sent[*at].is_tell && matches!(answers[*at], Answer::Acked { .. }));
+        let has_news = |at: &usize| acked(*at).is_none() || !(sent[*at].is_tell || is_followed(*at));
         let news: SmallVec<[usize; ROUND]> = (0..sent.len()).filter(has_news).collect();
-        let range = |at: usize| sent[news[at]].range;
-        let wanted = |at| Wanted::Part(&FOR_ANSWERS, range(at));
-        for (shard, own) in self.look_ahead(news.len(), |at| self.start_of(range(at)), wanted).each() {
-            let (mut shard, mut own, mut may_move) =
-                (self.shards[shard].lock(), own.map(|at| news[at]).peekable(), MOVED_AT_ONCE);
-            while let Some(at) = own.next() {
-                let is_ack = |at: usize| matches!(answers[at], Answer::Acked { .. });
-                let is_same = |next: usize| sent[next].range == sent[at].range && sent[next].to == sent[at].to;
-                if !(is_ack(at) && own.peek().is_some_and(|next| is_ack(*next) && is_same(*next))) {
-                    let part = shard.part_of(sent[at].range);
-                    self.take_answer(&mut shard.parts[part], &sent[at], &answers[at], &mut heard.outputs);
-                    shard.parts[part].act(&self.shared.ranges, &mut heard.outputs, &mut heard.woken);
-                    shard.relist_some(&self.shared, part, &mut may_move);
-                }
+        let wanted = |at: usize| {
+            Wanted::effects(self.start_of(sent[news[at]].range), acked(news[at]).map_or(Effects::None, Effects::Until))
+        };
+        for (shard, own) in self.look_ahead(news.len(), wanted).each() {
+            let (mut shard, mut may_move) = (self.shards[shard].lock(), MOVED_AT_ONCE);
+            for at in own.map(|at| news[at]) {
+                let part = shard.part_of(sent[at].range);
+                self.take_answer(&mut shard.parts[part], &sent[at], &answers[at], &mut heard.outputs);
+                shard.parts[part].act(&self.shared.ranges, &mut heard.outputs, &mut heard.woken);
+                shard.relist_some(&self.shared, part, &mut may_move);
             }
         }
     }

@@ -3,13 +3,14 @@
 
 use std::ops::Range;
 
-use ringhold_model::fail_point::FailPoint;
+use ringhold_model::{fail_point::FailPoint, key::range_of};
+use smallvec::SmallVec;
 
 use super::follow::{Hands, Said, Visit, keep};
 use crate::{
     engine::{
         records::{Block, Margin},
-        table::{Change, Effect, Engine, FOR_ANSWERS, FOR_COPIES, Incoming, Now, Shard, View, Wanted, release},
+        table::{Access, Change, Effect, Effects, Engine, Incoming, Now, ROUND, Shard, View, Wanted, release},
     },
     replica::{
         Disposition, Entry, Refusal,
@@ -30,14 +31,8 @@ impl Engine {
         said: &mut [Result<Said, Refusal>],
     ) {
         let messages = &visit.messages[round.clone()];
-        let wanted = |at: usize| match &messages[at].body {
-            Body::Append { effect, .. } => view
-                .space(effect.namespace, effect.backend)
-                .map_or(Wanted::Nothing, |info| Wanted::Key(&FOR_COPIES, info.number, effect.hash)),
-            Body::Committed { .. } => Wanted::Part(&FOR_ANSWERS, messages[at].range),
-            _ => Wanted::Nothing,
-        };
-        for (shard, mut own) in self.look_ahead(messages.len(), |at| self.start_of(messages[at].range), wanted).each() {
+        let wanted: SmallVec<[_; ROUND]> = (0..messages.len()).map(|at| self.wanted(view, messages, at)).collect();
+        for (shard, mut own) in self.look_ahead(messages.len(), |at| wanted[at]).each() {
             let mut next = own.next();
             while next.is_some() {
                 let mut shard = self.shards[shard].lock();
@@ -55,6 +50,24 @@ impl Engine {
                     next = own.next();
                 }
             }
+        }
+    }
+
+    /// What the message at a place will have looked at; always of the range that it names.
+    fn wanted(&self, view: &View, messages: &[Message<'_>], at: usize) -> Wanted {
+        let Message { range, ref body, .. } = messages[at];
+        let (effect, committed) = match *body {
+            Body::Append { ref effect, committed } => (Some(effect), committed),
+            Body::Committed { seq } => (None, seq),
+            _ => (None, 0),
+        };
+        // Those of a range follow each other, and mostly say the same of what is committed.
+        let is_first = at == 0 || messages[at - 1].range != range;
+        let effects = if is_first { Effects::Until(committed) } else { Effects::None };
+        let inside = effect.filter(|effect| range_of(effect.hash, self.shared.range_bits as u8) == range);
+        match inside.and_then(|effect| Some((view.space(effect.namespace, effect.backend)?, effect.hash))) {
+            Some((info, hash)) => Wanted { effects, ..Wanted::key(Access::Copy, info.number, hash) },
+            None => Wanted::effects(self.start_of(range), effects),
         }
     }
 

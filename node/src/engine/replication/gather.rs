@@ -10,7 +10,7 @@ use std::{
 use ringhold_model::{NodeId, RangeId, cluster::Member, wire::encode};
 
 use crate::{
-    engine::table::{Demand, Engine, FOR_MESSAGES, Now, ROUND, Shard, Shared, Shortage, Wake, Wanted},
+    engine::table::{Demand, Effects, Engine, Now, ROUND, Shard, Shared, Shortage, Wake, Wanted},
     replica::{
         Addressee, Entry, Next,
         message::{Body, Message},
@@ -134,8 +134,8 @@ impl Engine {
 
     /// Takes what ranges have to say, shard by shard. Those that have more to say than fits are in the queue again.
     fn gather_round(&self, to: NodeId, ranges: &[RangeId], draft: &mut Draft) {
-        let wanted = |at| Wanted::Part(&FOR_MESSAGES, ranges[at]);
-        for (shard, own) in self.look_ahead(ranges.len(), |at| self.start_of(ranges[at]), wanted).each() {
+        let wanted = |at| Wanted::effects(self.start_of(ranges[at]), Effects::Unsent(to));
+        for (shard, own) in self.look_ahead(ranges.len(), wanted).each() {
             let mut shard = self.shards[shard].lock();
             for range in own.map(|at| ranges[at]) {
                 let part = shard.part_of(range);

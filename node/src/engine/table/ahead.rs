@@ -4,162 +4,70 @@
 //! that nothing is looked at before it had time to come. Not spread over the work: a processor waits for a prefetch until it has found its
 //! page, and only those that follow each other closely wait together. Only hints: nothing is decided by what is seen here.
 
-use std::iter;
-
-use ringhold_model::{RangeId, wire::Glimpse};
+use ringhold_model::{NodeId, wire::Glimpse};
 use smallvec::SmallVec;
 
 use super::{
-    engine::{Engine, SHARDS_MAX},
-    range::part::Part,
+    by_shard::{ByShard, ROUND},
+    engine::Engine,
+    range::{effect::Effect, part::Part},
     shard::Shard,
-    space::Space,
 };
-use crate::engine::records::{fetch, fetch_end, fetch_lines};
+use crate::{
+    engine::records::{Probe, fetch, fetch_end, fetch_lines},
+    replica::Entry,
+};
 
-/// Keys of one round.
-pub(crate) const ROUND: usize = 128;
 /// Fewer keys are not prefetched.
 const KEYS_MIN: usize = 4;
-/// Steps in which all of a key is prefetched.
-const STEPS: usize = 4;
+/// Slots of a bucket that are looked at for a key. Few are further behind.
+const PROBES_MAX: usize = 3;
 /// Cache lines of a block that are read at least: counts, key, and a value of up to 200 bytes.
 const READ_LINES: usize = 4;
 /// Those of its head and key: a block may begin anywhere in a line.
 const HEAD_LINES: usize = 2;
-/// Effects of a range that are sent or committed together under load.
-const EFFECTS: usize = 3;
-/// No further key of a shard.
-const END: u8 = u8::MAX;
-const _: () = assert!(ROUND <= END as usize && SHARDS_MAX <= u64::BITS as usize);
+/// Most effects of one range that are prefetched.
+const EFFECTS_MAX: usize = 16;
 
-/// Prefetches what a hash leads to.
-pub(crate) type KeySteps = [fn(&Shard, &Space, &Part, u64); STEPS];
-
-/// The same of a range.
-pub(crate) type PartSteps = [fn(&Part); STEPS - 1];
-
-/// What will be looked at.
-pub(crate) enum Wanted {
-    /// A key, by the number of its space and its hash.
-    Key(&'static KeySteps, u16, u64),
-    /// What is known of a range.
-    Part(&'static PartSteps, RangeId),
-    /// Nothing far away.
-    Nothing,
+/// What will be looked at in a range.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Wanted {
+    /// Of the key, or any of the range.
+    pub hash: u64,
+    /// What is done with the key, and the number of its space.
+    pub key: Option<(Access, u16)>,
+    pub effects: Effects,
 }
 
-/// What reads look at.
-pub(crate) const FOR_READS: KeySteps = [
-    |_, space, part, hash| {
-        space.index.fetch(hash);
-        fetch_lines(std::ptr::from_ref(part).cast(), 2);
-    },
-    |shard, space, _, hash| space.index.fetch_first(&shard.slots, hash),
-    |shard, space, _, hash| shard.slots.fetch(space.index.first(&shard.slots, hash)),
-    |shard, space, _, hash| {
-        fetch_record(shard, space, hash, READ_LINES);
-    },
-];
-/// What writes look at.
-pub(crate) const FOR_WRITES: KeySteps = [
-    |_, space, part, hash| {
-        space.index.fetch(hash);
-        part.fetch();
-    },
-    |shard, space, part, hash| {
-        space.index.fetch_first(&shard.slots, hash);
-        part.fetch_ends();
-    },
-    FOR_READS[2],
-    |shard, space, _, hash| {
-        // Only its head and key: another takes its place. The wheel's neighbours are linked to each other.
-        if let Some(at) = fetch_record(shard, space, hash, HEAD_LINES) {
-            shard.slots.fetch_wheel_neighbours(at);
-        }
-    },
-];
-/// What a copy looks at that takes an effect: the same, and the effect before it, which is committed by now.
-pub(crate) const FOR_COPIES: KeySteps = [
-    FOR_WRITES[0],
-    |shard, space, part, hash| {
-        FOR_WRITES[1](shard, space, part, hash);
-        part.range.kept().iter().take(EFFECTS).for_each(fetch);
-    },
-    |shard, space, part, hash| {
-        FOR_WRITES[2](shard, space, part, hash);
-        part.fetch_oldest();
-    },
-    |shard, space, _, hash| {
-        if let Some(at) = space.index.find_hash(&shard.slots, hash) {
-            fetch_lines(shard.slots.get(at).bytes().address(), HEAD_LINES);
-        }
-    },
-];
-/// What a primary looks at that sends effects: the last ones.
-pub(crate) const FOR_MESSAGES: PartSteps = [
-    Part::fetch,
-    |part| {
-        part.fetch_members();
-        part.range.kept().iter().rev().take(EFFECTS).for_each(fetch);
-    },
-    |part| {
-        let blocks = part.range.kept().iter().rev().take(EFFECTS).flat_map(|entry| entry.effect.blocks().take(1));
-        blocks.for_each(|block| fetch_lines(block.address(), READ_LINES));
-    },
-];
-/// What it looks at when a copy has taken one; and a copy, when one is committed.
-pub(crate) const FOR_ANSWERS: PartSteps = [
-    Part::fetch,
-    |part| {
-        part.fetch_members();
-        part.range.kept().iter().take(EFFECTS).for_each(fetch);
-    },
-    Part::fetch_oldest,
-];
-
-/// The keys of a round, by shard.
-pub(crate) struct ByShard {
-    /// The shards that have any, ascending, each with its first.
-    firsts: SmallVec<[(u8, u8); SHARDS_MAX]>,
-    /// Of each key the next one of its shard.
-    nexts: [u8; ROUND],
+/// What is done with a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    Read,
+    /// At its primary.
+    Write,
+    /// A copy takes an effect on it.
+    Copy,
 }
 
-/// The places of a shard's keys in their round, ascending.
-#[derive(Clone, Copy)]
-pub(crate) struct Places<'r> {
-    nexts: &'r [u8; ROUND],
-    next: u8,
+/// Which of the effects that a range keeps.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Effects {
+    None,
+    /// Those that are to be sent to a member.
+    Unsent(NodeId),
+    /// Those up to a number, which are committed and go.
+    Until(u64),
 }
 
-impl Iterator for Places<'_> {
-    type Item = usize;
-
-    fn next(&mut self) -> Option<usize> {
-        let at = usize::from(self.next);
-        self.next = *self.nexts.get(at)?;
-        Some(at)
-    }
-}
-
-impl ByShard {
-    /// Of each key the number of its shard; at most [`ROUND`].
-    fn new(shards: impl DoubleEndedIterator<Item = usize> + ExactSizeIterator) -> Self {
-        let (mut firsts, mut nexts, mut used) = ([END; SHARDS_MAX], [END; ROUND], 0_u64);
-        for (at, shard) in shards.enumerate().rev() {
-            nexts[at] = std::mem::replace(&mut firsts[shard], at as u8);
-            used |= 1 << shard;
-        }
-        let rests =
-            iter::successors(Some(used), |rest| Some(rest & rest.wrapping_sub(1))).take_while(|rest| *rest != 0);
-        let firsts = rests.map(u64::trailing_zeros).map(|shard| (shard as u8, firsts[shard as usize])).collect();
-        Self { firsts, nexts }
+impl Wanted {
+    /// A key, and no effects.
+    pub(crate) const fn key(access: Access, space: u16, hash: u64) -> Self {
+        Self { hash, key: Some((access, space)), effects: Effects::None }
     }
 
-    /// The shards that have any, with their keys.
-    pub(crate) fn each(&self) -> impl Iterator<Item = (usize, Places<'_>)> {
-        self.firsts.iter().map(|&(shard, next)| (usize::from(shard), Places { nexts: &self.nexts, next }))
+    /// Effects of the range that has this hash, and no key.
+    pub(crate) const fn effects(hash: u64, effects: Effects) -> Self {
+        Self { hash, key: None, effects }
     }
 }
 
@@ -168,65 +76,102 @@ impl Engine {
     pub(crate) fn prefetch(&self, frames: impl Iterator<Item = Glimpse>) {
         let view = self.view.load();
         let key = |Glimpse { space, hash, is_get }| {
-            Some((if is_get { &FOR_READS } else { &FOR_WRITES }, view.space(space.0, space.1)?.number, hash))
+            let access = if is_get { Access::Read } else { Access::Write };
+            Some(Wanted::key(access, view.space(space.0, space.1)?.number, hash))
         };
         let keys: SmallVec<[_; ROUND]> = frames.take(ROUND).filter_map(key).collect();
-        let wanted = |at: usize| Wanted::Key(keys[at].0, keys[at].1, keys[at].2);
-        self.look_ahead(keys.len(), |at| keys[at].2, wanted);
+        self.look_ahead(keys.len(), |at| keys[at]);
     }
 
-    /// Prefetches for the keys of a round, with one hold of each lock a step, and tells them by shard. Of the key at a place `hash` tells
-    /// the hash, or any of its range, and `wanted` what will be looked at.
-    pub(crate) fn look_ahead(
-        &self,
-        count: usize,
-        hash: impl Fn(usize) -> u64,
-        wanted: impl Fn(usize) -> Wanted,
-    ) -> ByShard {
-        let by_shard = ByShard::new((0..count).map(|at| self.shard_number(hash(at))));
-        if count >= KEYS_MIN {
-            self.take_steps(&by_shard, &(0..count).map(wanted).collect::<SmallVec<[_; ROUND]>>());
+    /// Prefetches what is wanted at so many places of a round, and tells them by shard.
+    pub(crate) fn look_ahead(&self, count: usize, wanted: impl Fn(usize) -> Wanted) -> ByShard {
+        let by_shard = ByShard::new((0..count).map(|at| self.shard_number(wanted(at).hash)));
+        if count < KEYS_MIN {
+            return by_shard;
+        }
+        let mut probes = [Probe::Over; ROUND];
+        self.take_step(&by_shard, &wanted, |shard, part, wanted, _| fetch_first(shard, part, wanted));
+        self.take_step(&by_shard, &wanted, |shard, part, wanted, at| probes[at] = fetch_second(shard, part, wanted));
+        self.take_step(&by_shard, &wanted, |shard, part, wanted, at| {
+            part.fetch_blocks(wanted.effects);
+            probes[at] = fetch_record(shard, wanted, probes[at]);
+        });
+        // Too few are left to share a lock.
+        for _ in 1..PROBES_MAX {
+            for (at, probe) in probes[..count].iter_mut().enumerate().filter(|(_, probe)| **probe != Probe::Over) {
+                let wanted = wanted(at);
+                *probe = fetch_record(&self.shard_of(wanted.hash).lock(), wanted, *probe);
+            }
         }
         by_shard
     }
 
-    fn take_steps(&self, by_shard: &ByShard, wanted: &[Wanted]) {
-        let steps = if wanted.iter().any(|wanted| matches!(wanted, Wanted::Key(..))) { STEPS } else { STEPS - 1 };
-        for step in 0..steps {
-            for (shard, places) in by_shard.each() {
-                let shard = self.shards[shard].lock();
-                places.for_each(|at| self.take_step(step, &shard, &wanted[at]));
+    /// With one hold of each lock.
+    fn take_step(
+        &self,
+        by_shard: &ByShard,
+        wanted: impl Fn(usize) -> Wanted,
+        mut step: impl FnMut(&Shard, &Part, Wanted, usize),
+    ) {
+        for (shard, places) in by_shard.each() {
+            let shard = self.shards[shard].lock();
+            for at in places {
+                let wanted = wanted(at);
+                step(&shard, &shard.parts[shard.part_index(&self.shared, wanted.hash)], wanted, at);
             }
-        }
-    }
-
-    fn take_step(&self, step: usize, shard: &Shard, wanted: &Wanted) {
-        let part = |hash| shard.part_checked(&self.shared, hash).map(|part| &shard.parts[part]);
-        match *wanted {
-            Wanted::Key(steps, number, hash) => {
-                if let (Some(Some(space)), Some(part)) = (shard.spaces.get(usize::from(number)), part(hash)) {
-                    steps[step](shard, space, part, hash);
-                }
-            }
-            Wanted::Part(steps, range) => {
-                if let (Some(step), Some(part)) = (steps.get(step), part(self.start_of(range))) {
-                    step(part);
-                }
-            }
-            Wanted::Nothing => {}
         }
     }
 }
 
-impl Part {
-    fn fetch(&self) {
-        fetch_lines(std::ptr::from_ref(self).cast(), size_of::<Self>().div_ceil(64));
+/// What the hash leads to: the range, and the key's bucket.
+#[inline(always)]
+fn fetch_first(shard: &Shard, part: &Part, Wanted { hash, key, .. }: Wanted) {
+    match key {
+        Some((Access::Read, _)) => fetch_lines(std::ptr::from_ref(part).cast(), 2),
+        _ => fetch_lines(std::ptr::from_ref(part).cast(), size_of::<Part>() / 64),
     }
+    if let Some(space) = key.and_then(|(_, space)| shard.space_at(space)) {
+        space.index.fetch(hash);
+    }
+}
 
+/// What these lead to: the range's lists, the key's slot and the count of its uses.
+#[inline(always)]
+fn fetch_second(shard: &Shard, part: &Part, Wanted { hash, key, effects }: Wanted) -> Probe {
+    part.fetch_effects(effects);
+    let Some((access, Some(space))) = key.map(|(access, space)| (access, shard.space_at(space))) else {
+        return Probe::Over;
+    };
+    if access != Access::Read {
+        part.fetch_ends();
+    }
+    if access != Access::Copy {
+        space.insight.fetch(hash);
+    }
+    space.index.probe(&shard.slots, hash)
+}
+
+/// If the slot is the key's: its block, and its neighbours in the lists that it leaves, which are linked to each other. Else the next slot.
+#[inline(always)]
+fn fetch_record(shard: &Shard, Wanted { hash, key, .. }: Wanted, probe: Probe) -> Probe {
+    let Some((access, _)) = key else { return Probe::Over };
+    let Some((at, slot)) = probe.found(&shard.slots, hash) else { return probe.next(&shard.slots) };
+    // Of a record that another takes the place of, only head and key are read.
+    fetch_lines(slot.bytes().address(), if access == Access::Read { READ_LINES } else { HEAD_LINES });
+    if access != Access::Copy {
+        shard.slots.fetch_neighbours(at);
+    }
+    if access == Access::Write {
+        shard.slots.fetch_wheel_neighbours(at);
+    }
+    Probe::Over
+}
+
+impl Part {
     /// What a write looks at and adds to: results, and where there are copies what is known of them, effects, and who waits.
     fn fetch_ends(&self) {
         if let Some(results) = self.range.operations.first_results() {
-            results.iter().take(EFFECTS).for_each(fetch);
+            results.front().into_iter().chain(results.back()).for_each(fetch);
             fetch_end(results);
         }
         if self.range.copies() > 1 {
@@ -236,25 +181,36 @@ impl Part {
         }
     }
 
-    /// What is known of the copies, and who waits for them.
-    fn fetch_members(&self) {
+    /// Effects, what is known of the copies, and who waits for them.
+    #[inline(always)]
+    fn fetch_effects(&self, effects: Effects) {
+        match effects {
+            Effects::None => return,
+            // They are the last ones; how many, the member's entry will tell.
+            Effects::Unsent(_) => self.range.kept().iter().rev().take(EFFECTS_MAX).for_each(fetch),
+            Effects::Until(seq) => {
+                self.range.kept_until(seq).take(EFFECTS_MAX).for_each(fetch);
+                self.waiters.queue().front().into_iter().for_each(fetch);
+            }
+        }
         self.range.first_peer().into_iter().for_each(fetch);
-        self.waiters.queue().front().into_iter().for_each(fetch);
     }
 
-    /// The records that the oldest effects keep.
-    fn fetch_oldest(&self) {
-        for entry in self.range.kept().iter().take(EFFECTS) {
-            entry.effect.blocks().for_each(|block| fetch_lines(block.address(), HEAD_LINES));
+    /// The records that effects keep: what is sent of them, or their counts of owners.
+    #[inline(always)]
+    fn fetch_blocks(&self, effects: Effects) {
+        match effects {
+            Effects::None => {}
+            Effects::Unsent(to) => {
+                let sent = self.range.unsent(to).take(EFFECTS_MAX).filter_map(|entry| entry.effect.stored());
+                sent.for_each(|block| fetch_lines(block.address(), READ_LINES));
+            }
+            Effects::Until(seq) => self.range.kept_until(seq).take(EFFECTS_MAX).for_each(fetch_heads),
         }
     }
 }
 
-/// So much of a block, the count of its uses, and the neighbours in the list of eviction, which a use links to each other.
-fn fetch_record(shard: &Shard, space: &Space, hash: u64, lines: usize) -> Option<u32> {
-    space.insight.fetch(hash);
-    let at = space.index.find_hash(&shard.slots, hash)?;
-    fetch_lines(shard.slots.get(at).bytes().address(), lines);
-    shard.slots.fetch_neighbours(at);
-    Some(at)
+fn fetch_heads(Entry { effect, .. }: &Entry<Effect>) {
+    let before = effect.before.as_ref().map(|record| &record.block);
+    effect.stored().into_iter().chain(before).for_each(|block| fetch_lines(block.address(), HEAD_LINES));
 }

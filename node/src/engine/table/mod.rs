@@ -7,6 +7,7 @@
 //! whole.
 
 pub(super) mod ahead;
+pub(super) mod by_shard;
 pub(super) mod claims;
 pub(super) mod engine;
 pub(super) mod expiry;
@@ -28,6 +29,7 @@ pub(super) mod view;
 
 pub(crate) use self::{
     ahead::*,
+    by_shard::ROUND,
     claims::*,
     insight::{prefix::*, timeline::*, times::*},
     link::*,

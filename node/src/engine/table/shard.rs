@@ -161,16 +161,19 @@ impl Shard {
         self.spaces[number] = Some(Box::new(Space::new(info, shared.shard_bits)));
     }
 
+    /// The shard's part of the space with this number, if it has one.
+    pub(crate) fn space_at(&self, number: u16) -> Option<&Space> {
+        self.spaces.get(usize::from(number))?.as_deref()
+    }
+
     /// The generation of a space, as the shard has it.
     pub(crate) fn generation(&self, info: &SpaceInfo) -> Generation {
-        let space = self.spaces.get(usize::from(info.number)).and_then(Option::as_ref);
-        space.map_or(info.generation, |space| space.generation)
+        self.space_at(info.number).map_or(info.generation, |space| space.generation)
     }
 
     /// The slot of a key, whatever its time and generation.
     pub(crate) fn find(&self, number: u16, hash: u64, key: &[u8]) -> Option<u32> {
-        let space = self.spaces.get(usize::from(number))?.as_ref()?;
-        space.index.find(&self.slots, hash, key)
+        self.space_at(number)?.index.find(&self.slots, hash, key)
     }
 
     /// True when a slot holds a record of its space's current generation whose time is not over.

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::replica::{
     follow::Refusal,
-    range::{Keyed, Output, Range},
+    range::{Entry, Keyed, Output, Range},
 };
 
 /// What is to be sent to a member next.
@@ -88,6 +88,12 @@ impl<E: Keyed> Range<E> {
         let peer = self.lead.iter().flat_map(|lead| &lead.peers).find(is_it);
         let from = peer.map_or(self.tail.len(), |peer| self.place_after(peer.acked));
         self.tail.range(from..).map(|entry| &entry.effect)
+    }
+
+    /// The effects that `node` was not sent yet: for who looks ahead.
+    pub(crate) fn unsent(&self, node: NodeId) -> impl Iterator<Item = &Entry<E>> {
+        let peer = self.lead.iter().flat_map(|lead| &lead.peers).find(|peer| peer.member.node == node);
+        self.tail.range(peer.map_or(self.tail.len(), |peer| self.place_after(peer.sent))..)
     }
 
     /// What to send to `node` next; `None`: nothing for now. What it names counts as sent. `may_fill`: whether a chunk may be

@@ -105,3 +105,24 @@ fn a_step_of_growth_moves_one_bucket() {
         assert!(index.buckets() <= before + 1);
     }
 }
+
+#[test]
+fn a_probe_comes_to_the_slot_of_its_hash_and_survives_that_the_slots_go() {
+    let (mut index, mut slots) = (Index::new(SHARD_BITS), Slab::new());
+    // Alone in their buckets, and five in one.
+    let hashes: Vec<u64> = (0..1_000).map(hash_of).chain((1..5).map(|near| hash_of(7) + 2 * near)).collect();
+    for &hash in &hashes {
+        let at = slots.insert(hash, block("k"));
+        index.insert(&mut slots, at);
+    }
+    let steps = |hash| std::iter::successors(Some(index.probe(&slots, hash)), |probe| Some(probe.next(&slots)));
+    let found =
+        |hash| steps(hash).take_while(|probe| *probe != Probe::Over).find_map(|probe| probe.found(&slots, hash));
+    for (at, &hash) in hashes.iter().enumerate() {
+        assert_eq!(found(hash).map(|(at, _)| at), Some(at as u32));
+        assert!(found(hash + 1).is_none());
+    }
+    for probe in hashes.iter().map(|hash| index.probe(&slots, *hash)) {
+        assert!(probe.found(&Slab::new(), 0).is_none() && probe.next(&Slab::new()) == Probe::Over);
+    }
+}

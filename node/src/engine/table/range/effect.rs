@@ -74,13 +74,12 @@ impl Effect {
         }
     }
 
-    /// The records that it keeps.
-    pub(crate) fn blocks(&self) -> impl Iterator<Item = &Block> {
-        let stored = match &self.change {
+    /// The record that it stores or removes, if it keeps that.
+    pub(crate) fn stored(&self) -> Option<&Block> {
+        match &self.change {
             Change::Store(Record { block, .. }) | Change::Remove { key: Name::Record(block), .. } => Some(block),
             _ => None,
-        };
-        stored.into_iter().chain(self.before.as_ref().map(|record| &record.block))
+        }
     }
 
     /// True when it changes what is shown of this key of this space.
