@@ -162,7 +162,7 @@ mod tests {
                 Allocator.dealloc(block, layout);
                 taken as u64
             };
-            let charged = ringhold_node::engine::charge::allocated(size as u64);
+            let charged = ringhold_node::engine::charge::size_class(size as u64);
             assert_eq!(charged, taken, "{size} bytes");
         }
     }

@@ -114,3 +114,35 @@ async fn free_spares() {
         free_spare_blocks();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use ringhold_rpc::{Call, Handled};
+
+    use super::*;
+    use crate::engine::{Block, kept_bytes};
+
+    struct Unasked;
+
+    impl Service for Unasked {
+        fn call(&self, _: Call<'_>) -> Handled {
+            unreachable!("there is no connection")
+        }
+    }
+
+    #[tokio::test]
+    async fn a_quiet_worker_gives_its_spare_blocks_back() {
+        let (_open, connections) = mpsc::channel(1);
+        let served = (Arc::new(Unasked) as _, ServeLimits::default());
+        let workers = spawn_workers(1, connections, served, &CancellationToken::new()).unwrap();
+        let freed = workers.runtimes()[0].spawn(async {
+            Block::any().recycle();
+            assert!(kept_bytes() > 0);
+            while kept_bytes() > 0 {
+                tokio::time::sleep(SPARES_KEPT / 20).await;
+            }
+        });
+        tokio::time::timeout(30 * SPARES_KEPT, freed).await.expect("they are kept for ever").unwrap();
+        workers.end().unwrap();
+    }
+}

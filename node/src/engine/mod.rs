@@ -36,6 +36,8 @@ mod walks;
 #[cfg(test)]
 mod tests;
 
+#[cfg(test)]
+pub(crate) use self::records::kept_bytes;
 #[doc(hidden)]
 pub use self::replication::range_status;
 pub use self::{

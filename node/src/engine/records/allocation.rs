@@ -17,7 +17,7 @@ use std::{
     },
 };
 
-use super::{head::Kept, size_class::allocated};
+use super::{head::Kept, size_class::size_class};
 
 /// Bytes of a block besides key, metadata, tags and value.
 pub(crate) const BLOCK_HEAD_BYTES: usize = size_of::<Start>();
@@ -43,22 +43,51 @@ unsafe impl Sync for Allocation where Kept: Send + Sync {}
 
 /// The room that a block has with so many bytes after its head.
 pub(super) fn room_for(length: usize) -> usize {
-    let bytes = BLOCK_HEAD_BYTES + length;
-    if bytes <= ROOMY_BYTES_MAX { allocated(bytes as u64) as usize } else { bytes }
+    let bytes = BLOCK_HEAD_BYTES.saturating_add(length);
+    if bytes <= ROOMY_BYTES_MAX { size_class(bytes as u64) as usize } else { bytes }
 }
 
 fn layout(length: usize) -> Layout {
     Layout::from_size_align(room_for(length), align_of::<Start>()).expect("the bytes are those of a slice")
 }
 
+/// Of all parts together.
+#[inline(always)]
+pub(super) fn length_of<const N: usize>(parts: [&[u8]; N]) -> usize {
+    let mut length = 0_usize;
+    for part in parts {
+        length = length.checked_add(part.len()).expect("they are in memory");
+    }
+    length
+}
+
+/// Copies parts behind a start.
+///
+/// # Safety
+/// There is room for all of them, which nobody else uses.
+#[inline(always)]
+unsafe fn put<const N: usize>(start: NonNull<Start>, parts: [&[u8]; N]) {
+    // SAFETY: as the caller says.
+    unsafe {
+        let mut to = start.add(1).cast::<u8>().as_ptr();
+        for part in parts.into_iter().filter(|part| !part.is_empty()) {
+            ptr::copy_nonoverlapping(part.as_ptr(), to, part.len());
+            to = to.add(part.len());
+        }
+    }
+}
+
 impl Allocation {
-    pub(super) fn new(head: Kept, bytes: &[u8]) -> Self {
-        let layout = layout(bytes.len());
-        // SAFETY: the layout is not empty; it has room for the start and the bytes, and nobody else knows the memory.
+    /// Its bytes are the parts, one after the other.
+    #[inline]
+    pub(super) fn new<const N: usize>(head: Kept, parts: [&[u8]; N]) -> Self {
+        let length = length_of(parts);
+        let layout = layout(length);
+        // SAFETY: the layout is not empty; it has room for the start and the parts, and nobody else knows the memory.
         unsafe {
             let Some(start) = NonNull::new(alloc(layout).cast::<Start>()) else { handle_alloc_error(layout) };
-            start.write(Start { owners: AtomicUsize::new(1), length: bytes.len(), head });
-            ptr::copy_nonoverlapping(bytes.as_ptr(), start.add(1).cast().as_ptr(), bytes.len());
+            start.write(Start { owners: AtomicUsize::new(1), length, head });
+            put(start, parts);
             Self(start)
         }
     }
@@ -67,13 +96,15 @@ impl Allocation {
     ///
     /// # Panics
     /// When it has other owners, or the record needs other room.
-    pub(super) fn refill(&mut self, head: Kept, bytes: &[u8]) {
-        assert_eq!(room_for(bytes.len()), self.room(), "its layout stays");
+    #[inline]
+    pub(super) fn refill<const N: usize>(&mut self, head: Kept, parts: [&[u8]; N]) {
+        let length = length_of(parts);
+        assert!(room_for(length) == self.room(), "its layout stays");
         *self.head_mut().expect("it has one owner") = head;
-        // SAFETY: the one owner is borrowed, so `bytes` lie elsewhere; the layout for them is the one that it has.
+        // SAFETY: the one owner is borrowed, so the parts lie elsewhere; the layout for them is the one that it has.
         unsafe {
-            (*self.0.as_ptr()).length = bytes.len();
-            ptr::copy_nonoverlapping(bytes.as_ptr(), self.0.add(1).cast().as_ptr(), bytes.len());
+            (*self.0.as_ptr()).length = length;
+            put(self.0, parts);
         }
     }
 
@@ -160,33 +191,34 @@ mod tests {
     fn it_has_room_for_its_bytes_and_costs_no_more_than_they_would() {
         for length in 0..3 * ROOMY_BYTES_MAX {
             let (needed, room) = ((BLOCK_HEAD_BYTES + length) as u64, room_for(length) as u64);
-            assert!(room >= needed && allocated(room) == allocated(needed), "{length}");
+            assert!(room >= needed && size_class(room) == size_class(needed), "{length}");
         }
     }
 
     #[test]
     fn it_takes_every_record_of_its_class() {
         let bytes: Vec<u8> = (0..=u8::MAX).cycle().take(ROOMY_BYTES_MAX + 100).collect();
-        let mut memory = Allocation::new(head(0), &[]);
+        let mut memory = Allocation::new(head(0), []);
         for length in 0..bytes.len() {
             let record = &bytes[bytes.len() - length..];
+            let parts = [&record[..length / 3], &[], &record[length / 3..]];
             match memory.room() == room_for(length) {
-                true => memory.refill(head(length as u64), record),
-                false => memory = Allocation::new(head(length as u64), record),
+                true => memory.refill(head(length as u64), parts),
+                false => memory = Allocation::new(head(length as u64), parts),
             }
-            assert_eq!((memory.head().head().0[1], memory.bytes()), (length as u64, record));
+            assert_eq!((memory.head().read(|head| head.0[1]), memory.bytes()), (length as u64, record));
         }
     }
 
     #[test]
     #[should_panic(expected = "its layout stays")]
     fn it_takes_none_of_another_class() {
-        Allocation::new(head(0), &[1; 216]).refill(head(1), &[2; 217]);
+        Allocation::new(head(0), [&[1; 216]]).refill(head(1), [&[2; 200], &[2; 17]]);
     }
 
     #[test]
     fn it_changes_only_when_all_other_owners_are_gone() {
-        let mut memory = Allocation::new(head(1), b"bytes");
+        let mut memory = Allocation::new(head(1), [b"bytes"]);
         let others = vec![memory.clone(); 4];
         assert!(memory.head_mut().is_none());
         std::thread::scope(|scope| {

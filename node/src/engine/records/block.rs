@@ -10,7 +10,7 @@
 //! A read clones the pointer under the shard's lock and copies the bytes out after it; what changes with every access
 //! lives in the slot, not here.
 
-use std::{borrow::Cow, cell::RefCell};
+use std::borrow::Cow;
 
 use ringhold_model::{
     Version,
@@ -19,6 +19,7 @@ use ringhold_model::{
     value::{Form, Kind},
     wire::{History, NewRecord, Ttl},
 };
+use smallvec::SmallVec;
 
 use super::{
     allocation::Allocation,
@@ -31,12 +32,6 @@ use crate::seal;
 
 /// Longest time that an item is stale.
 const STALE_MS_MAX: u64 = (1 << (8 * STALE_BYTES)) - 1;
-/// Scratch space that a thread keeps between two writes.
-const SCRATCH_BYTES_KEPT: usize = 256 * 1024;
-
-thread_local! {
-    static SCRATCH: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
-}
 
 /// An item's bytes; cloning counts a reference and copies nothing.
 #[derive(Clone, Debug)]
@@ -52,37 +47,25 @@ impl Block {
             Shape { key: key.len(), metadata: metadata.len(), tags: record.tags.iter().map(|tag| tag.len() + 1).sum() };
         let mut head = Head::new(shape, (record.data_type, record.strategy), created_at_ms)?;
         let stale_ms = record.ttl.stale_ms();
+        let mut more = SmallVec::<[u8; 128]>::new();
+        for tag in &record.tags {
+            more.push(u8::try_from(tag.len()).ok()?);
+            more.extend_from_slice(tag.as_bytes());
+        }
         if stale_ms > 0 {
             head.0[0] |= GETS_STALE;
+            more.extend_from_slice(&stale_ms.min(STALE_MS_MAX).to_le_bytes()[..STALE_BYTES]);
         }
-        if record.tags.iter().any(|tag| tag.len() > usize::from(u8::MAX)) {
-            return None;
+        let before = [key.as_bytes(), metadata, &more];
+        if record.data_type.is_structure() {
+            return Some(Self::holding(head, Structure::read(record.data_type, record.value)?, &before.concat()));
         }
-        let is_structure = record.data_type.is_structure();
-        let structure = if is_structure { Some(Structure::read(record.data_type, record.value)?) } else { None };
-        SCRATCH.with_borrow_mut(|scratch| {
-            scratch.clear();
-            scratch.extend_from_slice(key.as_bytes());
-            scratch.extend_from_slice(metadata);
-            for tag in &record.tags {
-                scratch.push(tag.len() as u8);
-                scratch.extend_from_slice(tag.as_bytes());
-            }
-            if stale_ms > 0 {
-                scratch.extend_from_slice(&stale_ms.min(STALE_MS_MAX).to_le_bytes()[..STALE_BYTES]);
-            }
-            let block = match structure {
-                None => Self::finished(head, scratch, record.form, record.value),
-                Some(structure) => Self::holding(head, structure, scratch),
-            };
-            scratch.shrink_to(SCRATCH_BYTES_KEPT);
-            Some(block)
-        })
+        Some(Self::finished(head, before, record.form, record.value))
     }
 
     /// A structure's block of all that comes before the value.
     fn holding(head: Head, structure: Structure, bytes: &[u8]) -> Self {
-        Self(Allocation::new(Kept::Structure(Box::new((head, structure))), bytes))
+        Self(Allocation::new(Kept::Structure(Box::new((head, structure))), [bytes]))
     }
 
     /// A structure that is nothing but its members. `None`: the key is too long.
@@ -116,25 +99,21 @@ impl Block {
 
     /// The same where the value is held in a certain form.
     pub(crate) fn with(&self, form: Form, value: &[u8]) -> Self {
-        SCRATCH.with_borrow_mut(|scratch| {
-            scratch.clear();
-            scratch.extend_from_slice(&self.0.bytes()[..self.head().value_at()]);
-            Self::finished(self.head(), scratch, form, value)
-        })
+        Self::finished(self.head(), [&self.0.bytes()[..self.value_at()], &[], &[]], form, value)
     }
 
     /// A block of all that comes before the value, and the value.
-    fn finished(mut head: Head, scratch: &mut Vec<u8>, form: Form, value: &[u8]) -> Self {
+    #[inline(always)]
+    fn finished(mut head: Head, [key, metadata, more]: [&[u8]; 3], form: Form, value: &[u8]) -> Self {
         head.0[0] &= !(HAS_ROW | IS_SEALED);
-        if let Some(stub) = form.stub {
+        let stub = form.stub.map(stub::to_bytes);
+        if stub.is_some() {
             head.0[0] |= HAS_ROW;
-            scratch.extend_from_slice(&stub::to_bytes(stub));
         }
         if form.is_sealed {
             head.0[0] |= IS_SEALED;
         }
-        scratch.extend_from_slice(value);
-        Self(spare::filled(head.into(), scratch))
+        Self(spare::filled(head.into(), [key, metadata, more, stub.as_ref().map_or(&[], |stub| stub), value]))
     }
 
     /// What is known of the item, as a new record.
@@ -155,7 +134,7 @@ impl Block {
 
     /// The same bytes in an allocation of their own, to be stamped with another version.
     pub(crate) fn copied(&self) -> Self {
-        Self(Allocation::new(self.0.head().clone(), self.0.bytes()))
+        Self(Allocation::new(self.0.head().clone(), [self.0.bytes()]))
     }
 
     /// A block from what [`Block::head_words`] and [`Block::payload`] gave. `None`: the head does not fit the bytes, which may be
@@ -183,7 +162,7 @@ impl Block {
         if kind.is_structure() {
             return Some(Self::holding(head, Structure::read(kind, value)?, &bytes[..value_at]));
         }
-        Some(Self(spare::filled(head.into(), bytes)))
+        Some(Self(spare::filled(head.into(), [bytes])))
     }
 
     /// Another record has taken its place: its memory may serve the next one.
@@ -220,28 +199,28 @@ impl Block {
     /// The version of the record.
     #[inline]
     pub fn version(&self) -> Version {
-        self.head().version()
+        self.read(Head::version)
     }
 
     /// When the item was written first or, if imported, where it came from; wall clock, milliseconds since 1970.
     pub fn created_at_ms(&self) -> u64 {
-        self.head().0[2] & LOW_48
+        self.read(|head| head.0[2] & LOW_48)
     }
 
     /// What the value is.
     pub fn data_type(&self) -> Kind {
-        self.head().kind().expect(WORDS_CHECKED)
+        self.read(Head::kind).expect(WORDS_CHECKED)
     }
 
     /// The item's own strategy; `None`: the config's.
     pub fn strategy(&self) -> Option<Strategy> {
-        self.head().strategy().expect(WORDS_CHECKED)
+        self.read(Head::strategy).expect(WORDS_CHECKED)
     }
 
     /// The key's bytes.
     #[inline]
     pub fn key_bytes(&self) -> &[u8] {
-        &self.0.bytes()[..self.shape().key]
+        &self.0.bytes()[..self.read(|head| head.shape().key)]
     }
 
     /// The key.
@@ -266,18 +245,18 @@ impl Block {
     /// The same after the stub, if there is one.
     #[inline]
     pub(crate) fn stored(&self) -> &[u8] {
-        &self.0.bytes()[self.head().value_at()..]
+        &self.0.bytes()[self.value_at()..]
     }
 
     /// Whether a backend has a row of the value.
     #[inline]
-    pub(super) fn has_row(&self) -> bool {
-        self.head().0[0] & HAS_ROW != 0
+    pub(crate) fn has_row(&self) -> bool {
+        self.0.head().has(HAS_ROW)
     }
 
     /// Whether the value has to be opened before it is told.
     pub fn is_sealed(&self) -> bool {
-        self.head().0[0] & IS_SEALED != 0
+        self.0.head().has(IS_SEALED)
     }
 
     /// The tags.
@@ -304,11 +283,10 @@ impl Block {
 
     /// For how many milliseconds after its time the item is kept, as a stale one.
     pub(crate) fn stale_ms(&self) -> u64 {
-        let head = self.head();
-        if head.0[0] & GETS_STALE == 0 {
+        if !self.0.head().has(GETS_STALE) {
             return 0;
         }
-        let (mut bytes, end) = ([0; 8], head.value_at());
+        let (mut bytes, end) = ([0; 8], self.value_at());
         bytes[..STALE_BYTES].copy_from_slice(&self.0.bytes()[end - STALE_BYTES..end]);
         u64::from_le_bytes(bytes)
     }
@@ -316,7 +294,7 @@ impl Block {
     /// True when the record has a tag.
     #[inline]
     pub fn is_tagged(&self) -> bool {
-        self.shape().tags > 0
+        self.read(|head| head.shape().tags > 0)
     }
 
     /// Length of all parts together.
@@ -329,14 +307,23 @@ impl Block {
         self.0.bytes().len()
     }
 
-    #[inline]
     fn head(&self) -> Head {
-        self.0.head().head()
+        self.read(|head| head)
+    }
+
+    #[inline(always)]
+    fn read<T>(&self, part: impl FnOnce(Head) -> T) -> T {
+        self.0.head().read(part)
     }
 
     #[inline]
     fn shape(&self) -> Shape {
-        self.head().shape()
+        self.read(Head::shape)
+    }
+
+    #[inline]
+    fn value_at(&self) -> usize {
+        self.read(Head::value_at)
     }
 }
 

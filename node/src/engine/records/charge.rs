@@ -1,6 +1,6 @@
 //! What an item costs: the bytes that limits and statistics count.
 
-pub use super::size_class::{allocated, size_class};
+pub use super::size_class::size_class;
 use super::{BLOCK_HEAD_BYTES, block::Block, stub::STUB_BYTES};
 
 /// Bytes of a slot.
@@ -21,7 +21,7 @@ pub fn full(block: &Block) -> u64 {
     if block.has_row() || block.is_tagged() || block.structure().is_some() {
         return with_parts(block);
     }
-    allocated((BLOCK_HEAD_BYTES + block.own_bytes()) as u64) + SLOT_BYTES + INDEX_BYTES
+    size_class((BLOCK_HEAD_BYTES + block.own_bytes()) as u64) + SLOT_BYTES + INDEX_BYTES
 }
 
 /// The same of one with tags, members or a row.
@@ -34,12 +34,18 @@ fn with_parts(block: &Block) -> u64 {
     let elsewhere = block.absent().filter(|_| !block.is_in_tiers());
     let whole = elsewhere.map_or(0, |stub| bytes - STUB_BYTES as u64 + stub.size);
     let members = block.structure().map_or(0, |structure| size_class(STRUCTURE_BYTES) + structure.bytes());
-    allocated(bytes.max(whole)) + members + SLOT_BYTES + INDEX_BYTES + tags * TAG_BYTES
+    size_class(bytes.max(whole)) + members + SLOT_BYTES + INDEX_BYTES + tags * TAG_BYTES
 }
 
 /// What an item counts towards a limit of items: nothing where only a backend has its value, or will soon, of a record in two tiers.
+#[inline]
 pub fn items(block: &Block) -> u64 {
-    u64::from(!block.has_row() || (!block.is_uncached() && !block.is_passing()))
+    if block.has_row() { items_with_row(block) } else { 1 }
+}
+
+#[inline(never)]
+fn items_with_row(block: &Block) -> u64 {
+    u64::from(!block.is_uncached() && !block.is_passing())
 }
 
 #[cfg(test)]

@@ -135,20 +135,30 @@ impl From<Head> for Kept {
 }
 
 impl Kept {
-    #[inline]
-    pub(super) fn head(&self) -> Head {
+    /// A part of the head. Taken out where the head is read, so that the rest is not put together.
+    #[inline(always)]
+    pub(super) fn read<T>(&self, part: impl FnOnce(Head) -> T) -> T {
         match *self {
             Self::Value { epoch, epoch_high, form, lengths, rest: [second, third] } => {
                 let (epoch, form) = (u64::from(epoch) | u64::from(epoch_high) << 32, form.get() & !FORM.get());
-                Head([epoch | u64::from(form) << 40 | u64::from(lengths) << 48, second, third])
+                part(Head([epoch | u64::from(form) << 40 | u64::from(lengths) << 48, second, third]))
             }
-            Self::Structure(ref held) => held.0,
+            Self::Structure(ref held) => part(held.0),
+        }
+    }
+
+    /// Whether one of the bits above the epoch is set.
+    #[inline(always)]
+    pub(super) fn has(&self, bit: u64) -> bool {
+        match self {
+            Self::Value { form, .. } => form.get() & (bit >> 40) as u8 != 0,
+            Self::Structure(held) => held.0.0[0] & bit != 0,
         }
     }
 
     pub(super) fn stamp(&mut self, version: Version) {
         match self {
-            Self::Value { .. } => *self = self.head().stamped(version).into(),
+            Self::Value { .. } => *self = self.read(|head| head.stamped(version)).into(),
             Self::Structure(held) => held.0 = held.0.stamped(version),
         }
     }

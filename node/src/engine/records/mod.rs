@@ -20,6 +20,8 @@ pub(super) mod tags;
 mod tree;
 pub(super) mod wheel;
 
+#[cfg(test)]
+pub(crate) use self::spare::kept_bytes;
 pub(crate) use self::{
     allocation::BLOCK_HEAD_BYTES,
     budget::*,

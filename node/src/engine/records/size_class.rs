@@ -1,24 +1,14 @@
 //! How the allocator (mimalloc) rounds what is asked of it.
 
-/// Bytes that a block of `bytes` takes: whole words, as the allocator rounds them.
-pub fn allocated(bytes: u64) -> u64 {
-    size_class(bytes.next_multiple_of(8))
-}
-
-/// The size class of the allocator (mimalloc) for `bytes`: steps of 16 up to 64, then four classes for each
+/// The size class of the allocator (mimalloc) for `bytes`: steps of 16 up to 128, then four classes for each
 /// doubling, and whole 64 KiB from 1 MiB up.
+#[inline]
 pub fn size_class(bytes: u64) -> u64 {
     const HUGE: u64 = 1 << 20;
     const HUGE_STEP: u64 = 64 * 1024;
-    if bytes <= 64 {
-        return bytes.max(1).next_multiple_of(16);
-    }
-    if bytes > HUGE {
-        return bytes.next_multiple_of(HUGE_STEP);
-    }
-    let last = bytes - 1;
-    let shift = last.ilog2() - 2;
-    ((last >> shift) + 1) << shift
+    let last = bytes.saturating_sub(1);
+    let step = if last < HUGE { 1 << ((last | 64).ilog2() - 2) } else { HUGE_STEP };
+    (last | (step - 1)) + 1
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 
 use super::{
-    allocation::{Allocation, ROOMY_BYTES_MAX, room_for},
+    allocation::{Allocation, ROOMY_BYTES_MAX, length_of, room_for},
     head::Kept,
     prefetch::fetch_lines,
 };
@@ -36,12 +36,15 @@ pub fn free_spare_blocks() {
 }
 
 /// Memory with this content.
-pub(super) fn filled(head: Kept, bytes: &[u8]) -> Allocation {
-    let Some(mut memory) = SPARES.with_borrow_mut(|spares| spares.take(room_for(bytes.len()))) else {
-        return Allocation::new(head, bytes);
-    };
-    memory.refill(head, bytes);
+#[inline]
+pub(super) fn filled<const N: usize>(head: Kept, parts: [&[u8]; N]) -> Allocation {
+    let Some(mut memory) = take(room_for(length_of(parts))) else { return Allocation::new(head, parts) };
+    memory.refill(head, parts);
     memory
+}
+
+fn take(room: usize) -> Option<Allocation> {
+    SPARES.with_borrow_mut(|spares| spares.take(room))
 }
 
 /// Keeps it, unless somebody still reads it, or it is so large that the wait is a small part of its write.
@@ -63,6 +66,10 @@ impl Spares {
     fn put(&mut self, memory: Allocation) {
         let room = memory.room();
         if self.bytes + room > BYTES_MAX {
+            if self.stacks.get(room / STEP).is_some_and(|stack| stack.len() * room > BYTES_MAX / 2) {
+                // Records go in bursts where they wait for copies, and as many come in the next.
+                return;
+            }
             // Most have sizes that nobody writes any more.
             self.stacks.iter_mut().for_each(Vec::clear);
             self.bytes = 0;
@@ -83,6 +90,15 @@ fn fetch(memory: &Allocation, room: usize) {
     fetch_lines(memory.address(), LINES_MAX.min(room.div_ceil(64)));
 }
 
+/// What this thread keeps.
+#[cfg(test)]
+pub(crate) fn kept_bytes() -> usize {
+    SPARES.with_borrow(|spares| {
+        assert_eq!(spares.bytes, spares.stacks.iter().flatten().map(Allocation::room).sum::<usize>());
+        spares.bytes
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use ringhold_model::{value::Kind, wire::NewRecord};
@@ -91,13 +107,6 @@ mod tests {
 
     fn block(key: &str, value: &[u8]) -> Block {
         Block::build(key, &NewRecord::new(value, Kind::String), key.len() as u64).unwrap()
-    }
-
-    fn kept_bytes() -> usize {
-        SPARES.with_borrow(|spares| {
-            assert_eq!(spares.bytes, spares.stacks.iter().flatten().map(Allocation::room).sum::<usize>());
-            spares.bytes
-        })
     }
 
     #[test]
@@ -127,6 +136,15 @@ mod tests {
             assert_eq!(new.value(), value);
             new.recycle();
         }
+    }
+
+    #[test]
+    fn a_burst_of_one_size_leaves_all_that_fits_until_another_size_comes() {
+        let burst: Vec<_> = (0..BYTES_MAX / 256 + 10).map(|_| block("a", &[b'1'; 215])).collect();
+        burst.into_iter().for_each(Block::recycle);
+        assert_eq!(kept_bytes(), BYTES_MAX);
+        block("a", &[b'1'; 87]).recycle();
+        assert_eq!(kept_bytes(), 128);
     }
 
     #[test]

@@ -1,13 +1,13 @@
 use super::*;
 use crate::engine::records::{
-    charge::{SLOT_BYTES, allocated},
+    charge::{SLOT_BYTES, size_class},
     wheel::DEADLINE_MAX,
 };
 
 #[test]
 fn a_slot_is_charged_what_it_takes() {
     assert_eq!((size_of::<Slot>() + size_of::<Links>()) as u64, SLOT_BYTES);
-    let taken = |one: usize| allocated((CHUNK_SLOTS * one) as u64);
+    let taken = |one: usize| size_class((CHUNK_SLOTS * one) as u64);
     let chunk = taken(size_of::<Slot>()) + taken(size_of::<Links>());
     assert!(chunk < (CHUNK_SLOTS as u64) * (SLOT_BYTES + 1), "{chunk}");
 }

@@ -3,7 +3,7 @@
 use ringhold_model::{NamespaceId, Version, config::Strategy};
 
 use super::{super::rig::OTHER, glob, write::Guard};
-use crate::engine::{Now, policy::list_of, records::charge::allocated};
+use crate::engine::{Now, policy::list_of, records::charge::size_class};
 
 #[derive(Clone, Debug)]
 pub(super) struct Record {
@@ -85,7 +85,7 @@ impl Record {
     pub(super) fn charge(&self) -> u64 {
         let tags: usize = self.tags.iter().map(|tag| tag.len() + 1).sum();
         let bytes = 40 + self.key.len() + self.value.len() + tags;
-        allocated(bytes as u64) + 56 + 4 + 48 * self.tags.len() as u64
+        size_class(bytes as u64) + 56 + 4 + 48 * self.tags.len() as u64
     }
 
     /// The lowest goes first.
