@@ -158,6 +158,7 @@ impl Operations {
     ///
     /// A retry that is not known here has had no effect and never will have: the table goes with the effects through every change
     /// of primary, and an attempt that is still under way to a former one is refused there.
+    #[inline]
     pub fn admit(&mut self, op: OpId, lowest_open: u64, now_ms: u64) -> Admission {
         let router = self.router(op.router);
         router.heard_at_ms = router.heard_at_ms.max(now_ms);
@@ -206,12 +207,17 @@ impl Operations {
         self.routers.first().map(|router| &router.results)
     }
 
+    #[inline(always)]
     fn router(&mut self, id: RouterId) -> &mut Router {
-        let at = self.routers.iter().position(|router| router.id == id).unwrap_or_else(|| {
-            self.routers.push(Router { id, lowest_open: 0, heard_at_ms: 0, results: VecDeque::new() });
-            self.routers.len() - 1
-        });
+        let at = self.routers.iter().position(|router| router.id == id).unwrap_or_else(|| self.meet(id));
         &mut self.routers[at]
+    }
+
+    /// The place of a router that is new.
+    #[cold]
+    fn meet(&mut self, id: RouterId) -> usize {
+        self.routers.push(Router { id, lowest_open: 0, heard_at_ms: 0, results: VecDeque::new() });
+        self.routers.len() - 1
     }
 
     /// Forgets routers that were silent since before `since_ms`: longer than any deadline, so that none of their writes can

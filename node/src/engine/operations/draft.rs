@@ -41,6 +41,7 @@ pub(crate) enum Decided {
 
 impl Engine {
     /// The bytes of a new record.
+    #[inline(always)]
     pub(crate) fn draft(
         &self,
         frame: &Frame<'_>,

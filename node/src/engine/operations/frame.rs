@@ -80,6 +80,7 @@ impl<'a> Frame<'a> {
 
     /// Whether a write may begin, under the lock under which it is done: lease, role, epoch, namespace, what became of it
     /// before, copies. `Some`: it was done before, with this outcome.
+    #[inline(always)]
     pub(crate) fn admit(
         &self,
         engine: &Engine,
@@ -116,6 +117,7 @@ impl<'a> Frame<'a> {
     }
 
     /// A range that is not open yet may wait for members that do not answer: from now on somebody wants it to go on.
+    #[inline(always)]
     fn check_taken_over(&self, range: &mut Range<Effect>, op: &PointOp<'_>) -> Result<(), Fault> {
         let checked = range.check(op.epoch, self.view);
         if checked == Err(Fault::Busy) {
@@ -196,6 +198,7 @@ impl Engine {
     }
 
     /// The answer that a remembered result stands for.
+    #[inline(always)]
     pub(crate) fn outcome(&self, id: OpId, result: OpResult, copies: u8) -> Outcome {
         match result {
             OpResult::Stored { version, ttl_ms, strategy } => Outcome::Stored { version, ttl_ms, strategy, copies },

@@ -42,6 +42,7 @@ impl Engine {
     }
 
     /// A value as a record is to hold it, of which memory has this much; owned if it is sealed.
+    #[inline(always)]
     pub(crate) fn sealed<'a>(
         &self,
         info: &SpaceInfo,

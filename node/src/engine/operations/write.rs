@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use ringhold_model::{
-    OpId, Version,
+    OpId,
     value::{self, Form},
     wire::{Conflict, Edit, Fault, NewRecord, PointOp},
 };
@@ -149,10 +149,11 @@ impl Engine {
         let existing = shard.find_live(shared, frame.info.number, op.hash, op.key.as_bytes(), now.mono_ms);
         let there = existing.map(|at| shard.slots.get(at));
         frame.check_former(there)?;
-        match self.decide(frame, op, write, (there, frame.token(&shard, op)))? {
-            Decided::Stored(draft) => write.draft = Some(draft),
-            Decided::Same(result) => return self.refuse(&mut shard, op, (id, result), waits).map(Ok),
-            Decided::Gone(result) => {
+        match self.decide(frame, &shard, op, write, there)? {
+            None => {}
+            Some(Decided::Stored(draft)) => write.draft = Some(draft),
+            Some(Decided::Same(result)) => return self.refuse(&mut shard, op, (id, result), waits).map(Ok),
+            Some(Decided::Gone(result)) => {
                 let at = existing.expect("its last member went");
                 let (outcome, removed) = self.take_away(frame, &mut shard, op, at, (id, result), waits);
                 drop(shard);
@@ -203,21 +204,24 @@ impl Engine {
         Ok(Ok(outcome))
     }
 
-    /// What a write makes of the record that is there.
+    /// What a write makes of the record that is there. `None`: the draft that it has takes its place.
     fn decide(
         &self,
         frame: &Frame<'_>,
+        shard: &Shard,
         op: &PointOp<'_>,
-        write: &mut Write<'_>,
-        (there, token): (Option<&Slot>, Option<Version>),
-    ) -> Result<Decided, Fault> {
-        if let Some(conflict) = unmet(&write.record.when, there, token) {
-            return Ok(Decided::Same(OpResult::Conflict(conflict)));
+        write: &Write<'_>,
+        there: Option<&Slot>,
+    ) -> Result<Option<Decided>, Fault> {
+        if !write.record.when.is_empty()
+            && let Some(conflict) = unmet(&write.record.when, there, frame.token(shard, op))
+        {
+            return Ok(Some(Decided::Same(OpResult::Conflict(conflict))));
         }
         match write.kind {
-            Kind::Set | Kind::Swap => Ok(Decided::Stored(write.draft.take().expect("made before the first attempt"))),
-            Kind::Increment { by, initial } => self.count_up(frame, op, write.record, there, (by, initial)),
-            Kind::Edit(edit) => self.edited(frame, op, edit, there),
+            Kind::Set | Kind::Swap => Ok(None),
+            Kind::Increment { by, initial } => self.count_up(frame, op, write.record, there, (by, initial)).map(Some),
+            Kind::Edit(edit) => self.edited(frame, op, edit, there).map(Some),
         }
     }
 
@@ -252,6 +256,7 @@ impl Engine {
     }
 
     /// Orders a stamped record, puts it into the table and remembers the result. Returns what it replaced.
+    #[inline(always)]
     pub(crate) fn enter(
         &self,
         frame: &Frame<'_>,

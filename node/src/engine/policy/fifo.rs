@@ -22,10 +22,11 @@ impl Policy for Fifo {
         false
     }
 
-    fn renew(&mut self, slots: &mut Slab, _: &Common, at: u32, tick: u64, is_new: bool) {
+    fn renew(&mut self, slots: &mut Slab, _: &Common, at: u32, tick: u64, is_new: bool) -> bool {
         if is_new {
             self.0.move_back(slots, at, tick);
         }
+        is_new
     }
 
     fn remove(&mut self, slots: &mut Slab, _: &Common, at: u32) {

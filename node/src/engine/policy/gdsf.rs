@@ -56,10 +56,11 @@ impl Policy for Gdsf {
         false
     }
 
-    fn renew(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, _: bool) {
+    fn renew(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, _: bool) -> bool {
         let uses = slots.get(at).mark() & USES;
         self.0.remove(slots, at);
         self.place(slots, common, at, uses, tick);
+        true
     }
 
     fn remove(&mut self, slots: &mut Slab, _: &Common, at: u32) {

@@ -82,8 +82,9 @@ impl Lists {
         }
         let shard = self.shard;
         let policy = self.policy_mut(pool_charge.pool, list);
-        policy.renew(slots, &pool_charge.pool.common, at, tick, is_new);
-        pool_charge.pool.publish(shard, list, policy, |held| held + pool_charge.bytes - was);
+        if policy.renew(slots, &pool_charge.pool.common, at, tick, is_new) || pool_charge.bytes != was {
+            pool_charge.pool.publish(shard, list, policy, |held| held + pool_charge.bytes - was);
+        }
     }
 
     /// Takes an item out.

@@ -33,8 +33,10 @@ pub(crate) trait Policy: Send + std::fmt::Debug {
     fn prepare(&mut self, _slots: &mut Slab, _at: u32) {}
 
     /// The item, which was touched, has other bytes or another deadline now. `is_new`: it is another item under the same key;
-    /// else it was counted up or got another time to live.
-    fn renew(&mut self, _slots: &mut Slab, _common: &Common, _at: u32, _tick: u64, _is_new: bool) {}
+    /// else it was counted up or got another time to live. True: as with [`Policy::touch`], by this or by its preparation.
+    fn renew(&mut self, _slots: &mut Slab, _common: &Common, _at: u32, _tick: u64, _is_new: bool) -> bool {
+        false
+    }
 
     /// Takes an item out.
     fn remove(&mut self, slots: &mut Slab, common: &Common, at: u32);

@@ -28,11 +28,12 @@ impl Policy for Soonest {
         self.0.remove(slots, at);
     }
 
-    fn renew(&mut self, slots: &mut Slab, _: &Common, at: u32, tick: u64, is_new: bool) {
+    fn renew(&mut self, slots: &mut Slab, _: &Common, at: u32, tick: u64, is_new: bool) -> bool {
         if is_new {
             slots.set_rank(at, tick);
         }
         self.0.insert(slots, at);
+        true
     }
 
     fn remove(&mut self, slots: &mut Slab, _: &Common, at: u32) {

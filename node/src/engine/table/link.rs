@@ -118,8 +118,7 @@ impl Shard {
         space.tags.replace(at, old, &block);
         space.tally.bytes = space.tally.bytes + new.charge - gone.charge;
         let part = &mut self.parts[part];
-        part.sums.subtract(info.number, gone);
-        part.sums.add(info.number, new);
+        part.sums.replace(info.number, gone, new);
         let is_listed = part.is_listed;
         let slot = self.slots.get_mut(at);
         slot.set_accessed_at_ms(accessed_at_ms);
@@ -158,8 +157,7 @@ impl Shard {
         space.tally.bytes = space.tally.bytes + new.charge - gone.charge;
         let pool = space.pool_of(self.slots.get(at)).clone();
         let part = &mut self.parts[part_index];
-        part.sums.subtract(number, gone);
-        part.sums.add(number, new);
+        part.sums.replace(number, gone, new);
         let is_listed = part.is_listed;
         if is_listed {
             self.lists.take(&mut self.slots, PoolCharge { pool: &pool, bytes: gone.charge }, at);

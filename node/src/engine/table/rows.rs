@@ -12,7 +12,15 @@ use crate::engine::records::{Block, DroppedRow, Reason, RecordLocation, Rows, ST
 
 impl Shared {
     /// A record comes into the table.
+    #[inline(always)]
     pub(crate) fn entered(&self, info: &SpaceInfo, hash: u64, block: &Block, has_row: bool) {
+        if block.has_row() || self.local.has(info.backend) {
+            self.entered_with_row(info, hash, block, has_row);
+        }
+    }
+
+    /// It has a row, or is to get one on this node's disk.
+    fn entered_with_row(&self, info: &SpaceInfo, hash: u64, block: &Block, has_row: bool) {
         let in_tiers = block.is_in_tiers();
         if in_tiers {
             self.has_tiers.store(true, Relaxed);
@@ -101,8 +109,7 @@ impl Shard {
 
     /// The slots of a space with this hash.
     pub(crate) fn at_hash(&self, number: u16, hash: u64) -> impl Iterator<Item = u32> + '_ {
-        let space = self.spaces.get(usize::from(number)).and_then(Option::as_ref);
-        let chain = space.map(|space| space.index.chain(&self.slots, space.index.bucket_of(hash)));
+        let chain = self.space_at(number).map(|space| space.index.chain(&self.slots, space.index.bucket_of(hash)));
         chain.into_iter().flatten().filter(move |at| self.slots.get(*at).hash == hash)
     }
 

@@ -130,9 +130,11 @@ impl Waiters {
 
     /// Everything up to `seq` is committed and held by `copies`. Says how many tickets that was.
     pub(crate) fn committed(&mut self, seq: u64, copies: u8, woken: &mut Woken) -> usize {
-        let count = self.0.partition_point(|ticket| ticket.seq <= seq);
-        woken.0.extend(self.0.drain(..count).map(|ticket| (ticket, Some(copies))));
-        count
+        let before = self.0.len();
+        while let Some(ticket) = self.0.pop_front_if(|ticket| ticket.seq <= seq) {
+            woken.0.push((ticket, Some(copies)));
+        }
+        before - self.0.len()
     }
 
     /// Nothing will be known of any.

@@ -89,8 +89,9 @@ impl Part {
     }
 
     /// Does what the range wants done; `outputs` is empty afterwards.
+    #[inline]
     pub(crate) fn act(&mut self, all: &Ranges, outputs: &mut Vec<Output>, woken: &mut Woken) {
-        for output in outputs.drain(..) {
+        for &output in &*outputs {
             match output {
                 Output::Send(node) => self.queue(&all.outbox, node),
                 Output::Tell(node) => self.tell(&all.outbox, node),
@@ -104,6 +105,7 @@ impl Part {
                 Output::Lost => self.waiters.lost(woken),
             }
         }
+        outputs.clear();
     }
 
     /// Orders an effect. What it says is only to be sent: nobody is woken by it.

@@ -44,6 +44,13 @@ impl Sums {
         sum.digest = sum.digest.wrapping_sub(record.mix());
     }
 
+    /// A record takes the place of another.
+    pub(crate) fn replace(&mut self, space: u16, gone: Counted, new: Counted) {
+        let sum = self.open(space);
+        sum.bytes = sum.bytes + new.charge - gone.charge;
+        sum.digest = sum.digest.wrapping_add(new.mix()).wrapping_sub(gone.mix());
+    }
+
     /// The space was cleared.
     pub(crate) fn clear(&mut self, space: u16) {
         self.others.retain(|sum| sum.space != space);
@@ -68,13 +75,17 @@ impl Sums {
     }
 
     /// The sum of a space, made at its first record.
+    #[inline(always)]
     fn open(&mut self, space: u16) -> &mut Sum {
-        let new = Sum { space, ..Sum::default() };
         if self.first.is_none_or(|first| first.space == space) {
-            return self.first.get_or_insert(new);
+            return self.first.get_or_insert(Sum { space, ..Sum::default() });
         }
+        self.open_other(space)
+    }
+
+    fn open_other(&mut self, space: u16) -> &mut Sum {
         let at = self.others.binary_search_by_key(&space, |sum| sum.space).unwrap_or_else(|at| {
-            self.others.insert(at, new);
+            self.others.insert(at, Sum { space, ..Sum::default() });
             at
         });
         &mut self.others[at]
