@@ -98,6 +98,7 @@ pub fn number(out: &mut Vec<u8>, value: u64) {
     match value {
         ..0x80 => out.push(value as u8),
         0x80..0x4000 => out.extend_from_slice(&[value as u8 | 0x80, (value >> 7) as u8]),
+        0x4000..0x1000_0000 => write_medium(out, value as u32),
         _ => write_long(out, value),
     }
 }
@@ -106,6 +107,16 @@ pub fn number(out: &mut Vec<u8>, value: u64) {
 const NUMBER_BYTES_MAX: usize = 10;
 /// The bits that say that more follow, of eight bytes.
 const MORE: u64 = 0x8080_8080_8080_8080;
+
+/// Writes three or four bytes: times to live, and most counts.
+fn write_medium(out: &mut Vec<u8>, value: u32) {
+    let word = value & 0x3fff | (value & 0x0fff_c000) << 2;
+    let word = word & 0x007f_007f | (word & 0x3f80_3f80) << 1;
+    let has_fourth = u32::from(value >= 1 << 21);
+    let end = out.len() + 3 + has_fourth as usize;
+    out.extend_from_slice(&(word | 0x8080 | has_fourth << 23).to_le_bytes());
+    out.truncate(end);
+}
 
 /// Writes eight bytes at once: hashes and times are most of what is said about an item.
 fn write_long(out: &mut Vec<u8>, value: u64) {
