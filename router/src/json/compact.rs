@@ -27,7 +27,7 @@ pub enum JsonFault {
 ///
 /// `raw` must be syntactically valid JSON. Number text, escapes, key order and repeated keys stay as they are.
 pub fn compact(raw: &str) -> Result<Cow<'_, [u8]>, JsonFault> {
-    Value::of(raw).compact
+    Value::of(raw).compact()
 }
 
 #[cfg(test)]

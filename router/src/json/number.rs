@@ -15,9 +15,14 @@ pub enum Whole {
 
 /// Reads the text of a valid JSON number. `3600.0` and `36e2` are whole, as JSON Schema has it.
 pub fn whole(text: &str) -> Whole {
-    if let Ok(value) = text.parse() {
-        return Whole::Value(value);
-    }
+    let digit = |sum: u64, byte: u8| byte.is_ascii_digit().then(|| sum * 10 + u64::from(byte - b'0'));
+    // So few digits do not overflow.
+    let short = if (1..=19).contains(&text.len()) { text.bytes().try_fold(0, digit) } else { None };
+    short.map_or_else(|| whole_of_any(text), Whole::Value)
+}
+
+#[cold]
+fn whole_of_any(text: &str) -> Whole {
     let (negative, text) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
         None => (false, text),
@@ -99,6 +104,7 @@ mod tests {
             ("36e2", Whole::Value(3600)),
             ("0.36E+4", Whole::Value(3600)),
             ("36000e-1", Whole::Value(3600)),
+            ("9999999999999999999", Whole::Value(9_999_999_999_999_999_999)),
             ("18446744073709551615", Whole::Value(u64::MAX)),
             ("18446744073709551616", Whole::TooLarge),
             ("1e308", Whole::TooLarge),

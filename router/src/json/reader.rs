@@ -1,12 +1,12 @@
 //! Reads JSON text once, from the first byte to the last: cuts lists and objects into values, which the
 //! [`scanner`](super::scanner) checks. It only says that something is wrong; what that is, [`read`](super::read) has serde_json say.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, ops::Range};
 
 use super::{
     compact::JsonFault,
     kind::{JsonKind, kind},
-    scanner::{Scanner, after_space},
+    scanner::{Compact, Scanner, after_space},
     text::unescape,
 };
 
@@ -15,14 +15,20 @@ use super::{
 pub struct Value<'a> {
     /// As it stands there.
     pub raw: &'a str,
-    /// Without insignificant white space.
-    pub compact: Result<Cow<'a, [u8]>, JsonFault>,
+    /// `None`: it is kept as it stands. Boxed, because every field of every item has the room for it.
+    compact: Option<Box<Compact>>,
 }
 
 impl<'a> Value<'a> {
     /// A text that is one valid value.
     pub fn of(raw: &'a str) -> Self {
-        Reader::new(raw).value().unwrap_or_else(|| Self { raw, compact: Ok(raw.as_bytes().into()) })
+        Reader::new(raw).value().unwrap_or(Self { raw, compact: None })
+    }
+
+    /// Without insignificant white space.
+    #[inline]
+    pub fn compact(self) -> Result<Cow<'a, [u8]>, JsonFault> {
+        self.compact.map_or(Ok(Cow::Borrowed(self.raw.as_bytes())), |compact| compact.map(Cow::Owned))
     }
 }
 
@@ -111,9 +117,9 @@ impl<'a> Reader<'a> {
         let mut has_more = self.open(b'}')?;
         while has_more {
             let (name, value) = self.member()?;
-            match place_of(name, names) {
+            match place_of(&self.text.as_bytes()[name.clone()], names) {
                 Some(place) => fields.repeated[place] |= fields.values[place].replace(value).is_some(),
-                None if fields.others.len() < others_max => fields.others.push((name, value)),
+                None if fields.others.len() < others_max => fields.others.push((&self.text[name], value)),
                 None => {}
             }
             has_more = self.go_on(b'}')?;
@@ -126,17 +132,18 @@ impl<'a> Reader<'a> {
     pub(super) fn members(&mut self, mut member: impl FnMut(&'a str, Value<'a>)) -> Option<()> {
         let mut has_more = self.open(b'}')?;
         while has_more {
-            self.member().map(|(name, value)| member(name, value))?;
+            self.member().map(|(name, value)| member(&self.text[name], value))?;
             has_more = self.go_on(b'}')?;
         }
         Some(())
     }
 
+    /// Where a name is, and its value.
     #[inline(always)]
-    fn member(&mut self) -> Option<Member<'a>> {
+    fn member(&mut self) -> Option<(Range<usize>, Value<'a>)> {
         let start = self.at;
         self.at = self.scanner.string(self.text.as_bytes(), start)?;
-        let name = &self.text[start..self.at];
+        let name = start..self.at;
         (self.next()? == b':').then_some(())?;
         self.peek()?;
         Some((name, self.value()?))
@@ -181,14 +188,14 @@ impl<'a> Reader<'a> {
 
 /// The place of a raw name among others, however it is spelled.
 #[inline(always)]
-fn place_of(raw: &str, names: &[&str]) -> Option<usize> {
-    let name = &raw.as_bytes()[1..raw.len() - 1];
+fn place_of(raw: &[u8], names: &[&str]) -> Option<usize> {
+    let name = &raw[1..raw.len() - 1];
     names.iter().position(|known| known.as_bytes() == name).or_else(|| place_of_escaped(raw, names))
 }
 
 #[cold]
-fn place_of_escaped(raw: &str, names: &[&str]) -> Option<usize> {
-    let name = unescape(raw).ok()?;
+fn place_of_escaped(raw: &[u8], names: &[&str]) -> Option<usize> {
+    let name = unescape(str::from_utf8(raw).ok()?).ok()?;
     names.iter().position(|known| *known == name)
 }
 

@@ -1,15 +1,16 @@
 //! Steps over one JSON value: checks its syntax, and keeps it without the white space between its parts. Each step takes a position and
 //! gives the one after what it read, so that it stays in a register; `None`: the text is no JSON.
 
-use std::borrow::Cow;
-
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::{
     compact::{DEPTH_MAX, JsonFault},
-    text::{CHUNK, escapes, plain, specials},
+    text::{CHUNK, end_of_plain, escapes, specials},
 };
+
+/// A value without white space, or why it cannot be kept.
+pub(super) type Compact = Result<Vec<u8>, JsonFault>;
 
 /// What is known of the last value besides its end.
 #[derive(Debug, Default)]
@@ -34,14 +35,15 @@ impl Scanner {
         }
     }
 
-    /// The last value, whose text is `raw`, without white space.
+    /// The last value, whose text is `raw`, without white space; `None`: it has none, and no fault.
     #[inline(always)]
-    pub(super) fn compact<'a>(&mut self, raw: &'a str) -> Result<Cow<'a, [u8]>, JsonFault> {
-        match self.fault.take() {
-            Some(fault) => Err(fault),
-            None if self.compact.is_empty() => Ok(Cow::Borrowed(raw.as_bytes())),
-            None => Ok(Cow::Owned([&self.compact[..], &raw.as_bytes()[self.run - self.start..]].concat())),
-        }
+    pub(super) fn compact(&self, raw: &str) -> Option<Box<Compact>> {
+        (self.fault.is_some() || !self.compact.is_empty()).then(|| self.compacted(raw))
+    }
+
+    fn compacted(&self, raw: &str) -> Box<Compact> {
+        let joined = || Ok([&self.compact[..], &raw.as_bytes()[self.run - self.start..]].concat());
+        Box::new(self.fault.map_or_else(joined, Err))
     }
 
     /// Without recursion: `objects` has a bit for each bracket that is open.
@@ -120,8 +122,8 @@ impl Scanner {
     /// Steps over a string.
     #[inline(always)]
     pub(super) fn string(&mut self, bytes: &[u8], at: usize) -> Option<usize> {
-        let rest = bytes.get(at..)?.strip_prefix(b"\"")?;
-        let end = at + 1 + plain(rest);
+        (*bytes.get(at)? == b'"').then_some(())?;
+        let end = end_of_plain(bytes, at + 1);
         if *bytes.get(end)? == b'"' { Some(end + 1) } else { self.escaped(bytes, end) }
     }
 

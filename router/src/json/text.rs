@@ -6,7 +6,7 @@ use super::compact::{JsonFault, compact};
 
 /// How many bytes stand in a JSON string as they are: up to a quote, a backslash or a control character.
 #[inline(always)]
-pub(super) fn plain(bytes: &[u8]) -> usize {
+fn plain(bytes: &[u8]) -> usize {
     #[cfg(target_arch = "x86_64")]
     if let Some(plain) = plain_by(bytes, |chunk| (specials(chunk) | 1 << CHUNK).trailing_zeros() as usize) {
         return plain;
@@ -15,7 +15,26 @@ pub(super) fn plain(bytes: &[u8]) -> usize {
     plain_by(bytes, plain_of_word).unwrap_or_else(by_bytes)
 }
 
-/// The same, so many bytes at a time; `None`: there are fewer.
+/// Where they end that begin at a position. For a text that mostly goes on after them.
+#[inline(always)]
+pub(super) fn end_of_plain(bytes: &[u8], mut at: usize) -> usize {
+    #[cfg(target_arch = "x86_64")]
+    while let Some(chunk) = bytes.get(at..at + CHUNK).and_then(<[u8]>::first_chunk) {
+        match specials(*chunk) {
+            0 => at += CHUNK,
+            found => return at + found.trailing_zeros() as usize,
+        }
+    }
+    at += plain_of_rest(bytes, at);
+    at
+}
+
+#[inline(never)]
+fn plain_of_rest(bytes: &[u8], at: usize) -> usize {
+    plain(&bytes[at..])
+}
+
+/// The same as [`plain`], so many bytes at a time; `None`: there are fewer.
 #[inline(always)]
 fn plain_by<const N: usize>(bytes: &[u8], plain_of: impl Fn([u8; N]) -> usize) -> Option<usize> {
     let mut rest = bytes;

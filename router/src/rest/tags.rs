@@ -28,11 +28,12 @@ impl Default for Metadata<'_> {
 
 /// Reads the field `metadata`; what is wrong with it goes to `faults`.
 pub(super) fn metadata<'a>(
-    json::Value { raw, compact }: json::Value<'a>,
+    value: json::Value<'a>,
     location: &Location<'_>,
     faults: &mut Vec<FieldFault>,
 ) -> Metadata<'a> {
     const PATH: &[&str] = &["metadata"];
+    let raw = value.raw;
     match kind(raw) {
         JsonKind::Null => return Metadata { text: None, tags: Vec::new() },
         JsonKind::Object => {}
@@ -41,7 +42,7 @@ pub(super) fn metadata<'a>(
             return Metadata::default();
         }
     }
-    let text = match compact {
+    let text = match value.compact() {
         Ok(text) => text,
         Err(fault) => {
             faults.push(location.fault("value_error", PATH, word::capital(&fault.to_string())).with_raw(raw));

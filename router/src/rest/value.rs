@@ -15,12 +15,13 @@ use crate::json::{self, JsonKind, kind, unescape};
 
 /// Checks a value against its declared type.
 pub(super) fn value<'a>(
-    json::Value { raw, compact }: json::Value<'a>,
+    value: json::Value<'a>,
     declared: Option<DataType>,
     location: &Location<'_>,
 ) -> Result<Cow<'a, [u8]>, FieldFault> {
+    let raw = value.raw;
     let fault = |kind: &'static str, msg: &str| location.fault(kind, &["value"], msg).with_raw(raw);
-    let text = compact.map_err(|cause| {
+    let text = value.compact().map_err(|cause| {
         let kind = if cause == json::JsonFault::TooDeep { "recursion_limit" } else { "string_unicode" };
         fault(kind, &word::capital(&cause.to_string()))
     })?;

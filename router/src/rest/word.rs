@@ -81,6 +81,10 @@ pub(super) fn integer(raw: &str, location: &Location<'_>, path: &[&str]) -> Resu
 
 /// Reads the name of a data type.
 pub(super) fn data_type(raw: &str, location: &Location<'_>) -> Result<DataType, FieldFault> {
+    // No word has an escape.
+    if let Some(Ok(known)) = raw.strip_prefix('"').and_then(|raw| raw.strip_suffix('"')).map(str::parse) {
+        return Ok(known);
+    }
     let text = string(raw, location, &["data_type"])?;
     choice(&text, DataType::ALL.iter().map(|word| word.as_str()), location, &["data_type"])
 }
@@ -141,5 +145,17 @@ const fn setting_of(backend: Backend) -> &'static str {
         Backend::Memcached => "MEMCACHED_URL",
         Backend::Database => "DATABASE_URL",
         Backend::File => "FILE_CACHE_PATH",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_data_type_is_a_string_however_it_is_spelled() {
+        let read = |raw| data_type(raw, &Location::BODY).map_err(|fault| fault.kind);
+        assert_eq!([r#""json""#, r#""js\u006fn""#].map(read), [Ok(DataType::Json); 2]);
+        assert_eq!([r#""\"json\"""#, r#"["json"]"#].map(read), [Err("enum"), Err("string_type")]);
     }
 }

@@ -76,12 +76,12 @@ proptest! {
         let value = reader.value().filter(|_| reader.is_over());
         let known = serde_json::from_str::<&RawValue>(&text).ok();
         prop_assert_eq!(value.as_ref().map(|value| value.raw), known.map(RawValue::get));
-        let Some(Value { raw, compact }) = value else { return Ok(()) };
+        let Some((raw, compact)) = value.map(|value| (value.raw, value.compact())) else { return Ok(()) };
         match (compact, parsed(raw)) {
             (Ok(compact), Ok(meant)) => {
                 let compact = std::str::from_utf8(&compact).unwrap();
                 prop_assert_eq!(parsed(compact).unwrap(), meant);
-                prop_assert!(matches!(Value::of(compact).compact, Ok(Cow::Borrowed(_))), "nothing is left to drop");
+                prop_assert!(matches!(Value::of(compact).compact(), Ok(Cow::Borrowed(_))), "nothing is left to drop");
             }
             (Ok(_), Err(fault)) => prop_assert!(fault.to_string().contains("out of range"), "{}", fault),
             (Err(_), meant) => prop_assert!(meant.is_err(), "{}", raw),
