@@ -9,7 +9,7 @@ use ringhold_model::{
 };
 
 use super::rig::{DEFAULT, LISTS, ME, New, OTHER, Rig, unlimited, value_only};
-use crate::engine::{Options, Outcome, table::range::demand::Shortage};
+use crate::engine::{Options, Outcome, policy::queues_of, table::range::demand::Shortage};
 
 const KEYS: u64 = 40;
 
@@ -45,7 +45,7 @@ pub(super) fn check_lists(rig: &Rig) {
     for shard in &rig.engine.shards {
         let shard = shard.lock();
         for (list, policy) in shard.lists.all() {
-            for queue in 0..crate::engine::policy::queues_of(list).len() {
+            for queue in 0..queues_of(list).len() {
                 let walk = std::iter::successors(policy.first(queue), |at| policy.after(&shard.slots, *at));
                 let slots: Vec<_> = walk.take(1_000).collect();
                 assert_eq!(slots.len() as u64, policy.len(queue), "{}", LISTS[list]);
@@ -55,6 +55,23 @@ pub(super) fn check_lists(rig: &Rig) {
         }
     }
     assert_eq!(walked, items);
+}
+
+#[test]
+fn a_shard_tells_what_goes_first_after_an_overwrite_of_the_same_size() {
+    for strategy in LISTS {
+        let mut rig = rig(8, strategy, 100, 0);
+        for n in 0..3 * KEYS {
+            rig.set(&format!("k{}", n % KEYS), &New { ttl: Ttl::Millis(1_000 + n), ..New::value(b"1") });
+            let pool = rig.engine.view.load().pools[0].clone();
+            for (number, shard) in rig.engine.shards.iter().enumerate() {
+                for (list, policy) in shard.lock().lists.all() {
+                    let first = (0..queues_of(list).len()).map(|queue| policy.rank(queue)).min();
+                    assert_eq!(Some(pool.first_rank(number, list)), first, "{strategy}, write {n}");
+                }
+            }
+        }
+    }
 }
 
 #[test]
