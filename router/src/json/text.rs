@@ -15,7 +15,7 @@ fn plain(bytes: &[u8]) -> usize {
     plain_by(bytes, plain_of_word).unwrap_or_else(by_bytes)
 }
 
-/// Where they end that begin at a position. For a text that mostly goes on after them.
+/// Where the plain bytes end that begin at a position. Quicker than [`plain`] where the text goes on after them.
 #[inline(always)]
 pub(super) fn end_of_plain(bytes: &[u8], mut at: usize) -> usize {
     #[cfg(target_arch = "x86_64")]
