@@ -103,8 +103,7 @@ impl Engine {
     }
 
     fn records_of(&self, info: &SpaceInfo) -> u64 {
-        let of =
-            |shard: &Shard| shard.spaces.get(usize::from(info.number))?.as_ref().map(|space| space.index.len() as u64);
+        let of = |shard: &Shard| shard.space_at(info.number).map(|space| space.index.len() as u64);
         self.shards.iter().filter_map(|shard| of(&shard.lock())).sum()
     }
 

@@ -214,7 +214,7 @@ impl<'a> Plan<'a> {
         let former = std::mem::replace(&mut planned.charge, charge).unwrap_or_default();
         let change = charge.unwrap_or_default().minus(former);
         // The shard's word on the pool counts: it is what is given back to.
-        let space = shard.spaces.get(usize::from(planned.info.number)).and_then(Option::as_ref);
+        let space = shard.space_at(planned.info.number);
         let pool = |has_changed| space.map_or(&planned.info.pool, |space| space.pool_by(has_changed));
         if has_changed == had_changed {
             self.needs.add(pool(has_changed), change);

@@ -85,7 +85,7 @@ impl Shard {
     /// Frees records of older generations; each look costs one of `budget`.
     pub(crate) fn purge(&mut self, shared: &Shared, number: u16, now_ms: u64, budget: &mut u32) {
         while *budget > 0 {
-            let Some(Some(space)) = self.spaces.get(usize::from(number)) else { return };
+            let Some(space) = self.space_at(number) else { return };
             if space.stale == 0 {
                 return;
             }

@@ -36,7 +36,7 @@ impl Engine {
         let mut rows = BTreeMap::<Option<String>, KeyUse>::new();
         for shard in &self.shards {
             let shard = shard.lock();
-            let Some(Some(space)) = shard.spaces.get(usize::from(info.number)) else { continue };
+            let Some(space) = shard.space_at(info.number) else { continue };
             usage.evictions.add(space.tally.causes);
             let (prefixes, other) = space.insight.prefixes();
             prefixes.for_each(|(prefix, keys)| rows.entry(prefix.map(str::to_owned)).or_default().add(keys));
@@ -57,7 +57,7 @@ impl Engine {
         let view = self.view.load();
         let Some(info) = view.space(namespace, backend) else { return causes };
         for shard in &self.shards {
-            if let Some(Some(space)) = shard.lock().spaces.get(usize::from(info.number)) {
+            if let Some(space) = shard.lock().space_at(info.number) {
                 causes.add(space.tally.causes);
             }
         }

@@ -150,7 +150,7 @@ impl Engine {
                 if !is_through {
                     selected.lose_all(&shard);
                 }
-                let space = shard.spaces.get(usize::from(number)).and_then(Option::as_ref);
+                let space = shard.space_at(number);
                 removed += space.map_or(0, |space| space.removed_by(Generation(selection.view)));
                 break;
             }
@@ -169,7 +169,7 @@ impl Engine {
         shard.claims.invalidate(selected.info.number, tags, is_matched);
         let horizon =
             shard.parts.iter().map(|part| Version { epoch: part.range.epoch(), seq: part.range.applied() }).collect();
-        let space = shard.spaces.get(usize::from(selected.info.number)).and_then(Option::as_ref);
+        let space = shard.space_at(selected.info.number);
         let mut tagged = HashSet::new();
         for tag in tags {
             tagged.extend(space.map(|space| space.tags.slots(tag)).unwrap_or_default());

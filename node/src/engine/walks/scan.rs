@@ -74,7 +74,7 @@ impl Engine {
         let Some(info) = view.space(namespace, backend) else { return 0 };
         let records = |shard: &Mutex<Shard>| {
             let shard = shard.try_lock()?;
-            shard.spaces.get(usize::from(info.number))?.as_ref().map(|space| space.index.len() as u64)
+            shard.space_at(info.number).map(|space| space.index.len() as u64)
         };
         self.shards.iter().filter_map(records).sum()
     }

@@ -186,7 +186,7 @@ impl Engine {
         #[cfg(test)]
         let mut buckets = 0;
         while looks < LOOKS_PER_HOLD {
-            let Some(Some(space)) = shard.spaces.get(usize::from(number)) else { return ControlFlow::Continue(None) };
+            let Some(space) = shard.space_at(number) else { return ControlFlow::Continue(None) };
             let bucket = space.index.bucket_of(from);
             let after = space.index.bucket_end(from, bucket);
             looks += 1;

@@ -70,7 +70,7 @@ impl Engine {
         (stats.uncompressed_bytes, stats.compressed_bytes) = info.sealing.sizes();
         for shard in &self.shards {
             let shard = shard.lock();
-            let Some(Some(space)) = shard.spaces.get(usize::from(info.number)) else { continue };
+            let Some(space) = shard.space_at(info.number) else { continue };
             for part in shard.parts.iter().filter(|part| !part.range.is_wiping()) {
                 let sum = part.sums.of(info.number);
                 let (items, bytes) = if part.range.is_primary() {
