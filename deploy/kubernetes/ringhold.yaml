@@ -7,7 +7,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
 data:
   CACHE_MAX_ITEMS: "0"
@@ -24,7 +24,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -41,7 +41,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   maxUnavailable: 1
@@ -59,7 +59,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -89,7 +89,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
 spec:
   podSelector:
@@ -109,7 +109,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -131,7 +131,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: node
 spec:
@@ -152,7 +152,7 @@ spec:
       labels:
         app.kubernetes.io/name: ringhold
         app.kubernetes.io/instance: ringhold
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: node
       annotations:
@@ -189,7 +189,7 @@ spec:
               app.kubernetes.io/component: node
       containers:
         - name: node
-          image: ringhold:0.1.0
+          image: ringhold:0.2.0
           imagePullPolicy: IfNotPresent
           args: [node]
           envFrom:
@@ -254,7 +254,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: router
 spec:
@@ -273,7 +273,7 @@ metadata:
   labels:
     app.kubernetes.io/name: ringhold
     app.kubernetes.io/instance: ringhold
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/component: router
 spec:
@@ -290,7 +290,7 @@ spec:
       labels:
         app.kubernetes.io/name: ringhold
         app.kubernetes.io/instance: ringhold
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/component: router
       annotations:
@@ -328,7 +328,7 @@ spec:
               app.kubernetes.io/component: router
       containers:
         - name: router
-          image: ringhold:0.1.0
+          image: ringhold:0.2.0
           imagePullPolicy: IfNotPresent
           args: [router]
           envFrom:
