@@ -49,7 +49,7 @@ fn row(title: &str, op: impl Fn(usize, u32)) {
 fn filled(kind: Kind, length: u32) -> Ringhold {
     let cache = Ringhold::new(0);
     let mut state = state(0);
-    (state.level, state.applied) = (FeatureLevel::NEWEST, state.applied + 1);
+    (state.level, state.applied) = (FeatureLevel::CURRENT, state.applied + 1);
     cache.engine().apply_view(&state, ME, Now::default());
     (0..length).for_each(|member| change(&cache, kind, member, 0));
     cache

@@ -27,8 +27,7 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         let settings = &shared.settings;
         // Where older releases serve, the keys are told after they were upgraded; nothing is encrypted until then.
         let state = shared.view.state();
-        let is_mixed =
-            state.level < FeatureLevel::SECOND && state.nodes.values().any(|node| node.incarnation.is_some());
+        let is_mixed = state.level < FeatureLevel::V1 && state.nodes.values().any(|node| node.incarnation.is_some());
         if !is_mixed && !tell_keys(&shared, node).await {
             continue;
         }
@@ -63,7 +62,7 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         tokio::select! {
             () = shared.cancel.cancelled() => {}
             // The state itself is not held while the keys are told.
-            true = async { states.wait_for(|state| state.level >= FeatureLevel::SECOND).await.is_ok() } => {
+            true = async { states.wait_for(|state| state.level >= FeatureLevel::V1).await.is_ok() } => {
                 if !tell_keys(&shared, node).await {
                     tokio::time::sleep(PAUSE).await;
                 }

@@ -56,7 +56,7 @@ impl Callers {
         let mut state = self.0.state.lock();
         let CallersOptions { cluster, from } = state.options;
         let caller = state.callers.entry((address.to_owned(), channel, target)).or_insert_with(|| {
-            let hello = Hello { channel, cluster, from, target, level: FeatureLevel::NEWEST };
+            let hello = Hello { channel, cluster, from, target, level: FeatureLevel::CURRENT };
             Caller::new(CallerOptions::new(address, hello), Arc::clone(&self.0.connector))
         });
         caller.clone()

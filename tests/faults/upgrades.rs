@@ -31,14 +31,14 @@ async fn an_upgrade_one_by_one_fails_no_request_and_loses_no_key() {
     looked_at(&ground, &load, "a new router in front of old nodes").await;
     assert_eq!(releases_told(&ground).await, 0);
     for number in 0..PLAN.nodes {
-        assert_eq!(ground.state().await.level, FeatureLevel::SECOND, "an old node is there");
+        assert_eq!(ground.state().await.level, FeatureLevel::V1, "an old node is there");
         assert_eq!(ground.fleet.terminate(number).code(), Some(0));
         ground.restart(number).await;
         looked_at(&ground, &load, &format!("{} new nodes", number + 1)).await;
         assert_eq!(releases_told(&ground).await, number + 1);
     }
     wait::until("the cluster's level to rise", async || {
-        (ground.state().await.level == FeatureLevel::NEWEST).then_some(())
+        (ground.state().await.level == FeatureLevel::CURRENT).then_some(())
     })
     .await;
     looked_at(&ground, &load, "an old router in front of new nodes").await;

@@ -42,7 +42,7 @@ impl Direct {
     pub fn to(address: SocketAddr) -> Self {
         let caller = |channel| {
             let hello =
-                Hello { channel, cluster: Default::default(), from: None, target: None, level: FeatureLevel::NEWEST };
+                Hello { channel, cluster: Default::default(), from: None, target: None, level: FeatureLevel::CURRENT };
             let options = CallerOptions {
                 // A node that is stopped for long is still the one that was connected to.
                 silence_max: PATIENCE,

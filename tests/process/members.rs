@@ -172,7 +172,7 @@ fn caller(fleet: &Fleet, address: SocketAddr, name: Option<&str>, from: Option<N
         Arc::new(Tls::load(files, false).expect("the certificate is good"))
     });
     let hello =
-        Hello { channel: Channel::Control, cluster: ClusterId(0), from, target: None, level: FeatureLevel::NEWEST };
+        Hello { channel: Channel::Control, cluster: ClusterId(0), from, target: None, level: FeatureLevel::CURRENT };
     Caller::new(CallerOptions::new(address.to_string(), hello), connector(tls))
 }
 

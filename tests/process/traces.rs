@@ -37,7 +37,7 @@ async fn a_request_is_one_trace_from_the_client_to_the_backend() {
     fleet.start_router_with(&[], &settings).await;
     fleet.wait_healthy().await;
     wait::until("all nodes to say that they take traces", async || {
-        (fleet.cluster().await["feature_level"].as_u64() > Some(FeatureLevel::FIRST.0.into())).then_some(())
+        (fleet.cluster().await["feature_level"].as_u64() > Some(FeatureLevel::V0.0.into())).then_some(())
     })
     .await;
     let api = fleet.api();

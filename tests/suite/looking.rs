@@ -19,7 +19,7 @@ async fn set(api: &Api, key: &str, ttl: u64, tags: &[&str]) {
 async fn upgraded(api: &Api) {
     wait::until("the level of the cluster to rise", async || {
         let level = api.get("/api/cluster").await.ok()["feature_level"].as_u64();
-        (level == Some(FeatureLevel::NEWEST.0.into())).then_some(())
+        (level == Some(FeatureLevel::CURRENT.0.into())).then_some(())
     })
     .await;
 }

@@ -4,7 +4,7 @@
 //! what *all* nodes can do. It rises when the last of them was upgraded, and never falls. Until then nobody writes what the last release
 //! cannot read:
 //!
-//! - **A new command** goes to the end of [`Command`], and here, with [`FeatureLevel::NEWEST`]. The leader refuses it until the cluster is
+//! - **A new command** goes to the end of [`Command`], and here, with the level of the next release. The leader refuses it until the cluster is
 //!   there. The same goes for a command that the last release reads but decides otherwise: replicas that apply one entry differently are no
 //!   replicas. A leader of the last release appends those all the same, so the rule book refuses them too
 //!   ([`Command::is_refused_below_its_level`]).
@@ -17,7 +17,7 @@
 //!   [`Method`](crate::wire::Method); the old one stays for a release.
 //! - **Faults** are told in the nearest words that the caller knows ([`Fault::for_level`](crate::wire::Fault::for_level)).
 //! - `PROTOCOL_VERSION` is that of the frames: with another one, two nodes do not speak at all. It does not change for messages.
-//! - [`FeatureLevel::NEWEST`] goes up once a release, with the first change that needs it.
+//! - [`FeatureLevel::CURRENT`] goes up once per release, with the first change that needs it. The new level gets a name of its own.
 
 use super::{AccessCommand, ClusterState, Command};
 use crate::{
@@ -26,12 +26,27 @@ use crate::{
 };
 
 impl FeatureLevel {
-    /// Of the releases from before there were levels.
-    pub const FIRST: Self = Self(0);
-    /// Of commit 1168c6a, the last release.
-    pub const SECOND: Self = Self(1);
-    /// Of this program: one above that of the last release, whatever has been added since.
-    pub const NEWEST: Self = Self(2);
+    /// Programs from before there were levels.
+    pub const V0: Self = Self(0);
+    /// Commit 1168c6a: quotas, the audit log, sealed values, write-through and write-behind.
+    pub const V1: Self = Self(1);
+    /// Commit 1f45d4b: typed values, binary keys, structures, leases on misses and pub/sub.
+    pub const V2: Self = Self(2);
+    /// Release 0.2.0: reservations.
+    pub const V3: Self = Self(3);
+    /// The level of this program, as it announces it to its peers. A gate never compares with this constant, which moves with each
+    /// release: it names the level that introduced its feature.
+    pub const CURRENT: Self = Self::V3;
+
+    /// The former name of [`Self::V0`].
+    #[deprecated(since = "0.2.0", note = "use `FeatureLevel::V0`")]
+    pub const FIRST: Self = Self::V0;
+    /// The former name of [`Self::V1`].
+    #[deprecated(since = "0.2.0", note = "use `FeatureLevel::V1`")]
+    pub const SECOND: Self = Self::V1;
+    /// The former name of [`Self::CURRENT`].
+    #[deprecated(since = "0.2.0", note = "use `FeatureLevel::CURRENT`, or in a gate the level of its feature")]
+    pub const NEWEST: Self = Self::CURRENT;
 }
 
 impl Command {
@@ -45,7 +60,7 @@ impl Command {
         match self {
             Self::PutConfig { config: CacheConfig { strategy, .. }, .. }
             | Self::PatchConfig { patch: ConfigPatch { strategy: Some(strategy), .. }, .. }
-                if strategy.level().0 > FeatureLevel::SECOND.0 =>
+                if strategy.level().0 > FeatureLevel::V1.0 =>
             {
                 strategy.level()
             }
@@ -56,18 +71,18 @@ impl Command {
                     || config.strategy.is_in_tiers()
                     || matches!(config.backend, Backend::Database) =>
             {
-                FeatureLevel::SECOND
+                FeatureLevel::V1
             }
             Self::PatchConfig { backend: Backend::Database, .. }
             | Self::PatchConfig { default_backend: Some(Backend::Database), .. }
             | Self::Clear { backend: Backend::Database, .. }
-            | Self::Silence { backend: Backend::Database, .. } => FeatureLevel::SECOND,
+            | Self::Silence { backend: Backend::Database, .. } => FeatureLevel::V1,
             Self::PatchConfig { patch, .. }
                 if matches!(patch.compression_enabled, Some(true))
                     || matches!(patch.encryption_enabled, Some(true))
                     || matches!(patch.strategy, Some(Strategy::WriteThrough | Strategy::WriteBehind)) =>
             {
-                FeatureLevel::SECOND
+                FeatureLevel::V1
             }
             Self::Form { .. }
             | Self::Register { .. }
@@ -91,12 +106,12 @@ impl Command {
             | Self::SetWeight { .. }
             | Self::Silence { .. }
             | Self::CancelMoves
-            | Self::EndSilence { .. } => FeatureLevel::FIRST,
+            | Self::EndSilence { .. } => FeatureLevel::V0,
             Self::Access(command) => command.level(),
-            Self::NoteValueKeys { .. } | Self::SetQuota { .. } | Self::Audited { .. } => FeatureLevel::SECOND,
-            Self::Exclude { .. } => FeatureLevel::NEWEST,
+            Self::NoteValueKeys { .. } | Self::SetQuota { .. } | Self::Audited { .. } => FeatureLevel::V1,
+            Self::Exclude { .. } => FeatureLevel::V2,
             // Proposed only when all nodes can read it.
-            Self::RaiseLevel { .. } => FeatureLevel::FIRST,
+            Self::RaiseLevel { .. } => FeatureLevel::V0,
         }
     }
 }
@@ -105,10 +120,10 @@ impl Strategy {
     /// The cluster's level from which on all nodes know it.
     pub const fn level(self) -> FeatureLevel {
         match self {
-            Self::Gdsf => FeatureLevel::NEWEST,
-            Self::WriteThrough | Self::WriteBehind => FeatureLevel::SECOND,
+            Self::Gdsf => FeatureLevel::V2,
+            Self::WriteThrough | Self::WriteBehind => FeatureLevel::V1,
             Self::Lru | Self::Lfu | Self::Fifo | Self::Ttl | Self::S3Fifo | Self::WTinyLfu | Self::Sieve => {
-                FeatureLevel::FIRST
+                FeatureLevel::V0
             }
         }
     }
@@ -124,8 +139,8 @@ impl ClusterState {
 impl AccessCommand {
     const fn level(&self) -> FeatureLevel {
         match self {
-            Self::Put { .. } | Self::Rotate { .. } | Self::Revoke { .. } | Self::NoteUses { .. } => FeatureLevel::FIRST,
-            Self::PutLimited { .. } => FeatureLevel::SECOND,
+            Self::Put { .. } | Self::Rotate { .. } | Self::Revoke { .. } | Self::NoteUses { .. } => FeatureLevel::V0,
+            Self::PutLimited { .. } => FeatureLevel::V1,
         }
     }
 }

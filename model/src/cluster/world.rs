@@ -42,7 +42,7 @@ impl World {
     pub(super) fn formed(seeds: u64) -> Self {
         let mut world = Self::unformed();
         assert_eq!(world.apply(form(seeds)), Ok(Reply::Done));
-        world.state.level = FeatureLevel::NEWEST;
+        world.state.level = FeatureLevel::CURRENT;
         world
     }
 

@@ -151,7 +151,7 @@ impl fmt::Display for Allotted {
 impl Fault {
     /// This fault as a program of `level` reads it: the same, or the nearest that it knows.
     pub fn for_level(&self, level: FeatureLevel) -> Cow<'_, Self> {
-        if level > FeatureLevel::FIRST {
+        if level > FeatureLevel::V0 {
             return Cow::Borrowed(self);
         }
         Cow::Owned(match self {
@@ -202,12 +202,12 @@ mod tests {
             Fault::Busy,
         ];
         for fault in faults {
-            let told = fault.for_level(FeatureLevel::FIRST);
+            let told = fault.for_level(FeatureLevel::V0);
             let bytes = encode(&*told).unwrap();
             assert!(bytes[0] < FIRST_FAULTS, "{told:?}");
             assert!(!matches!(*told, Fault::Rejected(_)) || bytes[1] < FIRST_REJECTIONS, "{told:?}");
             assert_eq!(told.is_retryable(), fault.is_retryable(), "{told:?}");
-            assert_eq!(*fault.for_level(FeatureLevel::NEWEST), fault);
+            assert_eq!(*fault.for_level(FeatureLevel::CURRENT), fault);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Statistics as releases of [`FeatureLevel::FIRST`](crate::FeatureLevel::FIRST) tell and read them. They are asked for until all nodes can do
+//! Statistics as releases of [`FeatureLevel::V0`](crate::FeatureLevel::V0) tell and read them. They are asked for until all nodes can do
 //! more; what is not in them is zero until then anyway, as its feature needs that level.
 
 use serde::{Deserialize, Serialize};

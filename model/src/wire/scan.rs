@@ -40,7 +40,7 @@ pub enum ScanContent {
     Info,
     /// Everything.
     Full,
-    /// Without the value. Only for nodes that all are at [`FeatureLevel::NEWEST`](crate::FeatureLevel::NEWEST).
+    /// Without the value. Only for nodes that all are at [`FeatureLevel::V2`](crate::FeatureLevel::V2).
     Described,
 }
 

@@ -30,7 +30,7 @@ impl WatchReply {
     pub fn for_level(&self, level: FeatureLevel) -> Result<impl Serialize + use<>, FormatFault> {
         let state = match &self.state {
             None => State::NothingNew,
-            Some(state) if level == FeatureLevel::FIRST => State::Second(Box::new((**state).clone().into())),
+            Some(state) if level == FeatureLevel::V0 => State::Second(Box::new((**state).clone().into())),
             Some(state) => State::Bytes(state.to_bytes_for(level)?),
         };
         Ok(Written { state, status: self.status.clone() })
@@ -39,7 +39,7 @@ impl WatchReply {
 
 impl Serialize for WatchReply {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.for_level(FeatureLevel::NEWEST).map_err(S::Error::custom)?.serialize(serializer)
+        self.for_level(FeatureLevel::CURRENT).map_err(S::Error::custom)?.serialize(serializer)
     }
 }
 
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn whoever_reads_a_reply_finds_the_same_state() {
-        for level in [FeatureLevel::FIRST, FeatureLevel::NEWEST] {
+        for level in [FeatureLevel::V0, FeatureLevel::CURRENT] {
             for reply in [reply(), WatchReply { state: None, ..reply() }] {
                 let bytes = encode(&reply.for_level(level).unwrap()).unwrap();
                 assert_eq!(decode::<WatchReply>(&bytes).unwrap(), reply, "{level}");
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn a_release_without_levels_reads_an_optional_state() {
-        let bytes = encode(&reply().for_level(FeatureLevel::FIRST).unwrap()).unwrap();
+        let bytes = encode(&reply().for_level(FeatureLevel::V0).unwrap()).unwrap();
         let (state, status): (Option<v2::ClusterState>, NodeStatus) = decode(&bytes).unwrap();
         assert_eq!(state.map(ClusterState::from), reply().state.map(|state| *state));
         assert_eq!(status, reply().status);

@@ -41,7 +41,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
             return blocking(&node.clone(), move || tell(&node, method, &body, deadline)).await;
         };
         let mut outcome = run(&node, method, body, (view, key), deadline).await;
-        if method == Method::Scan && level < FeatureLevel::NEWEST {
+        if method == Method::Scan && level < FeatureLevel::V2 {
             outcome = outcome.and_then(|page| as_json(&page));
         }
         if let Some(engine) = node.engine() {

@@ -103,7 +103,7 @@ pub(super) fn encoded(node: &Node, job: Job, outcomes: &mut [Outcome]) -> Result
 
 fn put(node: &Node, engine: &Engine, job: Job, outcomes: &mut [Outcome], reply: &mut ReplyBuffer) -> Result<(), Fault> {
     open(engine, job, outcomes);
-    if job.level < FeatureLevel::SECOND {
+    if job.level < FeatureLevel::V1 {
         tell_as_known(outcomes, job.level);
     }
     let head = PointAnswer { view: engine.applied_index(), results: outcomes.len() };
@@ -146,7 +146,7 @@ fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
                 continue;
             }
         }
-        if job.level < FeatureLevel::NEWEST {
+        if job.level < FeatureLevel::V2 {
             item.make_json();
         }
     }

@@ -78,7 +78,7 @@ mod tests {
             cluster: ClusterId(cluster),
             from: from.map(NodeId),
             target: None,
-            level: FeatureLevel::NEWEST,
+            level: FeatureLevel::CURRENT,
         };
         assert!(is_peer(&hello(7, Some(2)), ClusterId(7)));
         for (stranger, own) in

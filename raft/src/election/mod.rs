@@ -303,7 +303,7 @@ impl Shared {
 
     /// Whether all nodes know the messages of elections.
     fn all_ask_before_votes(&self) -> bool {
-        self.view.state().level >= FeatureLevel::NEWEST
+        self.view.state().level >= FeatureLevel::V2
     }
 }
 

@@ -10,7 +10,7 @@ use crate::leasing::Levels;
 /// The command that raises the cluster's level to what all nodes can do, if that is more. One that is down counts too: it may
 /// return as what it was. One that never started does not, so a new cluster begins at the level of its first leader.
 pub(super) fn rise(state: &ClusterState, known: &Levels) -> Option<Command> {
-    let mut level = FeatureLevel::NEWEST;
+    let mut level = FeatureLevel::CURRENT;
     let mut nodes = Vec::new();
     for (id, node) in state.nodes.iter().filter(|(_, node)| node.state != NodeState::Gone) {
         let Some(incarnation) = node.incarnation else { continue };
@@ -65,7 +65,7 @@ mod tests {
         let nodes = vec![(NodeId(1), Incarnation(11)), (NodeId(2), Incarnation(12))];
         let raised = |level| Some(Command::RaiseLevel { level, nodes: nodes.clone() });
         assert_eq!(rise(&state, &known(&[(1, 11, 1), (2, 12, 1)])), raised(FeatureLevel(1)));
-        let newest = raised(FeatureLevel::NEWEST);
+        let newest = raised(FeatureLevel::CURRENT);
         assert_eq!(rise(&state, &known(&[(1, 11, 9), (2, 12, 9)])), newest, "no more than this program knows");
         for (why, levels) in [
             ("one is old", known(&[(1, 11, 1), (2, 12, 0)])),

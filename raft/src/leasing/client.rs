@@ -157,7 +157,7 @@ impl LeaseClient {
 async fn ask(shared: &Shared, leader: NodeId, request: LeaseRequest) -> Option<RenewReply> {
     let deadline = Deadline::after(shared.settings.timings.lease);
     if shared.me().node == Some(leader) {
-        return timeout_at(deadline.instant(), shared.renewal(request, FeatureLevel::NEWEST)).await.ok();
+        return timeout_at(deadline.instant(), shared.renewal(request, FeatureLevel::CURRENT)).await.ok();
     }
     let address = shared.book.rpc_address(leader)?;
     let caller = shared.peers.to(&address, Channel::Control, Some(leader));
@@ -195,6 +195,6 @@ async fn acts_by(shared: &Shared, index: u64) {
 impl Shared {
     /// Whether the leader, whoever it is, knows [`Method::RenewLease`].
     fn tells_of_leases(&self) -> bool {
-        self.view.state().level >= FeatureLevel::NEWEST
+        self.view.state().level >= FeatureLevel::V2
     }
 }

@@ -97,7 +97,7 @@ impl Survivor {
                 cluster: self.cluster(),
                 from: None,
                 target: Some(id),
-                level: FeatureLevel::NEWEST,
+                level: FeatureLevel::CURRENT,
             };
             let caller = Caller::new(CallerOptions::new(address.clone(), hello), Arc::new(TcpConnector::default()));
             calls.spawn(async move {

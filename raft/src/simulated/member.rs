@@ -133,7 +133,7 @@ async fn do_duties(shared: Arc<Shared>) {
 fn rise(state: &ClusterState) -> Option<Command> {
     let living = state.nodes.iter().filter(|(_, node)| node.state != NodeState::Gone);
     let nodes = living.filter_map(|(id, node)| Some((*id, node.incarnation?))).collect();
-    let level = FeatureLevel::NEWEST;
+    let level = FeatureLevel::CURRENT;
     (state.level < level).then_some(Command::RaiseLevel { level, nodes })
 }
 

@@ -16,7 +16,7 @@ fn proposer(cluster: &Cluster) -> usize {
 }
 
 fn caller(address: &str, cluster: ClusterId, target: Option<NodeId>) -> Caller {
-    let hello = Hello { channel: Channel::Control, cluster, from: None, target, level: FeatureLevel::NEWEST };
+    let hello = Hello { channel: Channel::Control, cluster, from: None, target, level: FeatureLevel::CURRENT };
     Caller::new(CallerOptions::new(address, hello), Arc::new(TcpConnector::default()))
 }
 

@@ -26,7 +26,7 @@ fn data_connections_go_to_the_sink_and_barriers_wait_for_what_it_acts_by() {
         cluster: handle.cluster_id(),
         from: None,
         target: handle.node_id(),
-        level: FeatureLevel::NEWEST,
+        level: FeatureLevel::CURRENT,
     };
     let caller = |channel| Caller::new(CallerOptions::new(&address, hello(channel)), Arc::new(TcpConnector::default()));
     block_on(async {

@@ -39,7 +39,7 @@ fn caller(cluster: &Cluster, at: usize) -> Caller {
         cluster: handle.cluster_id(),
         from: None,
         target: handle.node_id(),
-        level: FeatureLevel::NEWEST,
+        level: FeatureLevel::CURRENT,
     };
     Caller::new(CallerOptions::new(&cluster.slots[at].address, hello), Arc::new(TcpConnector::default()))
 }
@@ -336,7 +336,7 @@ fn a_lease_is_given_only_to_who_asks_for_itself() {
             cluster: handle.cluster_id(),
             from,
             target,
-            level: FeatureLevel::NEWEST,
+            level: FeatureLevel::CURRENT,
         };
         let options = CallerOptions::new(&cluster.slots[leader].address, hello);
         let caller = Caller::new(options, Arc::new(TcpConnector::default()));

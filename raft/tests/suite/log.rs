@@ -42,7 +42,7 @@ fn stranger(address: &str) -> Caller {
         cluster: Default::default(),
         from: None,
         target: None,
-        level: FeatureLevel::NEWEST,
+        level: FeatureLevel::CURRENT,
     };
     Caller::new(CallerOptions::new(address, hello), Arc::new(TcpConnector::default()))
 }

@@ -65,7 +65,7 @@ fn a_survivor_goes_on_alone_with_all_that_was_agreed_and_others_join_anew() {
 fn a_saved_state_begins_a_cluster_in_an_empty_folder() {
     let mut cluster = Cluster::started(1);
     write_surely(&cluster.handle(0), "kept");
-    wait_for("the level to rise", || cluster.handle(0).state().level == FeatureLevel::NEWEST);
+    wait_for("the level to rise", || cluster.handle(0).state().level == FeatureLevel::CURRENT);
     let state = cluster.handle(0).state();
     let at = cluster.add_slot(Formation::Alone);
     let begun = restore(&cluster.folder(at), StoreKind::Sled, (*state).clone()).unwrap();
@@ -92,7 +92,7 @@ fn a_cluster_that_encrypts_values_can_begin_again() {
     cluster.start_all();
     cluster.wait_healthy();
     let handle = cluster.handle(0);
-    wait_for("the level to rise", || handle.state().level == FeatureLevel::NEWEST);
+    wait_for("the level to rise", || handle.state().level == FeatureLevel::CURRENT);
     let config = CacheConfig { encryption_enabled: true, ..CacheConfig::default() };
     let namespace = handle.state().namespace_id("default").unwrap();
     let put = Command::PutConfig { namespace, config };

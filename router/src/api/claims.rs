@@ -14,14 +14,14 @@ impl Core {
     /// The parameters of a read. While some nodes know no stale items, there are none.
     pub(super) fn read_query(&self, query: Option<&str>) -> Result<ReadQuery, ApiError> {
         let query = rest::query::read(query)?;
-        let takes_stale = query.takes_stale && self.shared.view.load().state.level >= FeatureLevel::NEWEST;
+        let takes_stale = query.takes_stale && self.shared.view.load().state.level >= FeatureLevel::V2;
         Ok(ReadQuery { takes_stale, ..query })
     }
 
     /// While some nodes know no stale items, an item ends with its time.
     pub(super) fn settle_ttl(&self, set: &mut SetRequest<'_>) {
         if let Ttl::ThenStale { ttl_ms, .. } = set.ttl
-            && self.shared.view.load().state.level < FeatureLevel::NEWEST
+            && self.shared.view.load().state.level < FeatureLevel::V2
         {
             set.ttl = ttl_ms.map_or(Ttl::Default, Ttl::Millis);
         }

@@ -131,7 +131,7 @@ async fn import(core: Arc<Core>, ask: Ask<Raw, Wanted>) -> Result<Covered<Import
         namespace,
         generations: Backend::ALL.iter().map(generation).collect(),
         if_absent: ask.query.on_conflict == OnConflict::Skip,
-        terms: Terms { now_ms: wall_ms(), exported_at_ms: None, takes_bytes: view.state.level >= FeatureLevel::NEWEST },
+        terms: Terms { now_ms: wall_ms(), exported_at_ms: None, takes_bytes: view.state.level >= FeatureLevel::V2 },
         is_open: false,
         ahead: 0,
         layout: None,

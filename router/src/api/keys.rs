@@ -197,7 +197,7 @@ async fn walk(
     };
     let records_max = limit as usize;
     // Nodes of the last release tell tags only together with values.
-    let content = if view.state.level < FeatureLevel::NEWEST { ScanContent::Full } else { ScanContent::Described };
+    let content = if view.state.level < FeatureLevel::V2 { ScanContent::Full } else { ScanContent::Described };
     let request = PageRequest { filter, from_hash: start.from_hash, records_max, content };
     let failed = |failure| core.error(&failure, CallKind::Read);
     let page = core.cache.whole_page(request, deadline).await.map_err(failed)?;

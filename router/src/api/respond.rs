@@ -200,7 +200,7 @@ impl Tag {
     /// Of an answer with the item's remaining time and its counts, which change while its version stays. Routers of the last release
     /// take no weak tag back in `If-Match`, so there is none while the cluster still works as that one does.
     pub(super) fn of_item(version: Version, level: FeatureLevel) -> Self {
-        Self { version, is_weak: level > FeatureLevel::SECOND }
+        Self { version, is_weak: level > FeatureLevel::V1 }
     }
 }
 
@@ -314,8 +314,8 @@ mod tests {
         for version in [Version::default(), Version { epoch: Epoch(u64::MAX), seq: u64::MAX }] {
             assert_eq!(etag(version.into()), format!("\"{version}\""));
             let of_item = |level| etag(Tag::of_item(version, level));
-            assert_eq!(of_item(FeatureLevel::SECOND), format!("\"{version}\""));
-            assert_eq!(of_item(FeatureLevel::NEWEST), format!("W/\"{version}\""));
+            assert_eq!(of_item(FeatureLevel::V1), format!("\"{version}\""));
+            assert_eq!(of_item(FeatureLevel::CURRENT), format!("W/\"{version}\""));
         }
     }
 }

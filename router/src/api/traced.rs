@@ -30,7 +30,7 @@ impl Api {
         status: impl Fn(&A) -> StatusCode,
     ) -> A {
         // Nodes of the release before could not read what belongs to a trace.
-        let answer = if self.core.shared.view.load().state.level > FeatureLevel::FIRST {
+        let answer = if self.core.shared.view.load().state.level > FeatureLevel::V0 {
             span.run(answering).await
         } else {
             answering.await

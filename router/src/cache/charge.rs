@@ -96,7 +96,7 @@ impl Cache {
     /// Adds to the payer's counter, which lives as long as its window.
     async fn count(&self, payer: &Payer, amount: u64, window: Duration) -> Option<Told> {
         // Nodes of the first level have no counters.
-        if self.dispatcher.view.load().state.level < FeatureLevel::SECOND {
+        if self.dispatcher.view.load().state.level < FeatureLevel::V1 {
             return None;
         }
         let ttl = Ttl::Millis(window.as_millis() as u64);

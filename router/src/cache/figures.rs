@@ -19,7 +19,7 @@ impl Cache {
     /// Statistics of a namespace, or of all.
     pub(crate) async fn node_stats(&self, namespace: Option<NamespaceId>, deadline: Deadline) -> Told<NodeStats> {
         // A node of the release before knows only the first form.
-        let is_first = self.dispatcher.view.load().state.level == FeatureLevel::FIRST;
+        let is_first = self.dispatcher.view.load().state.level == FeatureLevel::V0;
         let ask = |node| async move {
             let request = StatsRequest { namespace };
             if is_first {
@@ -61,7 +61,7 @@ impl Cache {
     pub(crate) async fn node_behind(&self, request: &BehindRequest, deadline: Deadline) -> Told<BehindReply> {
         let view = self.dispatcher.view.load_full();
         // Nothing is written behind before all nodes can do it.
-        let (is_first, index) = (view.state.level == FeatureLevel::FIRST, view.state.applied);
+        let (is_first, index) = (view.state.level == FeatureLevel::V0, view.state.applied);
         let ask = |node| async move {
             if is_first {
                 return Ok(BehindReply::default());

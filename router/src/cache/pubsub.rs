@@ -136,7 +136,7 @@ impl Cache {
     }
 
     fn check_pubsub(&self) -> Result<(), Failure> {
-        if self.dispatcher.view.load().state.level >= FeatureLevel::NEWEST {
+        if self.dispatcher.view.load().state.level >= FeatureLevel::V2 {
             return Ok(());
         }
         let fault = Fault::Unsupported("publish and subscribe need all nodes to be of this release".into());

@@ -40,7 +40,7 @@ const LEVEL_WAIT: Duration = Duration::from_secs(3);
 impl Redis {
     /// Lets the first clients wait for a cluster that has just begun. In one that is being upgraded there is nothing to wait for.
     pub(super) async fn await_level(&self) {
-        let has_level = || self.shared.view.load().state.level >= FeatureLevel::NEWEST;
+        let has_level = || self.shared.view.load().state.level >= FeatureLevel::V2;
         let patience = self.shared.options.request_timeout;
         if has_level() || self.cache.await_view(Deadline::after(patience)).await.is_err() {
             return;

@@ -18,7 +18,7 @@ const NEVER: u8 = Method::Replicate as u8;
 /// Waits until its deadline, and then has a fault of its own.
 const GIVES_UP: u8 = Method::Settle as u8;
 const HELLO: Hello =
-    Hello { channel: Channel::Data, cluster: ClusterId(0), from: None, target: None, level: FeatureLevel::NEWEST };
+    Hello { channel: Channel::Data, cluster: ClusterId(0), from: None, target: None, level: FeatureLevel::CURRENT };
 const REPLY_BYTES: usize = 10_000;
 
 /// Replies to everything else with 10 kB and counts.

@@ -48,7 +48,7 @@ pub(crate) fn soon() -> Deadline {
 }
 
 pub(crate) fn hello() -> Hello {
-    Hello { channel: Channel::Data, cluster: CLUSTER, from: None, target: Some(NODE), level: FeatureLevel::NEWEST }
+    Hello { channel: Channel::Data, cluster: CLUSTER, from: None, target: Some(NODE), level: FeatureLevel::CURRENT }
 }
 
 pub(crate) fn number(bytes: &[u8]) -> u64 {

@@ -87,7 +87,7 @@ pub(in crate::commands) fn troubles(status: &Status) -> Vec<String> {
                 .to_owned(),
         );
     }
-    if status.feature_level < FeatureLevel::NEWEST.0 {
+    if status.feature_level < FeatureLevel::CURRENT.0 {
         lines.push("upgrade not finished: until all nodes run this release, they work as the one before".to_owned());
     }
     if !status.plan.absent.is_empty() {

@@ -131,7 +131,7 @@ impl Authority {
         let index = core.last_index;
         let outcome = core.apply(index, &Proposal { request: RequestId::default(), command });
         // All nodes are of this release.
-        Arc::make_mut(&mut core.state).level = FeatureLevel::NEWEST;
+        Arc::make_mut(&mut core.state).level = FeatureLevel::CURRENT;
         self.publish(&mut core);
         outcome
     }

@@ -71,7 +71,7 @@ pub(crate) fn answers(input: &[u8]) {
                 cluster: ClusterId(0),
                 from: None,
                 target: None,
-                level: FeatureLevel::NEWEST,
+                level: FeatureLevel::CURRENT,
             };
             let caller =
                 Caller::new(CallerOptions::new("anywhere", hello), Arc::new(Says { said, kept: Mutex::default() }));

@@ -240,7 +240,7 @@ fn cluster_state(input: &[u8]) {
     // What routers and nodes get it in.
     drop(wire::decode::<wire::WatchReply>(input));
     let Ok(state) = ClusterState::from_bytes(input) else { return };
-    let written = state.to_bytes_for(FeatureLevel::NEWEST).expect("what was read can be written");
+    let written = state.to_bytes_for(FeatureLevel::CURRENT).expect("what was read can be written");
     let again = ClusterState::from_bytes(&written).expect("what was written can be read");
     assert_eq!(again, state);
     if state.range_bits > 0 {

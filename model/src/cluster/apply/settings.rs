@@ -21,7 +21,7 @@ impl ClusterState {
         settings.check().map_err(Rejection::BadSettings)?;
         // The last release does not know this bound.
         let is_more = settings.replication_factor > self.settings.replication_factor;
-        if is_more && self.level > FeatureLevel::FIRST {
+        if is_more && self.level > FeatureLevel::V0 {
             check_plan(self.ranges.len(), settings.replication_factor).map_err(Rejection::BadSettings)?;
         }
         if settings.replication_factor != self.settings.replication_factor {

@@ -53,7 +53,7 @@ impl ClusterState {
     /// This state as bytes that a program of `level` reads. What such a program does not know is left out.
     pub fn to_bytes_for(&self, level: FeatureLevel) -> Result<Vec<u8>, FormatFault> {
         let bytes = match level {
-            FeatureLevel::FIRST => postcard::to_extend(&v2::ClusterState::from(self.clone()), vec![v2::VERSION]),
+            FeatureLevel::V0 => postcard::to_extend(&v2::ClusterState::from(self.clone()), vec![v2::VERSION]),
             _ => postcard::to_extend(self, vec![FORMAT_VERSION]),
         };
         bytes.map_err(FormatFault::Unwritable)

@@ -116,7 +116,7 @@ fn sample_v1() -> ClusterState {
 /// What was new with version 3, on top of [`sample_v2`].
 fn sample() -> ClusterState {
     let mut state = sample_v2();
-    state.level = FeatureLevel::SECOND;
+    state.level = FeatureLevel::V1;
     let keys = vec![ValueKey { id: "k".into(), mark: 7 }];
     state.value_keys.insert(NodeId(1), ValueKeys { boot: 3, keys });
     state.answered.push_back((RequestId { proposer: 7, n: 1 }, Err(Rejection::NeedsUpgrade)));

@@ -101,20 +101,20 @@ fn commands_of_the_first_level_keep_their_bytes() {
     let written: Vec<u8> = first_commands().iter().flat_map(|command| postcard::to_stdvec(command).unwrap()).collect();
     let hex: String = written.iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(hex, GOLDEN, "logs and nodes of the last release hold these bytes: add a command instead");
-    assert!(first_commands().iter().all(|command| command.level() == FeatureLevel::FIRST));
+    assert!(first_commands().iter().all(|command| command.level() == FeatureLevel::V0));
 }
 
 #[test]
 fn the_level_rises_only_while_the_nodes_are_those_that_were_asked() {
     let mut world = World::started(2);
-    world.state.level = FeatureLevel::FIRST;
+    world.state.level = FeatureLevel::V0;
     let nodes = |world: &World| vec![(NodeId(1), world.run_of(1)), (NodeId(2), world.run_of(2))];
     let raise = |level, nodes| Command::RaiseLevel { level: FeatureLevel(level), nodes };
     let before = nodes(&world);
     world.start(2, 2).unwrap();
     assert_eq!(world.apply(raise(1, before)), Ok(Reply::Moved(0)), "one has started again, maybe as an older release");
     assert_eq!(world.apply(raise(1, nodes(&world)[..1].to_vec())), Ok(Reply::Moved(0)), "one was not asked");
-    assert_eq!(world.state.level, FeatureLevel::FIRST);
+    assert_eq!(world.state.level, FeatureLevel::V0);
     assert_eq!(world.apply(raise(1, nodes(&world))), Ok(Reply::Moved(1)));
     assert_eq!(world.apply(raise(0, nodes(&world))), Ok(Reply::Moved(0)), "it never falls");
     assert_eq!(world.state.level, FeatureLevel(1));
@@ -123,7 +123,7 @@ fn the_level_rises_only_while_the_nodes_are_those_that_were_asked() {
 #[test]
 fn members_stay_while_they_are_away_once_all_nodes_can_read_how_one_is_excluded() {
     let mut state = ClusterState::default();
-    for (level, keeps) in [(FeatureLevel::FIRST, false), (FeatureLevel::SECOND, false), (FeatureLevel::NEWEST, true)] {
+    for (level, keeps) in [(FeatureLevel::V0, false), (FeatureLevel::V1, false), (FeatureLevel::V2, true)] {
         state.level = level;
         assert_eq!(state.keeps_members(), keeps, "{level:?}");
     }
@@ -135,9 +135,9 @@ fn a_policy_that_the_last_release_does_not_know_waits_for_all_nodes() {
     let mut world = World::started(1);
     let config = CacheConfig { strategy: Strategy::Gdsf, ..CacheConfig::default() };
     let command = Command::PutConfig { namespace: world.default_namespace(), config };
-    world.state.level = FeatureLevel::SECOND;
+    world.state.level = FeatureLevel::V1;
     assert!(matches!(world.refused(command.clone()), Rejection::BadConfig(_)));
-    world.state.level = FeatureLevel::NEWEST;
+    world.state.level = FeatureLevel::V2;
     assert!(world.apply(command).is_ok());
 }
 
@@ -157,12 +157,12 @@ fn what_the_last_release_refuses_is_refused_until_all_nodes_are_new() {
         Command::Clear { namespace, backend: database },
         Command::Silence { namespace, backend: database },
     ];
-    world.state.level = FeatureLevel::FIRST;
+    world.state.level = FeatureLevel::V0;
     for command in &new {
         let rejection = world.refused(command.clone());
         assert!(matches!(&rejection, Rejection::BadConfig(_)), "{command:?}: {rejection}");
     }
-    world.state.level = FeatureLevel::NEWEST;
+    world.state.level = FeatureLevel::V2;
     for command in new {
         assert!(world.apply(command.clone()).is_ok(), "{command:?}");
     }

@@ -148,7 +148,7 @@ impl Serving<'_> {
     /// # Errors
     /// A node of the first level would not know what to do with records in two tiers.
     pub(super) async fn check_level(&self, write_path: WritePath) -> Result<(), Fault> {
-        let can_all = |state: &Arc<ClusterState>| state.level >= FeatureLevel::SECOND;
+        let can_all = |state: &Arc<ClusterState>| state.level >= FeatureLevel::V1;
         // Else nobody would look for it after a restart of all nodes.
         let is_noted = !write_path.is_in_tiers()
             || self.request.backend != Backend::Memory

@@ -32,7 +32,7 @@ pub(crate) fn check_write(frame: &Frame<'_>, op: &PointOp<'_>, record: &NewRecor
 
 /// Of a change of members.
 pub(crate) fn check_edit(frame: &Frame<'_>, key: &str, edit: &Edit<'_>) -> Result<(), Fault> {
-    if frame.level < FeatureLevel::NEWEST {
+    if frame.level < FeatureLevel::V2 {
         return Err(Fault::Unsupported(NOT_UPGRADED.into()));
     }
     check_home(frame.info, None, STRUCTURES)?;
@@ -66,13 +66,13 @@ fn check_member(info: &SpaceInfo, member: &Member<'_>) -> Result<(), Fault> {
 /// Of a record that is to be stored where all nodes can do what `level` says.
 fn check_record(key: &str, record: &NewRecord<'_>, level: FeatureLevel) -> Result<(), Fault> {
     // Copies could not read it. What the last release knows is looked at where backends are told.
-    if let Some(own) = record.strategy.filter(|own| own.level() > level.max(FeatureLevel::SECOND)) {
+    if let Some(own) = record.strategy.filter(|own| own.level() > level.max(FeatureLevel::V1)) {
         return Err(Fault::Unsupported(format!("{own} works when all nodes are upgraded")));
     }
-    if !record.data_type.is_json() && level < FeatureLevel::NEWEST {
+    if !record.data_type.is_json() && level < FeatureLevel::V2 {
         return Err(Fault::Unsupported(NOT_UPGRADED.into()));
     }
-    if record.ttl.stale_ms() > 0 && level < FeatureLevel::NEWEST {
+    if record.ttl.stale_ms() > 0 && level < FeatureLevel::V2 {
         return Err(Fault::Unsupported("stale items are kept when all nodes are upgraded".into()));
     }
     let fits = (1..=KEY_BYTES_LIMIT).contains(&key.len())

@@ -92,7 +92,7 @@ impl Registry {
 
     pub(crate) fn empty_view(&self) -> View {
         let (pools, outside) = (vec![self.default_pool.clone()], self.outside.clone());
-        View { index: 0, spaces: Vec::new(), pools, outside, min_in_sync: 1, level: FeatureLevel::FIRST, usual: 0 }
+        View { index: 0, spaces: Vec::new(), pools, outside, min_in_sync: 1, level: FeatureLevel::V0, usual: 0 }
     }
 
     /// No shard holds anything of a retired space any more: its numbers may be used again.

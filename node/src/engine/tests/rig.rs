@@ -106,7 +106,7 @@ pub(super) fn state(range_bits: u8, config: CacheConfig) -> ClusterState {
     state.hash_seed = 42;
     state.range_bits = range_bits;
     state.applied = 10;
-    state.level = FeatureLevel::NEWEST;
+    state.level = FeatureLevel::CURRENT;
     state.nodes.insert(ME, node);
     state.ranges = vec![range; 1 << range_bits];
     for (id, name) in [(DEFAULT, DEFAULT_NAMESPACE), (OTHER, "other")] {

@@ -95,7 +95,7 @@ fn who_is_away_stays_a_member_for_as_long_as_lost_ranges_wait() {
             "not all nodes can read how it would be excluded",
             |world| {
                 world.dies(2, 0);
-                world.state.level = FeatureLevel::SECOND;
+                world.state.level = FeatureLevel::V1;
             },
             &[2],
         ),

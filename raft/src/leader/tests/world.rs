@@ -53,7 +53,7 @@ impl World {
 
     /// All nodes can read how a member that is away is excluded (rule L9).
     pub(super) fn keeps_members(&mut self) {
-        self.state.level = FeatureLevel::NEWEST;
+        self.state.level = FeatureLevel::CURRENT;
     }
 
     /// The node does not renew, but its lease may run.

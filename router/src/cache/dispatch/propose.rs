@@ -55,7 +55,7 @@ impl Dispatcher {
             }
             // Nodes of the first level know no audit log, and could not read who gave the command. Those of a new cluster are only
             // about to say what they can do.
-            let is_mixed = !candidates.is_empty() && view.state.level < FeatureLevel::SECOND;
+            let is_mixed = !candidates.is_empty() && view.state.level < FeatureLevel::V1;
             if is_mixed
                 && patience.has_passed()
                 && let Command::Audited { command, .. } = proposal.command

@@ -131,7 +131,7 @@ impl Dispatcher {
         keys_max: usize,
         deadline: Deadline,
     ) -> Result<FirstKeys, Failure> {
-        if self.view.load().state.level < FeatureLevel::NEWEST {
+        if self.view.load().state.level < FeatureLevel::V2 {
             let fault = Fault::Unsupported("items can be found by tag when all nodes are upgraded".into());
             return Err(Failure::not_applied(Reason::Refused(fault)));
         }

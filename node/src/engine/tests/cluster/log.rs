@@ -28,7 +28,7 @@ impl Log {
     /// A cluster of started nodes, a plan in which every range has `copies`, and a second namespace.
     pub(super) fn new(config: CacheConfig, copies: usize, has_own: bool, range_bits: u8) -> Self {
         let mut first = ClusterState::default();
-        first.level = FeatureLevel::NEWEST;
+        first.level = FeatureLevel::CURRENT;
         let mut log = Self { states: vec![Arc::new(first)], range_bits };
         let seeds =
             (0..NODES).map(|at| Seed { id: id(at), birth: at as u64 + 1, addresses: Addresses::default() }).collect();

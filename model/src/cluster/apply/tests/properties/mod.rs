@@ -162,7 +162,7 @@ proptest! {
             let _ = replica.apply(*index, proposal);
         }
         prop_assert_eq!(&last.unwrap_or_else(|| replica.clone()), &replica);
-        prop_assert_eq!(ClusterState::from_bytes(&replica.to_bytes_for(FeatureLevel::NEWEST).unwrap()), Ok(replica));
+        prop_assert_eq!(ClusterState::from_bytes(&replica.to_bytes_for(FeatureLevel::CURRENT).unwrap()), Ok(replica));
     }
 
     #[test]
