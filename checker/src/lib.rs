@@ -18,7 +18,7 @@
 //! pauses` follow rule L9, all others L7, as the data plane does beside older releases and with nodes that were away for too long.
 //!
 //! Deliberately absent: time (a lease ends when the adversary says so), liveness but for the dead ends of rule L9, expiry,
-//! backends, batches. `docs/correctness.md` has the rules, and what goes wrong without each.
+//! backends, batches. `docs/correctness.md` has the rules, and `checker/README.md` what goes wrong without each.
 //!
 //! Reading order: `model` → `state` (`range`, `node`, `primary`, `message`, `leader`) → `steps` → `observe` →
 //! `explore`.

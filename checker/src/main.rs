@@ -21,7 +21,7 @@ const USAGE: &str = "usage: ringhold-checker COMMAND
   harmless          every change that breaks nothing, in a scenario that would show it
   trace MUTATION    the counterexample, step by step
   matrix MUTATION   the mutation in every scenario of moderate size
-  markdown          the table of docs/correctness.md";
+  markdown          the table of checker/README.md";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

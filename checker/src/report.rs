@@ -92,7 +92,7 @@ pub fn run(
     results.into_inner().expect("no worker panicked")
 }
 
-/// The table of `docs/correctness.md`: every rule, what goes wrong without it, and how soon.
+/// The table of `checker/README.md`: every rule, what goes wrong without it, and how soon.
 pub fn markdown(results: &[(Job, Exploration)]) -> String {
     let mut table = String::from(
         "| rule | mutation | done wrong | scenario | depth | what goes wrong |\n|---|---|---|---|--:|---|\n",

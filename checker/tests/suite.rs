@@ -87,9 +87,9 @@ fn every_broken_rule_is_caught_and_the_documentation_says_how_soon() {
     }
     let results = run(&jobs);
     assert_satisfied(&results);
-    let documented = include_str!("../../docs/correctness.md");
+    let documented = include_str!("../README.md");
     for row in report::markdown(&results).lines() {
-        assert!(documented.contains(row), "docs/correctness.md lacks this row of `ringhold-checker markdown`:\n{row}");
+        assert!(documented.contains(row), "checker/README.md lacks this row of `ringhold-checker markdown`:\n{row}");
     }
 }
 
@@ -97,9 +97,9 @@ fn every_broken_rule_is_caught_and_the_documentation_says_how_soon() {
 fn what_the_documentation_calls_harmless_is() {
     let jobs: Vec<_> = Mutation::HARMLESS.iter().copied().map(Job::breaking).collect();
     assert_satisfied(&run(&jobs));
-    let documented = include_str!("../../docs/correctness.md");
+    let documented = include_str!("../README.md");
     for mutation in Mutation::HARMLESS {
-        assert!(documented.contains(&format!("`{mutation:?}`")), "docs/correctness.md does not name {mutation:?}");
+        assert!(documented.contains(&format!("`{mutation:?}`")), "checker/README.md does not name {mutation:?}");
     }
 }
 

@@ -49,7 +49,7 @@ pub(crate) fn scenario(seed: u64, named: &str) -> Scenario {
     scenario
 }
 
-/// The table of `docs/correctness.md`: what is switched off, and the trouble in which it is found.
+/// The table of `checker/README.md`: what is switched off, and the trouble in which it is found.
 pub(crate) fn markdown() -> String {
     let row = |point: FailPoint| {
         let ((rule, wrong), scenario) = (point.about(), of(0, point));

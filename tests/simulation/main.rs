@@ -143,11 +143,11 @@ fn each_broken_rule_is_found() {
 
 #[test]
 fn the_documentation_says_in_which_trouble_each_broken_rule_is_found() {
-    let documented = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/correctness.md"));
+    let documented = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/checker/README.md"));
     let documented = documented.expect("the documentation is there");
     let table = broken::markdown();
     let missing: Vec<&str> = table.lines().filter(|row| !documented.contains(row)).collect();
-    assert!(missing.is_empty(), "docs/correctness.md lacks these rows:\n{}", missing.join("\n"));
+    assert!(missing.is_empty(), "checker/README.md lacks these rows:\n{}", missing.join("\n"));
 }
 
 /// What other tests start as a process of its own.
