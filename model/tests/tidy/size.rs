@@ -5,7 +5,7 @@ use std::{env, fs, path::PathBuf};
 use super::{files::files, root};
 
 /// Not of the product: the model checker and the benchmarks.
-const BESIDE: [&str; 3] = ["checker", "bench", "benches"];
+const BESIDE: [&str; 2] = ["checker", "benches"];
 
 /// `RINGHOLD_TREE` names another checkout.
 #[test]

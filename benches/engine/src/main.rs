@@ -1,14 +1,16 @@
 //! Measures the engine beside other caches and writes the table of `docs/benchmarks.md`.
 //!
-//! `cargo run --release --manifest-path bench/Cargo.toml -- docs/benchmarks.md` replaces what is between the file's markers;
-//! without a file the table is printed. `--only NAME` measures one cache, `--row TEXT` the rows that begin so, `--runs N` so many times
-//! (5). `--background` measures what expiry and scans of a million items do to reads beside them instead, `--roles N` how long it takes
-//! to act by new roles and strategies with so many items, `--structures` what one member costs of few and of many.
+//! `cargo run --release --manifest-path benches/engine/Cargo.toml -- docs/benchmarks.md` replaces the table between that file's markers;
+//! without a file, the table is printed. `--only NAME` measures one cache, `--row TEXT` only the rows that begin with that text, and
+//! `--runs N` sets the number of runs (5).
+//!
+//! Three options measure something else instead: `--background` how expiry and scans of a million items slow down reads, `--roles N` how
+//! long a change of roles or strategy takes with N items, and `--structures` the cost of one member in small and large structures.
 
 mod background;
 mod caches;
 mod keys;
-#[path = "../../src/memory.rs"]
+#[path = "../../../src/memory.rs"]
 mod memory;
 mod ringhold;
 mod roles;
