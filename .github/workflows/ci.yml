@@ -1,0 +1,34 @@
+# Runs .ci/run, which defines every check. Change the checks there, not here.
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade test builds the previous release from the history.
+          fetch-depth: 0
+          persist-credentials: false
+
+      # .ci/run needs root on Debian. The container is privileged because the tests start a Docker daemon of their own, whose storage
+      # must be a volume.
+      - name: Run .ci/run on Debian
+        run: |
+          docker run --rm --init --privileged --volume "$PWD:/src" --volume /var/lib/docker --workdir /src rust:1.94-bookworm bash -c '
+            git config --global --add safe.directory /src &&
+            rustup component add clippy rustfmt &&
+            .ci/run'
