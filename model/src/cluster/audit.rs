@@ -90,7 +90,7 @@ impl PlainCommand {
     }
 
     /// The command.
-    pub fn get(&self) -> &Command {
+    pub const fn get(&self) -> &Command {
         &self.0
     }
 

@@ -269,6 +269,17 @@ pub enum Command {
         /// Which.
         changes: Vec<Change>,
     },
+    /// Sets a namespace's quota and its reservation in one step. [`Command::SetQuota`] leaves the reservation unchanged.
+    SetQuotaAndReservation {
+        /// The namespace.
+        namespace: NamespaceId,
+        /// All of its limits.
+        quota: Quota,
+        /// Reserved bytes; 0 removes the figure, `None` keeps it.
+        reserved_memory: Option<u64>,
+        /// Reserved items; 0 removes the figure, `None` keeps it.
+        reserved_items: Option<u64>,
+    },
 }
 
 /// What the rule book answers to a command that it applied.

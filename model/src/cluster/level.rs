@@ -10,8 +10,8 @@
 //!   ([`Command::is_refused_below_its_level`]).
 //! - **Types inside commands never change**, because a log outlives releases; a golden test keeps their bytes. What needs one more field is
 //!   another command, or another variant.
-//! - **A new field of the state** needs its default in `format/v2.rs` and new golden bytes of version 3. Snapshots, and states for routers of
-//!   the last release, are written without it until the level rises. A *type* of the state that changes is copied to `v2.rs` as it was.
+//! - **A new field of the state** needs a new format version with golden bytes of its own. Snapshots are written without it until the level
+//!   rises, and states for older routers always. A *type* of the state that changes is copied to the older format's file as it was.
 //! - **A message to a node** may have new variants and forms only when the level of the view allows it. An **answer** has the form that was
 //!   asked for; where that does not say it, `call.hello.level` tells what the caller can do. A message whose fields change gets a new
 //!   [`Method`](crate::wire::Method); the old one stays for a release.
@@ -108,7 +108,13 @@ impl Command {
             | Self::CancelMoves
             | Self::EndSilence { .. } => FeatureLevel::V0,
             Self::Access(command) => command.level(),
-            Self::NoteValueKeys { .. } | Self::SetQuota { .. } | Self::Audited { .. } => FeatureLevel::V1,
+            Self::NoteValueKeys { .. } | Self::SetQuota { .. } => FeatureLevel::V1,
+            // A node that cannot read the inner command cannot read the entry.
+            Self::Audited { command, .. } => match command.get() {
+                Self::SetQuotaAndReservation { .. } => FeatureLevel::V3,
+                _ => FeatureLevel::V1,
+            },
+            Self::SetQuotaAndReservation { .. } => FeatureLevel::V3,
             Self::Exclude { .. } => FeatureLevel::V2,
             // Proposed only when all nodes can read it.
             Self::RaiseLevel { .. } => FeatureLevel::V0,

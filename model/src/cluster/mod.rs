@@ -13,6 +13,7 @@ mod level;
 mod moves;
 mod proposer;
 mod quota;
+mod reservation;
 mod state;
 mod step;
 mod target;
@@ -32,6 +33,7 @@ pub use command::{Command, Outcome, Proposal, Rejection, Reply, RequestId, Seed}
 pub use format::{FORMAT_VERSION, FormatFault};
 pub use moves::PlannedMove;
 pub use quota::Quota;
+pub use reservation::{Overbooking, Reservation};
 pub use state::{
     Addresses, ClusterState, ConfigRecord, Member, Namespace, Node, NodeState, Plan, RangeRecord, Settings,
     SettingsPatch,

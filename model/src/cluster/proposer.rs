@@ -33,6 +33,7 @@ impl Command {
             | Self::CancelMoves
             | Self::EndSilence { .. }
             | Self::SetQuota { .. }
+            | Self::SetQuotaAndReservation { .. }
             | Self::Access(_) => false,
             Self::Audited { command, .. } => command.get().is_for_nodes(),
         }

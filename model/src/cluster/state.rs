@@ -9,6 +9,7 @@ use super::{
     audit::AuditLog,
     command::{Outcome, RequestId},
     quota::Quota,
+    reservation::Reservation,
     value_keys::ValueKeys,
 };
 use crate::{
@@ -223,6 +224,8 @@ pub struct ClusterState {
     pub(super) answered: VecDeque<(RequestId, Outcome)>,
     /// What nodes encrypt values with, as their last processes said; those without keys say nothing.
     pub value_keys: BTreeMap<NodeId, ValueKeys>,
+    /// The reservations of the namespaces that have one. Format 3 ends before this field.
+    pub reservations: BTreeMap<NamespaceId, Reservation>,
 }
 
 /// At most 16, zero before a cluster is formed: what is read may be damaged, and hashes are shifted by it.
@@ -288,6 +291,7 @@ impl ClusterState {
             audit: AuditLog::default(),
             answered: VecDeque::new(),
             value_keys: self.value_keys.clone(),
+            reservations: self.reservations.clone(),
         }
     }
 

@@ -8,7 +8,7 @@ use crate::{
         state::{ClusterState, NodeState},
     },
     config::Backend,
-    ids::{KeyId, NamespaceId, NodeId},
+    ids::{FeatureLevel, KeyId, NamespaceId, NodeId},
 };
 
 /// Field by field what a command may change.
@@ -54,7 +54,9 @@ impl Subject {
             Command::PutConfig { namespace, config } => Self::Config(*namespace, config.backend),
             Command::PatchConfig { namespace, backend, .. } => Self::Config(*namespace, *backend),
             Command::Clear { namespace, backend } => Self::Space(*namespace, *backend),
-            Command::RemoveNamespace { namespace } | Command::SetQuota { namespace, .. } => Self::Namespace(*namespace),
+            Command::RemoveNamespace { namespace }
+            | Command::SetQuota { namespace, .. }
+            | Command::SetQuotaAndReservation { namespace, .. } => Self::Namespace(*namespace),
             Command::Access(
                 AccessCommand::Put { id, .. }
                 | AccessCommand::PutLimited { id, .. }
@@ -99,7 +101,7 @@ fn action(command: &Command) -> &'static str {
         Command::PatchConfig { .. } => "config.change",
         Command::Clear { .. } => "namespace.clear",
         Command::RemoveNamespace { .. } => "namespace.remove",
-        Command::SetQuota { .. } => "quota.set",
+        Command::SetQuota { .. } | Command::SetQuotaAndReservation { .. } => "quota.set",
         Command::Access(AccessCommand::Put { .. } | AccessCommand::PutLimited { .. }) => "key.create",
         Command::Access(AccessCommand::Rotate { .. }) => "key.rotate",
         Command::Access(AccessCommand::Revoke { .. }) => "key.revoke",
@@ -129,15 +131,22 @@ fn config_fields(state: &ClusterState, namespace: NamespaceId, backend: Backend)
     ]
 }
 
-fn namespace_fields(state: &ClusterState, namespace: NamespaceId) -> Fields {
-    let Some(namespace) = state.namespaces.get(&namespace) else { return Vec::new() };
+fn namespace_fields(state: &ClusterState, id: NamespaceId) -> Fields {
+    let Some(namespace) = state.namespaces.get(&id) else { return Vec::new() };
     let quota = namespace.quota;
-    vec![
+    let mut fields = vec![
         ("max_memory", quota.max_memory.to_string()),
         ("max_items", quota.max_items.to_string()),
         ("max_operations_per_second", quota.max_operations_per_second.to_string()),
         ("max_value_size", quota.max_value_size.to_string()),
-    ]
+    ];
+    // Below this level, nodes of earlier releases apply the same log and must write the same audit entries.
+    if state.level >= FeatureLevel::V3 {
+        let reservation = state.reservations.get(&id).copied().unwrap_or_default();
+        fields.push(("reserved_memory", reservation.memory.to_string()));
+        fields.push(("reserved_items", reservation.items.to_string()));
+    }
+    fields
 }
 
 fn key_fields(state: &ClusterState, id: KeyId) -> Fields {

@@ -27,7 +27,7 @@ impl ClusterState {
         check_config(config).map_err(Rejection::BadConfig)?;
         self.check_encryption(namespace, config)?;
         let record = ConfigRecord { config: config.clone(), version: index };
-        self.configs.insert((namespace, config.backend), record);
+        self.store_config(namespace, record)?;
         Ok(Reply::Config(config.clone(), index))
     }
 
@@ -51,7 +51,7 @@ impl ClusterState {
         if patch.is_empty() {
             return Ok(Reply::Config(config, version));
         }
-        self.configs.insert((namespace, backend), ConfigRecord { config: patched.clone(), version: index });
+        self.store_config(namespace, ConfigRecord { config: patched.clone(), version: index })?;
         Ok(Reply::Config(patched, index))
     }
 

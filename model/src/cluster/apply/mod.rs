@@ -20,6 +20,7 @@ mod namespaces;
 mod nodes;
 mod plan;
 mod ranges;
+mod reservations;
 mod roles;
 mod settings;
 
@@ -96,6 +97,9 @@ impl ClusterState {
             Command::NoteValueKeys { node, birth, keys } => self.note_value_keys(*node, *birth, keys),
             Command::RaiseLevel { level, nodes } => Ok(self.raise_level(*level, nodes)),
             Command::SetQuota { namespace, quota } => self.set_quota(*namespace, *quota),
+            Command::SetQuotaAndReservation { namespace, quota, reserved_memory, reserved_items } => {
+                self.set_quota_and_reservation(*namespace, *quota, *reserved_memory, *reserved_items)
+            }
             Command::Audited { caller, command } => self.audited(index, caller, command.get()),
         }
     }

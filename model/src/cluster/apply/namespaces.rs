@@ -33,6 +33,7 @@ impl ClusterState {
             Some(namespace) if namespace.name == DEFAULT_NAMESPACE => Err(Rejection::DefaultNamespace),
             Some(_) => {
                 self.namespaces.remove(&id);
+                self.reservations.remove(&id);
                 self.configs.retain(|(namespace, _), _| *namespace != id);
                 Ok(Reply::Done)
             }

@@ -6,6 +6,7 @@
 mod saved;
 mod v1;
 pub(crate) mod v2;
+mod v3;
 
 use serde::de::DeserializeOwned;
 use thiserror::Error;
@@ -13,8 +14,8 @@ use thiserror::Error;
 use super::state::ClusterState;
 use crate::ids::FeatureLevel;
 
-/// The version that this program writes.
-pub const FORMAT_VERSION: u8 = 3;
+/// The newest version that this program writes.
+pub const FORMAT_VERSION: u8 = 4;
 
 /// Why bytes are not a state.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -54,6 +55,7 @@ impl ClusterState {
     pub fn to_bytes_for(&self, level: FeatureLevel) -> Result<Vec<u8>, FormatFault> {
         let bytes = match level {
             FeatureLevel::V0 => postcard::to_extend(&v2::ClusterState::from(self.clone()), vec![v2::VERSION]),
+            FeatureLevel::V1 | FeatureLevel::V2 => v3::encode(self),
             _ => postcard::to_extend(self, vec![FORMAT_VERSION]),
         };
         bytes.map_err(FormatFault::Unwritable)
@@ -64,6 +66,7 @@ impl ClusterState {
         match bytes.split_first() {
             None => Err(FormatFault::Empty),
             Some((&FORMAT_VERSION, body)) => whole(body),
+            Some((&v3::VERSION, body)) => whole(&v3::upgrade(body)),
             Some((&v2::VERSION, body)) => whole::<v2::ClusterState>(body).map(Self::from),
             Some((&v1::VERSION, body)) => whole::<v1::ClusterState>(body).map(Self::from),
             Some((&found, _)) => Err(FormatFault::UnknownVersion { found }),

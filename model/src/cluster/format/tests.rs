@@ -2,8 +2,8 @@ use super::*;
 use crate::{
     cluster::{
         AccessCommand, AccessKey, AccessRejection, Addresses, Caller, Change, Command, KeySecret, Member, Move,
-        NodeState, Outcome, Proposal, Quota, Rejection, Reply, RequestId, Scopes, SecretHash, Seed, Settings,
-        SettingsPatch, ValueKey, ValueKeys,
+        NodeState, Outcome, Proposal, Quota, Rejection, Reply, RequestId, Reservation, Scopes, SecretHash, Seed,
+        Settings, SettingsPatch, ValueKey, ValueKeys,
     },
     config::{Backend, CacheConfig, ConfigPatch},
     ids::{ClusterId, Epoch, FeatureLevel, Generation, Incarnation, KeyId, MembershipId, NamespaceId, NodeId, RangeId},
@@ -277,6 +277,24 @@ fn bytes_of_the_second_format_stay_readable_and_are_written_until_all_nodes_read
 fn bytes_of_the_third_format_stay_readable_and_are_still_written() {
     assert_eq!(hex(&sample().to_bytes().unwrap()), GOLDEN_V3, "a format that was released needs a new version");
     assert_eq!(ClusterState::from_bytes(&unhex(GOLDEN_V3)), Ok(sample()));
+}
+
+#[test]
+fn the_fourth_format_is_written_at_level_three_and_older_programs_still_get_the_third() {
+    let mut state = sample();
+    state.reservations.insert(NamespaceId(6), Reservation { memory: 300, items: 5 });
+    for level in [FeatureLevel::V1, FeatureLevel::V2] {
+        assert_eq!(hex(&state.to_bytes_for(level).unwrap()), GOLDEN_V3, "{level}");
+    }
+    let golden = format!("04{}0106ac0205", &GOLDEN_V3[2..]);
+    assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V3).unwrap()), golden);
+    assert_eq!(ClusterState::from_bytes(&unhex(&golden)).as_ref(), Ok(&state));
+    for (level, version) in [(FeatureLevel::V2, 3), (FeatureLevel::V3, 4)] {
+        state.level = level;
+        assert_eq!(state.to_bytes().unwrap()[0], version);
+    }
+    let restored = ClusterState::from_saved(&state.to_saved().unwrap()).unwrap();
+    assert_eq!(restored.reservations, state.reservations, "a backup keeps them");
 }
 
 #[test]

@@ -9,4 +9,5 @@ mod nodes;
 mod plan;
 mod properties;
 mod ranges;
+mod reservations;
 mod settings;

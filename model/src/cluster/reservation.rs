@@ -1,0 +1,78 @@
+//! Reservations: the part of a namespace that the writes of other namespaces do not evict.
+//!
+//! A reservation is a figure for the whole cluster, without replicas, like a quota. Limits belong to single nodes and count replicas. This
+//! module converts the one into the other, to decide whether the reservations fit.
+
+use std::{collections::BTreeMap, fmt};
+
+use serde::{Deserialize, Serialize};
+
+use super::state::ClusterState;
+use crate::{config::Backend, ids::NodeId, key::DEFAULT_NAMESPACE};
+
+/// The reservation of one namespace on the backend `memory`, in the whole cluster and without replicas.
+///
+/// A figure of 0 is not set. A namespace is protected while it is within every figure that is set.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reservation {
+    /// Bytes charged to the namespace's items.
+    pub memory: u64,
+    /// Number of items.
+    pub items: u64,
+}
+
+/// The reservations need more than half of a node's limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Overbooking {
+    /// The name of the limit in the configuration: `max_memory` or `max_items`.
+    pub limit: &'static str,
+    /// The sum of all reservations.
+    pub reserved: u64,
+    /// The largest sum that fits.
+    pub available: u64,
+}
+
+impl ClusterState {
+    /// The limits under which the reservations do not fit on the nodes of the current plan; empty if they fit.
+    pub fn overbookings(&self) -> Vec<Overbooking> {
+        if self.reservations.is_empty() {
+            return Vec::new();
+        }
+        let Some(default) = self.namespace_id(DEFAULT_NAMESPACE) else { return Vec::new() };
+        let (limits, _) = self.config_of(default, Backend::Memory);
+        let (part, whole) = self.fullest_node();
+        let check = |limit, max: u64, figure: fn(&Reservation) -> u64| {
+            let reserved = self.reservations.values().map(figure).fold(0, u64::saturating_add);
+            let available = u64::try_from(u128::from(max) * whole / (2 * part)).unwrap_or(u64::MAX);
+            (max != 0 && reserved > available).then_some(Overbooking { limit, reserved, available })
+        };
+        let memory = check("max_memory", limits.max_memory, |reservation| reservation.memory);
+        let items = check("max_items", limits.max_items, |reservation| reservation.items);
+        memory.into_iter().chain(items).collect()
+    }
+
+    /// The fraction of all keys that the plan puts on its fullest node, replicas included. Without a plan it is 1.
+    fn fullest_node(&self) -> (u128, u128) {
+        let mut ranges = BTreeMap::<NodeId, u128>::new();
+        for owner in self.plan.iter().flat_map(|plan| plan.owners.iter().flatten()) {
+            *ranges.entry(*owner).or_default() += 1;
+        }
+        let Some(&most) = ranges.values().max() else { return (1, 1) };
+        let (replicas, nodes, all) = (ranges.values().sum::<u128>(), ranges.len() as u128, self.ranges.len() as u128);
+        // Ranges seldom divide evenly among equal nodes. Within 3 %, which the nodes' slack covers, the average counts: it gives operators
+        // the round figure that they expect.
+        if most <= replicas.div_ceil(nodes) + replicas / nodes / 32 { (replicas, nodes * all) } else { (most, all) }
+    }
+}
+
+impl fmt::Display for Overbooking {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { limit, reserved, available } = self;
+        let field = limit.replace("max_", "reserved_");
+        write!(
+            f,
+            "the reservations add up to {reserved} {field}, but only {available} fit into half of each node's {limit}, \
+             replicas included; lower a reservation, raise {limit} or add nodes"
+        )
+    }
+}
