@@ -15,6 +15,14 @@ impl Shard {
             || (block.is_cached() && self.location_of(slot).is_some_and(|location| shared.local.is_unwritten(location)))
     }
 
+    /// Evicts a listed record, and tells its policy.
+    pub(crate) fn evict_listed(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
+        let slot = self.slots.get(at);
+        let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
+        self.lists.evict(&self.slots, space.pool_of(slot), at);
+        self.give_way(shared, at, cause, now_ms)
+    }
+
     /// Makes room by the record that is to go first: one in two tiers leaves memory, any other goes. Returns bytes to be dropped after
     /// unlocking.
     pub(crate) fn give_way(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {

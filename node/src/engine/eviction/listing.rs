@@ -47,13 +47,15 @@ impl Shard {
         if self.parts[part].range.is_wiping() {
             return 0;
         }
-        self.parts[part].is_listed = is_listed;
         let slots = self.slots_of(shared, part);
         let records = slots.len() as u64;
+        // In this order, a reservation's share is never smaller than the listed records call for.
         if is_listed {
-            self.list(shared, slots)
+            self.set_listed(shared, part, true);
+            self.list(shared, slots);
         } else {
-            self.unlist(shared, &slots)
+            self.unlist(shared, &slots);
+            self.set_listed(shared, part, false);
         }
         records
     }

@@ -9,12 +9,14 @@
 pub(super) mod cause;
 pub(super) mod give_way;
 pub(super) mod listing;
+pub(super) mod reserved;
 pub(super) mod room;
+pub(super) mod structures;
 pub(super) mod switch;
 pub(super) mod victim;
 
 pub(crate) use self::{
     cause::Cause,
     room::Short,
-    victim::{compares, most_over_its_share},
+    victim::{compares, in_giving_order, most_over_its_share},
 };

@@ -1,4 +1,4 @@
-//! Making room: reservations, and what is done when there is none. What goes is chosen in `victim`.
+//! Making room: taking it from the budgets, and what is done when there is none. What goes is chosen in `victim`.
 
 use std::sync::Arc;
 
@@ -50,12 +50,20 @@ impl Engine {
                 return Err(Fault::TooLarge { bytes: charge, max });
             }
         }
+        // Reservations take little more than half, so smaller items always fit beside them.
+        let max = self.shared.total.max_bytes();
+        if pool.is_in_total && max != 0 && charge > max / 3 {
+            let max = max.saturating_sub(self.view.load().protection(&self.shared).bytes_beside(pool));
+            if charge > max {
+                return Err(Fault::TooLarge { bytes: charge, max });
+            }
+        }
         Ok(())
     }
 
     /// Frees what is due, else evicts the one record that goes first on the whole node. No lock is held by the caller. False:
     /// nothing can go. A record with the hash `spare`, which is to be overwritten, does not go while another can.
-    pub(crate) fn make_room(&self, pool: &Pool, short: Short, spare: Option<u64>, now_ms: u64) -> bool {
+    pub(crate) fn make_room(&self, pool: &Arc<Pool>, short: Short, spare: Option<u64>, now_ms: u64) -> bool {
         self.free_some(now_ms) || self.evict(pool, short, spare, now_ms) || self.relist_one()
     }
 
@@ -87,7 +95,7 @@ impl Engine {
     pub(crate) fn evict_for(&self, view: &View, shortage: Shortage, now: Now) -> bool {
         let pool =
             shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend)).map(|info| &info.pool);
-        let (pool, short): (&Pool, _) = pool.map_or((&view.pools[0], Short::Total), |pool| (pool, Short::Pool));
+        let (pool, short) = pool.map_or((&view.pools[0], Short::Total), |pool| (pool, Short::Pool));
         let budget = self.budget(pool, short);
         let mut freed = 0;
         while freed < EVICTIONS_MAX && budget.short(shortage.items, shortage.bytes) != (0, 0) {

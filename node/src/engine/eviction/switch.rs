@@ -205,7 +205,7 @@ impl Target<'_> {
 
 impl Shard {
     /// Gives a space another pool. Its records follow; where they are until then they count, and are evicted, as before. This happens
-    /// once, when a namespace gets a config of its own: those are never taken back.
+    /// once, when a namespace gets a config of its own or a reservation: the pool is never taken back.
     pub(crate) fn change_pool(&mut self, shared: &Shared, info: &SpaceInfo) {
         // Made if need be: a write that planned with the old state would make it in the old pool.
         let space = self.space(shared, info);

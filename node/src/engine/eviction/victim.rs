@@ -3,18 +3,24 @@
 //!
 //! A list's share is the limit divided by the lists that hold anything, by items or by bytes, whichever limit is nearer. All
 //! shares being equal, the list that holds most is the one; the config's own of equals. For a node's total the lists of all
-//! pools are taken together by strategy, in one order where their ranks compare; else the pool that holds most gives.
+//! pools are taken together by strategy, in one order where their ranks compare; else the pool that holds most gives. Pools that a
+//! reservation protects take no part (`reserved`).
 
-use std::borrow::Borrow;
+use std::{
+    borrow::Borrow,
+    cmp::Reverse,
+    slice,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
 
 use parking_lot::MutexGuard;
 use ringhold_model::config::Strategy;
 
-use super::{cause::Cause, room::Short};
+use super::{cause::Cause, room::Short, structures::Candidate};
 use crate::engine::{
-    policy::{KEPT, LISTS, Look, POOL_LISTS, Pool, Rank, UNCACHED, queue_of, rival_of},
+    policy::{KEPT, LISTS, Look, POOL_LISTS, Pool, Rank, UNCACHED, queue_of, queues_of, rival_of},
     records::{Budget, Slot, fetch_lines},
-    table::{Engine, Shard},
+    table::{Engine, Shard, Shared},
 };
 
 /// Records that are looked at for one whose end can be ordered now.
@@ -29,24 +35,28 @@ const HELD_MAX: usize = 1_024;
 
 /// What an eviction is counted as, and its time.
 #[derive(Clone, Copy, Debug)]
-struct Why {
+struct Why<'a> {
     cause: Cause,
     now_ms: u64,
     /// Hash of the record that the room is for.
     spare: Option<u64>,
+    /// The pools in which a substitute for the victim may be found.
+    pools: &'a [Arc<Pool>],
+    /// The structure without a TTL that has been idle longest in these pools, with its pool and shard.
+    idlest: Option<(&'a Pool, usize, Candidate)>,
 }
 
 impl Engine {
     /// Evicts the one record that goes first. False: nothing can go.
-    pub(crate) fn evict(&self, pool: &Pool, short: Short, spare: Option<u64>, now_ms: u64) -> bool {
+    pub(crate) fn evict(&self, pool: &Arc<Pool>, short: Short, spare: Option<u64>, now_ms: u64) -> bool {
         match (short, &pool.budget) {
-            (Short::Pool, Some(own)) => self.evict_from(&[pool], own, spare, now_ms),
-            _ => self.evict_from(&self.view.load().pools, &self.shared.total, spare, now_ms),
+            (Short::Pool, Some(own)) => self.evict_from(slice::from_ref(pool), own, spare, now_ms),
+            _ => self.evict_from(&self.view.load().evictable(&self.shared), &self.shared.total, spare, now_ms),
         }
     }
 
-    fn evict_from<P: Borrow<Pool>>(&self, pools: &[P], budget: &Budget, spare: Option<u64>, now_ms: u64) -> bool {
-        let why = Why { cause: Cause::in_budget(budget), now_ms, spare };
+    fn evict_from(&self, pools: &[Arc<Pool>], budget: &Budget, spare: Option<u64>, now_ms: u64) -> bool {
+        let why = Why { cause: Cause::in_budget(budget), now_ms, spare, pools, idlest: self.idlest_structure(pools) };
         let mut without = [false; POOL_LISTS];
         while let Some(list) = most_over_its_share(pools, budget.is_bound_by_items(), without) {
             if let Some(is_evicted) = self.evict_of(pools, list, why) {
@@ -57,19 +67,28 @@ impl Engine {
         false
     }
 
+    fn idlest_structure<'a>(&self, pools: &'a [Arc<Pool>]) -> Option<(&'a Pool, usize, Candidate)> {
+        if !pools.iter().any(|pool| pool.is_open(KEPT)) {
+            return None;
+        }
+        let queue = queues_of(KEPT).start;
+        let (pool, number) = lowest(pools, queue)?;
+        let shard = self.shards[number].lock();
+        Some((pool, number, shard.candidate(shard.lists.first(pool, (KEPT, queue))?)))
+    }
+
     /// Evicts the first record of a list. `None`: there is only the one to spare.
-    fn evict_of<P: Borrow<Pool>>(&self, pools: &[P], list: usize, why: Why) -> Option<bool> {
+    fn evict_of(&self, pools: &[Arc<Pool>], list: usize, why: Why<'_>) -> Option<bool> {
         if compares(pools, list) {
             return self.evict_among(pools, list, why);
         }
-        // The largest gives, unless it holds only the one to spare.
-        let mut by_size: Vec<&Pool> = pools.iter().map(Borrow::borrow).filter(|pool| pool.is_open(list)).collect();
-        by_size.sort_by_key(|pool| pool.items_of(list));
-        by_size.into_iter().rev().find_map(|pool| self.evict_among(&[pool], list, why))
+        in_giving_order(&self.shared, pools, list)
+            .into_iter()
+            .find_map(|pool| self.evict_among(slice::from_ref(pool), list, why))
     }
 
     /// The same, of pools whose ranks compare, or of one.
-    fn evict_among<P: Borrow<Pool>>(&self, pools: &[P], list: usize, why: Why) -> Option<bool> {
+    fn evict_among<P: Borrow<Pool>>(&self, pools: &[P], list: usize, why: Why<'_>) -> Option<bool> {
         let items = |queue| pools.iter().map(|pool| pool.borrow().items(queue)).sum();
         let mut queue = queue_of(list, items);
         for spared in 0..=SPARED_MAX {
@@ -130,7 +149,7 @@ impl Engine {
         uses: u64,
         queue: (usize, usize),
         rival: (usize, usize),
-        why: Why,
+        why: Why<'_>,
     ) -> bool {
         if let Some((other, _)) = pool.lowest(rival.1) {
             let shard = self.shards[other].lock();
@@ -146,7 +165,13 @@ impl Engine {
     }
 
     /// Evicts the first item of a queue whose end can be ordered now. False: there is none.
-    fn give_up(&self, mut shard: MutexGuard<'_, Shard>, pool: &Pool, (list, queue): (usize, usize), why: Why) -> bool {
+    fn give_up(
+        &self,
+        mut shard: MutexGuard<'_, Shard>,
+        pool: &Pool,
+        (list, queue): (usize, usize),
+        why: Why<'_>,
+    ) -> bool {
         // Between the look at the ranks and the lock all may have gone: then there is room.
         let Some(first) = shard.lists.first(pool, (list, queue)) else { return true };
         let after = |at: &u32| shard.lists.after(&shard.slots, pool, *at);
@@ -158,9 +183,17 @@ impl Engine {
         if is_spared(&at) {
             at = victims.next().unwrap_or(at);
         }
-        let Shard { lists, slots, .. } = &mut *shard;
-        lists.evict(slots, pool, at);
-        let block = shard.give_way(&self.shared, at, why.cause, why.now_ms);
+        let hash = shard.slots.get(at).hash;
+        let substitute = shard.substitute(why.pools, at, |other| may_go(shard.slots.get(other)) && !is_spared(&other));
+        if substitute.is_none()
+            && let Some((other, number, _)) = why.idlest.filter(|idlest| idlest.2.replaces(shard.candidate(at)))
+        {
+            drop(shard);
+            let why = Why { pools: &[], idlest: None, ..why };
+            return self.give_up(self.shards[number].lock(), other, (KEPT, queues_of(KEPT).start), why)
+                || self.give_up(self.shard_of(hash).lock(), pool, (list, queue), why);
+        }
+        let block = shard.evict_listed(&self.shared, substitute.unwrap_or(at), why.cause, why.now_ms);
         shard.fetch_victims(pool, (list, queue));
         drop(shard);
         drop(block);
@@ -202,8 +235,8 @@ pub(crate) fn most_over_its_share<P: Borrow<Pool>>(
     // Records without a cached value count no items: none go for them.
     let gives = |list: &usize| !without[*list] && (!by_items || *list != UNCACHED);
     let is_open = |list: &usize| pools.iter().any(|pool| pool.borrow().is_open(*list));
-    let mut open = (0..KEPT).filter(gives).filter(is_open);
-    let Some(first) = open.next() else { return Some(KEPT).filter(gives).filter(is_open) };
+    let mut open = (0..POOL_LISTS).filter(gives).filter(is_open);
+    let first = open.next()?;
     let Some(second) = open.next() else { return Some(first) };
     let held = |list: usize| -> u64 { pools.iter().map(|pool| holds(pool.borrow(), list, by_items)).sum() };
     let own = pools.first().map_or(0, |pool| pool.borrow().list());
@@ -211,8 +244,30 @@ pub(crate) fn most_over_its_share<P: Borrow<Pool>>(
         .into_iter()
         .chain(open)
         .map(|list| (held(list), list == own, list))
-        .max_by_key(|(held, is_own, list)| (*held, *is_own, std::cmp::Reverse(*list)))
+        .max_by_key(|(held, is_own, list)| (*held, *is_own, Reverse(*list)))
         .map(|(_, _, list)| list)
+}
+
+/// The pools that hold anything in a list whose ranks do not compare, in the order in which they give up a record: the largest first.
+///
+/// Pools without limits of their own exist only because of reservations, and stand for one shared pool. Among them the first is drawn in
+/// proportion to its size. Otherwise a small pool would keep its records for ever, beyond its reservation and after it ended.
+pub(crate) fn in_giving_order<'a>(shared: &Shared, pools: &'a [Arc<Pool>], list: usize) -> Vec<&'a Arc<Pool>> {
+    let open = pools.iter().rev().filter(|pool| pool.is_open(list));
+    let mut sized: Vec<_> = open.map(|pool| (pool.items_of(list), pool)).collect();
+    sized.sort_by_key(|(items, _)| Reverse(*items));
+    if sized.first().is_some_and(|(_, pool)| !pool.has_own_limits()) {
+        let weight = |(items, pool): &(u64, &Arc<Pool>)| if pool.has_own_limits() { 0 } else { *items };
+        let dice = shared.ticks.load(Relaxed).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let drawn = ((u128::from(dice) * u128::from(sized.iter().map(weight).sum::<u64>())) >> 64) as u64;
+        let mut sum = 0;
+        let at = sized.iter().position(|entry| {
+            sum += weight(entry);
+            drawn < sum
+        });
+        sized[..=at.unwrap_or(0)].rotate_right(1);
+    }
+    sized.into_iter().map(|(_, pool)| pool).collect()
 }
 
 /// True when a list's ranks compare over the pools. Where LFU ages, each pool has an age of its own.

@@ -43,6 +43,7 @@ impl Lists {
         slots.get_mut(at).set_list(list);
         policy.insert(slots, &pool.common, at, tick);
         pool.publish(self.shard, list, policy, |held| held + bytes);
+        pool.count_listed(list, None, Some(bytes));
     }
 
     /// The item was read or is being overwritten.
@@ -84,6 +85,7 @@ impl Lists {
         let policy = self.policy_mut(pool_charge.pool, list);
         if policy.renew(slots, &pool_charge.pool.common, at, tick, is_new) || pool_charge.bytes != was {
             pool_charge.pool.publish(shard, list, policy, |held| held + pool_charge.bytes - was);
+            pool_charge.pool.count_listed(list, Some(was), Some(pool_charge.bytes));
         }
     }
 
@@ -96,6 +98,7 @@ impl Lists {
         policy.remove(slots, &pool.common, at);
         let (is_empty, passes) = (policy.is_empty(), policy.rank(0).major != round);
         pool.publish(shard, list, policy, |held| held - bytes);
+        pool.count_listed(list, Some(bytes), None);
         if passes && LISTS[list].has_hand {
             // Perhaps it was the last one ahead of the hand.
             let round = pool.lowest(queues_of(list).start).map_or(0, |(_, rank)| rank.major);

@@ -93,7 +93,7 @@ const _: () = assert!(LISTS.len() <= LISTS_MAX, "a slot has no room for the numb
 pub(crate) const POOL_LISTS: usize = 10;
 /// That of records without a cached value.
 pub(crate) const UNCACHED: usize = POOL_LISTS - 2;
-/// That of structures without a time to live. They say what belongs together, such as the items of a tag, and go when nothing else can.
+/// That of structures without a time to live. They often index other items, such as those of a tag; see `eviction/structures.rs`.
 pub(crate) const KEPT: usize = POOL_LISTS - 1;
 /// Queues of all lists of a pool.
 pub(crate) const QUEUES: usize = 13;

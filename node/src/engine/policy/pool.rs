@@ -1,13 +1,13 @@
 //! Limits. A *pool* is a set of spaces that share one limit and one order of eviction.
 //!
 //! The default pool's limit (the config of the namespace `default`) bounds everything the node holds; a namespace with a
-//! config of its own has a pool of its own besides. How a limit is kept is in `budget`.
+//! config of its own, or with a reservation, has a pool of its own besides. How a limit is kept is in `budget`.
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
 use ringhold_model::config::{CacheConfig, LfuAging};
 
-use super::{POOL_LISTS, QUEUES, common::Common, list_of, order::Policy, queues_of, rank::Rank};
+use super::{POOL_LISTS, QUEUES, UNCACHED, common::Common, list_of, order::Policy, queues_of, rank::Rank};
 use crate::engine::records::Budget;
 
 /// Spaces with one limit and one order of eviction.
@@ -30,6 +30,19 @@ pub(crate) struct Pool {
     /// states, and then picks a victim that was not the very first.
     firsts: [Box<[First]>; QUEUES],
     shards: Box<[Published]>,
+    /// False for shared pools, and for a pool that exists only because of a reservation. Written when the config changes.
+    has_own_limits: AtomicBool,
+    /// Kept only for the pools of single namespaces in memory. Written under the shards' locks; a reader may see parts of two states.
+    listed: Listed<AtomicU64>,
+}
+
+/// Sums over the records in a pool's lists, which are the records that this node leads.
+#[derive(Debug, Default)]
+pub(crate) struct Listed<T> {
+    pub items: T,
+    pub bytes: T,
+    /// The sum of the squares of the records' charges.
+    pub squared_bytes: T,
 }
 
 /// A published rank.
@@ -69,7 +82,41 @@ impl Pool {
             open: Default::default(),
             firsts: std::array::from_fn(|_| (0..shards).map(none).collect()),
             shards: (0..shards).map(|_| Published::default()).collect(),
+            has_own_limits: AtomicBool::new(false),
+            listed: Listed::default(),
         }
+    }
+
+    /// Applies the limits of a config to a pool that has a budget.
+    pub(crate) fn limit_by(&self, config: &CacheConfig) {
+        self.budget.as_ref().expect("only the default pool has none").limit(config.max_items, config.max_memory);
+        self.has_own_limits.store(true, Relaxed);
+    }
+
+    /// Whether a config limits this pool by itself, rather than only as a part of the node.
+    pub(crate) fn has_own_limits(&self) -> bool {
+        self.has_own_limits.load(Relaxed)
+    }
+
+    /// Counts a change of a record's charge in a list. `None`: the record was not in the list before, or is not afterwards.
+    #[inline]
+    pub(crate) fn count_listed(&self, list: usize, before: Option<u64>, after: Option<u64>) {
+        if self.budget.is_none() || !self.is_in_total {
+            return;
+        }
+        let add = |sum: &AtomicU64, term: fn(u64) -> u64| {
+            sum.fetch_add(after.map_or(0, term).wrapping_sub(before.map_or(0, term)), Relaxed);
+        };
+        if list != UNCACHED {
+            add(&self.listed.items, |_| 1);
+        }
+        add(&self.listed.bytes, |bytes| bytes);
+        add(&self.listed.squared_bytes, |bytes| bytes.wrapping_mul(bytes));
+    }
+
+    pub(crate) fn listed(&self) -> Listed<u64> {
+        let Listed { items, bytes, squared_bytes } = &self.listed;
+        Listed { items: items.load(Relaxed), bytes: bytes.load(Relaxed), squared_bytes: squared_bytes.load(Relaxed) }
     }
 
     /// Takes from the config what concerns the choice of victims.

@@ -246,6 +246,11 @@ impl Slab {
         Self { chunks: Vec::new(), free: NIL, live: 0 }
     }
 
+    /// Number of slots in use.
+    pub(crate) fn len(&self) -> usize {
+        self.live
+    }
+
     /// True when no slot can be added.
     pub(crate) fn is_full(&self) -> bool {
         self.live >= SLOTS_MAX

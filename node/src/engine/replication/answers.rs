@@ -111,11 +111,12 @@ impl Engine {
     /// time, one of the same range goes, which a copy takes in one step with what comes.
     fn make_room_for(&self, sent: &Sent, shortage: Shortage, now: Now) {
         let node = sent.to.member.node;
-        let only =
-            shortage.space.and_then(|(namespace, backend)| Some(self.view.load().space(namespace, backend)?.number));
+        let view = self.view.load_full();
+        let only = shortage.space.and_then(|(namespace, backend)| Some(view.space(namespace, backend)?.number));
+        let protection = view.protection(&self.shared);
         let (items, taken, refusals) = self.with_part(sent.range, |shard, part, _| {
             let part = &shard.parts[part];
-            (part.items(only), part.range.taken(node), part.range.refusals(node))
+            (protection.evictable_items(part, only), part.range.taken(node), part.range.refusals(node))
         });
         let is_sparse = items < elsewhere::RECORDS_MIN && refusals <= elsewhere::REFUSALS_MAX;
         // What it has no room for does not go for itself.

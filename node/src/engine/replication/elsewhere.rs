@@ -10,7 +10,7 @@ use ringhold_model::{NamespaceId, NodeId, RangeId, config::Backend};
 
 use super::shrink::pools_of;
 use crate::engine::{
-    eviction::most_over_its_share,
+    eviction::{Cause, most_over_its_share},
     policy::{POOL_LISTS, Pool},
     records::charge,
     table::{Engine, Now, Shard, Shared, Shortage},
@@ -38,7 +38,7 @@ impl Engine {
     /// Evicts of all that this node leads and a member has what goes first, until what that is short of is covered. `range`: where it is
     /// short of it; the shortage is what is left after the effects of this range. False: nothing makes room there.
     pub(crate) fn make_room_at(&self, member: NodeId, range: Option<RangeId>, shortage: Shortage, now: Now) -> bool {
-        let Some((only, pools)) = self.view.load().pools_short(shortage.space) else { return false };
+        let view = self.view.load_full();
         let given = self.given_back_at(member, range, shortage.space);
         let (mut items, mut bytes) = (shortage.items.saturating_sub(given.0), shortage.bytes.saturating_sub(given.1));
         if (items, bytes) == (0, 0) {
@@ -46,6 +46,8 @@ impl Engine {
         }
         let (mut without, mut evicted) = ([false; POOL_LISTS], 0);
         while (items, bytes) != (0, 0) && evicted < EVICTIONS_MAX {
+            // Asked each time: a namespace may have come within its reservation.
+            let Some((only, pools)) = self.pools_short(&view, shortage.space) else { break };
             let Some(list) = most_over_its_share(&pools, items > 0, without) else { break };
             let wanted = Wanted { member, only, counts_items: bytes == 0 };
             match self.evict_first_at(&wanted, &pools, list, now) {
@@ -83,16 +85,18 @@ impl Engine {
 
     /// Items and bytes of what was evicted; `None`: nothing in the list may go.
     fn evict_first_at(&self, wanted: &Wanted, pools: &[Arc<Pool>], list: usize, now: Now) -> Option<(u64, u64)> {
-        for together in pools_of(pools, list) {
+        for together in pools_of(&self.shared, pools, list) {
             let first = |shard| together.iter().map(|pool| pool.first_rank(shard, list)).min();
             let mut shards: Vec<_> = (0..self.shards.len()).filter_map(|shard| Some((first(shard)?, shard))).collect();
             shards.sort_unstable();
             for (_, number) in shards {
                 let mut shard = self.shards[number].lock();
                 let Some(at) = shard.first_at(&self.shared, wanted, &together, list) else { continue };
+                let at =
+                    shard.substitute(pools, at, |other| shard.may_go_at(&self.shared, wanted, other)).unwrap_or(at);
                 let block = shard.slots.get(at).bytes();
                 let freed = (charge::items(block), (self.shared.charge)(block));
-                let gone = shard.evict_listed(&self.shared, at, now.mono_ms);
+                let gone = shard.evict_listed(&self.shared, at, Cause::Copies, now.mono_ms);
                 drop(shard);
                 drop(gone);
                 return Some(freed);
@@ -105,18 +109,21 @@ impl Engine {
 impl Shard {
     /// The record that goes first of those that a member has.
     fn first_at(&self, shared: &Shared, wanted: &Wanted, pools: &[Arc<Pool>], list: usize) -> Option<u32> {
-        let may_go = |at: u32| {
-            let slot = self.slots.get(at);
-            let range = &self.parts[self.part_index(shared, slot.hash)].range;
-            range.has_taken(wanted.member, slot.bytes().version().seq)
-                && self.may_remove(shared, slot.hash)
-                && wanted.only.is_none_or(|only| only == slot.space)
-                && !(wanted.counts_items && charge::items(slot.bytes()) == 0)
-                && !self.is_stale(slot)
-                && !self.is_pinned(shared, slot)
-        };
+        let may_go = |at: u32| self.may_go_at(shared, wanted, at);
         let first =
             |pool: &Arc<Pool>| self.lists.walk(&self.slots, pool, list).take(LOOKS_MAX).find(|(_, at)| may_go(*at));
         pools.iter().filter_map(first).min().map(|(_, at)| at)
+    }
+
+    /// Whether a record may be evicted now, and that makes room at the member.
+    fn may_go_at(&self, shared: &Shared, wanted: &Wanted, at: u32) -> bool {
+        let slot = self.slots.get(at);
+        let range = &self.parts[self.part_index(shared, slot.hash)].range;
+        range.has_taken(wanted.member, slot.bytes().version().seq)
+            && self.may_remove(shared, slot.hash)
+            && wanted.only.is_none_or(|only| only == slot.space)
+            && !(wanted.counts_items && charge::items(slot.bytes()) == 0)
+            && !self.is_stale(slot)
+            && !self.is_pinned(shared, slot)
     }
 }

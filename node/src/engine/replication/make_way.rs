@@ -2,6 +2,7 @@
 //! than its share of what it holds. Where all that is there are copies, their primaries are asked to make room.
 
 use std::{
+    borrow::Cow,
     collections::BTreeMap,
     sync::{Arc, atomic::Ordering::Relaxed},
 };
@@ -37,13 +38,12 @@ impl Engine {
             return false;
         }
         let view = self.view.load();
-        let pools = match shortage.space.map(|(namespace, backend)| view.space(namespace, backend)) {
-            None => view.pools.clone(),
-            Some(info) => info.map(|info| info.pool.clone()).into_iter().collect(),
-        };
+        let own = shortage.space.map(|(namespace, backend)| view.space(namespace, backend));
+        let own: Option<Vec<_>> = own.map(|info| info.map(|info| info.pool.clone()).into_iter().collect());
         let (mut items, mut bytes, mut gone) = (shortage.items, shortage.bytes, Vec::new());
         let first = self.shared.tick() as usize;
         for at in 0..self.shards.len() {
+            let pools = own.as_deref().map_or_else(|| view.evictable(&self.shared), Cow::Borrowed);
             let mut shard = self.shards[(first + at) % self.shards.len()].lock();
             for block in pools.iter().flat_map(|pool| shard.drop_some_cached_values(&self.shared, pool, now.mono_ms)) {
                 items = items.saturating_sub(1);
@@ -72,9 +72,10 @@ impl Engine {
             (part.range.primary(), u64::from(part.range.copies()), is_again)
         };
         let (mut led, mut held, mut of_primary) = (0, 0, 0);
+        let protection = view.protection(&self.shared);
         for shard in &self.shards {
             for part in &shard.lock().parts {
-                let items = part.items(only.map(|info| info.number));
+                let items = protection.evictable_items(part, only.map(|info| info.number));
                 led += if part.range.is_primary() { items } else { 0 };
                 held += items;
                 of_primary += if part.range.primary() == primary { items } else { 0 };
@@ -102,11 +103,14 @@ impl Engine {
     ) {
         let view = self.view.load();
         let only = view.spaces.iter().find(|info| short == Short::Pool && Arc::ptr_eq(&info.pool, pool));
+        // A primary evicts from a protected namespace only when the demand names it.
+        let protection = view.protection(&self.shared);
+        let only = only.or(protection.crowded_out.filter(|_| short == Short::Total).map(|reserved| &reserved.info));
         let mut primaries: BTreeMap<NodeId, Held> = BTreeMap::new();
         for shard in &self.shards {
             let shard = shard.lock();
             for part in shard.parts.iter().filter(|part| part.range.role() == Role::Copy) {
-                let items = part.items(only.map(|info| info.number));
+                let items = protection.evictable_items(part, only.map(|info| info.number));
                 let (Some(primary), Some(me)) = (part.range.primary(), part.range.member()) else { continue };
                 if items == 0 {
                     continue;

@@ -56,13 +56,15 @@ impl Engine {
         let mut has_made_way = false;
         loop {
             let said = self.do_as_told(visit, at, hands);
-            let Err(Refusal::NoRoom { space, items, bytes, .. }) = said else { return said };
+            let Err(Refusal::NoRoom { applied, space, items, bytes }) = said else { return said };
             let shortage = Shortage { space, items, bytes };
             let is_made = self.drop_cached_values_for_copies(shortage, visit.now)
                 || (!std::mem::replace(&mut has_made_way, true)
                     && self.make_way(visit.messages[at].range, shortage, visit.now));
             if !is_made {
-                return said;
+                // The primary cannot know that reservations fill half of this node, so the refusal names the namespace that has to give.
+                let crowded_out = || Some(self.view.load().protection(&self.shared).crowded_out?.info.key());
+                return Err(Refusal::NoRoom { applied, space: space.or_else(crowded_out), items, bytes });
             }
         }
     }

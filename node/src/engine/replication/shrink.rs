@@ -5,13 +5,13 @@
 
 use std::sync::Arc;
 
-use ringhold_model::RangeId;
+use ringhold_model::{NamespaceId, RangeId, config::Backend};
 
 use crate::engine::{
-    eviction::{Cause, compares, most_over_its_share},
+    eviction::{Cause, compares, in_giving_order, most_over_its_share},
     policy::{POOL_LISTS, Pool},
-    records::{Block, charge},
-    table::{Engine, Now, Shard, Shared, Shortage},
+    records::{Block, Slot, charge},
+    table::{Engine, Now, Shard, Shared, Shortage, View},
 };
 
 /// Evictions in one hold of the lock.
@@ -23,7 +23,10 @@ const LOOKS_MAX: usize = 4_096;
 const SAMPLE: usize = 16;
 
 /// What is to go, and what may be done to find it.
-struct Search {
+struct Search<'a> {
+    view: &'a View,
+    /// The pools whose records may go.
+    pools: &'a [Arc<Pool>],
     /// Place of the range in its shard.
     part: usize,
     /// Number of the space whose records go; `None`: of any.
@@ -41,39 +44,63 @@ impl Engine {
     pub(crate) fn shrink(&self, range: RangeId, shortage: Shortage, newest: u64, now: Now) -> bool {
         let view = self.view.load();
         let Shortage { space, items, bytes } = shortage;
-        let Some((only, pools)) = view.pools_short(space) else { return false };
+        let Some((only, pools)) = self.pools_short(&view, space) else { return false };
         let mut shard = self.shard_of(self.start_of(range)).lock();
-        let mut search = Search { part: shard.part_of(range), only, items, bytes, looks: LOOKS_MAX, newest };
+        let mut search = Search {
+            view: &view,
+            pools: &pools,
+            part: shard.part_of(range),
+            only,
+            items,
+            bytes,
+            looks: LOOKS_MAX,
+            newest,
+        };
         let (mut gone, mut without) = (Vec::new(), [false; POOL_LISTS]);
         while !search.is_over(&gone) {
             let Some(list) = most_over_its_share(&pools, search.items > 0, without) else { break };
             without[list] = true;
-            let pools = pools_of(&pools, list);
+            let pools = pools_of(&self.shared, &pools, list);
             let victims = shard.first_in(&self.shared, &pools, list, &mut search);
             shard.evict_all(&self.shared, victims, &mut search, &mut gone, now.mono_ms);
         }
         if gone.is_empty() && !search.is_covered() {
             // All that goes first is of other ranges: some of this one then, by what its index finds.
-            let victims = shard.sample(&self.shared, search.part, only);
+            let victims = shard.sample(&self.shared, &search);
             search.looks = SAMPLE;
             shard.evict_all(&self.shared, victims, &mut search, &mut gone, now.mono_ms);
         }
         drop(shard);
         !gone.is_empty()
     }
+
+    /// The pools whose records make room for a [`Shortage`], and the number of its space if it names one. `None`: there is no such space.
+    pub(crate) fn pools_short(
+        &self,
+        view: &View,
+        space: Option<(NamespaceId, Backend)>,
+    ) -> Option<(Option<u16>, Vec<Arc<Pool>>)> {
+        match space {
+            None => Some((None, view.evictable(&self.shared).into_owned())),
+            Some(space) => view.pools_of_space(space).map(|(number, pools)| (Some(number), pools)),
+        }
+    }
 }
 
 /// The pools whose parts of a list are taken together, or those that have any, one after the other.
-pub(crate) fn pools_of(pools: &[Arc<Pool>], list: usize) -> Vec<Vec<Arc<Pool>>> {
+pub(crate) fn pools_of(shared: &Shared, pools: &[Arc<Pool>], list: usize) -> Vec<Vec<Arc<Pool>>> {
     if compares(pools, list) {
         return vec![pools.to_vec()];
     }
-    let mut apart: Vec<_> = pools.iter().filter(|pool| pool.is_open(list)).cloned().collect();
-    apart.sort_by_key(|pool| std::cmp::Reverse(pool.items_of(list)));
-    apart.into_iter().map(|pool| vec![pool]).collect()
+    in_giving_order(shared, pools, list).into_iter().map(|pool| vec![pool.clone()]).collect()
 }
 
-impl Search {
+impl Search<'_> {
+    /// Whether records of a space may go. Asked for each record: a namespace may come within its reservation on the way.
+    fn takes_from(&self, shared: &Shared, space: u16) -> bool {
+        self.only.map_or_else(|| !self.view.protects(shared, space), |only| only == space)
+    }
+
     fn is_covered(&self) -> bool {
         self.items == 0 && self.bytes == 0
     }
@@ -85,7 +112,7 @@ impl Search {
 
 impl Shard {
     /// Records of the range in the order in which they go, enough to cover what is searched for if there are so many.
-    fn first_in(&self, shared: &Shared, pools: &[Vec<Arc<Pool>>], list: usize, search: &mut Search) -> Vec<u32> {
+    fn first_in(&self, shared: &Shared, pools: &[Vec<Arc<Pool>>], list: usize, search: &mut Search<'_>) -> Vec<u32> {
         let mut found = Vec::new();
         for together in pools {
             let mut ranked = Vec::new();
@@ -118,7 +145,7 @@ impl Shard {
         &mut self,
         shared: &Shared,
         victims: Vec<u32>,
-        search: &mut Search,
+        search: &mut Search<'_>,
         gone: &mut Vec<Block>,
         now_ms: u64,
     ) {
@@ -131,40 +158,38 @@ impl Shard {
             if search.is_covered() || gone.len() >= EVICTIONS_MAX {
                 return;
             }
-            let slot = self.slots.get(at);
-            let held = charge::items(slot.bytes());
-            // What counts no items makes no room for any.
-            let is_too_new = slot.bytes().version().seq > search.newest;
-            if is_too_new || self.is_pinned(shared, slot) || (held == 0 && search.bytes == 0) {
+            let may_go = |slot: &Slot| {
+                self.part_index(shared, slot.hash) == search.part
+                    && slot.bytes().version().seq <= search.newest
+                    // What counts no items makes no room for any.
+                    && (charge::items(slot.bytes()) > 0 || search.bytes > 0)
+                    && !self.is_stale(slot)
+                    && !self.is_pinned(shared, slot)
+                    && search.takes_from(shared, slot.space)
+            };
+            // It may have gone already, as the substitute of an earlier one.
+            if !self.slots.live(at).is_some_and(may_go) {
                 continue;
             }
-            let block = self.evict_listed(shared, at, now_ms);
+            let at = self.substitute(search.pools, at, |other| may_go(self.slots.get(other))).unwrap_or(at);
+            let held = charge::items(self.slots.get(at).bytes());
+            let block = self.evict_listed(shared, at, Cause::Copies, now_ms);
             search.items = search.items.saturating_sub(held);
             search.bytes = search.bytes.saturating_sub((shared.charge)(&block));
             gone.push(block);
         }
     }
 
-    /// Evicts a listed record as its policy wants to be told.
-    pub(crate) fn evict_listed(&mut self, shared: &Shared, at: u32, now_ms: u64) -> Block {
-        let slot = self.slots.get(at);
-        let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
-        self.lists.evict(&self.slots, space.pool_of(slot), at);
-        self.give_way(shared, at, Cause::Copies, now_ms)
-    }
-
     /// Some records of a range, of one space or all, from anywhere; the one that was not used for longest first.
-    fn sample(&self, shared: &Shared, part: usize, only: Option<u16>) -> Vec<u32> {
-        let (first, last) = self.hashes_of(shared, part);
+    fn sample(&self, shared: &Shared, search: &Search<'_>) -> Vec<u32> {
+        let (first, last) = self.hashes_of(shared, search.part);
         let anywhere = shared.tick().wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let start = first | (anywhere >> shared.range_bits);
         let count = self.spaces.len();
         let mut found = Vec::new();
         for place in 0..count {
             let number = ((anywhere >> 48) as usize + place) % count;
-            let Some(space) =
-                self.spaces[number].as_ref().filter(|_| only.is_none_or(|only| usize::from(only) == number))
-            else {
+            let Some(space) = self.spaces[number].as_ref().filter(|_| search.takes_from(shared, number as u16)) else {
                 continue;
             };
             // From the start to the end of the range, then the rest of it.

@@ -119,6 +119,7 @@ impl Engine {
             ticks: AtomicU64::new(1),
             next_due: NextDue::default(),
             ranges: Ranges::default(),
+            listed_ranges: AtomicU64::new(0),
             dropped: Dropped::default(),
             local: Local::new(&options.local, &options.local_tiers, options.run),
             dirty: Dirty::default(),

@@ -200,7 +200,8 @@ impl Shard {
         part.range.record_removed();
         if part.range.records() == 0 {
             // A wipe may have ended, and with it what kept the range from being listed as its role demands.
-            part.is_listed = part.range.may_order();
+            let may_order = part.range.may_order();
+            self.set_listed(shared, part_index, may_order);
         }
         let block = self.slots.remove(at).expect("a linked slot holds a block");
         let record = Record { block, deadline_ms, accessed_at_ms, access_count };

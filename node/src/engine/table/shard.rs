@@ -42,6 +42,8 @@ pub(crate) struct Shared {
     /// Nothing on the node is due before; lowered by every insert, raised by sweeps.
     pub next_due: NextDue,
     pub ranges: Ranges,
+    /// Ranges whose records are in the lists of eviction. Written under their shards' locks. Relaxed: a mere count.
+    pub listed_ranges: AtomicU64,
     pub dropped: Dropped,
     pub local: Local,
     pub dirty: Dirty,
@@ -198,6 +200,15 @@ impl Shard {
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
         let pool = space.pool_of(slot);
         self.lists.touch(&mut self.slots, pool, at, tick);
+    }
+
+    /// Notes whether a range's records are in the lists of eviction.
+    pub(crate) fn set_listed(&mut self, shared: &Shared, part: usize, is_listed: bool) {
+        match (std::mem::replace(&mut self.parts[part].is_listed, is_listed), is_listed) {
+            (false, true) => _ = shared.listed_ranges.fetch_add(1, Relaxed),
+            (true, false) => _ = shared.listed_ranges.fetch_sub(1, Relaxed),
+            _ => {}
+        }
     }
 
     /// Lowest hash of the shard.

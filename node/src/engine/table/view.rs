@@ -8,7 +8,7 @@ use std::sync::{
 
 use ringhold_model::{
     FeatureLevel, Generation, NamespaceId, NodeId,
-    cluster::ClusterState,
+    cluster::{ClusterState, RangeRecord, Reservation},
     config::{Backend, CacheConfig},
     key::{DEFAULT_NAMESPACE, OWN_NAMESPACE},
 };
@@ -33,12 +33,24 @@ pub(crate) struct View {
     pub pools: Vec<Arc<Pool>>,
     /// The pools of what backends outside keep.
     pub outside: Vec<Arc<Pool>>,
+    /// The namespaces with a reservation, ascending by the numbers of their pools.
+    pub reserved: Vec<Reserved>,
+    /// Ranges of which this node has a replica or is the primary.
+    pub held_ranges: u64,
     /// In-sync members without which nothing is written.
     pub min_in_sync: u8,
     /// What all nodes can do.
     pub level: FeatureLevel,
     /// Place of the space that is looked at first when one is searched.
     usual: usize,
+}
+
+/// A namespace with a reservation.
+#[derive(Debug)]
+pub(crate) struct Reserved {
+    /// Its space in memory, which has a pool of its own.
+    pub info: Arc<SpaceInfo>,
+    pub reservation: Reservation,
 }
 
 /// Hands out the numbers of spaces and pools. Written by `apply_view` and by the chores that retire numbers, one at a time.
@@ -71,13 +83,11 @@ impl View {
         })
     }
 
-    /// Whose records make room where a limit is reached: the pools, and the number of the space if it is that of one; `space`: see
-    /// [`Shortage::space`](crate::engine::replication::plan::Shortage::space). `None`: there is no such space.
-    pub(crate) fn pools_short(&self, space: Option<(NamespaceId, Backend)>) -> Option<(Option<u16>, Vec<Arc<Pool>>)> {
-        let Some((namespace, backend)) = space else { return Some((None, self.pools.clone())) };
+    /// The number of a space whose own limit is reached, and the pools that hold its records. `None`: there is no such space.
+    pub(crate) fn pools_of_space(&self, (namespace, backend): (NamespaceId, Backend)) -> Option<(u16, Vec<Arc<Pool>>)> {
         let info = self.space(namespace, backend)?;
         let former = info.former.iter().filter(|former| !former.is_left.load(Relaxed)).map(|former| &former.pool);
-        Some((Some(info.number), std::iter::once(&info.pool).chain(former).cloned().collect()))
+        Some((info.number, std::iter::once(&info.pool).chain(former).cloned().collect()))
     }
 }
 
@@ -92,7 +102,17 @@ impl Registry {
 
     pub(crate) fn empty_view(&self) -> View {
         let (pools, outside) = (vec![self.default_pool.clone()], self.outside.clone());
-        View { index: 0, spaces: Vec::new(), pools, outside, min_in_sync: 1, level: FeatureLevel::V0, usual: 0 }
+        View {
+            index: 0,
+            spaces: Vec::new(),
+            pools,
+            outside,
+            reserved: Vec::new(),
+            held_ranges: 0,
+            min_in_sync: 1,
+            level: FeatureLevel::V0,
+            usual: 0,
+        }
     }
 
     /// No shard holds anything of a retired space any more: its numbers may be used again.
@@ -105,7 +125,10 @@ impl Registry {
 
     pub(crate) fn next_view(&mut self, state: &ClusterState, me: NodeId, old: &View, total: &Budget) -> View {
         let default = state.namespace_id(DEFAULT_NAMESPACE);
+        let is_held =
+            |record: &&RangeRecord| record.in_sync.iter().chain(&record.pending).any(|member| member.node == me);
         let mut view = View {
+            held_ranges: state.ranges.iter().filter(is_held).count() as u64,
             index: state.applied,
             min_in_sync: state.settings.min_in_sync,
             level: state.level,
@@ -122,25 +145,26 @@ impl Registry {
                 let known = old.space(namespace, backend);
                 // What a backend outside keeps is not in memory: each has a limit of its own.
                 let is_outside = backend != Backend::Memory;
-                let pool = if Some(namespace) == default && is_outside {
-                    let pool = self.outside[backend as usize].clone();
-                    pool.budget.as_ref().expect("made with one").limit(config.max_items, config.max_memory);
-                    pool.configure(&config);
-                    pool
-                } else if Some(namespace) == default {
-                    total.limit(config.max_items, config.max_memory);
-                    self.default_pool.configure(&config);
-                    self.default_pool.clone()
-                } else if own.is_some() {
+                let shared = if is_outside { &self.outside[backend as usize] } else { &self.default_pool }.clone();
+                let is_default = Some(namespace) == default;
+                if is_default {
+                    shared.configure(&config);
+                    if is_outside { shared.limit_by(&config) } else { total.limit(config.max_items, config.max_memory) }
+                }
+                let has_limits = own.is_some() && !is_default;
+                let reservation = state.reservations.get(&namespace).copied().filter(|_| !is_outside);
+                // Records change pools only once, so a pool stays after the reservation that it was made for.
+                let pool = if has_limits || reservation.is_some() || known.is_some_and(|known| self.is_own(&known.pool))
+                {
                     let pool = self.own_pool(known, !is_outside);
-                    pool.budget.as_ref().expect("own pools have one").limit(config.max_items, config.max_memory);
+                    if has_limits {
+                        pool.limit_by(&config);
+                    }
                     pool.configure(&config);
                     if is_outside { &mut view.outside } else { &mut view.pools }.push(pool.clone());
                     pool
-                } else if is_outside {
-                    self.outside[backend as usize].clone()
                 } else {
-                    self.default_pool.clone()
+                    shared
                 };
                 let former = match known {
                     Some(known) if !Arc::ptr_eq(&known.pool, &pool) => Some(Arc::new(Former::new(&known.pool))),
@@ -160,11 +184,14 @@ impl Registry {
                     is_removed: known
                         .map_or_else(|| Arc::new(AtomicBool::new(false)), |known| known.is_removed.clone()),
                 };
-                view.spaces.push(Arc::new(info));
+                let info = Arc::new(info);
+                view.reserved.extend(reservation.map(|reservation| Reserved { info: info.clone(), reservation }));
+                view.spaces.push(info);
             }
         }
         view.spaces.push(Arc::new(self.own_space(old, &mut view.outside)));
         view.spaces.sort_unstable_by_key(|info| info.key());
+        view.reserved.sort_unstable_by_key(|reserved| reserved.info.pool.number);
         let is_usual = |info: &Arc<SpaceInfo>| Some(info.namespace) == default && info.backend == Backend::Memory;
         view.usual = view.spaces.iter().position(is_usual).unwrap_or(0);
         view
@@ -176,7 +203,7 @@ impl Registry {
         let config = CacheConfig { max_items: OWN_ITEMS_MAX, max_memory: 0, ..CacheConfig::default() };
         let known = old.space(namespace, backend);
         let pool = self.own_pool(known, false);
-        pool.budget.as_ref().expect("own pools have one").limit(config.max_items, config.max_memory);
+        pool.limit_by(&config);
         pool.configure(&config);
         pools.push(pool.clone());
         SpaceInfo {

@@ -61,7 +61,7 @@ impl Engine {
     }
 
     fn space_stats(&self, info: &SpaceInfo, now: Now) -> SpaceStats {
-        let limits = info.pool.budget.as_ref().unwrap_or(&self.shared.total);
+        let limits = info.pool.budget.as_ref().filter(|_| info.pool.has_own_limits()).unwrap_or(&self.shared.total);
         let mut stats = SpaceStats {
             max_memory: limits.max_bytes(),
             max_items: limits.max_items(),

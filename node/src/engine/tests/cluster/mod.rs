@@ -29,6 +29,7 @@ mod links;
 mod log;
 mod overlap;
 mod pinned;
+mod reservations;
 mod rng;
 mod silence;
 mod steps;
