@@ -91,3 +91,23 @@ fn a_sweep_loses_no_deadline() {
         assert!(next.get() <= least.expect("there are two"), "something is due before");
     });
 }
+
+/// A writer that needs room beside a sweep which leaves something due: the writer never concludes that nothing is.
+#[test]
+fn a_sweep_hides_nothing_that_is_due() {
+    loom::model(|| {
+        let next = Arc::new(NextDue::default());
+        next.lower(5);
+        let sweep = {
+            let next = next.clone();
+            thread::spawn(move || {
+                next.begin_sweep();
+                next.lower(5);
+                next.end_sweep();
+            })
+        };
+        assert!(next.may_be_due(5));
+        sweep.join().expect("it returns");
+        assert!(!next.may_be_due(4));
+    });
+}

@@ -13,6 +13,10 @@ use crate::engine::{
 /// Looks at slots in one hold of a shard's lock.
 const LOOKS_PER_HOLD: u32 = 160;
 
+/// Rounds of `LOOKS_PER_HOLD` looks that one write spends in search of an expired record, about a quarter of a million. Records that
+/// only move down the expiry wheel take looks too, and a slot of the wheel can hold many.
+const SEARCH_ROUNDS_MAX: u32 = 1_600;
+
 /// Evictions for one shortage of copies.
 const EVICTIONS_MAX: u32 = 1_024;
 
@@ -67,9 +71,29 @@ impl Engine {
         self.free_some(now_ms) || self.evict(pool, short, spare, now_ms) || self.relist_one()
     }
 
-    /// Frees some of what is due. False: nothing is.
+    /// Frees some of what is due. False: nothing is, or none was found within the bound.
     pub(crate) fn free_some(&self, now_ms: u64) -> bool {
-        self.expire_some(now_ms, &mut LOOKS_PER_HOLD.clone()) > 0
+        for _ in 0..SEARCH_ROUNDS_MAX {
+            if !self.shared.next_due.may_be_due(now_ms) {
+                return false;
+            }
+            let mut budget = LOOKS_PER_HOLD;
+            let is_swept_by_another = self.shared.next_due.get() > now_ms;
+            let freed = match is_swept_by_another {
+                true => self.expire_in_shards(now_ms, &mut budget),
+                false => self.expire_some(now_ms, &mut budget),
+            };
+            if freed > 0 || (is_swept_by_another && budget > 0) {
+                return freed > 0;
+            }
+        }
+        false
+    }
+
+    /// Frees expired records, which count against a quota until then. True: the refused write is worth another attempt. That includes one
+    /// attempt after nothing was found, noted in `is_last`, because another thread may have freed them first.
+    pub(crate) fn free_for_quota(&self, now_ms: u64, is_last: &mut bool) -> bool {
+        self.free_some(now_ms) || self.shared.next_due.get() <= now_ms || !std::mem::replace(is_last, true)
     }
 
     /// Frees records whose time is over, each look costing one of `budget`. Returns how many it freed.
@@ -77,16 +101,23 @@ impl Engine {
         let mut freed = 0;
         while *budget > 0 && self.shared.next_due.get() <= now_ms {
             self.shared.next_due.begin_sweep();
-            for shard in &self.shards {
-                let mut shard = shard.lock();
-                if shard.next_due <= now_ms {
-                    let mut hold = (*budget).min(LOOKS_PER_HOLD);
-                    *budget -= hold;
-                    freed += shard.expire(&self.shared, now_ms, &mut hold);
-                    *budget += hold;
-                }
-                self.shared.next_due.lower(shard.next_due);
+            freed += self.expire_in_shards(now_ms, budget);
+            self.shared.next_due.end_sweep();
+        }
+        freed
+    }
+
+    fn expire_in_shards(&self, now_ms: u64, budget: &mut u32) -> u64 {
+        let mut freed = 0;
+        for shard in &self.shards {
+            let mut shard = shard.lock();
+            if shard.next_due <= now_ms {
+                let mut hold = (*budget).min(LOOKS_PER_HOLD);
+                *budget -= hold;
+                freed += shard.expire(&self.shared, now_ms, &mut hold);
+                *budget += hold;
             }
+            self.shared.next_due.lower(shard.next_due);
         }
         freed
     }

@@ -16,6 +16,9 @@ use crate::engine::{
     table::{Engine, Now, Outcome},
 };
 
+/// Attempts of one operation between which expired records are freed. The router retries one that needs more.
+const ATTEMPTS_MAX: u32 = 16_384;
+
 /// What is to be done with a write.
 #[derive(Debug)]
 pub enum Prepared {
@@ -36,7 +39,7 @@ impl Engine {
             return request.ops.iter().map(|_| Prepared::Told(Outcome::Failed(Fault::UnknownNamespace))).collect();
         };
         let frame = Frame::of(request, &view, info, now);
-        let prepared = request.ops.iter().map(|op| self.prepare_one(&frame, op));
+        let prepared = request.ops.iter().map(|op| self.prepare_with_room(&frame, op));
         prepared.map(|prepared| prepared.unwrap_or_else(|fault| Prepared::Told(Outcome::Failed(fault)))).collect()
     }
 
@@ -52,6 +55,18 @@ impl Engine {
         let shard = self.shard_of(location.hash).lock();
         let member = shard.parts[shard.part_index(&self.shared, location.hash)].range.member();
         Some((shard.generation(info), member.map_or(MembershipId(0), |member| member.membership)))
+    }
+
+    /// Prepares one operation. Expired records are freed before a quota refuses it.
+    fn prepare_with_room(&self, frame: &Frame<'_>, op: &PointOp<'_>) -> Result<Prepared, Fault> {
+        let mut is_last = false;
+        for _ in 0..ATTEMPTS_MAX {
+            match self.prepare_one(frame, op) {
+                Err(Fault::OverQuota(_)) if self.free_for_quota(frame.now.mono_ms, &mut is_last) => {}
+                prepared => return prepared,
+            }
+        }
+        Err(Fault::Overloaded)
     }
 
     fn prepare_one(&self, frame: &Frame<'_>, op: &PointOp<'_>) -> Result<Prepared, Fault> {

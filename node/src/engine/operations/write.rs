@@ -98,11 +98,10 @@ impl Engine {
         if matches!(kind, Kind::Set | Kind::Swap) {
             write.draft = Some(self.draft(frame, op, record, Made::Nothing)?);
         }
-        let mut patience = PATIENCE;
+        let (mut patience, mut is_last) = (PATIENCE, false);
         for _ in 0..EVICTIONS_MAX {
             let attempted = self.attempt(frame, op, &mut write, waits);
-            // What is due counts until it is freed, and must not fill a quota.
-            if matches!(attempted, Err(Fault::OverQuota(_))) && self.free_some(frame.now.mono_ms) {
+            if matches!(attempted, Err(Fault::OverQuota(_))) && self.free_for_quota(frame.now.mono_ms, &mut is_last) {
                 continue;
             }
             let (pool, short) = match attempted? {

@@ -122,7 +122,9 @@ impl Engine {
         // What it has no room for does not go for itself.
         let newest = if is_sparse { taken } else { u64::MAX };
         // The range is silent until then, so its member hears of the room first.
-        let is_made = (is_sparse && self.make_room_at(node, Some(sent.range), shortage, now))
+        // Expired records go first, but the member may have none of them: so not at every refusal.
+        let is_made = (refusals <= elsewhere::REFUSALS_MAX && self.free_some(now.mono_ms))
+            || (is_sparse && self.make_room_at(node, Some(sent.range), shortage, now))
             || self.shrink(sent.range, shortage, newest, now);
         // When nothing else is to be had, the member makes way as it is told again: at once, later by the next nudge.
         if is_made || refusals == 1 {

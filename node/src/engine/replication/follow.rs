@@ -202,6 +202,8 @@ impl Engine {
             let part = shard.part_of(message.range);
             shard.parts[part].range.check_member(message.epoch, message.membership)?
         };
+        // Removals of expired records count as room that is on its way.
+        self.free_some(visit.now.mono_ms);
         if !self.make_room_at(member, None, shortage, visit.now) {
             self.shrink(message.range, shortage, u64::MAX, visit.now);
         }

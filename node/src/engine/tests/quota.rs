@@ -3,13 +3,13 @@
 use ringhold_model::{
     NodeId,
     cluster::Quota,
-    config::Backend,
+    config::{Backend, CacheConfig},
     key::OWN_NAMESPACE,
     wire::{Action, Allotted, Fault, Ttl},
 };
 
 use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
-use crate::engine::Outcome;
+use crate::engine::{Options, Outcome, Prepared};
 
 const ITEMS: Outcome = Outcome::Failed(Fault::OverQuota(Allotted::Items));
 const MEMORY: Outcome = Outcome::Failed(Fault::OverQuota(Allotted::Memory));
@@ -76,6 +76,48 @@ fn what_is_due_does_not_fill_a_quota() {
     assert_refused(&rig.set("next", &New::value(b"1")), &ITEMS);
     rig.advance(50);
     rig.put("next", b"1");
+}
+
+#[test]
+fn what_is_due_does_not_fill_the_quota_of_a_write_to_a_backend() {
+    let mut rig = limited(Quota { max_items: 1, ..Quota::default() });
+    rig.set("short", &New { ttl: Ttl::Millis(50), ..New::value(b"1") });
+    let prepare = |rig: &Rig| {
+        let op = rig.op("next", Action::Set { n: 9, record: New::value(b"1").record() });
+        rig.engine.prepare(&rig.request(op, false, 9), rig.now).remove(0)
+    };
+    assert!(matches!(prepare(&rig), Prepared::Told(_)));
+    rig.advance(50);
+    assert!(matches!(prepare(&rig), Prepared::Go(_)));
+}
+
+/// 1,000 items lie in one slot of the expiry wheel; the one that has expired is the last to be looked at.
+fn with_one_expired(config: CacheConfig, quota: Quota) -> Rig {
+    let mut rig = Rig::with(Options { shards: 1, ..Options::new(5) }, config);
+    allow(&mut rig, quota);
+    let ttl = |end_ms: u64| New { ttl: Ttl::Millis(end_ms - 1_000), ..New::value(b"1") };
+    rig.set("oldest", &ttl(12_000));
+    rig.set("short", &ttl(8_192));
+    (2..1_000).for_each(|n| drop(rig.set(&format!("k{n}"), &ttl(12_000))));
+    rig.advance(8_192 - 1_000);
+    rig
+}
+
+#[test]
+fn an_expired_item_goes_first_while_many_move_down_the_wheel_or_another_thread_sweeps() {
+    for (max_items, quota) in [(1_000, 0), (0, 1_000)] {
+        for is_swept in [false, true] {
+            let mut rig = with_one_expired(
+                CacheConfig { max_items, ..unlimited() },
+                Quota { max_items: quota, ..Quota::default() },
+            );
+            if is_swept {
+                rig.engine.shared.next_due.begin_sweep();
+            }
+            rig.put("new", b"1");
+            assert!(rig.peek("oldest").is_some(), "limit {max_items}, quota {quota}, swept {is_swept}");
+        }
+    }
 }
 
 #[test]

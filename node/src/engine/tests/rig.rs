@@ -163,7 +163,7 @@ impl Rig {
         self.state.range_of(self.hash(key))
     }
 
-    fn request<'a>(&self, op: PointOp<'a>, retry: bool, lowest_open: u64) -> PointRequest<'a> {
+    pub(super) fn request<'a>(&self, op: PointOp<'a>, retry: bool, lowest_open: u64) -> PointRequest<'a> {
         PointRequest {
             view: 0,
             namespace: self.namespace,
