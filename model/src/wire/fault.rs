@@ -128,6 +128,9 @@ pub enum Fault {
         /// The most, in bytes.
         max: u64,
     },
+    /// The namespace holds its whole share of the node's leases on misses; no token was given out.
+    #[error("the namespace has too many open leases on this node; store or release some, or let them expire")]
+    TooManyLeases,
 }
 
 /// What a quota bounds.
@@ -151,6 +154,9 @@ impl fmt::Display for Allotted {
 impl Fault {
     /// This fault as a program of `level` reads it: the same, or the nearest that it knows.
     pub fn for_level(&self, level: FeatureLevel) -> Cow<'_, Self> {
+        if level < FeatureLevel::V3 && matches!(self, Self::TooManyLeases) {
+            return Cow::Owned(Self::Overloaded);
+        }
         if level > FeatureLevel::V0 {
             return Cow::Borrowed(self);
         }
@@ -190,6 +196,14 @@ mod tests {
     /// Variants of [`Fault`] and of [`Rejection`] that the first release knows.
     const FIRST_FAULTS: u8 = 21;
     const FIRST_REJECTIONS: u8 = 18;
+
+    #[test]
+    fn releases_below_level_three_take_too_many_leases_for_overload() {
+        for level in [FeatureLevel::V0, FeatureLevel::V1, FeatureLevel::V2] {
+            assert_eq!(*Fault::TooManyLeases.for_level(level), Fault::Overloaded);
+        }
+        assert_eq!(*Fault::TooManyLeases.for_level(FeatureLevel::V3), Fault::TooManyLeases);
+    }
 
     #[test]
     fn the_first_release_is_told_only_what_it_knows() {

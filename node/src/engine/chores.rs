@@ -41,6 +41,7 @@ impl Engine {
             }
         }
         for shard in &self.shards {
+            shard.lock().claims.forget_expired(now.mono_ms);
             let unused = shard.lock().slots.take_unused();
             drop(unused);
         }

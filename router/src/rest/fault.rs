@@ -160,7 +160,7 @@ impl ApiError {
             | Fault::ShuttingDown => Self::unavailable(fault.to_string(), call),
             Fault::UnknownNamespace | Fault::NotFormed | Fault::WrongPeer => Self::unavailable(fault.to_string(), call),
             Fault::NotEnoughCopies { have, need } => Self::unavailable(not_enough_copies(*have, *need), call),
-            Fault::BackendDown { .. } => Self::unavailable(fault.to_string(), call),
+            Fault::BackendDown { .. } | Fault::TooManyLeases => Self::unavailable(fault.to_string(), call),
             Fault::Unknown | Fault::NoLeader | Fault::BackendSilent { .. } => Self::unknown(fault.to_string(), call),
             Fault::DeadlinePassed => Self::DeadlinePassed { outcome: outcome(call, Outcome::Unknown) },
             Fault::TooLarge { .. } | Fault::ReplyFull { .. } | Fault::ValueTooLarge { .. } => {

@@ -35,7 +35,7 @@ impl Engine {
             let by = OpId { router: frame.router, n };
             let unique = Version { epoch: op.epoch, seq: self.shared.tick() };
             let claim = Claim::new(op.key, by, unique, now_ms.saturating_add(lease_ms));
-            let (token, is_own) = shard.claims.enter((number, op.hash), claim, now_ms);
+            let (token, is_own) = shard.claims.enter((number, op.hash), claim, now_ms)?;
             Outcome::Claimed { token, is_own }
         } else {
             Outcome::Conflict(Conflict::Unmet { at: 0, version })

@@ -175,7 +175,14 @@ impl Engine {
             }
             let former = frame.stub_write.and_then(|stub_write| stub_write.former);
             let item = former.map_or_else(|| Item::of(slot, frame.info, now), Item::clone);
-            self.previous.keep(id, frame.lowest_open, item, old_charge.unwrap_or(0), now.mono_ms)?;
+            self.previous.keep(
+                id,
+                frame.lowest_open,
+                frame.info.namespace,
+                item,
+                old_charge.unwrap_or(0),
+                now.mono_ms,
+            )?;
         }
         // However often it is tried, a write is one use.
         if let Some(at) = existing.filter(|_| !std::mem::replace(&mut write.is_counted, true)) {

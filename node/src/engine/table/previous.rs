@@ -10,13 +10,16 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use ringhold_model::{OpId, RouterId, wire::Fault};
+use ringhold_model::{NamespaceId, OpId, RouterId, wire::Fault};
 
 use super::outcome::Item;
 
-/// Most bytes kept, as charged; one record is kept whatever its size. A swap beyond it is refused before it is applied:
+/// Most bytes kept, as charged, apart from each namespace's own share. A swap beyond it is refused before it is applied:
 /// to forget an open one could answer it wrongly.
 pub(crate) const KEPT_BYTES_MAX: u64 = 16 * 1024 * 1024;
+
+/// Bytes that a namespace can always have kept, whatever the others hold. Its first record is kept whatever its size.
+const SHARE_BYTES: u64 = 256 * 1024;
 
 /// How often old ones are looked for to make room: it takes a look at all.
 const LOOK_EVERY_MS: u64 = 1_000;
@@ -35,12 +38,15 @@ pub(crate) struct Previous {
 struct Table {
     items: BTreeMap<OpId, Kept>,
     bytes: u64,
+    /// The bytes of each namespace that has any.
+    shares: BTreeMap<NamespaceId, u64>,
     /// When it was last looked for old ones to make room.
     looked_at_ms: u64,
 }
 
 #[derive(Debug)]
 struct Kept {
+    namespace: NamespaceId,
     item: Item,
     bytes: u64,
     at_ms: u64,
@@ -51,18 +57,27 @@ impl Previous {
     ///
     /// # Errors
     /// `Overloaded` when too much is kept for swaps without an answer.
-    pub(crate) fn keep(&self, id: OpId, lowest_open: u64, item: Item, bytes: u64, now_ms: u64) -> Result<(), Fault> {
+    pub(crate) fn keep(
+        &self,
+        id: OpId,
+        lowest_open: u64,
+        namespace: NamespaceId,
+        item: Item,
+        bytes: u64,
+        now_ms: u64,
+    ) -> Result<(), Fault> {
         let mut table = self.table.lock();
         table.answered(id.router, lowest_open);
         table.remove(id);
-        if !table.has_room(bytes) && now_ms >= table.looked_at_ms + LOOK_EVERY_MS {
+        if !table.has_room(namespace, bytes) && now_ms >= table.looked_at_ms + LOOK_EVERY_MS {
             table.looked_at_ms = now_ms;
             table.forget_old(now_ms.saturating_sub(OPEN_MAX_MS));
         }
-        let fits = table.has_room(bytes);
+        let fits = table.has_room(namespace, bytes);
         if fits {
             table.bytes += bytes;
-            table.items.insert(id, Kept { item, bytes, at_ms: now_ms });
+            *table.shares.entry(namespace).or_default() += bytes;
+            table.items.insert(id, Kept { namespace, item, bytes, at_ms: now_ms });
         }
         self.kept.store(table.items.len(), Relaxed);
         if fits { Ok(()) } else { Err(Fault::Overloaded) }
@@ -91,8 +106,8 @@ impl Previous {
 }
 
 impl Table {
-    fn has_room(&self, bytes: u64) -> bool {
-        self.items.is_empty() || self.bytes + bytes <= KEPT_BYTES_MAX
+    fn has_room(&self, namespace: NamespaceId, bytes: u64) -> bool {
+        self.bytes + bytes <= KEPT_BYTES_MAX || self.shares.get(&namespace).is_none_or(|own| own + bytes <= SHARE_BYTES)
     }
 
     fn forget_old(&mut self, since_ms: u64) {
@@ -110,6 +125,11 @@ impl Table {
     fn remove(&mut self, id: OpId) {
         if let Some(kept) = self.items.remove(&id) {
             self.bytes -= kept.bytes;
+            let own = self.shares.entry(kept.namespace).or_default();
+            *own -= kept.bytes;
+            if *own == 0 {
+                self.shares.remove(&kept.namespace);
+            }
         }
     }
 }

@@ -3,13 +3,13 @@
 use std::task::{Context, Poll, Waker};
 
 use ringhold_model::{
-    Epoch, Version,
+    Epoch, NamespaceId, Version,
     config::Backend,
-    wire::{Action, Condition, Conflict, NewRecord, PointOp, Ttl},
+    wire::{Action, Condition, Conflict, Fault, NewRecord, PointOp, Ttl},
 };
 
-use super::rig::{EPOCH, New, Rig, unlimited};
-use crate::engine::{Commit, Outcome, RecordLocation};
+use super::rig::{EPOCH, New, OTHER, Rig, unlimited};
+use crate::engine::{Commit, Options, Outcome, RecordLocation};
 
 const LEASE_MS: u64 = 1_000;
 
@@ -191,13 +191,32 @@ fn a_loader_that_gives_up_makes_way_at_once() {
 }
 
 #[test]
-fn in_a_full_table_everybody_loads_and_nobody_stores() {
-    let mut rig = Rig::new(unlimited());
-    let keys: Vec<String> = (0..5_000).map(|n| format!("k{n}")).collect();
-    let tokens: Vec<Version> = keys.iter().map(|key| own(&mut rig, key)).collect();
-    let stored = keys.iter().zip(&tokens).filter(|(key, token)| stores(&mut rig, key, **token, &[])).count();
-    assert_eq!(stored, 8 * 256, "as many as there is room for in each shard");
+fn every_token_holds_and_each_namespace_has_a_share_of_the_table() {
+    let mut rig = Rig::with(Options { shards: 1, ..Options::new(5) }, unlimited());
+    let record = rig.state.namespaces[&OTHER].clone();
+    rig.state.namespaces.extend((3..=6).map(|id| (NamespaceId(id), record.clone())));
+    rig.apply();
+    let mut given = Vec::new();
+    for id in 1..=6 {
+        rig.namespace = NamespaceId(id);
+        let tokens: Vec<Version> = (0..1_100)
+            .map_while(|n| match claim(&mut rig, &format!("k{n}"), None) {
+                Outcome::Claimed { token, is_own: true } => Some(token),
+                Outcome::Failed(Fault::TooManyLeases) => None,
+                other => panic!("{other:?}"),
+            })
+            .collect();
+        given.push(tokens);
+    }
+    assert_eq!(given.iter().map(Vec::len).collect::<Vec<_>>(), [1_024, 1_024, 1_024, 1_024, 32, 32]);
+    assert!(matches!(claim(&mut rig, "k0", None), Outcome::Claimed { is_own: false, .. }), "waiting needs no place");
+    for id in [1, 6] {
+        rig.namespace = NamespaceId(id);
+        let tokens = &given[id as usize - 1];
+        assert!(tokens.iter().enumerate().all(|(n, token)| stores(&mut rig, &format!("k{n}"), *token, &[])));
+    }
     rig.advance(LEASE_MS);
+    rig.namespace = OTHER;
     let token = own(&mut rig, "late");
-    assert!(stores(&mut rig, "late", token, &[]));
+    assert!(stores(&mut rig, "late", token, &[]), "expired leases make room");
 }
