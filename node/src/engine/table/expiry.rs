@@ -46,18 +46,26 @@ impl Shard {
             let slot = self.slots.get(at);
             let (hash, end_ms) = (slot.hash, slot.end_ms());
             if end_ms > now_ms {
-                self.wheel.defer(&mut self.slots, at, end_ms);
+                self.keep_expired(at, end_ms);
             } else if self.may_remove(shared, hash) {
                 self.remove(shared, at, Reason::Expired, now_ms);
                 freed += 1;
             } else {
-                self.wheel.defer(&mut self.slots, at, now_ms + DEFER_MS);
+                self.keep_expired(at, now_ms + DEFER_MS);
             }
         }
         self.next_due = self.wheel.next_due_ms().unwrap_or(u64::MAX);
         #[cfg(test)]
         self.note_looks(before - *budget);
         freed
+    }
+
+    /// Puts an expired record back into the wheel, to be looked at again at `until_ms`.
+    fn keep_expired(&mut self, at: u32, until_ms: u64) {
+        self.wheel.defer(&mut self.slots, at, until_ms);
+        if let Some(space) = &mut self.spaces[usize::from(self.slots.get(at).space)] {
+            space.keeps_expired_until_ms = space.keeps_expired_until_ms.max(until_ms);
+        }
     }
 
     /// Begins a generation of a space.

@@ -117,7 +117,9 @@ pub(crate) struct Space {
     pub insight: Insight,
     /// Records of older generations that are not freed yet.
     pub stale: u64,
-    /// Where freeing them goes on.
+    /// Until then, expired records may be kept: stale ones, or those whose removal has to wait. Monotonic milliseconds.
+    pub keeps_expired_until_ms: u64,
+    /// Where freeing records of older generations goes on.
     pub purge_from: u64,
     clears: VecDeque<Clear>,
 }
@@ -183,6 +185,7 @@ impl Space {
             tally: Tally::default(),
             insight: Insight::default(),
             stale: 0,
+            keeps_expired_until_ms: 0,
             purge_from: 0,
             clears: VecDeque::new(),
         }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use ringhold_model::wire::{
-    Action, Fault, FirstKeysRequest, RemoveRequest, ScanContent, ScanRequest, SurveyRequest, TaggedKeysRequest,
+    Action, Fault, FirstKeysRequest, RemoveRequest, ScanContent, ScanRequest, SurveyRequest, TaggedKeysRequest, Ttl,
 };
 
 use super::rig::{New, Rig, unlimited};
@@ -180,7 +180,7 @@ fn who_waits_for_a_shard_gets_it_before_a_walk_takes_it_again() {
     for at in 0..20_000 {
         rig.put(&format!("key{at}"), b"1");
     }
-    let (holds, is_over, selection) = (AtomicU32::new(0), AtomicBool::new(false), rig.selection(None));
+    let (holds, is_over, selection) = (AtomicU32::new(0), AtomicBool::new(false), rig.selection(Some("key*")));
     let hold = || {
         holds.fetch_add(1, SeqCst);
         is_over.load(SeqCst)
@@ -251,4 +251,31 @@ fn a_purge_answers_the_same_again_whoever_freed_the_records() {
     assert_eq!(rig.stats().items, 1);
     assert_eq!(rig.peek("key1"), Some(b"2".to_vec()));
     assert_eq!(rig.clear(), 1);
+}
+
+/// Runs `walk` and returns its result with the number of index buckets and expiry sweeps that it took.
+fn with_cost<T>(rig: &Rig, walk: impl FnOnce() -> T) -> (T, u32) {
+    rig.engine.shards.iter().for_each(|shard| shard.lock().looks = (0, 0));
+    (walk(), rig.engine.shards.iter().map(|shard| shard.lock().looks.1).sum())
+}
+
+#[test]
+fn the_keys_of_a_tag_and_the_number_of_all_keys_are_found_without_a_walk() {
+    let mut rig = Rig::new(unlimited());
+    (0..2_000).for_each(|n| rig.put(&format!("plain{n}"), b"1"));
+    for (key, ttl) in [("b", Ttl::Never), ("a", Ttl::Never), ("expired", Ttl::Millis(10))] {
+        rig.set(key, &New { tags: vec!["t", "u"], ttl, ..New::value(b"1") });
+    }
+    rig.advance(10);
+    let request =
+        TaggedKeysRequest { selection: rig.selection(None), tags: vec!["t", "u"], is_union: true, keys_max: 1 };
+    let (first, cost) = with_cost(&rig, || rig.engine.tagged_keys(&request, rig.now, &|| false).unwrap());
+    assert_eq!((first.total, first.keys, cost), (2, vec!["a".into()], 0));
+    let count = |rig: &Rig| rig.engine.count(&rig.selection(None), rig.now, &|| false).unwrap().total;
+    let (total, cost) = with_cost(&rig, || count(&rig));
+    assert!(total == 2_002 && cost <= 8, "{total} keys, {cost} looks");
+    let ttl = Ttl::ThenStale { ttl_ms: Some(10), stale_ms: 1_000 };
+    rig.set("stale", &New { ttl, ..New::value(b"1") });
+    rig.advance(10);
+    assert_eq!([count(&rig), count(&rig)], [2_002; 2], "a stale item is kept but not counted");
 }

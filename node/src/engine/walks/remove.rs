@@ -1,9 +1,6 @@
 //! Removal of many records: by tag, by pattern, by clear.
 
-use std::{
-    collections::{BTreeSet, HashSet},
-    ops::ControlFlow,
-};
+use std::{collections::BTreeSet, ops::ControlFlow};
 
 use parking_lot::MutexGuard;
 use ringhold_model::{
@@ -109,7 +106,7 @@ impl Engine {
             let mut shard = self.shards[number].lock();
             let served = selected.serve(&mut shard);
             for at in slots {
-                if is_tagged(&shard, *at, selected, &request.tags)
+                if shard.still_tagged(*at, selected.info.number, &request.tags).is_some()
                     && horizon.covers(&shard, &self.shared, &served, *at)
                     && shard.is_kept(shard.slots.get(*at), now.mono_ms)
                 {
@@ -169,12 +166,7 @@ impl Engine {
         shard.claims.invalidate(selected.info.number, tags, is_matched);
         let horizon =
             shard.parts.iter().map(|part| Version { epoch: part.range.epoch(), seq: part.range.applied() }).collect();
-        let space = shard.space_at(selected.info.number);
-        let mut tagged = HashSet::new();
-        for tag in tags {
-            tagged.extend(space.map(|space| space.tags.slots(tag)).unwrap_or_default());
-        }
-        (Horizon(horizon), tagged.into_iter().collect())
+        (Horizon(horizon), shard.tagged_slots(selected.info.number, tags))
     }
 }
 
@@ -208,10 +200,4 @@ impl Horizon {
         let range = shard.part_index(shared, slot.hash);
         served.holds(shared, slot.hash) && slot.bytes().version() <= self.0[range]
     }
-}
-
-/// True when the slot still holds a record of the space with any of the tags: it may have been freed and used again.
-fn is_tagged(shard: &Shard, at: u32, selected: &Selected<'_>, tags: &[&str]) -> bool {
-    let Some(slot) = shard.slots.live(at).filter(|slot| slot.space == selected.info.number) else { return false };
-    slot.bytes().tags().any(|tag| tags.contains(&tag))
 }

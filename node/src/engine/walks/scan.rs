@@ -11,9 +11,9 @@ use ringhold_model::{
     wire::{Fault, FirstKeysRequest, ScanContent, ScanRequest, Selection, TaggedKeysRequest},
 };
 
-use super::selection::Stop;
+use super::selection::{Selected, Stop};
 use crate::engine::{
-    records::Block,
+    records::{Block, Slot},
     table::{Commit, CommitOutcome, Engine, Item, Now, Shard},
 };
 
@@ -121,62 +121,80 @@ impl Engine {
 
     /// The first keys in key order and how many there are. Memory is bounded by `keys_max`.
     pub fn first_keys(&self, request: &FirstKeysRequest<'_>, now: Now, stop: Stop<'_>) -> Result<FirstKeys, Fault> {
-        self.first_that(&request.selection, request.keys_max, |_| true, now, stop)
+        let mut selected = self.select(&request.selection, stop)?;
+        self.first_of(&mut selected, request.keys_max, |selected, add| self.walk_each(selected, now, add))
     }
 
-    /// The same of records with tags.
+    /// The first keys of records with tags, and how many there are. Only the union with a pattern has to look at other records.
     pub fn tagged_keys(&self, request: &TaggedKeysRequest<'_>, now: Now, stop: Stop<'_>) -> Result<FirstKeys, Fault> {
         let TaggedKeysRequest { selection, tags, is_union, keys_max } = request;
-        let has_tag = |block: &Block| block.tags().any(|tag| tags.contains(&tag));
         let Some(pattern) = selection.pattern.filter(|_| *is_union) else {
-            return self.first_that(selection, *keys_max, has_tag, now, stop);
+            let mut selected = self.select(selection, stop)?;
+            return self.first_of(&mut selected, *keys_max, |selected, add| self.walk_tagged(selected, tags, now, add));
         };
         let pattern = Pattern::parse(pattern).map_err(|_| Fault::Malformed)?;
-        let all = Selection { pattern: None, ..selection.clone() };
-        self.first_that(&all, *keys_max, |block| has_tag(block) || pattern.matches(block.key()), now, stop)
+        let is_meant = |block: &Block| block.tags().any(|tag| tags.contains(&tag)) || pattern.matches(block.key());
+        let mut selected = self.select(&Selection { pattern: None, ..selection.clone() }, stop)?;
+        self.first_of(&mut selected, *keys_max, |selected, add| {
+            self.walk_each(selected, now, &mut |slot| {
+                if is_meant(slot.bytes()) {
+                    add(slot);
+                }
+            });
+        })
     }
 
-    /// The first keys, and the count, of the selection's records that are meant.
-    fn first_that(
+    fn walk_each(&self, selected: &mut Selected<'_>, now: Now, visit: &mut dyn FnMut(&Slot)) {
+        self.walk(selected, 0, now, &mut |shard, _, found, _| {
+            found.iter().for_each(|at| visit(shard.slots.get(*at)));
+            ControlFlow::Continue(())
+        });
+    }
+
+    /// The first keys, and the count, of the records that `walk` passes on.
+    fn first_of(
         &self,
-        selection: &Selection<'_>,
+        selected: &mut Selected<'_>,
         keys_max: u32,
-        is_meant: impl Fn(&Block) -> bool,
-        now: Now,
-        stop: Stop<'_>,
+        walk: impl Fn(&mut Selected<'_>, &mut dyn FnMut(&Slot)),
     ) -> Result<FirstKeys, Fault> {
-        let mut selected = self.select(selection, stop)?;
         let keys_max = keys_max as usize;
-        let ((first, total), done, commit) = self.settle_on(&mut selected, |selected| {
+        let ((first, total), done, commit) = self.settle_on(selected, |selected| {
             let (mut first, mut total) = (BinaryHeap::<Box<str>>::new(), 0);
-            self.walk(selected, 0, now, &mut |shard, _, found, _| {
-                for block in found.iter().map(|at| shard.slots.get(*at).bytes()).filter(|block| is_meant(block)) {
-                    total += 1;
-                    let key = block.key();
-                    if first.len() < keys_max {
-                        first.push(key.into());
-                    } else if let Some(mut last) = first.peek_mut()
-                        && key < &**last
-                    {
-                        *last = key.into();
-                    }
+            walk(selected, &mut |slot| {
+                total += 1;
+                let key = slot.bytes().key();
+                if first.len() < keys_max {
+                    first.push(key.into());
+                } else if let Some(mut last) = first.peek_mut()
+                    && key < &**last
+                {
+                    *last = key.into();
                 }
-                ControlFlow::Continue(())
             });
             (first, total)
         });
         selected.whole(FirstKeys { keys: first.into_sorted_vec(), total, done, commit })
     }
 
-    /// How many live records match.
+    /// How many live records match. Without a pattern this usually looks at no record.
     pub fn count(&self, selection: &Selection<'_>, now: Now, stop: Stop<'_>) -> Result<Count, Fault> {
         let mut selected = self.select(selection, stop)?;
         let (total, done, commit) = self.settle_on(&mut selected, |selected| {
             let mut total = 0;
-            self.walk(selected, 0, now, &mut |_, _, found, _| {
-                total += found.len() as u64;
-                ControlFlow::Continue(())
-            });
+            for number in self.shards_of(selected) {
+                if let Some(count) = self.count_by_sums(number, selected, now) {
+                    total += count;
+                    continue;
+                }
+                let walked = self.walk_shard(number, selected, 0, now, &mut |_, _, found, _| {
+                    total += found.len() as u64;
+                    ControlFlow::Continue(())
+                });
+                if walked.is_break() {
+                    break;
+                }
+            }
             total
         });
         selected.whole(Count { total, done, commit })

@@ -156,8 +156,7 @@ impl Engine {
                 break;
             }
             let from = from.max(shard.first_hash(&self.shared));
-            selected.go_on_at(from)?;
-            selected.holds = selected.holds.wrapping_add(1);
+            selected.begin_hold(from)?;
             let held = self.walk_hold(selected, &mut shard, from, now, visit);
             // To whoever waits for it. A walk that takes it again at once would leave them none for half a millisecond, and the one who
             // acts by a new state needs it a thousand times.
@@ -168,6 +167,53 @@ impl Engine {
             next = held?;
         }
         ControlFlow::Continue(())
+    }
+
+    /// Gives `visit` the live, matching records that carry any of `tags`, in no order. The index of tags finds them, so other records
+    /// cost nothing.
+    pub(crate) fn walk_tagged(
+        &self,
+        selected: &mut Selected<'_>,
+        tags: &[&str],
+        now: Now,
+        visit: &mut dyn FnMut(&Slot),
+    ) {
+        for number in self.shards_of(selected) {
+            let tagged = self.shards[number].lock().tagged_slots(selected.info.number, tags);
+            for slots in tagged.chunks(LOOKS_PER_HOLD) {
+                let mut shard = self.shards[number].lock();
+                if selected.begin_hold(shard.first_hash(&self.shared)).is_break() {
+                    return;
+                }
+                let served = selected.serve(&mut shard);
+                let slots = slots.iter().filter_map(|at| shard.still_tagged(*at, selected.info.number, tags));
+                let is_shown = |slot: &&Slot| served.holds(&self.shared, slot.hash) && shard.is_live(slot, now.mono_ms);
+                slots.filter(is_shown).filter(|slot| selected.matches(slot)).for_each(&mut *visit);
+                MutexGuard::unlock_fair(shard);
+            }
+        }
+    }
+
+    /// The number of a shard's live, matching records, from the sums of its ranges. `None`: only a walk can tell, because there is a
+    /// pattern or the sums may include expired records.
+    pub(crate) fn count_by_sums(&self, number: usize, selected: &mut Selected<'_>, now: Now) -> Option<u64> {
+        if selected.pattern.is_some() {
+            return None;
+        }
+        let mut shard = self.shards[number].lock();
+        if shard.next_due <= now.mono_ms {
+            shard.expire(&self.shared, now.mono_ms, &mut (LOOKS_PER_HOLD as u32));
+        }
+        let space = selected.info.number;
+        let keeps_expired = shard.space_at(space).is_some_and(|space| space.keeps_expired_until_ms > now.mono_ms);
+        if shard.next_due <= now.mono_ms || keeps_expired {
+            return None;
+        }
+        selected.begin_hold(shard.first_hash(&self.shared)).continue_value()?;
+        let served = selected.serve(&mut shard);
+        let parts = shard.parts.iter().zip(&served.epochs).filter(|(_, epoch)| epoch.is_some());
+        // The records of a range that is not listed are not in the wheel.
+        parts.map(|(part, _)| part.is_listed.then(|| part.items(Some(space)))).sum()
     }
 
     /// One hold of the lock. Continues with the hash where the next one begins, `None` at the end of the shard.
@@ -225,6 +271,22 @@ impl Engine {
     }
 }
 
+impl Shard {
+    /// The slots of a space's records that carry any of the tags, each once.
+    pub(crate) fn tagged_slots(&self, space: u16, tags: &[&str]) -> Vec<u32> {
+        let Some(space) = self.space_at(space) else { return Vec::new() };
+        let mut slots: Vec<u32> = tags.iter().flat_map(|tag| space.tags.slots(tag)).collect();
+        slots.sort_unstable();
+        slots.dedup();
+        slots
+    }
+
+    /// The slot, if it still holds a record of the space with any of the tags: it may have been freed and used again.
+    pub(crate) fn still_tagged(&self, at: u32, space: u16, tags: &[&str]) -> Option<&Slot> {
+        self.slots.live(at).filter(|slot| slot.space == space && slot.bytes().tags().any(|tag| tags.contains(&tag)))
+    }
+}
+
 /// What has expired is hidden by its deadline already, and where a value lies is nobody's business.
 fn changes_what_is_shown(effect: &Effect) -> bool {
     !matches!(
@@ -239,10 +301,11 @@ impl Selected<'_> {
         if (self.stop)() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
-    /// The same for a walk, but for its first hold: so it gets on however little time it has.
-    fn go_on_at(&mut self, from_hash: u64) -> ControlFlow<()> {
+    /// Counts a hold of a lock, or breaks off a walk that is to stop. The first hold always happens, so a walk gets on however little time it has.
+    fn begin_hold(&mut self, from_hash: u64) -> ControlFlow<()> {
         let goes_on = if self.holds > 0 { self.go_on() } else { ControlFlow::Continue(()) };
         self.stopped_at = goes_on.is_break().then_some(from_hash);
+        self.holds = self.holds.wrapping_add(u32::from(goes_on.is_continue()));
         goes_on
     }
 
