@@ -99,6 +99,10 @@ def before_call(_context, case, _kwargs):
     if case.path.endswith("/quota") and is_valid(ParameterLocation.PATH):
         # The others are to take what the rest of the run writes.
         case.path_parameters["namespace"] = "limited"
+        if isinstance(case.body, dict) and is_valid(ParameterLocation.BODY):
+            # Whether a reservation fits depends on the nodes' limits, which no schema describes.
+            large = {name: 1 for name in ("reserved_memory", "reserved_items") if case.body.get(name)}
+            case.body = {**case.body, **large} if large else case.body
     elif isinstance(case.body, dict) and is_valid(ParameterLocation.BODY):
         tight = {name: least for name, least in ROOM.items() if is_tight(case.body.get(name), least)}
         case.body = {**case.body, **tight} if tight else case.body

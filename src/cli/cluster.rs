@@ -197,7 +197,7 @@ pub(crate) struct RecoverArgs {
     pub(crate) force: bool,
 }
 
-/// `cluster quota`; what is not given is not limited.
+/// `cluster quota`; a limit that is not given is removed, a reservation that is not given stays.
 #[derive(Args, Clone, Debug, Serialize)]
 pub(crate) struct QuotaArgs {
     /// The namespace
@@ -216,6 +216,14 @@ pub(crate) struct QuotaArgs {
     /// Bytes of its largest value
     #[arg(long, value_name = "BYTES")]
     pub(crate) max_value_size: Option<u64>,
+    /// Bytes that other namespaces cannot evict, replicas not counted; 0: none [default: unchanged]
+    #[arg(long, value_name = "BYTES")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reserved_memory: Option<u64>,
+    /// Items that other namespaces cannot evict, replicas not counted; 0: none [default: unchanged]
+    #[arg(long, value_name = "ITEMS")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reserved_items: Option<u64>,
 }
 
 /// `cluster namespaces`.

@@ -169,6 +169,21 @@ mod tests {
     }
 
     #[test]
+    fn a_quota_sends_only_the_reservations_that_were_given() {
+        let arguments = QuotaArgs {
+            namespace: "shop".into(),
+            max_memory: None,
+            max_items: None,
+            max_operations_per_second: None,
+            max_value_size: None,
+            reserved_memory: None,
+            reserved_items: Some(0),
+        };
+        let body = json!(arguments);
+        assert_eq!((body.get("reserved_memory"), &body["reserved_items"]), (None, &json!(0)), "null would remove one");
+    }
+
+    #[test]
     fn a_patch_keeps_json_values_and_quotes_words() {
         let body = patch(&pairs(&[("max_items", "5"), ("strategy", "lru"), ("compression_enabled", "false")])).unwrap();
         assert_eq!(body, r#"{"compression_enabled":false,"max_items":5,"strategy":"lru"}"#);

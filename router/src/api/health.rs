@@ -130,8 +130,8 @@ async fn health(core: Arc<Core>, _: Ask) -> Result<Response, ApiError> {
     };
     let silent = nodes.iter().filter(|(_, stats)| stats.is_none());
     let silent = silent.map(|(node, _)| format!("node {node} does not answer")).collect();
-    let warnings =
-        [core.options().warnings(), certificate_warnings(), silent, core.cache.warnings(&nodes, None)].concat();
+    let (room, reservations) = (core.cache.warnings(&nodes, None), core.cache.reservation_warnings(&nodes));
+    let warnings = [core.options().warnings(), certificate_warnings(), silent, room, reservations].concat();
     let health = Health { checks, warnings, ..Health::new(state, wall_ms()) };
     Ok(respond::covered(Plain(health).into_response(), &shown(&coverage)))
 }

@@ -3,8 +3,12 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use http::Method;
-use ringhold_model::{NamespaceId, cluster, cluster::Command, key::DEFAULT_NAMESPACE};
-use serde::{Deserialize, Serialize};
+use ringhold_model::{
+    FeatureLevel, NamespaceId,
+    cluster::{self, ClusterState, Command},
+    key::DEFAULT_NAMESPACE,
+};
+use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::json;
 use utoipa::ToSchema;
 
@@ -22,7 +26,9 @@ use crate::{
 pub(super) fn calls() -> [Call; 3] {
     let seen = Need::Granted(Scope::Read, Reach::Namespaces);
     let replaces = "Replaces all limits of the namespace, which is made if it is not there. What would pass them is refused: 413 for a \
-        value, 429 for operations, 507 for items and memory.";
+        value, 429 for operations, 507 for items and memory. While the namespace is within `reserved_memory` and `reserved_items`, \
+        the writes of other namespaces evict none of its items; these two stay unchanged when they are left out. Reservations that \
+        together need more than half of a node's limit are refused with 422.";
     [
         Draft::new(Method::GET, "/api/namespaces", seen, list)
             .about("listNamespaces", "cluster", "List namespaces", "With what they hold.")
@@ -43,7 +49,7 @@ pub(super) fn calls() -> [Call; 3] {
             .answers(
                 "It holds on every node that serves.",
                 Covered(QuotaSet::new("team-a", Quota::EXAMPLE), COVERAGE),
-                &[400, 408, 413, 415, 422, 500, 503, 504],
+                &[400, 408, 4093, 413, 415, 422, 500, 503, 504],
             ),
     ]
 }
@@ -63,6 +69,19 @@ struct Quota {
     /// Bytes of the largest value.
     #[schema(maximum = 9_007_199_254_740_992_u64)]
     max_value_size: Option<u64>,
+    /// Bytes in memory that other namespaces cannot evict, replicas not counted. Null or 0: none. Left out: unchanged.
+    #[serde(default, deserialize_with = "null_as_zero")]
+    #[schema(maximum = 9_007_199_254_740_992_u64)]
+    reserved_memory: Option<u64>,
+    /// Items in memory that other namespaces cannot evict, replicas not counted. Null or 0: none. Left out: unchanged.
+    #[serde(default, deserialize_with = "null_as_zero")]
+    #[schema(maximum = 9_007_199_254_740_992_u64)]
+    reserved_items: Option<u64>,
+}
+
+/// Tells an explicit null, which removes a reservation, from a missing field, which keeps it.
+fn null_as_zero<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
+    Ok(Some(Option::deserialize(deserializer)?.unwrap_or(0)))
 }
 
 #[derive(Serialize, ToSchema)]
@@ -107,17 +126,36 @@ impl Quota {
         max_items: None,
         max_operations_per_second: Some(5_000),
         max_value_size: Some(65_536),
+        reserved_memory: None,
+        reserved_items: None,
     };
-}
 
-impl From<&cluster::Quota> for Quota {
-    fn from(quota: &cluster::Quota) -> Self {
+    /// The quota and the reservation of a namespace, as responses show them.
+    fn of(state: &ClusterState, id: NamespaceId) -> Self {
+        let quota = state.namespaces.get(&id).map(|namespace| namespace.quota).unwrap_or_default();
+        Self::new(quota, state.reservations.get(&id).copied().unwrap_or_default())
+    }
+
+    fn new(quota: cluster::Quota, reservation: cluster::Reservation) -> Self {
         let some = |limit: u64| (limit != 0).then_some(limit);
         Self {
             max_memory: some(quota.max_memory),
             max_items: some(quota.max_items),
             max_operations_per_second: some(quota.max_operations_per_second),
             max_value_size: some(quota.max_value_size),
+            reserved_memory: some(reservation.memory),
+            reserved_items: some(reservation.items),
+        }
+    }
+
+    /// The command that sets this quota. A request that reserves nothing also works while the cluster is being upgraded.
+    fn command(self, namespace: NamespaceId, level: FeatureLevel) -> Command {
+        let Self { reserved_memory, reserved_items, .. } = self;
+        let changes = |figure: Option<u64>| figure.is_some_and(|figure| figure != 0 || level >= FeatureLevel::V3);
+        if changes(reserved_memory) || changes(reserved_items) {
+            Command::SetQuotaAndReservation { namespace, quota: self.into(), reserved_memory, reserved_items }
+        } else {
+            Command::SetQuota { namespace, quota: self.into() }
         }
     }
 }
@@ -180,7 +218,7 @@ async fn list(core: Arc<Core>, ask: Ask) -> Result<Covered<Namespaces>, ApiError
     let seen = view.state.namespaces.iter().filter(|(_, namespace)| is_seen(&namespace.name));
     let rows = seen.map(|(id, namespace)| {
         let (total_items, total_memory_usage) = sizes.get(id).copied().unwrap_or_default();
-        Namespace { name: namespace.name.clone(), total_items, total_memory_usage, quota: (&namespace.quota).into() }
+        Namespace { name: namespace.name.clone(), total_items, total_memory_usage, quota: Quota::of(&view.state, *id) }
     });
     Ok(Covered(Namespaces::new(rows.collect()), coverage))
 }
@@ -209,8 +247,26 @@ async fn set_quota(core: Arc<Core>, ask: Ask<Quota>) -> Result<Covered<QuotaSet>
     let deadline = ask.deadline;
     let name = rest::namespace::from_path(ask.segment())?;
     let namespace = core.told(core.cache.present_namespace(&name, deadline).await, CallKind::Write)?;
-    let quota = cluster::Quota::from(ask.body);
-    let command = ask.audited(Command::SetQuota { namespace, quota });
+    let command = ask.audited(ask.body.command(namespace, core.shared.view.load().state.level));
     let (_, coverage) = core.told(core.cache.change(command, deadline).await, CallKind::Write)?;
-    Ok(Covered(QuotaSet::new(&name, (&quota).into()), shown(&coverage)))
+    let reservation = core.shared.view.load().state.reservations.get(&namespace).copied().unwrap_or_default();
+    Ok(Covered(QuotaSet::new(&name, Quota::new(ask.body.into(), reservation)), shown(&coverage)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quota_that_reserves_nothing_needs_no_upgrade() {
+        for (body, level, needed) in [
+            ("{}", FeatureLevel::V3, FeatureLevel::V1),
+            (r#"{"reserved_items": null, "reserved_memory": 0}"#, FeatureLevel::V2, FeatureLevel::V1),
+            (r#"{"reserved_items": null}"#, FeatureLevel::V3, FeatureLevel::V3),
+            (r#"{"reserved_memory": 1}"#, FeatureLevel::V2, FeatureLevel::V3),
+        ] {
+            let quota: Quota = serde_json::from_str(body).unwrap();
+            assert_eq!(quota.command(NamespaceId(1), level).level(), needed, "{body}");
+        }
+    }
 }

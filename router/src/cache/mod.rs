@@ -29,6 +29,7 @@ mod namespace;
 mod operations;
 mod pubsub;
 mod removal;
+mod reservations;
 mod room;
 mod service;
 mod spending;

@@ -19,6 +19,8 @@ const QUOTAS = [
   ['max_memory', 'Bytes'],
   ['max_value_size', 'Bytes of one value'],
   ['max_operations_per_second', 'Operations a second'],
+  ['reserved_items', 'Reserved items'],
+  ['reserved_memory', 'Reserved bytes'],
 ];
 
 /**
@@ -45,7 +47,7 @@ export async function spacesScreen(main, _, signal) {
  */
 function spaces(all, again) {
   const rows = all.map(({ name, quota, total_items: items, total_memory_usage: size }) => {
-    const limits = QUOTAS.filter(([field]) => quota[field] !== null).map(
+    const limits = QUOTAS.filter(([field]) => quota[field]).map(
       ([field, about]) => `${count(quota[field])} ${about.toLowerCase()}`,
     );
     const remove = () => attempt(async () => (await removeSpace(name, items)) && again());
@@ -96,10 +98,16 @@ function setQuota(name, quota) {
   }));
   return ask({
     title: `Quota of ${name}`,
-    body: [h('p', {}, 'Empty fields are no limit.'), ...fields.map(({ about, input }) => labelled(about, input))],
+    body: [
+      h('p', {}, 'An empty field sets no limit and reserves nothing. Other namespaces cannot evict what is reserved.'),
+      ...fields.map(({ about, input }) => labelled(about, input)),
+    ],
     action: 'Set',
     work: async () => {
-      const given = fields.filter(({ input }) => input.value).map(({ field, input }) => [field, Number(input.value)]);
+      // An emptied field is sent as 0, because a reservation that is left out stays.
+      const given = fields
+        .filter(({ field, input }) => input.value || quota[field])
+        .map(({ field, input }) => [field, Number(input.value)]);
       await call('PUT', `namespaces/${encodeURIComponent(name)}/quota`, {
         body: JSON.stringify(Object.fromEntries(given)),
       });

@@ -3,6 +3,7 @@
 mod audit;
 mod limits;
 mod quotas;
+mod reservations;
 
 use std::net::IpAddr;
 

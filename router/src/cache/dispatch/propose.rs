@@ -62,8 +62,10 @@ impl Dispatcher {
             {
                 proposal.command = command.into_inner();
             }
-            // A leader of that level could not say so.
-            if is_mixed && proposal.command.level() > view.state.level {
+            // A leader that cannot decode the command could not say that it needs an upgrade.
+            let level = proposal.command.level();
+            let is_undecodable = is_mixed || (!candidates.is_empty() && level >= FeatureLevel::V3);
+            if is_undecodable && level > view.state.level {
                 if patience.has_passed() {
                     return Err(Failure::not_applied(Reason::Refused(Fault::Rejected(Rejection::NeedsUpgrade))));
                 }
