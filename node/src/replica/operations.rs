@@ -175,6 +175,11 @@ impl Operations {
         if self.results >= RESULTS_MAX { Admission::Refused(Fault::Overloaded) } else { Admission::New }
     }
 
+    /// Whether the result of a write is remembered.
+    pub fn knows(&self, op: OpId) -> bool {
+        self.routers.iter().any(|router| router.id == op.router && router.result(op.n).is_some())
+    }
+
     /// Keeps the result of an admitted write.
     pub fn remember(&mut self, op: OpId, result: OpResult) {
         let Some(router) = self.routers.iter_mut().find(|router| router.id == op.router) else { return };

@@ -1,7 +1,8 @@
 //! Requests that came together, or wait for one EXEC: done in their order, each with one reply.
 //!
-//! Those that are one operation on one key go to the nodes in one frame each, up to the next that is more than that. Nodes keep the order of
-//! writes to one key; a read tells what all copies have, and so has to wait for the writes before it.
+//! Those that are one operation on one key go to the nodes in one frame each, up to the next that is more than that. The dispatcher keeps the order
+//! on each key, at the cost of a round trip between a read and a write. A batch ends before a read of a key that it writes, so that it takes at
+//! most two round trips within its deadline.
 
 use std::{collections::HashSet, panic::AssertUnwindSafe};
 
@@ -38,6 +39,10 @@ struct Part<'r> {
 impl Part<'_> {
     fn hash(&self) -> u64 {
         xxh3_64(self.single.key.as_bytes())
+    }
+
+    fn is_write(&self) -> bool {
+        !self.single.action.is_read()
     }
 }
 
@@ -99,10 +104,10 @@ fn parts<'r>(cx: &Context<'_>, requests: &'r [Request]) -> Vec<Part<'r>> {
         let name = (known.family, known.command.name);
         let Ok(Some(single)) = commands::single(name, &request.args[1..]) else { break };
         bytes += request.args.iter().map(|arg| arg.len()).sum::<usize>();
-        reads += usize::from(known.command.reads());
         let part = Part { known, request, single };
-        let is_late = !known.command.is_write() && written.has(&part, &parts);
-        let is_full = bytes > TOGETHER_BYTES_MAX || (written.is_any && reads > reads_max);
+        reads += usize::from(!part.is_write());
+        let is_late = !part.is_write() && written.has(&part, &parts);
+        let is_full = bytes > TOGETHER_BYTES_MAX || ((written.is_any || part.is_write()) && reads > reads_max);
         if !parts.is_empty() && (is_late || is_full) {
             break;
         }
@@ -123,12 +128,12 @@ struct Written {
 impl Written {
     /// Whether one of the `parts` may write the key of another.
     fn has(&mut self, part: &Part<'_>, parts: &[Part<'_>]) -> bool {
-        let writes = || parts.iter().filter(|part| part.known.command.is_write()).map(Part::hash);
+        let writes = || parts.iter().filter(|part| part.is_write()).map(Part::hash);
         self.is_any && self.keys.get_or_insert_with(|| writes().collect()).contains(&part.hash())
     }
 
     fn note(&mut self, part: &Part<'_>) {
-        if part.known.command.is_write() {
+        if part.is_write() {
             self.is_any = true;
             self.keys.iter_mut().for_each(|keys| _ = keys.insert(part.hash()));
         }
@@ -141,7 +146,11 @@ async fn together(cx: &Context<'_>, parts: &[Part<'_>], reply: &mut Reply) -> us
     let (mut told, mut is_full, before) = (0, false, reply.out.len());
     let mut tell = |at: usize, outcome: Outcome<'_>| {
         let full = |reason: &Reason| matches!(reason, Reason::Refused(Fault::ReplyFull { .. }));
-        is_full |= at > 0 && matches!(&outcome, Outcome::Failed(Failure { reason, .. }) if full(reason));
+        // The commands from here on are sent again, which only reads may be.
+        is_full = is_full
+            || (at > 0
+                && matches!(&outcome, Outcome::Failed(Failure { reason, .. }) if full(reason))
+                && !parts[at..].iter().any(Part::is_write));
         if !is_full {
             let mark = reply.out.len();
             if let Err(refusal) = (parts[at].single.answer)(outcome, reply) {

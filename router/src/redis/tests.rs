@@ -1,5 +1,8 @@
 //! The front before scripted nodes: what clients hear, and what nodes are asked.
 
+use std::{collections::HashSet, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
 use ringhold_model::{
     Version,
     wire::{Action, Condition, Conflict, Fault, Method, Pick, PointOp, PointResult},
@@ -30,19 +33,19 @@ fn stored(op: &PointOp<'_>) -> PointResult<'static> {
 async fn commands_that_came_together_go_together() {
     let twin = Twin::start(alike(9, 3, &[1]));
     twin.script(1, |asked| Answer::Now(each(asked, stored)));
-    let said = told(&twin, "GET a\r\nSET a 2\r\nGET b\r\nDEL a\r\nPING\r\nGET c\r\nGET d\r\n").await;
+    let said = told(&twin, "GET x\r\nSET a 2\r\nGET b\r\nDEL a\r\nPING\r\nGET c\r\nGET d\r\n").await;
     assert_eq!(said, "$1\r\n1\r\n+OK\r\n$1\r\n1\r\n:1\r\n+PONG\r\n$1\r\n1\r\n$1\r\n1\r\n");
     let calls: Vec<usize> = twin.asked(1, Method::Point).iter().map(|asked| asked.point().ops.len()).collect();
     assert_eq!(calls, [4, 2]);
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_read_waits_for_the_writes_to_its_key() {
+async fn reads_and_writes_of_one_key_wait_for_each_other() {
     let twin = Twin::start(alike(9, 3, &[1]));
     twin.script(1, |asked| Answer::Now(each(asked, stored)));
     told(&twin, "SET a 1\r\nSET b 1\r\nGET c\r\nSET a 2\r\nGET a\r\nGET a\r\nSET a 3\r\nGET a\r\n").await;
     let calls: Vec<usize> = twin.asked(1, Method::Point).iter().map(|asked| asked.point().ops.len()).collect();
-    assert_eq!(calls, [4, 3, 1]);
+    assert_eq!(calls, [4, 2, 1, 1]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -135,4 +138,37 @@ async fn a_copy_is_asked_for_the_same_members() {
     assert_eq!(told(&twin, "HGET h field\r\n").await, "$-1\r\n");
     let asked = twin.asked(2, Method::Point);
     assert_eq!(asked[0].point().ops[0].action, Action::Pick(Pick::Named(vec![b"field"])));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pipelined_read_does_not_see_the_removal_behind_it_while_a_node_is_paused() {
+    let twin = Twin::start(alike(9, 3, &[1, 2]));
+    let deleted = Arc::new(Mutex::new(HashSet::new()));
+    let at_primary = deleted.clone();
+    twin.script(1, move |asked| {
+        let ops = asked.point().ops;
+        at_primary.lock().extend(ops.iter().filter(|op| !op.action.is_read()).map(|op| op.hash));
+        Answer::After(Duration::from_millis(200), each(asked, success))
+    });
+    twin.script(2, move |asked| {
+        Answer::Now(each(asked, |op| if deleted.lock().contains(&op.hash) { PointResult::Miss } else { success(op) }))
+    });
+    let pipeline: String = (0..12).map(|n| format!("GET k{n}\r\nDEL k{n}\r\n")).collect();
+    assert_eq!(told(&twin, &pipeline).await, "$1\r\n1\r\n:1\r\n".repeat(12));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_behind_reads_that_overflow_a_reply_is_sent_once() {
+    let twin = Twin::start(alike(9, 3, &[1]));
+    twin.script(1, |asked| {
+        let fitting: Vec<u64> = asked.point().ops.iter().take(32).map(|op| op.hash).collect();
+        Answer::Now(each(asked, |op| match !op.action.is_read() || fitting.contains(&op.hash) {
+            true => success(op),
+            false => PointResult::Failed(Fault::ReplyFull { max: 1 }),
+        }))
+    });
+    let reads: String = (0..40).map(|n| format!("GET k{n}\r\n")).collect();
+    assert_eq!(told(&twin, &format!("{reads}DEL other\r\n")).await, "$1\r\n1\r\n".repeat(40) + ":1\r\n");
+    let writes = |asked: &Asked| asked.point().ops.iter().filter(|op| !op.action.is_read()).count();
+    assert_eq!(twin.asked(1, Method::Point).iter().map(writes).sum::<usize>(), 1);
 }

@@ -135,9 +135,16 @@ impl Serving<'_> {
         // What has to outlive all nodes before it is told, which is seen to at once for the whole frame.
         let (mut late, mut all_left) = (Vec::new(), Left::default());
         let mut rest = &self.request.ops[..];
+        let mut superseded = self.engine.superseded(self.request);
         while let Some(first) = rest.first() {
+            if let Some(outcome) = superseded.remove(&outcomes.len()) {
+                outcomes.push(outcome);
+                rest = &rest[1..];
+                continue;
+            }
             let write_path = self.write_path(first);
-            let count = if held.contains(&first.hash) { 1 } else { self.together(rest, write_path, &held) };
+            let is_alone = held.contains(&first.hash) || !superseded.is_empty();
+            let count = if is_alone { 1 } else { self.together(rest, write_path, &held) };
             let (part, after) = rest.split_at(count);
             let left =
                 if Class::of(&first.action) == Class::Read { Left::default() } else { self.left(part, write_path) };

@@ -11,5 +11,6 @@ pub(super) mod prepare;
 mod reads;
 pub(super) mod small;
 pub(super) mod stub_write;
+mod superseded;
 pub(super) mod values;
 pub(super) mod write;

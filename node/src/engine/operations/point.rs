@@ -56,10 +56,14 @@ impl Engine {
         // Keys with an operation that the router will send again: later ones on them wait for it, or they would overtake it.
         let mut held: Vec<u64> = Vec::new();
         let mut tickets = Tickets::default();
+        let mut superseded = request.retry.then(|| self.superseded(request));
         let mut ordered = |(at, op): (usize, &PointOp<'_>)| {
             if at % ROUND == 0 && request.ops.len() > 1 {
                 let wanted = |later: usize| Wanted::key(Access::Write, info.number, request.ops[at + later].hash);
                 self.look_ahead(ROUND.min(request.ops.len() - at), wanted);
+            }
+            if let Some(outcome) = superseded.as_mut().and_then(|outcomes| outcomes.remove(&at)) {
+                return outcome;
             }
             if held.contains(&op.hash) {
                 return Outcome::Failed(Fault::Busy);

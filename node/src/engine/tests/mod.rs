@@ -15,6 +15,7 @@ mod quota;
 mod ranges;
 mod reads;
 mod reservations;
+mod retries;
 pub(super) mod rig;
 mod sharing;
 mod stale;

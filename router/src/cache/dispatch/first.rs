@@ -62,7 +62,7 @@ struct First {
     parts: SmallVec<[Part; 1]>,
     /// Whether all operations are reads.
     is_read: bool,
-    /// Whether each operation has a way.
+    /// Whether all operations can be sent at once: each has a primary, and no key is both read and written.
     is_whole: bool,
 }
 
@@ -100,7 +100,7 @@ impl Dispatcher {
 impl First {
     fn plan(view: Arc<View>, scope: Scope, ops: &dyn Operations) -> Self {
         let (mut ways, mut parts) = (SmallVec::with_capacity(ops.places()), SmallVec::<[Part; 1]>::new());
-        let (mut is_read, mut is_whole) = (true, true);
+        let (mut is_read, mut is_whole, mut has_read) = (true, true, false);
         for at in 0..ops.places() {
             let mut way = Way { hash: 0, part: usize::MAX };
             if let Some(subject) = ops.subject(at) {
@@ -108,6 +108,7 @@ impl First {
                 let route = view.route(way.hash);
                 let is_look = subject.access == Access::Read;
                 is_read &= is_look;
+                has_read |= is_look;
                 if let Some(node) = route.primary {
                     let backend = subject.backend.unwrap_or_else(|| view.default_backend());
                     let known = parts.iter().position(|part| part.node == node && part.backend == backend);
@@ -125,6 +126,9 @@ impl First {
                 }
             }
             ways.push(way);
+        }
+        if has_read && !is_read && reads_a_written_key(&ways, ops) {
+            is_whole = false;
         }
         Self { view, ways, parts, is_read, is_whole }
     }
@@ -206,4 +210,15 @@ impl First {
         run.resume_after(answered, event);
         run
     }
+}
+
+/// Whether any key is both read and written.
+fn reads_a_written_key(ways: &[Way], ops: &dyn Operations) -> bool {
+    let hashes = |are_reads: bool| {
+        let is_wanted = move |at| ops.subject(at).is_some_and(|subject| (subject.access == Access::Read) == are_reads);
+        ways.iter().enumerate().filter(move |(at, _)| is_wanted(*at)).map(|(_, way)| way.hash)
+    };
+    let mut read: SmallVec<[u64; 32]> = hashes(true).collect();
+    read.sort_unstable();
+    hashes(false).any(|hash| read.binary_search(&hash).is_ok())
 }

@@ -25,6 +25,8 @@ pub(super) enum Phase {
     Resting,
     /// To be sent when the view is at this index.
     Behind(u64),
+    /// To be sent with the earlier operations on its key, or once they are settled.
+    Blocked,
     /// It has its outcome.
     Settled,
 }

@@ -1,8 +1,10 @@
 //! Operations + view → one frame a node and backend. Pure.
 
+use std::collections::HashMap;
+
 use ringhold_model::{NodeId, config::Backend};
 
-use super::pending::Pending;
+use super::pending::{Pending, Phase};
 use crate::cache::view::{Route, View};
 
 /// Operations that go to one node in one frame, in the client's order.
@@ -20,33 +22,53 @@ pub(super) struct Group {
     pub(super) at: Vec<usize>,
 }
 
-/// Groups the operations at the positions `ready`, which ascend, by the node they go to. Those without a target are left out.
+/// Groups the operations that can be sent now by the node they go to. Those without a target are left out and stay `Ready`.
 ///
-/// Operations on one key keep their order: they share range, target and so the frame. Writes that may have been executed
-/// travel as retries: the node then tells the remembered result, or does them where there is none.
+/// An operation never leaves without the unsettled operations before it on the same key: it joins their frame, in which the node keeps
+/// the order, or becomes `Blocked`. Reads and writes of one key never share a frame. A read may be repeated on any replica, where it
+/// would see the write behind it, and it sees only committed writes, so it would miss the write before it.
+///
+/// Writes that may have been executed travel as retries: the node then returns the remembered result, or executes them if it has none.
 pub(super) fn plan(
     ops: &mut [Pending],
-    ready: &[usize],
     view: &View,
     mut target: impl FnMut(&Pending, usize, &Route) -> Option<NodeId>,
 ) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
-    for &at in ready {
-        let pending = &mut ops[at];
+    // By key hash: the group of the latest unsettled operation and whether it is a read, or `None` if it is not being sent.
+    let mut latest: HashMap<u64, Option<(usize, bool)>> = HashMap::new();
+    for (at, pending) in ops.iter_mut().enumerate().filter(|(_, op)| op.phase != Phase::Settled) {
+        let before = latest.insert(pending.hash, None);
+        let joins = before.flatten().filter(|(_, is_read)| *is_read == pending.is_read).map(|(group, _)| group);
+        match pending.phase {
+            Phase::Ready | Phase::Blocked => {}
+            // The node has to see the later writes of a key to know whether it may repeat an earlier one.
+            Phase::Resting | Phase::Behind(_) if joins.is_some() => {}
+            _ => continue,
+        }
+        pending.phase = if before.is_some() { Phase::Blocked } else { Phase::Ready };
         let route = view.route(pending.hash);
+        if before.is_some() && joins.is_none() {
+            continue;
+        }
         let Some(node) = target(pending, at, route) else { continue };
         if pending.calls > 0 {
             // Whoever is primary now knows its result, or that it has none and never will.
             pending.may_have_been_executed();
         }
         let kind = (node, pending.backend, pending.may_be_done, route.primary != Some(node));
-        match groups.iter_mut().find(|group| (group.node, group.backend, group.retry, group.any_copy) == kind) {
-            Some(group) => group.at.push(at),
-            None => {
-                let (node, backend, retry, any_copy) = kind;
-                groups.push(Group { node, backend, retry, any_copy, at: vec![at] });
-            }
+        let known = groups.iter().position(|group| (group.node, group.backend, group.retry, group.any_copy) == kind);
+        if joins.is_some() && joins != known {
+            continue;
         }
+        let group = known.unwrap_or_else(|| {
+            let (node, backend, retry, any_copy) = kind;
+            groups.push(Group { node, backend, retry, any_copy, at: Vec::new() });
+            groups.len() - 1
+        });
+        groups[group].at.push(at);
+        pending.phase = Phase::Ready;
+        latest.insert(pending.hash, Some((group, pending.is_read)));
     }
     groups
 }
@@ -65,8 +87,7 @@ mod tests {
     }
 
     fn planned(ops: &mut [Pending]) -> Vec<Group> {
-        let all: Vec<usize> = (0..ops.len()).collect();
-        plan(ops, &all, &view(), |op, _, route| op.target(route, Reads::Fresh, |_| false, |_| false))
+        plan(ops, &view(), |op, _, route| op.target(route, Reads::Fresh, |_| false, |_| false))
     }
 
     #[test]

@@ -9,7 +9,7 @@
 //!             └── not done ──► Resting / Behind ──┘
 //! ```
 //!
-//! What a refusal means is decided in `verdict`, where an operation goes in `pending`.
+//! What a refusal means is decided in `verdict`, where an operation goes in `pending`, and the order on one key in `plan`.
 //! While the owner of a range changes, operations wait for the view and send nothing; that costs nobody anything and needs
 //! no budget.
 
@@ -48,6 +48,8 @@ pub(super) struct Run<'b> {
     outcomes: Vec<Option<Held>>,
     unsettled: usize,
     has_ready: bool,
+    /// Whether any operation waits for an earlier one on its key.
+    has_blocked: bool,
     /// The view that everything is planned with.
     view: Arc<View>,
     pub(super) flights: Vec<Flight>,
@@ -81,6 +83,7 @@ impl<'b> Run<'b> {
             outcomes: ops.iter().map(|_| None).collect(),
             unsettled: ops.iter().filter(|op| op.phase == Phase::Ready).count(),
             has_ready: true,
+            has_blocked: false,
             ops,
             view,
             flights: Vec::new(),
@@ -149,26 +152,39 @@ impl<'b> Run<'b> {
 
     /// Plans all that is ready and sends one frame a node.
     fn send_ready(&mut self) {
-        let is_ready = |at: &usize| self.ops[*at].phase == Phase::Ready;
-        let ready: Vec<usize> = (0..self.ops.len()).filter(is_ready).collect();
+        if self.has_blocked && self.batch.scope.deadline.has_passed() {
+            self.give_up_blocked();
+        }
         let now = Instant::now();
         let mut avoidance = self.batch.on.nodes.avoidance(now);
         let (flights, reads) = (&self.flights, self.batch.scope.reads);
-        let groups = plan(&mut self.ops, &ready, &self.view, |op, at, route| {
+        let groups = plan(&mut self.ops, &self.view, |op, at, route| {
             let has_it = |node| op.calls > 0 && is_away_at(flights, at, node);
             op.target(route, reads, has_it, |node| avoidance.avoids(node))
         });
+        self.has_blocked = self.ops.iter().any(|op| op.phase == Phase::Blocked);
         for group in groups {
             self.start(group, now);
         }
         if self.has_ready {
             return;
         }
-        for at in ready {
+        for at in 0..self.ops.len() {
             match &mut self.ops[at] {
                 op if op.phase != Phase::Ready => {}
                 op if op.calls > 0 => op.phase = Phase::Away,
                 _ => self.put_off(at, &Verdict::of_nobody(), None),
+            }
+        }
+    }
+
+    /// Settles blocked operations after the deadline, so that a write that was never sent is reported as not applied.
+    fn give_up_blocked(&mut self) {
+        for at in 0..self.ops.len() {
+            match &mut self.ops[at] {
+                op if op.phase != Phase::Blocked => {}
+                op if op.calls > 0 => op.phase = Phase::Away,
+                _ => self.give_up(at),
             }
         }
     }
@@ -227,7 +243,7 @@ impl<'b> Run<'b> {
                 Phase::Resting | Phase::Behind(_) if is_late => self.give_up(at),
                 Phase::Resting => self.make_ready(at),
                 Phase::Behind(_) => self.wake_at(self.batch.scope.deadline.instant()),
-                Phase::Ready | Phase::Away | Phase::Settled => {}
+                Phase::Ready | Phase::Away | Phase::Blocked | Phase::Settled => {}
             }
         }
         for at in 0..self.flights.len() {

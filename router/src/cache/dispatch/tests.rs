@@ -2,5 +2,6 @@
 
 mod changes;
 mod fan_outs;
+mod order;
 mod reads;
 mod writes;

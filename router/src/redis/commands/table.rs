@@ -161,11 +161,6 @@ impl Command {
             .filter_map(move |(at, key)| (at as i64 <= last).then_some(key))
     }
 
-    /// Whether its reply may hold values.
-    pub(in crate::redis) const fn reads(&self) -> bool {
-        !matches!(self.need, Need::Granted(Scope::Write, _))
-    }
-
     /// Whether it changes something.
     pub(in crate::redis) const fn is_write(&self) -> bool {
         matches!(self.need, Need::Granted(Scope::Write | Scope::ReadWrite | Scope::Admin, _))

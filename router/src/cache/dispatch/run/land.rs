@@ -1,6 +1,6 @@
 //! What comes back from a node, and what follows for the operations that it did not do.
 
-use std::time::Duration;
+use std::{collections::HashMap, time::Duration};
 
 use ringhold_model::{
     NodeId,
@@ -60,11 +60,19 @@ impl Run<'_> {
 
     /// Settles what the node did; answers what it did not do.
     fn take_results(&mut self, flight: &Flight, mut reply: Reply) -> Result<Vec<(usize, Fault)>, CallError> {
+        let mut results = flight.at.iter().map(|_| reply.take()).collect::<Result<Vec<_>, _>>()?;
+        self.refuse_reads_together(flight, &mut results);
         let mut refused = Vec::new();
-        for at in &flight.at {
-            match reply.take()? {
-                result if is_refusal(&result) && self.is_overtaken(*at, flight) => self.pass_over(*at),
-                Outcome::Failed(fault) => refused.push((*at, fault)),
+        for (place, (at, result)) in flight.at.iter().zip(&results).enumerate() {
+            // A later write of the key was committed, so the next primary must not execute this one any more.
+            let is_final = || {
+                let mut later = flight.at.iter().zip(&results).skip(place + 1);
+                !matches!(result, Outcome::Failed(_))
+                    && later.any(|(other, result)| self.ops[*other].hash == self.ops[*at].hash && !is_refusal(result))
+            };
+            match result {
+                result if is_refusal(result) && self.is_overtaken(*at, flight) && !is_final() => self.pass_over(*at),
+                Outcome::Failed(fault) => refused.push((*at, fault.clone())),
                 result => {
                     if flight.any_copy && self.ops[*at].phase != Phase::Settled {
                         self.batch.on.counters.copy_reads.inc();
@@ -76,30 +84,32 @@ impl Run<'_> {
         Ok(refused)
     }
 
-    fn refuse(&mut self, flight: &Flight, refused: Vec<(usize, Fault)>) {
-        let verdict = |(at, fault): (usize, Fault)| (at, Verdict::of_fault(&fault, flight.is_retry));
-        let mut refused: Vec<(usize, Verdict)> = refused.into_iter().map(verdict).collect();
-        if refused.iter().any(|(_, verdict)| verdict.is_failure()) {
-            flight.process.health.failed(Instant::now());
+    /// Repeats all reads of a key when one of them has to be repeated, or an earlier read could return a newer value than a later one.
+    fn refuse_reads_together(&self, flight: &Flight, results: &mut [Outcome<Item>]) {
+        let mut faults = HashMap::new();
+        for (at, result) in flight.at.iter().zip(&*results) {
+            if let Outcome::Failed(fault) = result
+                && self.ops[*at].is_read
+                && fault.is_retryable()
+            {
+                faults.insert(self.ops[*at].hash, fault.clone());
+            }
         }
-        self.keep_order(&mut refused);
-        for (at, verdict) in refused {
-            self.put_off(at, &verdict, Some(flight.process.node));
+        for (at, result) in flight.at.iter().zip(results) {
+            if let Some(fault) = faults.get(&self.ops[*at].hash).filter(|_| self.ops[*at].is_read) {
+                *result = Outcome::Failed(fault.clone());
+            }
         }
     }
 
-    /// Writes of one key go again together: a node that lets the first one wait for a view refuses the others of that key too,
-    /// for another reason.
-    fn keep_order(&self, refused: &mut [(usize, Verdict)]) {
-        let behind = refused.iter().filter_map(|(_, verdict)| match verdict.next {
-            Next::WithView(index) if index > self.view.index() => Some(index),
-            _ => None,
-        });
-        let Some(index) = behind.max() else { return };
+    fn refuse(&mut self, flight: &Flight, refused: Vec<(usize, Fault)>) {
+        let verdict = |(at, fault): (usize, Fault)| (at, Verdict::of_fault(&fault, flight.is_retry));
+        let refused: Vec<(usize, Verdict)> = refused.into_iter().map(verdict).collect();
+        if refused.iter().any(|(_, verdict)| verdict.is_failure()) {
+            flight.process.health.failed(Instant::now());
+        }
         for (at, verdict) in refused {
-            if matches!(verdict.next, Next::Soon | Next::WithView(_)) && !self.ops[*at].is_read {
-                verdict.next = Next::WithView(index);
-            }
+            self.put_off(at, &verdict, Some(flight.process.node));
         }
     }
 
@@ -241,11 +251,19 @@ impl Run<'_> {
             op.phase = Phase::Settled;
             self.outcomes[at] = Some(outcome);
             self.unsettled -= 1;
+            self.has_ready |= self.has_blocked;
         }
     }
 }
 
 /// Whether a write had no effect.
 fn is_refusal(result: &Outcome<Item>) -> bool {
-    matches!(result, Outcome::Conflict(_) | Outcome::Deleted { found: false } | Outcome::Miss | Outcome::Failed(_))
+    matches!(
+        result,
+        Outcome::Conflict(_)
+            | Outcome::Deleted { found: false }
+            | Outcome::Edited { added: 0, changed: 0, removed: 0, .. }
+            | Outcome::Miss
+            | Outcome::Failed(_)
+    )
 }
