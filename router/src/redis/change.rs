@@ -111,13 +111,19 @@ impl Context<'_> {
         change: Change<'_>,
         looked_at: Instant,
     ) -> Result<bool, Refusal> {
-        if item.is_none() && matches!(change, Change::Ttl(_) | Change::Removal) {
-            return Ok(true);
-        }
         let when = as_seen(item.map(|item| item.version)).into_iter().collect();
         let action = match &change {
             Change::Nothing => return Ok(true),
+            Change::Ttl(_) if item.is_none() => return Ok(true),
             Change::Ttl(ttl) => Action::Touch { n: 0, ttl: *ttl, when },
+            // The owner has to hear of it even so: the removal ends the lease of a client that is loading the key.
+            Change::Removal if item.is_none() => {
+                let is_absent = |outcome: Outcome<'_>| match outcome {
+                    Outcome::Deleted { .. } => Ok(true),
+                    other => is_done(&other),
+                };
+                return self.point(key, (Reads::Strict, Action::Delete { n: 0, when }), is_absent).await;
+            }
             Change::Removal => Action::Delete { n: 0, when },
             Change::Value(bytes, ttl) | Change::Whole(bytes, ttl) => {
                 let (kind, value) = Kind::of(bytes);

@@ -151,7 +151,13 @@ impl Engine {
         match self.decide(frame, &shard, op, write, there)? {
             None => {}
             Some(Decided::Stored(draft)) => write.draft = Some(draft),
-            Some(Decided::Same(result)) => return self.refuse(&mut shard, op, (id, result), waits).map(Ok),
+            Some(Decided::Same(result)) => {
+                // Members were removed from an absent key. Like any removal, that ends its lease.
+                if matches!(result, OpResult::Missed) {
+                    shard.claims.end((frame.info.number, op.hash), &mut Default::default(), None);
+                }
+                return self.refuse(&mut shard, op, (id, result), waits).map(Ok);
+            }
             Some(Decided::Gone(result)) => {
                 let at = existing.expect("its last member went");
                 let (outcome, removed) = self.take_away(frame, &mut shard, op, at, (id, result), waits);

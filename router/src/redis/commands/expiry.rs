@@ -137,7 +137,8 @@ impl Guard {
 async fn expire(cx: &Context<'_>, key: &[u8], given: (i64, Ttl), guard: Guard) -> Result<bool, Refusal> {
     let decide = |item: Option<&Item>| {
         let is_allowed = item.is_some_and(|item| guard.allows(item.ttl_ms, given.0));
-        let change = if is_allowed { lifetime(given).map_or(Change::Removal, Change::Ttl) } else { Change::Nothing };
+        let applies = is_allowed || item.is_none();
+        let change = if applies { lifetime(given).map_or(Change::Removal, Change::Ttl) } else { Change::Nothing };
         Ok((change, is_allowed))
     };
     cx.change_by(key, GLANCE, decide).await

@@ -100,6 +100,21 @@ async fn empty(cx: &Context<'_>, database: usize) -> Result<(), Refusal> {
     }
 }
 
+/// Has the nodes remove the keys that match a glob, which also ends the leases of absent keys. Returns the number of removed keys, and
+/// whether none is left: patterns cannot express bytes that are not text, and a large removal may not finish in time.
+pub(in crate::redis) async fn invalidate(cx: &Context<'_>, glob: &[u8]) -> Result<(i64, bool), Refusal> {
+    if key_text(glob).as_bytes() != glob {
+        return Ok((0, false));
+    }
+    let pattern = pattern(glob)?;
+    let pattern = pattern.as_ref().map_or("*", Pattern::as_str);
+    let Some(filter) = cx.cache.records(cx.session.namespace(), Some(pattern), cx.deadline).await? else {
+        return Ok((0, true));
+    };
+    let removed = cx.cache.remove(filter, &[], cx.deadline).await;
+    Ok(removed.map_or((0, false), |removed| (removed.count as i64, removed.is_done)))
+}
+
 /// All keys that match a glob.
 pub(in crate::redis) async fn all(cx: &Context<'_>, glob: &[u8]) -> Result<Vec<Vec<u8>>, Refusal> {
     let (mut keys, mut bytes, mut from_hash) = (Vec::new(), 0, Some(0));

@@ -11,7 +11,7 @@ use super::{
     table::{Command, FIRST, READ, READ_WRITE, WRITE, command},
 };
 use crate::{
-    cache::{Item, Outcome},
+    cache::{Item, Outcome, wall_ms},
     redis::{
         change::{Change, is_done},
         context::{Context, cache_key},
@@ -168,8 +168,12 @@ async fn getex(cx: &Context<'_>, key: &[u8], options: &[Bytes], reply: &mut Repl
         _ => return Err(Refusal::SYNTAX),
     };
     let decide = |item: Option<&Item>| {
-        let is_changed = item.is_some_and(|item| ttl != Ttl::Never || item.ttl_ms.is_some());
-        Ok((if is_changed { Change::Ttl(ttl) } else { Change::Nothing }, text(item)?))
+        let change = match ttl {
+            Ttl::Until(end_ms) if end_ms <= wall_ms() => Change::Removal,
+            Ttl::Never if item.is_none_or(|item| item.ttl_ms.is_none()) => Change::Nothing,
+            ttl => Change::Ttl(ttl),
+        };
+        Ok((change, text(item)?))
     };
     let value = cx.change(key, decide).await?;
     tell(value, reply);

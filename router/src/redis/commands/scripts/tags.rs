@@ -88,8 +88,12 @@ async fn empty(cx: &mut Context<'_>, given: Given<'_>) -> Result<(), Refusal> {
 pub(super) async fn clear(cx: &mut Context<'_>, glob: &[u8]) -> Result<i64, Refusal> {
     let need = Need::Granted(Scope::Write, Reach::Namespace);
     cx.session.caller.check(need, Some(cx.session.namespace()))?;
+    let (count, is_done) = keyspace::invalidate(cx, glob).await?;
+    if is_done {
+        return Ok(count);
+    }
     let keys = keyspace::all(cx, glob).await?;
-    many::delete(cx, keys.iter().map(AsRef::as_ref).collect()).await
+    Ok(count + many::delete(cx, keys.iter().map(AsRef::as_ref).collect()).await?)
 }
 
 /// Symfony's cache writes tags before the value, behind a head of 13 bytes which ends with their length.
