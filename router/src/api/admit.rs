@@ -6,14 +6,15 @@ use std::{
 };
 
 use axum::{
+    body::HttpBody,
     extract::{Request, State},
     middleware::Next,
     response::Response,
 };
 
-use super::{calls::need_of, core::Core, origin::Origin, respond, said::Said};
+use super::{calls::need_of, core::Core, origin::Origin, respond, revocable::RevocableBody, said::Said};
 use crate::{
-    cache::{Caller, Need, Reach, Standing},
+    cache::{ADMIN, Cache, Caller, Failure, Need, Reach, Standing},
     rest::{ApiError, CallKind},
 };
 
@@ -26,9 +27,35 @@ pub(super) async fn admit(
     let peer = request.extensions().get::<Origin>().map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |origin| origin.peer);
     let (method, uri) = (request.method(), request.uri());
     let said = Said::new(&core, method, uri.authority(), request.headers());
-    let (caller, standing) = core.admit(need_of(method, uri.path()), &said, peer).await?;
-    request.extensions_mut().insert(caller);
-    Ok(respond::with_standing(next.run(request).await, standing))
+    let need = need_of(method, uri.path());
+    let (caller, standing) = core.admit(need, &said, peer).await?;
+    request.extensions_mut().insert(caller.clone());
+    let response = match caller.grant() {
+        None => next.run(request).await,
+        Some(_) => core.told(run_while_valid(&core.cache, (&caller, need), request, next).await, CallKind::Read)?,
+    };
+    Ok(respond::with_standing(response, standing))
+}
+
+/// Runs a handler, and ends its upload, its work and its streamed response when the caller's credential lapses.
+async fn run_while_valid(
+    cache: &Cache,
+    (caller, need): (&Caller, Need),
+    request: Request,
+    next: Next,
+) -> Result<Response, Failure> {
+    let response = tokio::select! {
+        biased;
+        response = next.run(request.map(|body| RevocableBody::wrap(body, cache, caller))) => response,
+        // Admin calls end within the request deadline, and one that rotates its own key must still deliver the new key.
+        failure = cache.lapsed(caller), if need != ADMIN => return Err(failure),
+    };
+    if response.status().is_client_error() {
+        // The handler takes an upload that was cut off for a malformed one.
+        cache.confirm(caller)?;
+    }
+    let is_streamed = response.body().size_hint().exact().is_none();
+    Ok(if is_streamed { response.map(|body| RevocableBody::wrap(body, cache, caller)) } else { response })
 }
 
 impl Core {

@@ -34,6 +34,7 @@ mod pages;
 mod points;
 mod preview;
 mod respond;
+mod revocable;
 mod routes;
 mod said;
 mod site;

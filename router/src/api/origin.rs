@@ -5,7 +5,6 @@ use std::net::IpAddr;
 use http::Extensions;
 use ringhold_model::cluster::{Caller, Command};
 
-use super::core::wall_ms;
 use crate::{cache, http::RequestTag, rest::ApiError};
 
 /// The other end of the connection, and the request's name. Goes with every request but those about single keys and batches.
@@ -23,7 +22,7 @@ pub(super) fn settled(extensions: &Extensions) -> Result<&cache::Caller, ApiErro
 /// Who makes a request, for the audit log.
 pub(super) fn caller(extensions: &Extensions) -> Option<Caller> {
     let (origin, caller) = (extensions.get::<Origin>()?, extensions.get::<cache::Caller>()?);
-    Some(Caller { who: caller.payer().to_string(), request_id: origin.tag.as_str().to_owned(), at_ms: wall_ms() })
+    Some(caller.for_audit(origin.tag.as_str().to_owned()))
 }
 
 /// `command` as the caller of this request gives it, so that it is noted in the audit log.

@@ -36,17 +36,22 @@ impl Cache {
 
     /// Takes a request from its caller's account. Answers how that stands, if anything limits it.
     pub(crate) async fn charge_request(&self, caller: &Caller) -> Result<Option<Standing>, Failure> {
-        self.charge_requests(caller, 1).await
-    }
-
-    /// The same of several that are done or refused together.
-    pub(crate) async fn charge_requests(&self, caller: &Caller, count: u64) -> Result<Option<Standing>, Failure> {
-        let Some(limit) = self.requests_per_minute(caller) else { return Ok(None) };
-        let rate_limit = RateLimit { limit: limit.into(), window: MINUTE };
-        match self.charge(&caller.payer(), rate_limit, count).await {
+        let Some(rate_limit) = self.rate_limit(caller) else { return Ok(None) };
+        match self.charge(&caller.payer(), rate_limit, 1).await {
             Ok(standing) => Ok(Some(standing)),
             Err(standing) => Err(Failure::not_applied(Reason::RateLimited(standing))),
         }
+    }
+
+    /// Charges the requests of a pipeline. Returns how many of them may run, and the failure of the rest if there is any.
+    pub(crate) async fn charge_each_request(&self, caller: &Caller, count: usize) -> (usize, Option<Failure>) {
+        let Some(rate_limit) = self.rate_limit(caller) else { return (count, None) };
+        let (paid, standing) = self.charge_each(&caller.payer(), rate_limit, count).await;
+        (paid, (paid < count).then(|| Failure::not_applied(Reason::RateLimited(standing))))
+    }
+
+    fn rate_limit(&self, caller: &Caller) -> Option<RateLimit> {
+        self.requests_per_minute(caller).map(|limit| RateLimit { limit: limit.into(), window: MINUTE })
     }
 
     /// Refuses to look at a request in a namespace that has made all its operations already, so that who does not listen costs little.
@@ -64,15 +69,26 @@ impl Cache {
         }
     }
 
-    /// Takes operations on single keys from the account of their namespace.
-    pub(super) async fn charge_operations(&self, namespace: NamespaceId, ops: &dyn Operations) -> Result<(), Failure> {
-        let Some(limit) = self.dispatcher.view.load().operations_per_second(namespace) else { return Ok(()) };
-        let count = (0..ops.places()).filter(|at| ops.subject(*at).is_some()).count();
-        let charged = self.charge(&Payer::Namespace(namespace), a_second(limit), count as u64).await;
-        charged.map(drop).map_err(|_| Failure::not_applied(Reason::TooManyOperations(limit)))
+    /// Takes operations on single keys from the account of their namespace. A batch passes or fails as a whole. Of
+    /// [independent](Operations::are_independent) operations the first ones may pass: the result is then the place of the first one that
+    /// does not, and its failure.
+    pub(super) async fn charge_operations(
+        &self,
+        namespace: NamespaceId,
+        ops: &dyn Operations,
+    ) -> Result<Option<(usize, Failure)>, Failure> {
+        let Some(limit) = self.dispatcher.view.load().operations_per_second(namespace) else { return Ok(None) };
+        let places = || (0..ops.places()).filter(|at| ops.subject(*at).is_some());
+        let (payer, count) = (Payer::Namespace(namespace), places().count());
+        let failure = Failure::not_applied(Reason::TooManyOperations(limit));
+        if !ops.are_independent() {
+            return self.charge(&payer, a_second(limit), count as u64).await.map(|_| None).map_err(|_| failure);
+        }
+        let (paid, _) = self.charge_each(&payer, a_second(limit), count).await;
+        Ok(places().nth(paid).map(|unpaid| (unpaid, failure)))
     }
 
-    /// The same for work that goes on for long and had better wait than fail.
+    /// Charges a batch of long-running work, and waits for the quota instead of failing.
     ///
     /// # Errors
     /// When others use up the quota for a whole minute.
@@ -81,7 +97,7 @@ impl Cache {
         loop {
             let charged = self.charge_operations(namespace, ops).await;
             if charged.is_ok() || Instant::now() > end {
-                return charged;
+                return charged.map(drop);
             }
             tokio::time::sleep(TURN_PAUSE).await;
         }
@@ -91,6 +107,12 @@ impl Cache {
         // Apart, so that requests that ask nobody do not carry what it takes.
         let ask = |amount| Box::pin(self.count(payer, amount, rate_limit.window));
         self.admission.ledger.spend(payer, (rate_limit, price), ask).await
+    }
+
+    async fn charge_each(&self, payer: &Payer, rate_limit: RateLimit, count: usize) -> (usize, Standing) {
+        let ask = |amount| Box::pin(self.count(payer, amount, rate_limit.window));
+        let (paid, standing) = self.admission.ledger.spend_each(payer, (rate_limit, count as u64), ask).await;
+        (paid as usize, standing)
     }
 
     /// Adds to the payer's counter, which lives as long as its window.

@@ -154,6 +154,8 @@ impl Cache {
         });
         tokio::select! {
             _ = join_all(ends) => true,
+            // The next read refuses the caller.
+            _ = self.lapsed(call.caller) => true,
             () = tokio::time::sleep_until(end) => false,
             () = leaving.cancelled() => false,
         }

@@ -1,18 +1,20 @@
 //! From a credential to a caller.
 
-use std::{net::IpAddr, sync::Arc, time::Duration};
+use std::{net::IpAddr, time::Duration};
 
 use ringhold_model::cluster::{AccessCommand, Command};
 use ringhold_rpc::Deadline;
 
 use super::{
-    Cache, Caller,
-    admission::{Identity, Keys, id_in},
+    Cache, Caller, Failure, Reason,
+    admission::{Identity, id_in},
     wall_ms,
 };
 
 /// Longest wait for a state that may know a key.
 const LOOK_WAIT: Duration = Duration::from_millis(500);
+/// How often a waiting caller's credential is checked. Revocation and expiry are promised to take effect within a second.
+const LAPSE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How often uses of keys are told to the cluster, if there is news.
 const USES_PAUSE: Duration = Duration::from_secs(20);
 /// Longest wait until that is noted.
@@ -34,9 +36,33 @@ impl Cache {
         Caller::new(address, identity)
     }
 
-    /// The keys that callers are recognised by now.
-    pub(crate) fn keys(&self) -> Arc<Keys> {
-        self.dispatcher.view.load().keys.clone()
+    /// Refuses a caller whose credential has been revoked or has expired since it was identified.
+    pub(crate) fn confirm(&self, caller: &Caller) -> Result<(), Failure> {
+        match caller.grant().is_some() && caller.has_lapsed(&self.dispatcher.view.load().keys) {
+            true => Err(Failure::not_applied(Reason::UnknownCaller)),
+            false => Ok(()),
+        }
+    }
+
+    /// Takes all rights from a long-lived caller whose credential is no longer valid.
+    pub(crate) fn revalidate(&self, caller: &mut Caller) {
+        if self.confirm(caller).is_err() {
+            caller.log_out();
+        }
+    }
+
+    /// Completes soon after the caller's credential is revoked or expires. Every wait and stream that can outlast a request's deadline
+    /// races against this.
+    pub(crate) async fn lapsed(&self, caller: &Caller) -> Failure {
+        if caller.grant().is_none() {
+            return std::future::pending().await;
+        }
+        loop {
+            tokio::time::sleep(LAPSE_CHECK_INTERVAL).await;
+            if let Err(failure) = self.confirm(caller) {
+                return failure;
+            }
+        }
     }
 
     /// A key that another router made a moment ago is not in sight yet, nor is any right after the start. Who floods the router

@@ -42,9 +42,7 @@ mod walk;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub(crate) use admission::{
-    ADMIN, Admission, Caller, Keys, Need, Reach, Scope, hash, id_text, new_id, new_text, parse_id,
-};
+pub(crate) use admission::{ADMIN, Admission, Caller, Need, Reach, Scope, hash, id_text, new_id, new_text, parse_id};
 pub use admission::{Authentication, Secret};
 pub(crate) use claims::Loading;
 #[cfg(test)]
@@ -52,7 +50,9 @@ pub(crate) use dispatch::twin;
 pub(crate) use dispatch::{Afterwards, Counters, Coverage, Entry, Filter, Page, PageRequest, Reads, Tagged};
 pub(crate) use evictions::{Evicted, Evictions};
 pub(crate) use failure::{Applied, Failure, Reason};
-pub(crate) use operations::{Access, Held, Item, One, Operation, Operations, Outcome, Sink, Subject, held};
+pub(crate) use operations::{
+    Access, Held, Independent, Item, One, Operation, Operations, Outcome, Sink, Subject, held,
+};
 pub(crate) use pubsub::Feed;
 pub(crate) use removal::Removed;
 pub(crate) use service::{Cache, Call};

@@ -70,6 +70,32 @@ pub(crate) trait Operations: Sync {
 
     /// What is to be done there, without an operation id. Asked for whenever it is sent.
     fn action(&self, at: usize) -> Option<Action<'_>>;
+
+    /// Whether each operation is a request of its own, as in a pipeline, so that a quota may let some through and refuse the rest.
+    fn are_independent(&self) -> bool {
+        false
+    }
+}
+
+/// Marks operations as [independent](Operations::are_independent).
+pub(crate) struct Independent<'a>(pub(crate) &'a dyn Operations);
+
+impl Operations for Independent<'_> {
+    fn places(&self) -> usize {
+        self.0.places()
+    }
+
+    fn subject(&self, at: usize) -> Option<Subject<'_>> {
+        self.0.subject(at)
+    }
+
+    fn action(&self, at: usize) -> Option<Action<'_>> {
+        self.0.action(at)
+    }
+
+    fn are_independent(&self) -> bool {
+        true
+    }
 }
 
 /// One place of a list.
@@ -133,6 +159,10 @@ impl Operations for Selected<'_> {
 
     fn action(&self, at: usize) -> Option<Action<'_>> {
         self.ops.action(at)
+    }
+
+    fn are_independent(&self) -> bool {
+        self.ops.are_independent()
     }
 }
 

@@ -55,13 +55,14 @@ impl Cache {
     /// who contributed.
     ///
     /// # Errors
-    /// Nothing was done, and nothing told: there is no way to the cluster, or the namespace has spent what it may.
+    /// Nothing was done, and nothing told: the credential has lapsed, there is no way to the cluster, or the namespace has spent what it may.
     pub(crate) async fn run(
         &self,
         call: Call<'_>,
         ops: &dyn Operations,
         tell: &mut Sink<'_>,
     ) -> Result<Coverage, Failure> {
+        self.confirm(call.caller)?;
         if !call.caller.is_bound_to_keys() {
             return self.run_opened(call, ops, tell).await;
         }
@@ -108,7 +109,11 @@ impl Cache {
             }
             return Ok(self.whole());
         };
-        self.charge_operations(namespace, ops).await?;
+        let excess = self.charge_operations(namespace, ops).await?;
+        let unpaid = excess.as_ref().map_or(ops.places(), |(at, _)| *at);
+        let is_paid = |at: usize, _: &str| at < unpaid;
+        let paid = Selected { ops, has: &is_paid };
+        let (all, ops) = (ops, if excess.is_some() { &paid } else { ops });
         let mut later: Vec<(usize, Held)> = Vec::new();
         let mut tell_settled = |at: usize, outcome: Outcome<'_>| match later.is_empty() && !is_gone(&outcome) {
             true => tell(at, outcome),
@@ -120,6 +125,10 @@ impl Cache {
             for (at, outcome) in &later {
                 tell(*at, outcome.map(Item::borrow, Failure::clone));
             }
+        }
+        if let Some((_, failure)) = excess {
+            let refused = (unpaid..all.places()).filter(|at| all.subject(*at).is_some());
+            refused.for_each(|at| tell(at, Outcome::Failed(failure.clone())));
         }
         Ok(coverage)
     }

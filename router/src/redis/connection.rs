@@ -98,7 +98,6 @@ impl<S: Stream> Connection<'_, S> {
 
     /// Answers every request that has come, and sends the replies.
     async fn answer_all(&mut self) -> io::Result<()> {
-        self.session.renew(&self.front.cache).await;
         loop {
             self.answer_some().await?;
             // The last replies may have left slowly, and requests come meanwhile: nothing else may follow on those.
@@ -161,6 +160,7 @@ impl<S: Stream> Connection<'_, S> {
     /// Adds the messages that wait for a subscriber. False: it may have missed some, and is to look again, or its key holds no longer.
     fn put_news(&mut self) -> bool {
         let Some(own) = &self.session.subscriptions else { return true };
+        self.front.cache.revalidate(&mut self.session.caller);
         if self.session.caller.check(Need::Known, None).is_err() {
             return false;
         }
@@ -189,11 +189,12 @@ impl<S: Stream> Connection<'_, S> {
             self.io.activity.enter(Phase::Head((since + earned).min(now)));
         }
         let room = self.parser.wanted().min(self.io.inbox.len() + BUFFER_BYTES);
-        let outbox = self.session.subscriptions.as_ref().map(|own| own.outbox.clone());
+        let (cache, session) = (&self.front.cache, &self.session);
         let news = async {
-            match outbox {
-                Some(outbox) => outbox.news().await,
-                None => std::future::pending().await,
+            let Some(own) = &session.subscriptions else { return std::future::pending().await };
+            tokio::select! {
+                () = own.outbox.news() => {}
+                _ = cache.lapsed(&session.caller) => {}
             }
         };
         let read = tokio::select! {
@@ -219,7 +220,7 @@ impl<S: Stream> Connection<'_, S> {
         if rest.is_empty() {
             return Ok(false);
         }
-        poll_fn(|context| {
+        let sending = poll_fn(|context| {
             while !rest.is_empty() {
                 if let Poll::Ready(written) = Pin::new(&mut *io).poll_write(context, rest) {
                     match written? {
@@ -233,8 +234,12 @@ impl<S: Stream> Connection<'_, S> {
                 }
             }
             Poll::Ready(Ok::<_, io::Error>(()))
-        })
-        .await?;
+        });
+        tokio::select! {
+            biased;
+            sent = sending => sent?,
+            _ = self.front.cache.lapsed(&self.session.caller) => return Err(io::ErrorKind::PermissionDenied.into()),
+        }
         self.reply.out.clear();
         self.reply.out.shrink_to(OUT_BYTES);
         self.io.flush().await?;

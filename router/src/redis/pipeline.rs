@@ -20,7 +20,7 @@ use super::{
     request::Request,
 };
 use crate::{
-    cache::{Failure, Operation, Outcome, Reads, Reason, Subject},
+    cache::{Failure, Independent, Operation, Outcome, Reads, Reason, Subject},
     connections::{Noted, REFUSAL_PAUSE},
 };
 
@@ -68,6 +68,7 @@ pub(super) async fn run<'r>(
     while let Some(first) = rest.first().filter(|_| !cx.session.is_over && reply.out.len() <= out_max) {
         let start = Instant::now();
         cx.deadline = Deadline::since(start, cx.front.shared.options.request_timeout);
+        cx.cache.revalidate(&mut cx.session.caller);
         let mark = reply.out.len();
         let parts = parts(cx, rest);
         let done = match parts.len() {
@@ -141,8 +142,25 @@ impl Written {
 }
 
 /// Does them, and answers how many: reads whose values are more than one reply holds are left for the next time.
-async fn together(cx: &Context<'_>, parts: &[Part<'_>], reply: &mut Reply) -> usize {
+async fn together(cx: &mut Context<'_>, parts: &[Part<'_>], reply: &mut Reply) -> usize {
     let start = Instant::now();
+    let prepaid = std::mem::take(&mut cx.session.prepaid).min(parts.len());
+    let (charged, excess) = cx.cache.charge_each_request(&cx.session.caller, parts.len() - prepaid).await;
+    let (paid, unpaid) = parts.split_at(prepaid + charged);
+    let answered = if paid.is_empty() { 0 } else { run_paid(cx, paid, reply, start).await };
+    if answered < paid.len() {
+        cx.session.prepaid = paid.len() - answered;
+        return answered;
+    }
+    if let Some(failure) = excess {
+        tokio::time::sleep(REFUSAL_PAUSE).await;
+        refuse_all(cx, unpaid, &failure.into(), reply, start);
+    }
+    parts.len()
+}
+
+/// Runs commands that the rate limit has let through, and returns how many of them it answered.
+async fn run_paid(cx: &Context<'_>, parts: &[Part<'_>], reply: &mut Reply, start: Instant) -> usize {
     let (mut told, mut is_full, before) = (0, false, reply.out.len());
     let mut tell = |at: usize, outcome: Outcome<'_>| {
         let full = |reason: &Reason| matches!(reason, Reason::Refused(Fault::ReplyFull { .. }));
@@ -161,24 +179,20 @@ async fn together(cx: &Context<'_>, parts: &[Part<'_>], reply: &mut Reply) -> us
             told = at + 1;
         }
     };
-    let charged = cx.cache.charge_requests(&cx.session.caller, parts.len() as u64).await;
-    let done = match charged {
-        Ok(_) => cx.run(Reads::Fresh, &parts, &mut tell).await,
-        Err(failure) => {
-            tokio::time::sleep(REFUSAL_PAUSE).await;
-            Err(failure.into())
-        }
-    };
-    if let Err(refusal) = done {
+    if let Err(refusal) = cx.run(Reads::Fresh, &Independent(&parts), &mut tell).await {
         reply.out.truncate(before);
-        for part in parts {
-            let mark = reply.out.len();
-            reply.refuse(&refusal);
-            note(cx, (Some(part.known), part.request), &reply.out[mark..], start);
-        }
+        refuse_all(cx, parts, &refusal, reply, start);
         return parts.len();
     }
     told
+}
+
+fn refuse_all(cx: &Context<'_>, parts: &[Part<'_>], refusal: &Refusal, reply: &mut Reply, start: Instant) {
+    for part in parts {
+        let mark = reply.out.len();
+        reply.refuse(refusal);
+        note(cx, (Some(part.known), part.request), &reply.out[mark..], start);
+    }
 }
 
 /// Does one command.
@@ -190,6 +204,7 @@ async fn one(cx: &mut Context<'_>, request: &Request, reply: &mut Reply) {
             if let Some(queue) = &mut cx.session.queue {
                 queue.is_broken = true;
             }
+            commands::end_refused(cx.session, request);
             // A browser that was sent here by somebody else's page.
             cx.session.is_over = matches!(&request.args[0].to_ascii_lowercase()[..], b"post" | b"host:");
             Err(refusal)
@@ -213,7 +228,8 @@ async fn run_checked(
     if cx.session.queue.is_some() && !commands::stays_outside(known.command.name) {
         return commands::queue(cx.session, request, reply);
     }
-    if let Err(failure) = cx.cache.charge_requests(&cx.session.caller, 1).await {
+    if let Err(failure) = cx.cache.charge_request(&cx.session.caller).await {
+        commands::end_refused(cx.session, request);
         tokio::time::sleep(REFUSAL_PAUSE).await;
         return Err(failure.into());
     }
@@ -241,7 +257,7 @@ fn check(cx: &Context<'_>, request: &Request) -> Result<&'static Known, Refusal>
         );
         return Err(Refusal::error(text));
     }
-    cx.session.caller.check(known.command.need, Some(cx.session.namespace()))?;
+    cx.session.caller.check(known.command.need(&request.args[1..]), Some(cx.session.namespace()))?;
     Ok(known)
 }
 

@@ -1,13 +1,15 @@
 //! What a connection remembers from one command to the next.
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::net::SocketAddr;
 
 use bytes::Bytes;
-use ringhold_model::key::DEFAULT_NAMESPACE;
-use tokio::time::Instant;
+use ringhold_model::{
+    key::{DEFAULT_NAMESPACE, key_text},
+    wire::Topic,
+};
 
 use super::{pubsub::Subscriptions, refusal::Refusal, reply::Protocol, request::Request, watch::Watched};
-use crate::cache::{Cache, Caller, Keys, Need};
+use crate::cache::{Cache, Caller, Need, Reach, Scope};
 
 /// The namespaces of the databases, by number.
 const NAMESPACES: [&str; 16] = [
@@ -28,8 +30,6 @@ const NAMESPACES: [&str; 16] = [
     "db14",
     "db15",
 ];
-/// For how long a login is taken as it was found, unless the keys of the cluster change.
-const LOGIN_HOLDS: Duration = Duration::from_secs(10);
 
 /// One connection.
 #[derive(Debug)]
@@ -40,7 +40,8 @@ pub(super) struct Session {
     pub(super) peer: SocketAddr,
     /// Who it is.
     pub(super) caller: Caller,
-    login: Option<Login>,
+    /// Requests that were charged to the rate limit but not answered yet, because their values did not fit into one response.
+    pub(super) prepaid: usize,
     /// Of the databases, the one that is selected.
     database: usize,
     /// How replies are written.
@@ -57,14 +58,6 @@ pub(super) struct Session {
     pub(super) subscriptions: Option<Subscriptions>,
     /// It is to be closed after the replies so far.
     pub(super) is_over: bool,
-}
-
-/// What a client showed, and by which keys it was recognised.
-#[derive(Debug)]
-struct Login {
-    credential: String,
-    keys: Arc<Keys>,
-    found_at: Instant,
 }
 
 /// A transaction before its EXEC.
@@ -85,7 +78,7 @@ impl Session {
             id,
             peer,
             caller: cache.identify(None, peer.ip()).await,
-            login: None,
+            prepaid: 0,
             database: 0,
             protocol: Protocol::default(),
             name: Bytes::new(),
@@ -97,7 +90,7 @@ impl Session {
         }
     }
 
-    /// Takes a key or a token as the client's.
+    /// Takes a key or a token as the client's. Subscriptions end, unless it is the same key or a renewed token that still allows them.
     ///
     /// # Errors
     /// It is not good; the client stays who it was.
@@ -108,22 +101,24 @@ impl Session {
             refusal if refusal == Refusal::NO_AUTH => Refusal::WRONG_PASS,
             other => other,
         })?;
-        self.login = Some(Login { credential: credential.to_owned(), keys: cache.keys(), found_at: Instant::now() });
-        self.caller = caller;
+        let former = std::mem::replace(&mut self.caller, caller);
+        if former.payer() != self.caller.payer() || !self.may_keep_subscriptions() {
+            self.subscriptions = None;
+        }
         if self.database >= self.databases() {
             self.database = 0;
         }
         Ok(())
     }
 
-    /// Looks whether the client's key still holds: it may have been revoked, or have ended.
-    pub(super) async fn renew(&mut self, cache: &Cache) {
-        let Some(login) = &mut self.login else { return };
-        let keys = cache.keys();
-        if !Arc::ptr_eq(&login.keys, &keys) || login.found_at.elapsed() > LOGIN_HOLDS {
-            self.caller = cache.identify(Some(&login.credential), self.peer.ip()).await;
-            (login.keys, login.found_at) = (keys, Instant::now());
-        }
+    fn may_keep_subscriptions(&self) -> bool {
+        let is_allowed = |topic: &Topic| {
+            let reach = if topic.pattern.is_some() { Reach::Namespace } else { Reach::Keys };
+            self.namespace_of(0) == Some(&topic.namespace)
+                && self.caller.check(Need::Granted(Scope::Read, reach), Some(&topic.namespace)).is_ok()
+                && self.caller.check_key(&key_text(&topic.name)).is_ok()
+        };
+        self.subscriptions.iter().flat_map(|own| &own.topics).all(is_allowed)
     }
 
     /// The namespace of the selected database. Who logs in with a key that is bound to namespaces has those, in their order.

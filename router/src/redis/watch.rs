@@ -143,4 +143,8 @@ impl Operations for Guarded<'_> {
         }
         Some(action)
     }
+
+    fn are_independent(&self) -> bool {
+        self.ops.are_independent()
+    }
 }

@@ -2,8 +2,13 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use super::{grant::Grant, need::Need};
-use crate::cache::{Failure, Reason, spending::Payer};
+use ringhold_model::{
+    KeyId,
+    cluster::{self, SecretHash},
+};
+
+use super::{grant::Grant, keys::Keys, need::Need};
+use crate::cache::{Failure, Reason, spending::Payer, wall_ms};
 
 /// Whoever makes a call: settled once, by what a front was shown.
 #[derive(Clone, Debug)]
@@ -17,8 +22,9 @@ pub(crate) struct Caller {
 pub(in crate::cache) enum Identity {
     /// Callers are not told apart.
     Anyone,
-    /// The holder of a key or a token; when that ends, in milliseconds since 1970.
-    Holder(Arc<Grant>, Option<u64>),
+    /// The holder of a key or a token; when that ends, in milliseconds since 1970; and, of an API key, its id and the hash
+    /// of its text, by which it is looked up again.
+    Holder(Arc<Grant>, Option<u64>, Option<(KeyId, SecretHash)>),
     /// Nobody who is known.
     Unknown,
     /// Who has a good token that is for somebody else.
@@ -39,10 +45,29 @@ impl Caller {
     pub(crate) fn check(&self, need: Need, namespace: Option<&str>) -> Result<(), Failure> {
         match (&self.identity, need) {
             (_, Need::Public) | (Identity::Anyone, _) | (Identity::Holder(..), Need::Known) => Ok(()),
-            (Identity::Holder(grant, _), Need::Granted(scope, reach)) => grant.check(scope, reach, namespace),
+            (Identity::Holder(grant, ..), Need::Granted(scope, reach)) => grant.check(scope, reach, namespace),
             (Identity::Unknown, _) => Err(Failure::not_applied(Reason::UnknownCaller)),
             (Identity::Misdirected, _) => Err(Failure::not_applied(Reason::MisdirectedToken)),
         }
+    }
+
+    /// Whether the credential was valid when it was shown, and has been revoked or has expired since.
+    pub(in crate::cache) fn has_lapsed(&self, keys: &Keys) -> bool {
+        match &self.identity {
+            Identity::Holder(_, _, Some((id, hash))) => !keys.accepts(*id, hash, wall_ms()),
+            Identity::Holder(_, Some(ends_at_ms), None) => wall_ms() >= *ends_at_ms,
+            _ => false,
+        }
+    }
+
+    /// Makes the caller one without a credential.
+    pub(in crate::cache) fn log_out(&mut self) {
+        self.identity = Identity::Unknown;
+    }
+
+    /// The caller as the audit log names it, for a request that is made now.
+    pub(crate) fn for_audit(&self, request_id: String) -> cluster::Caller {
+        cluster::Caller { who: self.payer().to_string(), request_id, at_ms: wall_ms() }
     }
 
     /// Whose account the caller's calls go to, by which name the audit log tells of them.
@@ -53,7 +78,7 @@ impl Caller {
     /// What the caller's key or token opens. `None`: there is none, or none is asked for.
     pub(crate) fn grant(&self) -> Option<&Grant> {
         match &self.identity {
-            Identity::Holder(grant, _) => Some(grant),
+            Identity::Holder(grant, ..) => Some(grant),
             _ => None,
         }
     }
@@ -61,7 +86,7 @@ impl Caller {
     /// When the caller's key or token ends, in milliseconds since 1970; `None`: never.
     pub(crate) const fn ends_at_ms(&self) -> Option<u64> {
         match self.identity {
-            Identity::Holder(_, ends_at_ms) => ends_at_ms,
+            Identity::Holder(_, ends_at_ms, _) => ends_at_ms,
             _ => None,
         }
     }

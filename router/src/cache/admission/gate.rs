@@ -69,7 +69,7 @@ impl Admission {
     pub(in crate::cache) fn recognise(&self, keys: &Keys, text: &str, now_ms: u64) -> Identity {
         let hash = secret::hash(text);
         if self.first_key.is_some_and(|first| secret::is_same(&first, &hash)) {
-            return Identity::Holder(self.everything.clone(), None);
+            return Identity::Holder(self.everything.clone(), None, None);
         }
         let found = match (secret::id_in(text), &self.tokens) {
             (Some(id), _) => keys.find(id, &hash, now_ms),

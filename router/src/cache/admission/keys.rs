@@ -52,6 +52,17 @@ impl Keys {
     /// What the key of this text and hash opens. The time that it takes tells only whether there is a key of that id, and ids
     /// are no secrets.
     pub(super) fn find(&self, id: KeyId, hash: &SecretHash, now_ms: u64) -> Option<Identity> {
+        let (entry, ends_at_ms) = self.valid(id, hash, now_ms)?;
+        Some(Identity::Holder(entry.grant.clone(), ends_at_ms, Some((id, *hash))))
+    }
+
+    /// Whether a key that was found before is still valid. This counts as a use.
+    pub(super) fn accepts(&self, id: KeyId, hash: &SecretHash, now_ms: u64) -> bool {
+        self.valid(id, hash, now_ms).is_some()
+    }
+
+    /// The entry of a valid key, and when the key expires.
+    fn valid(&self, id: KeyId, hash: &SecretHash, now_ms: u64) -> Option<(&Entry, Option<u64>)> {
         let entry = self.by_id.get(&id)?;
         let lives = |end: Option<u64>| end.is_none_or(|end| now_ms < end);
         let mut found = None;
@@ -64,7 +75,7 @@ impl Keys {
         if now_ms > entry.used_at_ms.load(Relaxed) + USE_STEP_MS / 4 {
             entry.used_at_ms.store(now_ms, Relaxed);
         }
-        Some(Identity::Holder(entry.grant.clone(), ends.into_iter().flatten().min()))
+        Some((entry, ends.into_iter().flatten().min()))
     }
 
     /// Uses on this router that the cluster has not heard of.

@@ -141,7 +141,7 @@ impl Tokens {
 impl Verified {
     fn identity(self) -> Identity {
         let ends_at_ms = Some((self.ends_at_s * 1_000.0) as u64);
-        self.opens.map_or(Identity::Misdirected, |grant| Identity::Holder(grant, ends_at_ms))
+        self.opens.map_or(Identity::Misdirected, |grant| Identity::Holder(grant, ends_at_ms, None))
     }
 }
 
@@ -190,7 +190,7 @@ mod tests {
 
     fn found(token: &str) -> Option<Arc<Grant>> {
         match found_for(&[], token)? {
-            Identity::Holder(grant, _) => Some(grant),
+            Identity::Holder(grant, ..) => Some(grant),
             _ => None,
         }
     }

@@ -12,6 +12,8 @@ use super::{
 
 /// Most accounts that are kept. Who is forgotten loses at most a grant: the nodes know the rest.
 const ACCOUNTS_MAX: usize = 100_000;
+/// Most calls to the counter for one request. A second call is needed when the window ends during the first.
+const ASKS_MAX: usize = 2;
 
 /// What a counter says: its sum, and how long it lives.
 pub(crate) type Told = (u64, Duration);
@@ -40,25 +42,25 @@ impl Ledger {
         &self,
         payer: &Payer,
         (rate_limit, price): (RateLimit, u64),
-        ask: impl FnOnce(u64) -> F,
+        ask: impl Fn(u64) -> F,
     ) -> Result<Standing, Standing> {
-        let account = self.account(payer);
-        let (mut step, mut standing) = account.spend(rate_limit, price);
-        if matches!(step, Step::Ask(_)) {
-            let _turn = account.asking.lock().await;
-            // Somebody else may have asked meanwhile.
-            (step, standing) = account.spend(rate_limit, price);
-            if let Step::Ask(amount) = step {
-                let asked_at = Instant::now();
-                let told = ask(amount).await;
-                account.heard(rate_limit, amount, told, asked_at);
-                (step, standing) = account.spend(rate_limit, price);
+        self.account(payer).spend_asking(rate_limit, price, ask).await
+    }
+
+    /// Takes up to `count` independent requests from the payer's account, and returns how many of them the limit lets through.
+    pub(crate) async fn spend_each<F: Future<Output = Option<Told>>>(
+        &self,
+        payer: &Payer,
+        (rate_limit, count): (RateLimit, u64),
+        ask: impl Fn(u64) -> F,
+    ) -> (u64, Standing) {
+        let (account, count) = (self.account(payer), count.min(rate_limit.limit));
+        match account.spend_asking(rate_limit, count, ask).await {
+            Ok(standing) => (count, standing),
+            Err(_) => {
+                let mut window = account.window.lock();
+                (window.spend_rest(rate_limit, count), window.standing(rate_limit, Instant::now()))
             }
-        }
-        match step {
-            Step::Refuse => Err(standing),
-            // Asked for again only when the window ended in this very moment.
-            Step::Pass | Step::Ask(_) => Ok(standing),
         }
     }
 
@@ -87,18 +89,51 @@ impl Ledger {
 }
 
 impl Account {
+    /// Spends `price`, and asks the counter in the nodes when the router's grant does not cover it.
+    async fn spend_asking<F: Future<Output = Option<Told>>>(
+        &self,
+        rate_limit: RateLimit,
+        price: u64,
+        ask: impl Fn(u64) -> F,
+    ) -> Result<Standing, Standing> {
+        let (mut step, mut standing) = self.spend(rate_limit, price);
+        if matches!(step, Step::Ask(_)) {
+            let _turn = self.asking.lock().await;
+            // Somebody else may have asked meanwhile.
+            (step, standing) = self.spend(rate_limit, price);
+            for _ in 0..ASKS_MAX {
+                let Step::Ask(amount) = step else { break };
+                let asked_at = Instant::now();
+                let told = ask(amount).await;
+                (step, standing) = self.spend_after(rate_limit, price, (amount, told, asked_at));
+            }
+        }
+        match step {
+            Step::Refuse => Err(standing),
+            // The counter takes longer to respond than its windows last.
+            Step::Pass | Step::Ask(_) => Ok(standing),
+        }
+    }
+
     fn spend(&self, rate_limit: RateLimit, price: u64) -> (Step, Standing) {
         let now = Instant::now();
         let mut window = self.window.lock();
         (window.spend(rate_limit, price, now), window.standing(rate_limit, now))
     }
 
-    fn heard(&self, rate_limit: RateLimit, asked: u64, told: Option<Told>, asked_at: Instant) {
-        let mut window = self.window.lock();
+    /// Notes the counter's response and spends under one lock, so that no other worker takes the grant in between.
+    fn spend_after(
+        &self,
+        rate_limit: RateLimit,
+        price: u64,
+        (asked, told, asked_at): (u64, Option<Told>, Instant),
+    ) -> (Step, Standing) {
+        let (mut window, now) = (self.window.lock(), Instant::now());
         match told {
             Some(told) => window.told(rate_limit, asked, told, asked_at),
-            None => window.left_alone(Instant::now()),
+            None => window.left_alone(now),
         }
+        (window.spend(rate_limit, price, now), window.standing(rate_limit, now))
     }
 }
 

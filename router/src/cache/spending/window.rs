@@ -101,6 +101,17 @@ impl Window {
         Step::Pass
     }
 
+    /// After `count` requests were refused as a whole: lets through as many of them as are left.
+    pub(super) fn spend_rest(&mut self, rate_limit: RateLimit, count: u64) -> u64 {
+        let granted = self.granted.min(count);
+        // Anything is left beyond the grant only while the counter cannot be reached.
+        let borrowed = rate_limit.limit.saturating_sub(self.spent).min(count - granted);
+        self.granted -= granted;
+        self.spent += borrowed;
+        self.owed += borrowed;
+        granted + borrowed
+    }
+
     /// The counter stands at `sum` after `asked` was added, and ends in `ends_in`, counted from when it was asked.
     pub(super) fn told(
         &mut self,
@@ -220,6 +231,17 @@ mod tests {
             let told = window.standing(MINUTE, refused_at).resets_in_s();
             assert!((1..=60).contains(&told), "{told}");
             assert!(passes(&mut window, Some(&mut counter), 1, refused_at + Duration::from_secs(told)), "{taken_ms}");
+        }
+    }
+
+    #[test]
+    fn the_rest_of_a_limit_is_spent_once_with_or_without_the_counter() {
+        let now = Instant::now();
+        for is_reachable in [true, false] {
+            let (mut window, mut counter) = (Window::new(now), Counter { sum: 0, ends_at: now });
+            assert!(passes(&mut window, Some(&mut counter), 900, now));
+            assert!(!passes(&mut window, is_reachable.then_some(&mut counter), 300, now));
+            assert_eq!([window.spend_rest(MINUTE, 300), window.spend_rest(MINUTE, 300)], [100, 0]);
         }
     }
 

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::{
     ranges::{span, too_long, value},
     strings::text,
-    table::{Command, FIRST, READ, WRITE, command},
+    table::{Command, FIRST, READ, READ_WRITE, command},
 };
 use crate::{
     cache::Item,
@@ -17,7 +17,7 @@ pub(super) const COMMANDS: &[Command] = &[
     command("bitcount", -2, READ, FIRST),
     command("bitpos", -3, READ, FIRST),
     command("getbit", 3, READ, FIRST),
-    command("setbit", 4, WRITE, FIRST),
+    command("setbit", 4, READ_WRITE, FIRST),
 ];
 
 /// Values have fewer bits in Redis.

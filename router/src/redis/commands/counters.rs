@@ -9,7 +9,7 @@ use ringhold_model::{
 use super::{
     single::Single,
     strings::text,
-    table::{Command, FIRST, WRITE, command},
+    table::{Command, FIRST, READ_WRITE, command},
 };
 use crate::{
     cache::{Item, Outcome, Reads},
@@ -24,11 +24,11 @@ use crate::{
 
 /// The commands of this file.
 pub(super) const COMMANDS: &[Command] = &[
-    command("decr", 2, WRITE, FIRST),
-    command("decrby", 3, WRITE, FIRST),
-    command("incr", 2, WRITE, FIRST),
-    command("incrby", 3, WRITE, FIRST),
-    command("incrbyfloat", 3, WRITE, FIRST),
+    command("decr", 2, READ_WRITE, FIRST),
+    command("decrby", 3, READ_WRITE, FIRST),
+    command("incr", 2, READ_WRITE, FIRST),
+    command("incrby", 3, READ_WRITE, FIRST),
+    command("incrbyfloat", 3, READ_WRITE, FIRST),
 ];
 
 /// Those that are one operation.

@@ -1,6 +1,7 @@
 //! `INFO`: the figures of the whole cluster under the names that Redis has for them.
 //!
-//! Figures of nodes that do not answer are missing in the sums. Who is bound to namespaces sees those of its own.
+//! Figures of nodes that do not answer are missing in the sums. A caller sees the figures of the namespaces in which it may call `DBSIZE`;
+//! without any, they are left out.
 
 use std::{collections::BTreeMap, fmt::Write, time::Duration};
 
@@ -8,7 +9,10 @@ use bytes::Bytes;
 use ringhold_model::{NamespaceId, stats::WINDOW_SECONDS, wire::SpaceStats};
 use ringhold_rpc::Deadline;
 
-use super::server::{memory_max, policy};
+use super::{
+    keyspace::LOOKS,
+    server::{memory_max, policy},
+};
 use crate::redis::{context::Context, front::VERSION};
 
 /// Longest wait for the figures: clients wait for the reply before they begin.
@@ -33,9 +37,10 @@ pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
     let names: Vec<String> = names.iter().map(|name| String::from_utf8_lossy(name).to_lowercase()).collect();
     let is_all = names.is_empty() || names.iter().any(|name| matches!(&name[..], "all" | "default" | "everything"));
     let wanted = || SECTIONS.iter().filter(|section| is_all || names.iter().any(|name| name == *section));
-    let figures = match wanted().any(|section| OF_NODES.contains(section)) {
-        true => figures(cx).await,
-        false => Figures::default(),
+    let may_see_figures = cx.session.caller.check(LOOKS, Some(cx.session.namespace())).is_ok();
+    let figures = match may_see_figures && wanted().any(|section| OF_NODES.contains(section)) {
+        true => Some(figures(cx).await),
+        false => None,
     };
     let mut text = String::new();
     for section in wanted() {
@@ -43,7 +48,9 @@ pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
         let mut title = (*section).to_owned();
         title[..1].make_ascii_uppercase();
         let _ = write!(text, "{begin}# {title}\r\n");
-        for (name, value) in lines(cx, section, &figures) {
+        for (name, value) in
+            figures.iter().flat_map(|figures| figure_lines(cx, section, figures)).chain(lines(cx, section))
+        {
             let _ = write!(text, "{name}:{value}\r\n");
         }
     }
@@ -71,9 +78,12 @@ async fn figures(cx: &Context<'_>) -> Figures {
 
 type Line = (String, String);
 
-fn lines(cx: &Context<'_>, section: &str, figures: &Figures) -> Vec<Line> {
-    let line = |name: &str, value: &dyn ToString| (name.to_owned(), value.to_string());
-    let sum = |of: fn(&SpaceStats) -> u64| figures.spaces.values().map(of).sum::<u64>();
+fn line(name: &str, value: &dyn ToString) -> Line {
+    (name.to_owned(), value.to_string())
+}
+
+/// The lines that every caller with a login sees.
+fn lines(cx: &Context<'_>, section: &str) -> Vec<Line> {
     let shared = &cx.front.shared;
     let (clients, connections) = cx.front.common.clients.counts();
     match section {
@@ -95,16 +105,25 @@ fn lines(cx: &Context<'_>, section: &str, figures: &Figures) -> Vec<Line> {
             line("maxclients", &shared.options.connections_max),
             line("blocked_clients", &0),
         ],
+        "memory" => vec![line("maxmemory", &memory_max(cx)), line("maxmemory_policy", &policy(cx))],
+        // Clients wait until it is 0.
+        "persistence" => vec![line("loading", &u8::from(!shared.view.load().state.is_formed()))],
+        "stats" => vec![line("total_connections_received", &connections)],
+        "replication" => vec![line("role", &"master"), line("connected_slaves", &0)],
+        "cluster" => vec![line("cluster_enabled", &0)],
+        _ => Vec::new(),
+    }
+}
+
+/// The lines with statistics of the stored data.
+fn figure_lines(cx: &Context<'_>, section: &str, figures: &Figures) -> Vec<Line> {
+    let sum = |of: fn(&SpaceStats) -> u64| figures.spaces.values().map(of).sum::<u64>();
+    match section {
         "memory" => vec![
             line("used_memory", &sum(|space| space.bytes + space.copy_bytes)),
             line("used_memory_rss", &figures.rss_bytes),
-            line("maxmemory", &memory_max(cx)),
-            line("maxmemory_policy", &policy(cx)),
         ],
-        // Clients wait until it is 0.
-        "persistence" => vec![line("loading", &u8::from(!shared.view.load().state.is_formed()))],
         "stats" => vec![
-            line("total_connections_received", &connections),
             line("total_commands_processed", &sum(|space| space.hits + space.misses + space.sets + space.deletes)),
             line("instantaneous_ops_per_sec", &(sum(|space| space.ops_10s) / WINDOW_SECONDS)),
             line("expired_keys", &sum(|space| space.expired)),
@@ -112,10 +131,8 @@ fn lines(cx: &Context<'_>, section: &str, figures: &Figures) -> Vec<Line> {
             line("keyspace_hits", &sum(|space| space.hits)),
             line("keyspace_misses", &sum(|space| space.misses)),
         ],
-        "replication" => vec![line("role", &"master"), line("connected_slaves", &0)],
-        "cluster" => vec![line("cluster_enabled", &0)],
         "keyspace" => {
-            let view = shared.view.load();
+            let view = cx.front.shared.view.load();
             let of = |database: usize| {
                 let namespace = view.namespace(cx.session.namespace_of(database)?)?;
                 let items = figures.spaces.get(&namespace).map(|space| space.items).filter(|items| *items > 0)?;

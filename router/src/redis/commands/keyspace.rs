@@ -24,7 +24,7 @@ use crate::{
     },
 };
 
-const LOOKS: Need = Need::Granted(Scope::Read, Reach::Namespace);
+pub(super) const LOOKS: Need = Need::Granted(Scope::Read, Reach::Namespace);
 const EMPTIES: Need = Need::Granted(Scope::Write, Reach::Namespace);
 
 /// The commands of this file.
@@ -93,7 +93,9 @@ async fn empty(cx: &Context<'_>, database: usize) -> Result<(), Refusal> {
     let deadline = Deadline::after(cx.front.shared.options.request_timeout);
     let Some(namespace) = cx.session.namespace_of(database) else { return Ok(()) };
     let Some(filter) = cx.cache.records(namespace, None, deadline).await? else { return Ok(()) };
-    let removed = cx.cache.clear(filter, None, Afterwards::Speak, deadline).await?;
+    cx.cache.confirm(&cx.session.caller)?;
+    let caller = cx.session.caller.for_audit(format!("redis-{}", cx.session.id));
+    let removed = cx.cache.clear(filter, Some(caller), Afterwards::Speak, deadline).await?;
     match removed.is_done {
         true => Ok(()),
         false => Err(Refusal::error("not every node has done it yet; repeating it is safe")),
@@ -126,6 +128,7 @@ pub(in crate::redis) async fn all(cx: &Context<'_>, glob: &[u8]) -> Result<Vec<V
         // Each page has the time of a command.
         let request = PageRequest { filter, from_hash: from, records_max: PAGE_KEYS, content: ScanContent::Info };
         let page = cx.cache.complete_page(request, deadline()).await?;
+        cx.cache.confirm(&cx.session.caller)?;
         let found = page.entries.iter().filter_map(|entry| matching(entry, glob));
         keys.extend(found.inspect(|key| bytes += key.len()));
         if bytes > ANSWER_BYTES_MAX {

@@ -32,7 +32,7 @@ use bytes::Bytes;
 pub(super) use pubsub::may_follow_subscribe;
 pub(super) use single::Single;
 pub(super) use table::{Family, Known, find};
-pub(super) use transactions::{queue, stays_outside};
+pub(super) use transactions::{end_refused, queue, stays_outside};
 
 use super::{context::Context, refusal::Refusal, reply::Reply};
 

@@ -85,7 +85,7 @@ fn config(cx: &Context<'_>, (part, args): (&str, &[Bytes]), given: &[u8], reply:
         ("set", [_, _, ..]) if args.len().is_multiple_of(2) => {
             for pair in args.chunks(2) {
                 let name = String::from_utf8_lossy(&pair[0]);
-                if !cx.front.common.settable.set(&name, &pair[1]) {
+                if !cx.front.common.settable.set(&cx.session.caller, &name, &pair[1]) {
                     let text = format!(
                         "CONFIG SET failed (possibly related to argument '{name}') - not supported: see the settings of Ringhold"
                     );
@@ -120,7 +120,7 @@ fn settings(cx: &Context<'_>) -> Vec<(&'static str, String)> {
         ("maxmemory-policy", policy(cx).to_owned()),
         ("proto-max-bulk-len", options.limits.value_bytes.to_string()),
     ]);
-    all.extend(cx.front.common.settable.all());
+    all.extend(cx.front.common.settable.all(&cx.session.caller));
     all
 }
 

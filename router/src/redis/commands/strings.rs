@@ -29,10 +29,15 @@ pub(super) const COMMANDS: &[Command] = &[
     command("getex", -2, READ_WRITE, FIRST),
     command("getset", 3, READ_WRITE, FIRST),
     command("psetex", 4, WRITE, FIRST),
-    command("set", -3, WRITE, FIRST),
+    command("set", -3, WRITE, FIRST).returns_content_if(has_get_option),
     command("setex", 4, WRITE, FIRST),
     command("setnx", 3, WRITE, FIRST),
 ];
+
+/// Whether `SET` has the option `GET` after its key and value.
+fn has_get_option(args: &[Bytes]) -> bool {
+    args.iter().skip(2).any(|option| option.eq_ignore_ascii_case(b"get"))
+}
 
 /// Those that are one operation.
 pub(super) fn single<'r>(name: &str, args: &'r [Bytes]) -> Result<Option<Single<'r>>, Refusal> {

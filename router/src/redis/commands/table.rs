@@ -2,6 +2,8 @@
 
 use std::{collections::HashMap, sync::LazyLock};
 
+use bytes::Bytes;
+
 use super::{
     bitfield, bits, client, connection, counters, describe, expiry, hashes, keys, keyspace, loads, many, pubsub,
     ranges, scripts, server, sets, sorted, strings, transactions,
@@ -15,8 +17,10 @@ pub(in crate::redis) struct Command {
     pub(in crate::redis) name: &'static str,
     /// How many arguments it has, its name included; negative: at least so many.
     pub(in crate::redis) arity: i16,
-    /// What it asks of its caller.
-    pub(in crate::redis) need: Need,
+    /// The permission that every form of it needs.
+    need: Need,
+    /// For a write: whether these arguments make it return stored content.
+    returns_content: Option<fn(&[Bytes]) -> bool>,
     /// Where its keys are: the first, the last (negative: from the end), and how far one is from the next.
     pub(in crate::redis) keys: (i16, i16, i16),
 }
@@ -92,7 +96,7 @@ const FAMILIES: [(Family, &[Command]); 20] = [
 
 /// Reads keys.
 pub(super) const READ: Need = Need::Granted(Scope::Read, Reach::Keys);
-/// Changes keys.
+/// Changes keys. The reply may say whether something existed, and how many members or bytes there are, but holds no stored content.
 pub(super) const WRITE: Need = Need::Granted(Scope::Write, Reach::Keys);
 
 /// Both: it answers what it changes.
@@ -111,7 +115,7 @@ pub(super) const ALL: (i16, i16, i16) = (1, -1, 1);
 
 /// A line of a table.
 pub(super) const fn command(name: &'static str, arity: i16, need: Need, keys: (i16, i16, i16)) -> Command {
-    Command { name, arity, need, keys }
+    Command { name, arity, need, returns_content: None, keys }
 }
 
 /// A command with its place among all.
@@ -149,6 +153,16 @@ pub(in crate::redis) fn find(name: &[u8]) -> Option<&'static Known> {
 }
 
 impl Command {
+    /// Marks a write that returns stored content with some arguments, and then needs the scope `read` too.
+    pub(super) const fn returns_content_if(self, condition: fn(&[Bytes]) -> bool) -> Self {
+        Self { returns_content: Some(condition), ..self }
+    }
+
+    /// The permission that it needs with these arguments after its name.
+    pub(in crate::redis) fn need(&self, args: &[Bytes]) -> Need {
+        if self.returns_content.is_some_and(|condition| condition(args)) { READ_WRITE } else { self.need }
+    }
+
     /// The keys among the arguments, the command's name included.
     pub(in crate::redis) fn keys<'a, T>(&self, args: &'a [T]) -> impl Iterator<Item = &'a T> {
         let (first, last, step) = self.keys;

@@ -61,6 +61,14 @@ pub(in crate::redis) fn stays_outside(name: &str) -> bool {
     matches!(name, "multi" | "exec" | "discard" | "watch" | "quit" | "reset")
 }
 
+/// Discards the transaction when its `EXEC` or `DISCARD` is refused: the client takes it for ended, so later commands must not be queued.
+pub(in crate::redis) fn end_refused(session: &mut Session, request: &Request) {
+    let is_end = find(&request.args[0]).is_some_and(|known| matches!(known.command.name, "exec" | "discard"));
+    if is_end && session.queue.take().is_some() {
+        session.watched.clear();
+    }
+}
+
 /// Keeps a command for EXEC.
 pub(in crate::redis) fn queue(session: &mut Session, request: &Request, reply: &mut Reply) -> Result<(), Refusal> {
     let Some(queue) = &mut session.queue else { return Ok(()) };
@@ -137,6 +145,8 @@ async fn are_the_same(cx: &Context<'_>, watched: &[Watched]) -> Result<bool, Ref
     while let Some(first) = rest.first() {
         let count = rest.iter().take_while(|watched| watched.namespace == first.namespace).count();
         let (same, after) = rest.split_at(count);
+        // The connection may have logged in with another key since WATCH.
+        cx.session.caller.check(READ, Some(&first.namespace))?;
         let keys: Vec<&str> = same.iter().map(|watched| &watched.key[..]).collect();
         let call = crate::cache::Call { namespace: &first.namespace, ..cx.call(Reads::Strict) };
         if look(cx.cache, call, &keys).await? != same {
