@@ -42,6 +42,11 @@ pub enum PubSubRequest<'a> {
     },
     /// Tell what all feeds want.
     Survey,
+    /// List the subscriptions of one namespace, so that those of others cannot overflow the response. Needs `FeatureLevel::V3`.
+    SurveyNamespace {
+        /// The name of the namespace.
+        namespace: Cow<'a, str>,
+    },
 }
 
 /// A message on a channel.

@@ -1,5 +1,10 @@
 //! Messages on their way from who publishes to the feeds of routers. Nothing is kept: a feed that does not take its messages, or whose node
 //! could not serve for a moment, ends, and its router tells its clients.
+//!
+//! A namespace that publishes faster than a router takes its messages is slowed down: the node refuses the message, and the publishing
+//! router sends it again. The feed stays open, so the subscribers of other namespaces notice nothing.
+
+mod feed;
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -11,19 +16,20 @@ use parking_lot::Mutex;
 use ringhold_model::{
     RouterId,
     key::key_text,
-    pattern::Pattern,
-    wire::{FEED_REPLY_BYTES_MAX, Fault, FeedReply, Message, PubSubRequest, PublishReply, Topic, decode, encode},
+    wire::{Fault, FeedReply, Message, PubSubRequest, PublishReply, Topic, decode, encode},
 };
 use ringhold_raft::Lease;
 use ringhold_rpc::{Call, Handled};
-use tokio::{sync::Notify, time::Instant};
+use tokio::time::Instant;
 
+use self::feed::Feed;
 use super::Node;
 
 /// Most feeds: one a worker of a router.
 const FEEDS_MAX: usize = 4_096;
-/// Most bytes that wait for one feed.
-const FEED_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// A full feed that nobody listens to for so long is over, so that a stopped router does not hold up publishers. Its router has given it
+/// up by then.
+const FEED_STALL: Duration = Duration::from_secs(2);
 /// A feed that nobody listens to for so long is over.
 const FEED_SILENCE: Duration = Duration::from_secs(5);
 /// Messages that are remembered, so that one that is sent again is given once.
@@ -45,33 +51,26 @@ struct State {
     covered_until_ms: u64,
 }
 
-#[derive(Debug)]
-struct Feed {
-    /// Clients by namespace and channel.
-    channels: HashMap<(String, Vec<u8>), u64>,
-    patterns: HashMap<Topic, (Pattern, u64)>,
-    waiting: VecDeque<Arc<Message<'static>>>,
-    waiting_bytes: usize,
-    /// Number of the first message that waits.
-    first: u64,
-    heard_at: Instant,
-    news: Arc<Notify>,
-}
-
 /// Answers `Method::PubSub`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let Ok(request) = decode::<PubSubRequest<'_>>(&call.body) else { return Handled::Failed(Fault::Malformed) };
     let (pubsub, lease) = (&node.pubsub, node.control.lease());
     let written = match request {
         PubSubRequest::Publish { id, message } => {
-            let receivers = pubsub.0.lock().publish(&lease, id, message);
+            let mut state = pubsub.0.lock();
+            if !state.make_room(id, &message) {
+                return Handled::Failed(Fault::Busy);
+            }
+            let receivers = state.publish(&lease, id, message);
+            drop(state);
             call.reply.write(&PublishReply { view: *node.applied_index().borrow(), receivers })
         }
         PubSubRequest::Subscribe { feed, is_new, topics } => {
             let is_open = pubsub.0.lock().subscribe(&lease, (feed, is_new), topics);
             call.reply.write(&FeedReply { is_open, messages: Vec::new() })
         }
-        PubSubRequest::Survey => call.reply.write(&pubsub.0.lock().survey()),
+        PubSubRequest::Survey => call.reply.write(&pubsub.0.lock().survey(None)),
+        PubSubRequest::SurveyNamespace { namespace } => call.reply.write(&pubsub.0.lock().survey(Some(&namespace))),
         PubSubRequest::Listen { feed, from, wait_ms } => {
             let (node, wait) = (node.clone(), Duration::from_millis(wait_ms.into()).min(WAIT_MAX));
             return Handled::later(async move {
@@ -122,6 +121,18 @@ impl State {
         remaining_ms > 0
     }
 
+    /// Ends the stalled feeds that have no room for a message. False: a live feed has none, and the message has to be sent again later.
+    fn make_room(&mut self, id: (RouterId, u64), message: &Message<'_>) -> bool {
+        let mut has_room = true;
+        self.feeds.retain(|_, feed| {
+            let is_full = !feed.has_room(message) && feed.clients_of(message, &key_text(&message.channel)) > 0;
+            let is_stalled = is_full && feed.heard_at.elapsed() >= FEED_STALL;
+            has_room &= !is_full || is_stalled;
+            !is_stalled
+        });
+        has_room || self.recent.contains_key(&id)
+    }
+
     fn publish(&mut self, lease: &Lease, id: (RouterId, u64), message: Message<'_>) -> Option<u64> {
         if !self.serves(lease) {
             return None;
@@ -140,7 +151,10 @@ impl State {
         self.feeds.retain(|_, feed| {
             let wanted = feed.clients_of(&message, &text);
             receivers += wanted;
-            let is_alive = now - feed.heard_at < FEED_SILENCE && (wanted == 0 || feed.push(&message));
+            let is_alive = now - feed.heard_at < FEED_SILENCE;
+            if wanted > 0 {
+                feed.push(&message);
+            }
             if wanted > 0 || !is_alive {
                 feed.news.notify_one();
             }
@@ -175,91 +189,18 @@ impl State {
         }
         let feed = self.feeds.get_mut(&id)?;
         feed.heard_at = Instant::now();
-        while feed.first < from {
-            let arrived = feed.waiting.pop_front()?;
-            feed.waiting_bytes -= size(&arrived);
-            feed.first += 1;
-        }
+        feed.acknowledge(from)?;
         Some(feed)
     }
 
-    /// What all feeds want, and how many clients do.
-    fn survey(&self) -> Vec<(Topic, u64)> {
+    /// The topics of all feeds, in one namespace or in all, each with its number of clients.
+    fn survey(&self, namespace: Option<&str>) -> Vec<(Topic, u64)> {
         let mut all: HashMap<Topic, u64> = HashMap::new();
-        for feed in self.feeds.values() {
-            for ((namespace, name), clients) in &feed.channels {
-                let topic = Topic { namespace: namespace.clone(), name: name.clone(), pattern: None };
-                *all.entry(topic).or_default() += clients;
-            }
-            for (topic, (_, clients)) in &feed.patterns {
-                *all.entry(topic.clone()).or_default() += clients;
-            }
+        for (topic, clients) in self.feeds.values().flat_map(|feed| feed.topics(namespace)) {
+            *all.entry(topic).or_default() += clients;
         }
         all.into_iter().collect()
     }
-}
-
-impl Feed {
-    fn begin() -> Self {
-        Self {
-            channels: HashMap::new(),
-            patterns: HashMap::new(),
-            waiting: VecDeque::new(),
-            waiting_bytes: 0,
-            first: 0,
-            heard_at: Instant::now(),
-            news: Arc::default(),
-        }
-    }
-
-    fn set(&mut self, topic: Topic, clients: u64) {
-        match &topic.pattern {
-            None if clients == 0 => _ = self.channels.remove(&(topic.namespace, topic.name)),
-            None => _ = self.channels.insert((topic.namespace, topic.name), clients),
-            Some(_) if clients == 0 => _ = self.patterns.remove(&topic),
-            Some(text) => {
-                // The router has read it before.
-                if let Ok(pattern) = Pattern::parse(text) {
-                    self.patterns.insert(topic, (pattern, clients));
-                }
-            }
-        }
-    }
-
-    /// How many clients get a message; `text` is its channel's, as patterns see it.
-    fn clients_of(&self, message: &Message<'_>, text: &str) -> u64 {
-        let channel = (message.namespace.to_string(), message.channel.to_vec());
-        let matching = self
-            .patterns
-            .iter()
-            .filter(|(topic, (pattern, _))| topic.namespace == message.namespace && pattern.matches(text));
-        self.channels.get(&channel).copied().unwrap_or_default()
-            + matching.map(|(_, (_, clients))| clients).sum::<u64>()
-    }
-
-    /// False: there is no room.
-    fn push(&mut self, message: &Arc<Message<'static>>) -> bool {
-        self.waiting_bytes += size(message);
-        self.waiting.push_back(message.clone());
-        self.waiting_bytes <= FEED_BYTES_MAX || self.waiting.len() == 1
-    }
-
-    /// What goes into one answer.
-    fn next(&self) -> Vec<Arc<Message<'static>>> {
-        let mut bytes = 0;
-        let fits = |message: &&Arc<Message<'_>>| {
-            bytes += size(message);
-            bytes <= FEED_REPLY_BYTES_MAX || bytes == size(message)
-        };
-        self.waiting.iter().take_while(fits).cloned().collect()
-    }
-}
-
-/// What a message takes, about.
-fn size(message: &Message<'_>) -> usize {
-    /// Of its parts, and of its place.
-    const PARTS_BYTES: usize = 128;
-    message.namespace.len() + message.channel.len() + message.payload.len() + PARTS_BYTES
 }
 
 #[cfg(test)]
@@ -312,12 +253,26 @@ mod tests {
         tokio::time::advance(FEED_SILENCE).await;
         pubsub.0.lock().publish(&lease, id(2), message("a"));
         assert!(pubsub.listen(&lease, (2, 0), WAIT_MAX).await.is_none(), "nobody listened");
-        open(3);
-        let large = vec![0; FEED_BYTES_MAX / 2];
-        for n in 3..6 {
-            let large = Message { payload: (&large[..]).into(), ..message("a") };
-            pubsub.0.lock().publish(&lease, id(n), large);
-        }
-        assert!(pubsub.listen(&lease, (3, 0), WAIT_MAX).await.is_none(), "it did not take its messages");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_feed_holds_up_only_the_namespace_that_filled_it() {
+        let (pubsub, lease) = (PubSub::default(), Lease::always());
+        pubsub.0.lock().covered_until_ms = u64::MAX;
+        let topics = vec![(topic("a", None), 1), (Topic { namespace: "calm".into(), ..topic("a", None) }, 1)];
+        assert!(pubsub.0.lock().subscribe(&lease, (1, true), topics));
+        let payload = vec![0; feed::SHARED_BYTES_MAX / 2];
+        let is_taken = |n, namespace: &str| {
+            let large = Message { namespace: namespace.into(), payload: (&payload[..]).into(), ..message("a") };
+            let mut state = pubsub.0.lock();
+            state.make_room(id(n), &large) && state.publish(&lease, id(n), large).is_some()
+        };
+        assert_eq!([is_taken(1, "default"), is_taken(2, "default"), is_taken(3, "calm")], [true, false, true]);
+        assert!(is_taken(1, "default"), "a message that is sent again needs no room");
+        assert!(pubsub.listen(&lease, (1, 1), WAIT_MAX).await.is_some());
+        assert_eq!([is_taken(2, "default"), is_taken(4, "default")], [true, false]);
+        tokio::time::advance(FEED_STALL).await;
+        assert!(is_taken(4, "default"));
+        assert!(pubsub.listen(&lease, (1, 1), WAIT_MAX).await.is_none(), "it did not take its messages");
     }
 }

@@ -10,7 +10,7 @@ use ringhold_model::{
     FeatureLevel, NodeId,
     wire::{Fault, FeedReply, Message, Method, PubSubRequest, PublishReply, Topic, decode},
 };
-use ringhold_rpc::Deadline;
+use ringhold_rpc::{CallError, Deadline};
 
 use super::{Cache, Failure, Reason};
 
@@ -20,6 +20,8 @@ const ATTEMPT_WAIT: Duration = Duration::from_millis(500);
 const LISTEN_SLACK: Duration = Duration::from_secs(1);
 /// How long a node holds a wait for messages.
 const LISTEN_WAIT_MS: u32 = 500;
+/// Pause before a call about a feed is sent again to an overloaded node.
+const OVERLOAD_PAUSE: Duration = Duration::from_millis(20);
 
 /// An open feed.
 #[derive(Debug)]
@@ -62,8 +64,8 @@ impl Cache {
         if has_lease { Ok(receivers) } else { Err(Failure::not_applied(Reason::NoLease)) }
     }
 
-    /// Opens a feed at any node that serves.
-    pub(crate) async fn open_feed(&self, topics: Vec<(Topic, u64)>, deadline: Deadline) -> Result<Feed, Failure> {
+    /// Opens a feed without topics at any node that serves.
+    pub(crate) async fn open_feed(&self, deadline: Deadline) -> Result<Feed, Failure> {
         self.check_pubsub()?;
         let view = self.dispatcher.view.load_full();
         let nodes: Vec<NodeId> = view.active_nodes().collect();
@@ -71,7 +73,7 @@ impl Cache {
         for node in nodes.iter().cycle().skip(start).take(nodes.len()) {
             let feed = Feed { id: rand::random(), node: *node };
             let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
-            if self.change_feed(&feed, (true, topics.clone()), attempt).await.is_ok() {
+            if self.change_feed(&feed, (true, Vec::new()), attempt).await.is_ok() {
                 let reached = self.dispatcher.barrier(view.index(), deadline).await;
                 return reached.missing.is_empty().then_some(feed).ok_or(Failure::not_applied(Reason::Unavailable));
             }
@@ -112,25 +114,36 @@ impl Cache {
         Ok(())
     }
 
-    /// What clients have subscribed to, through any router, and how many have.
-    pub(crate) async fn topics(&self, deadline: Deadline) -> Result<Vec<(Topic, u64)>, Failure> {
+    /// The topics of a namespace that clients have subscribed to, through any router, each with its number of clients.
+    pub(crate) async fn topics(&self, namespace: &str, deadline: Deadline) -> Result<Vec<(Topic, u64)>, Failure> {
         self.check_pubsub()?;
         let view = &self.dispatcher.view.load_full();
+        let request = &match view.state.level >= FeatureLevel::V3 {
+            true => PubSubRequest::SurveyNamespace { namespace: namespace.into() },
+            false => PubSubRequest::Survey,
+        };
         let ask = |node| async move {
             let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
-            let frame = self.dispatcher.nodes.call(view, node, Method::PubSub, &PubSubRequest::Survey, attempt).await;
+            let frame = self.dispatcher.nodes.call(view, node, Method::PubSub, request, attempt).await;
             decode::<Vec<(Topic, u64)>>(&frame.ok()?).ok()
         };
         let told = self.dispatcher.ask_lease_holders(view.active_nodes(), ask, deadline).await;
         match told.missing.is_empty() {
-            true => Ok(told.answers.into_iter().flatten().collect()),
+            true => Ok(told.answers.into_iter().flatten().filter(|(topic, _)| topic.namespace == namespace).collect()),
             false => Err(Failure::not_applied(Reason::NoAnswer)),
         }
     }
 
     async fn ask_feed(&self, feed: &Feed, request: &PubSubRequest<'_>, deadline: Deadline) -> Result<Bytes, Failure> {
-        let frame = self.dispatcher.call(feed.node, Method::PubSub, request, deadline).await;
-        let frame = frame.map_err(|_| over())?;
+        let frame = loop {
+            match self.dispatcher.call(feed.node, Method::PubSub, request, deadline).await {
+                // The load of other clients is no reason to disconnect subscribers.
+                Err(CallError::Overloaded | CallError::Fault(Fault::Overloaded)) if !deadline.has_passed() => {
+                    tokio::time::sleep(OVERLOAD_PAUSE).await;
+                }
+                frame => break frame.map_err(|_| over())?,
+            }
+        };
         let is_open = decode::<FeedReply<'_>>(&frame).is_ok_and(|reply| reply.is_open);
         is_open.then_some(frame).ok_or_else(over)
     }

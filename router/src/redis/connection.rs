@@ -53,6 +53,7 @@ impl Front for Redis {
         let (parser, reply) = (Parser::default(), Reply::default());
         let mut connection = Connection { front: self, io, parser, reply, session, begun: None, is_closed: false };
         let ended = connection.run().await;
+        connection.session.subscriptions = None;
         drop(place);
         match ended {
             Ok(()) => _ = connection.io.shutdown().await,
@@ -235,9 +236,14 @@ impl<S: Stream> Connection<'_, S> {
             }
             Poll::Ready(Ok::<_, io::Error>(()))
         });
+        let overflowed = async {
+            let Some(own) = &self.session.subscriptions else { return std::future::pending().await };
+            own.outbox.closed().await;
+        };
         tokio::select! {
             biased;
             sent = sending => sent?,
+            () = overflowed => return Err(io::Error::other("the subscriber has missed messages")),
             _ = self.front.cache.lapsed(&self.session.caller) => return Err(io::ErrorKind::PermissionDenied.into()),
         }
         self.reply.out.clear();

@@ -9,7 +9,11 @@ use ringhold_model::FeatureLevel;
 use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 
-use super::{clients::Clients, pubsub::Hub, settable::Settable};
+use super::{
+    clients::Clients,
+    pubsub::{Hub, Throttle},
+    settable::Settable,
+};
 use crate::{api::Shared, cache::Cache};
 
 /// The version of Redis whose commands and words these are. Clients choose what they send by it.
@@ -23,6 +27,8 @@ pub(crate) struct Redis {
     pub(super) common: Arc<Common>,
     /// Who has subscribed to what.
     pub(super) hub: Arc<Hub>,
+    /// Slows down the publishers of large messages.
+    pub(super) throttle: Throttle,
 }
 
 /// What the workers of a router have in common.
@@ -56,6 +62,6 @@ impl Redis {
 
     /// The front of the worker that has `cache`.
     pub(crate) fn new(shared: Arc<Shared>, cache: Cache, common: Arc<Common>) -> Self {
-        Self { cache, shared, common, hub: Arc::default() }
+        Self { cache, shared, common, hub: Arc::default(), throttle: Throttle::default() }
     }
 }

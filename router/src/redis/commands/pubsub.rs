@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use ringhold_model::{
-    key::key_text,
+    key::{KEY_BYTES_LIMIT, key_text},
     pattern::Pattern,
     wire::{Message, Topic},
 };
@@ -12,7 +12,13 @@ use ringhold_model::{
 use super::table::{Command, NO_KEYS, READ, WRITE, command};
 use crate::{
     cache::{Need, Reach, Scope},
-    redis::{context::Context, glob::pattern_of, pubsub::Subscriptions, refusal::Refusal, reply::Reply},
+    redis::{
+        context::Context,
+        glob::pattern_of,
+        pubsub::{SUBSCRIPTION_BYTES_MAX, Subscriptions},
+        refusal::Refusal,
+        reply::Reply,
+    },
 };
 
 /// The commands of this file.
@@ -36,15 +42,23 @@ const TOPICS_MAX: usize = 100_000;
 /// See the module.
 pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Refusal> {
     match (name, args) {
-        ("subscribe" | "psubscribe", _) => subscribe(cx, name, args, reply).await,
+        ("subscribe" | "psubscribe", _) => {
+            let subscribed = subscribe(cx, name, args, reply).await;
+            cx.session.subscriptions.take_if(|own| own.topics.is_empty());
+            subscribed
+        }
         ("unsubscribe" | "punsubscribe", _) => {
             unsubscribe(cx, name, args, reply).await;
             Ok(())
         }
         ("publish", [channel, payload]) => {
-            cx.session.caller.check_key(&key_text(channel))?;
+            check_channel(cx, channel)?;
             let message =
                 Message { namespace: space(cx).into(), channel: (&channel[..]).into(), payload: (&payload[..]).into() };
+            let admitted = cx.front.throttle.admit(&message.namespace, channel.len() + payload.len());
+            let _in_flight = tokio::time::timeout(cx.deadline.remaining(), admitted).await.map_err(|_| {
+                Refusal::coded("LOADING", "this namespace publishes faster than its messages are delivered; try again")
+            })?;
             let receivers = cx.front.cache.publish(message, cx.deadline).await?;
             reply.integer(receivers as i64);
             Ok(())
@@ -58,6 +72,15 @@ fn space(cx: &Context<'_>) -> String {
     cx.session.namespace_of(0).unwrap_or_default().to_owned()
 }
 
+/// Refuses a channel name that is too long, or outside the caller's key patterns.
+fn check_channel(cx: &Context<'_>, name: &[u8]) -> Result<(), Refusal> {
+    if name.len() > KEY_BYTES_LIMIT {
+        let text = format!("the channel name is {} bytes long; at most {KEY_BYTES_LIMIT} are allowed", name.len());
+        return Err(Refusal::error(text));
+    }
+    Ok(cx.session.caller.check_key(&key_text(name))?)
+}
+
 fn topic(cx: &Context<'_>, name: &Bytes, is_pattern: bool) -> Result<Topic, Refusal> {
     let pattern = is_pattern.then(|| Pattern::parse(&pattern_of(name))).transpose();
     let pattern = pattern.map_err(|fault| Refusal::error(fault.to_string()))?;
@@ -67,13 +90,18 @@ fn topic(cx: &Context<'_>, name: &Bytes, is_pattern: bool) -> Result<Topic, Refu
 async fn subscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &mut Reply) -> Result<(), Refusal> {
     let mut topics = Vec::with_capacity(names.len());
     for given in names {
-        cx.session.caller.check_key(&key_text(given))?;
+        check_channel(cx, given)?;
         topics.push(topic(cx, given, name == "psubscribe")?);
     }
-    let (hub, id) = (&cx.front.hub, cx.session.id);
+    let (hub, id, namespace) = (&cx.front.hub, cx.session.id, space(cx));
     let own = cx.session.subscriptions.get_or_insert_with(|| Subscriptions::new(hub.clone(), id));
     if own.topics.len() + topics.len() > TOPICS_MAX {
         return Err(Refusal::error(format!("a connection may have {TOPICS_MAX} subscriptions")));
+    }
+    if !hub.has_room(&namespace, topics.iter().filter(|topic| !own.topics.contains(topic))) {
+        let text =
+            format!("the subscriptions of this namespace may take {SUBSCRIPTION_BYTES_MAX} bytes on a router worker");
+        return Err(Refusal::error(text));
     }
     let (mut new, mut counts) = (Vec::new(), Vec::with_capacity(names.len()));
     for topic in topics {
@@ -94,23 +122,23 @@ async fn subscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &mu
 async fn unsubscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &mut Reply) {
     let is_pattern = name == "punsubscribe";
     let deadline = cx.deadline;
+    // A pattern that does not parse was never subscribed to.
+    let mut topics: Vec<_> = names.iter().map(|given| (given.clone(), topic(cx, given, is_pattern).ok())).collect();
     let Some(own) = &mut cx.session.subscriptions else {
         if names.is_empty() {
             return tell(name, None, 0, reply);
         }
         return names.iter().for_each(|given| tell(name, Some(given), 0, reply));
     };
-    let is_meant = |topic: &&Topic| topic.pattern.is_some() == is_pattern;
-    let all: Vec<Bytes> = match names {
-        [] => own.topics.iter().filter(is_meant).map(|topic| Bytes::copy_from_slice(&topic.name)).collect(),
-        names => names.to_vec(),
-    };
-    if all.is_empty() {
+    if names.is_empty() {
+        let all = own.topics.iter().filter(|topic| topic.pattern.is_some() == is_pattern);
+        topics.extend(all.map(|topic| (Bytes::copy_from_slice(&topic.name), Some(topic.clone()))));
+    }
+    if topics.is_empty() {
         return tell(name, None, own.topics.len(), reply);
     }
-    for given in &all {
-        let found = own.topics.iter().filter(is_meant).find(|topic| topic.name == given[..]).cloned();
-        found.iter().for_each(|topic| _ = own.remove(topic));
+    for (given, topic) in &topics {
+        topic.iter().for_each(|topic| _ = own.remove(topic));
         tell(name, Some(given), own.topics.len(), reply);
     }
     own.confirmed(deadline).await;
@@ -133,10 +161,8 @@ async fn survey(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(
     let part = args[0].to_ascii_lowercase();
     let mut topics: BTreeMap<Topic, u64> = BTreeMap::new();
     if matches!(&part[..], b"channels" | b"numsub" | b"numpat") {
-        for (topic, clients) in cx.front.cache.topics(cx.deadline).await? {
-            if topic.namespace == space(cx) {
-                *topics.entry(topic).or_default() += clients;
-            }
+        for (topic, clients) in cx.front.cache.topics(&space(cx), cx.deadline).await? {
+            *topics.entry(topic).or_default() += clients;
         }
     }
     match (&part[..], &args[1..]) {

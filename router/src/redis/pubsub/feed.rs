@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
+use ringhold_model::wire::Topic;
 use ringhold_rpc::{Backoff, Deadline};
 
 use crate::{cache::Failure, redis::front::Redis};
 
 /// Longest time for a feed to open or to change.
 const CHANGE_WAIT: Duration = Duration::from_secs(2);
+/// Most topics in one call, so that any number of subscriptions can change without a call timing out.
+const CHANGE_TOPICS_MAX: usize = 1_000;
 /// Between attempts to open one.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 
@@ -19,8 +22,7 @@ impl Redis {
             while self.hub.rest() {
                 self.hub.changed.notified().await;
             }
-            let (topics, change) = self.hub.all();
-            let feed = match self.cache.open_feed(topics, Deadline::after(CHANGE_WAIT)).await {
+            let feed = match self.cache.open_feed(Deadline::after(CHANGE_WAIT)).await {
                 Ok(feed) => feed,
                 Err(failure) => {
                     // Who subscribes waits for as long as it likes.
@@ -30,7 +32,7 @@ impl Redis {
                 }
             };
             backoff.reset();
-            self.hub.confirm(change);
+            self.hub.announce_all();
             let ended = tokio::select! {
                 ended = self.hear(&feed) => ended,
                 ended = self.change(&feed) => ended,
@@ -41,6 +43,9 @@ impl Redis {
                     "a feed of messages ended: its subscribers are disconnected, so that they look again"
                 );
                 self.hub.break_off();
+            } else {
+                // The node would count the last subscribers, and keep messages for them, until the feed times out.
+                let _ = self.send_topics(&feed, self.hub.changes().0).await;
             }
         }
     }
@@ -59,8 +64,15 @@ impl Redis {
         loop {
             self.hub.changed.notified().await;
             let (topics, change) = self.hub.changes();
-            self.cache.change_feed(feed, (false, topics), Deadline::after(CHANGE_WAIT)).await?;
+            self.send_topics(feed, topics).await?;
             self.hub.confirm(change);
         }
+    }
+
+    async fn send_topics(&self, feed: &crate::cache::Feed, topics: Vec<(Topic, u64)>) -> Result<(), Failure> {
+        for part in topics.chunks(CHANGE_TOPICS_MAX) {
+            self.cache.change_feed(feed, (false, part.to_vec()), Deadline::after(CHANGE_WAIT)).await?;
+        }
+        Ok(())
     }
 }

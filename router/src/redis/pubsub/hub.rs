@@ -1,6 +1,9 @@
 //! Who has subscribed to what, on the connections of one worker.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -12,7 +15,12 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 use tokio::sync::{Notify, watch};
 
-use super::outbox::{Delivery, Outbox};
+use super::outbox::{Backlog, Delivery, Outbox, Published};
+
+/// Most memory for the subscriptions of one namespace on one worker, in bytes as [`cost`] estimates them.
+pub(in crate::redis) const SUBSCRIPTION_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Most bytes of messages that wait for the subscribers of one namespace on one worker. Beyond that, the slowest are disconnected.
+const BACKLOG_BYTES_MAX: usize = 128 * 1024 * 1024;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -30,11 +38,20 @@ struct State {
     /// How often somebody subscribed or unsubscribed.
     changes: u64,
     topics: HashMap<Topic, Subscribers>,
-    /// Those of them that are patterns.
-    patterns: BTreeSet<Topic>,
     /// Topics whose number of subscribers the feed does not know.
     unknown: BTreeSet<Topic>,
+    /// The namespaces that have subscribers.
+    namespaces: HashMap<String, Namespace>,
+}
+
+#[derive(Debug, Default)]
+struct Namespace {
+    /// By the numbers of their connections.
     outboxes: BTreeMap<u64, Outbox>,
+    /// Its topics that are patterns.
+    patterns: BTreeSet<Topic>,
+    subscription_bytes: usize,
+    backlog: Backlog,
 }
 
 #[derive(Debug, Default)]
@@ -45,36 +62,44 @@ struct Subscribers {
 }
 
 impl Hub {
-    /// Notes that a connection wants something. Answers the number of the change.
+    /// Whether a namespace may have these subscriptions in addition to its present ones.
+    pub(in crate::redis) fn has_room<'t>(&self, namespace: &str, topics: impl Iterator<Item = &'t Topic>) -> bool {
+        let used = self.state.lock().namespaces.get(namespace).map_or(0, |own| own.subscription_bytes);
+        used + topics.map(cost).sum::<usize>() <= SUBSCRIPTION_BYTES_MAX
+    }
+
+    /// Notes a new subscription of a connection. Answers the number of the change.
     pub(super) fn subscribe(&self, id: u64, outbox: &Outbox, topic: &Topic) -> u64 {
-        let mut state = self.state.lock();
-        state.outboxes.entry(id).or_insert_with(|| outbox.clone());
+        let state = &mut *self.state.lock();
+        let own = state.namespaces.entry(topic.namespace.clone()).or_default();
+        own.outboxes.entry(id).or_insert_with(|| outbox.clone());
+        own.subscription_bytes += cost(topic);
         let subscribers = state.topics.entry(topic.clone()).or_default();
         subscribers.ids.insert(id);
         if let Some(text) = topic.pattern.as_deref().filter(|_| subscribers.pattern.is_none()) {
             subscribers.pattern = Pattern::parse(text).ok();
-            state.patterns.insert(topic.clone());
+            own.patterns.insert(topic.clone());
         }
-        self.note(&mut state, topic)
+        self.note(state, topic)
     }
 
-    /// Notes that a connection no longer wants something. Answers the number of the change.
-    pub(super) fn unsubscribe(&self, id: u64, topic: &Topic) -> u64 {
-        let mut state = self.state.lock();
-        if let Some(subscribers) = state.topics.get_mut(topic) {
+    /// Notes the end of a subscription, which may be the connection's last one. Answers the number of the change.
+    pub(super) fn unsubscribe(&self, id: u64, topic: &Topic, is_last: bool) -> u64 {
+        let state = &mut *self.state.lock();
+        if let (Some(subscribers), Some(own)) =
+            (state.topics.get_mut(topic), state.namespaces.get_mut(&topic.namespace))
+        {
             subscribers.ids.remove(&id);
+            own.subscription_bytes -= cost(topic);
             if subscribers.ids.is_empty() {
                 state.topics.remove(topic);
-                state.patterns.remove(topic);
+                own.patterns.remove(topic);
+            }
+            if is_last && own.outboxes.remove(&id).is_some() && own.outboxes.is_empty() {
+                state.namespaces.remove(&topic.namespace);
             }
         }
-        self.note(&mut state, topic)
-    }
-
-    /// Forgets a connection that has unsubscribed from everything, or is over.
-    pub(super) fn leave<'t>(&self, id: u64, topics: impl Iterator<Item = &'t Topic>) {
-        topics.for_each(|topic| _ = self.unsubscribe(id, topic));
-        self.state.lock().outboxes.remove(&id);
+        self.note(state, topic)
     }
 
     fn note(&self, state: &mut State, topic: &Topic) -> u64 {
@@ -107,15 +132,14 @@ impl Hub {
         is_idle
     }
 
-    /// All topics with their numbers of subscribers, and the number of the last change.
-    pub(super) fn all(&self) -> (Vec<(Topic, u64)>, u64) {
+    /// Marks every topic as changed, for a new feed.
+    pub(super) fn announce_all(&self) {
         let mut state = self.state.lock();
-        state.unknown.clear();
-        let all = state.topics.iter().map(|(topic, subscribers)| (topic.clone(), subscribers.ids.len() as u64));
-        (all.collect(), state.changes)
+        state.unknown = state.topics.keys().cloned().collect();
+        self.changed.notify_one();
     }
 
-    /// The same of those that changed since they were told.
+    /// Takes the topics that changed, with their numbers of subscribers, and returns the number of the last change with them.
     pub(super) fn changes(&self) -> (Vec<(Topic, u64)>, u64) {
         let mut state = self.state.lock();
         let unknown = std::mem::take(&mut state.unknown);
@@ -135,29 +159,67 @@ impl Hub {
     /// Gives a message to who wants it.
     pub(super) fn deliver(&self, message: &Message<'_>) {
         let state = self.state.lock();
-        let channel = Bytes::copy_from_slice(&message.channel);
-        let payload = Bytes::copy_from_slice(&message.payload);
-        let give = |subscribers: &Subscribers, pattern: Option<Bytes>| {
-            for outbox in subscribers.ids.iter().filter_map(|id| state.outboxes.get(id)) {
-                let (channel, payload) = (channel.clone(), payload.clone());
-                outbox.push(Delivery { pattern: pattern.clone(), channel, payload });
-            }
-        };
+        let Some(own) = state.namespaces.get(&*message.namespace) else { return };
         let exact = Topic { namespace: message.namespace.to_string(), name: message.channel.to_vec(), pattern: None };
-        state.topics.get(&exact).into_iter().for_each(|subscribers| give(subscribers, None));
         let text = key_text(&message.channel);
-        for topic in &state.patterns {
-            let matches = |pattern: &Pattern| topic.namespace == message.namespace && pattern.matches(&text);
-            let subscribers = state.topics.get(topic);
-            if let Some(subscribers) = subscribers.filter(|all| all.pattern.as_ref().is_some_and(matches)) {
-                give(subscribers, Some(Bytes::copy_from_slice(&topic.name)));
+        let topics = std::iter::once(&exact).chain(&own.patterns).filter_map(|topic| state.topics.get_key_value(topic));
+        let is_match = |(topic, subscribers): &(&Topic, &Subscribers)| {
+            topic.pattern.is_none() || subscribers.pattern.as_ref().is_some_and(|pattern| pattern.matches(&text))
+        };
+        let matches: Vec<_> = topics.filter(is_match).collect();
+        let receivers = matches.iter().map(|(_, subscribers)| subscribers.ids.len()).sum();
+        let published = Arc::new(Published::new(message, receivers, &own.backlog));
+        for (topic, subscribers) in matches {
+            let pattern = topic.pattern.as_ref().map(|_| Bytes::copy_from_slice(&topic.name));
+            for outbox in subscribers.ids.iter().filter_map(|id| own.outboxes.get(id)) {
+                outbox.push(Delivery { pattern: pattern.clone(), message: published.clone() });
             }
+        }
+        drop(published);
+        while own.backlog.bytes() > BACKLOG_BYTES_MAX {
+            let behind = own.outboxes.values().filter(|outbox| outbox.bytes() > 0);
+            let Some(slowest) = behind.max_by_key(|outbox| outbox.bytes()) else { break };
+            slowest.close();
         }
     }
 
-    /// Messages may have been missed: all subscribers lose their connections. Those that no feed knows yet stay.
+    /// Messages may have been missed: all subscribers lose their connections.
     pub(super) fn break_off(&self) {
         let state = self.state.lock();
-        state.outboxes.values().for_each(Outbox::close);
+        state.namespaces.values().flat_map(|own| own.outboxes.values()).for_each(Outbox::close);
+    }
+}
+
+/// The approximate memory use of one subscription, in bytes. A pattern costs more because it is compiled.
+fn cost(topic: &Topic) -> usize {
+    128 + 2 * topic.name.len() + topic.pattern.as_ref().map_or(0, |text| 1_024 + 8 * text.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_slowest_subscriber_of_a_namespace_pays_for_its_backlog() {
+        let (hub, payload) = (Hub::default(), vec![0; 1 << 20]);
+        let subscribe = |id, namespace: &str, channel: u8| {
+            let outbox = Outbox::default();
+            hub.subscribe(id, &outbox, &Topic { namespace: namespace.into(), name: vec![channel], pattern: None });
+            outbox
+        };
+        let publish = |namespace: &str, channel: u8, count| {
+            let message =
+                Message { namespace: namespace.into(), channel: vec![channel].into(), payload: (&payload[..]).into() };
+            (0..count).for_each(|_| hub.deliver(&message));
+        };
+        let audience: Vec<_> = (0..200).map(|id| subscribe(id, "calm", 0)).collect();
+        publish("calm", 0, 31);
+        let stuck: Vec<_> = (0..5).map(|channel| subscribe(200 + u64::from(channel), "busy", channel)).collect();
+        (0..5).for_each(|channel| publish("busy", channel, if channel == 2 { 30 } else { 25 }));
+        assert_eq!(
+            stuck.iter().map(|outbox| outbox.next().is_err()).collect::<Vec<_>>(),
+            [false, false, true, false, false]
+        );
+        assert!(audience.iter().all(|outbox| outbox.next().is_ok()), "a message counts once for all its receivers");
     }
 }

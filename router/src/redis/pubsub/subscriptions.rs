@@ -40,7 +40,7 @@ impl Subscriptions {
     pub(in crate::redis) fn remove(&mut self, topic: &Topic) -> bool {
         let was_there = self.topics.remove(topic);
         if was_there {
-            self.change = self.hub.unsubscribe(self.id, topic);
+            self.change = self.hub.unsubscribe(self.id, topic, self.topics.is_empty());
         }
         was_there
     }
@@ -53,6 +53,8 @@ impl Subscriptions {
 
 impl Drop for Subscriptions {
     fn drop(&mut self) {
-        self.hub.leave(self.id, self.topics.iter());
+        while let Some(topic) = self.topics.pop_first() {
+            self.hub.unsubscribe(self.id, &topic, self.topics.is_empty());
+        }
     }
 }
