@@ -113,7 +113,8 @@ impl Router {
             grace: shared.options.grace,
         };
         let limiter =
-            ConnectionLimiter::new(shared.options.connections_max, shared.options.connections_per_address_max);
+            ConnectionLimiter::new(shared.options.connections_max, shared.options.connections_per_address_max)
+                .with_tenants(shared.admission.is_on);
         let redis_common = Arc::new(Common::default());
         let control = runtime::Builder::new_current_thread().enable_all().build()?;
         let watch_cancel = CancellationToken::new();

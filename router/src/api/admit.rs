@@ -1,9 +1,6 @@
 //! The way in: who calls is settled before a handler sees the request.
 
-use std::{
-    net::{IpAddr, Ipv4Addr},
-    sync::Arc,
-};
+use std::sync::Arc;
 
 use axum::{
     body::HttpBody,
@@ -15,6 +12,7 @@ use axum::{
 use super::{calls::need_of, core::Core, origin::Origin, respond, revocable::RevocableBody, said::Said};
 use crate::{
     cache::{ADMIN, Cache, Caller, Failure, Need, Reach, Standing},
+    connections::Peer,
     rest::{ApiError, CallKind},
 };
 
@@ -24,11 +22,12 @@ pub(super) async fn admit(
     mut request: Request,
     next: Next,
 ) -> Result<Response, ApiError> {
-    let peer = request.extensions().get::<Origin>().map_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED), |origin| origin.peer);
+    let origin = request.extensions().get::<Origin>();
+    let peer = origin.ok_or_else(|| ApiError::Internal("the request has no origin".into()))?.peer.clone();
     let (method, uri) = (request.method(), request.uri());
     let said = Said::new(&core, method, uri.authority(), request.headers());
     let need = need_of(method, uri.path());
-    let (caller, standing) = core.admit(need, &said, peer).await?;
+    let (caller, standing) = core.admit(need, &said, &peer).await?;
     request.extensions_mut().insert(caller.clone());
     let response = match caller.grant() {
         None => next.run(request).await,
@@ -65,15 +64,16 @@ impl Core {
         &self,
         need: Need,
         said: &Said,
-        peer: IpAddr,
+        peer: &Peer,
     ) -> Result<(Caller, Option<Standing>), ApiError> {
         if let Err(error) = &said.welcome {
             return Err(error.clone());
         }
         if need == Need::Public {
-            return Ok((Caller::anyone(peer), None));
+            return Ok((Caller::anyone(peer.address), None));
         }
-        let caller = self.cache.identify(said.credential.as_deref(), peer).await;
+        let caller = self.cache.identify(said.credential.as_deref(), peer.address).await;
+        peer.activity.assign(caller.tenant()).await;
         // Who guesses keys pays for that too.
         let standing = self.told(self.cache.charge_request(&caller).await, CallKind::Read)?;
         // A name that is none is told by the handler.

@@ -45,7 +45,6 @@ mod warm_from;
 mod whoami;
 
 use std::{
-    net::IpAddr,
     panic::AssertUnwindSafe,
     pin::{Pin, pin},
     sync::Arc,
@@ -68,6 +67,7 @@ pub(crate) use self::{
 use self::{origin::Origin, site::check_host_field};
 use crate::{
     cache::{Cache, Need},
+    connections::Peer,
     http::{RequestIds, RequestTag},
     rest::ApiError,
 };
@@ -92,8 +92,8 @@ impl Api {
         self.core.shared.is_leaving()
     }
 
-    /// Answers one request from the address `peer`, whatever happens.
-    pub(crate) async fn handle(&self, request: Request<Body>, peer: IpAddr) -> Response<Body> {
+    /// Answers one request from `peer`, whatever happens.
+    pub(crate) async fn handle(&self, request: Request<Body>, peer: &Peer) -> Response<Body> {
         let start = Instant::now();
         let call = frequent_call(request.method(), request.uri().path());
         if let Some(call) =
@@ -114,7 +114,7 @@ impl Api {
         }
     }
 
-    async fn handle_plain(&self, request: Request<Body>, peer: IpAddr, start: Instant) -> Response<Body> {
+    async fn handle_plain(&self, request: Request<Body>, peer: &Peer, start: Instant) -> Response<Body> {
         let id = self.core.ids.choose(RequestIds::given(request.headers()));
         let (method, uri) = (request.method().clone(), request.uri().clone());
         let response = respond::finish(caught(pin!(self.route(request, peer, &id))).await, &id);
@@ -125,11 +125,11 @@ impl Api {
     async fn route(
         &self,
         mut request: Request<Body>,
-        peer: IpAddr,
+        peer: &Peer,
         id: &RequestTag,
     ) -> Result<Response<Body>, ApiError> {
         check_host_field(&request)?;
-        request.extensions_mut().insert(Origin { peer, tag: id.clone() });
+        request.extensions_mut().insert(Origin { peer: peer.clone(), tag: id.clone() });
         match self.routes.clone().oneshot(request).await {
             Ok(response) => Ok(response),
             Err(never) => match never {},
@@ -142,14 +142,14 @@ impl Api {
     }
 
     /// Answers a frequent call about items, however it was read. It says exactly once whom it calls, and has no `Origin`.
-    pub(crate) async fn answer(&self, call: (ItemCall, Need), asked: Asked<'_>, peer: IpAddr) -> Finished {
+    pub(crate) async fn answer(&self, call: (ItemCall, Need), asked: Asked<'_>, peer: &Peer) -> Finished {
         match self.span(asked.method, asked.path, asked.headers) {
             None => self.answer_plain(call, asked, peer).await,
             Some(span) => Box::pin(self.answer_for(span, self.answer_plain(call, asked, peer), Finished::status)).await,
         }
     }
 
-    async fn answer_plain(&self, (call, need): (ItemCall, Need), asked: Asked<'_>, peer: IpAddr) -> Finished {
+    async fn answer_plain(&self, (call, need): (ItemCall, Need), asked: Asked<'_>, peer: &Peer) -> Finished {
         let Asked { method, path, said, start, .. } = asked;
         let answering = pin!(async {
             let (caller, standing) = self.core.admit(need, said, peer).await?;

@@ -1,16 +1,14 @@
 //! Where a request comes from: what the audit log tells of it.
 
-use std::net::IpAddr;
-
 use http::Extensions;
 use ringhold_model::cluster::{Caller, Command};
 
-use crate::{cache, http::RequestTag, rest::ApiError};
+use crate::{cache, connections::Peer, http::RequestTag, rest::ApiError};
 
 /// The other end of the connection, and the request's name. Goes with every request but those about single keys and batches.
 #[derive(Clone, Debug)]
 pub(super) struct Origin {
-    pub(super) peer: IpAddr,
+    pub(super) peer: Peer,
     pub(super) tag: RequestTag,
 }
 

@@ -42,7 +42,9 @@ mod walk;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-pub(crate) use admission::{ADMIN, Admission, Caller, Need, Reach, Scope, hash, id_text, new_id, new_text, parse_id};
+pub(crate) use admission::{
+    ADMIN, Admission, Caller, Need, Reach, Scope, Tenant, hash, id_text, new_id, new_text, parse_id,
+};
 pub use admission::{Authentication, Secret};
 pub(crate) use claims::Loading;
 #[cfg(test)]

@@ -3,10 +3,10 @@
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use futures_util::FutureExt;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
-    sync::OwnedSemaphorePermit,
     task::{JoinSet, unconstrained},
     time::Instant,
 };
@@ -23,6 +23,11 @@ use super::{
 /// How long a refusal for asking too much is held back. Who does not listen and asks again at once would cost its neighbours
 /// more by being refused than by being served; so a connection gets ten refusals a second.
 pub(crate) const REFUSAL_PAUSE: Duration = Duration::from_millis(100);
+
+/// Frees the slots and subscriptions of machines that vanished, and keeps NAT entries alive. With the nine probes of Linux, a dead peer
+/// is noticed after four minutes.
+const KEEPALIVE: TcpKeepalive =
+    TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(20));
 
 /// Two ways for bytes.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
@@ -64,10 +69,11 @@ pub(crate) async fn serve<F: Front>(
         // Those that are over.
         while connections.try_join_next().is_some() {}
         let (front, tls) = (front.clone(), tls.clone());
-        connections.spawn(async move {
-            greet((stream, peer), &*front, tls, options, &counted.0.activity).await;
+        let activity = counted.activity.clone();
+        activity.runs_in(connections.spawn(async move {
+            greet((stream, peer), &*front, tls, options, &counted.activity).await;
             drop(counted);
-        });
+        }));
     };
     loop {
         let accepted = tokio::select! {
@@ -94,7 +100,7 @@ pub(crate) async fn serve<F: Front>(
 }
 
 /// A connection, its other end, and its place.
-type Accepted = (TcpStream, SocketAddr, (CountedConnection, OwnedSemaphorePermit));
+type Accepted = (TcpStream, SocketAddr, CountedConnection);
 
 async fn accept(listener: &TcpListener, limiter: &ConnectionLimiter, cancel: &CancellationToken) -> Option<Accepted> {
     match listener.accept().await {
@@ -102,8 +108,8 @@ async fn accept(listener: &TcpListener, limiter: &ConnectionLimiter, cancel: &Ca
             // Closed without a word: to answer costs more than to ask.
             let counted = limiter.enter(peer.ip(), cancel.child_token())?;
             // Not before: a worker that nobody calls would keep the slot from the others.
-            let slot = limiter.slot().await?;
-            Some((stream, peer, (counted, slot)))
+            counted.occupy(limiter.slot().await?);
+            Some((stream, peer, counted))
         }
         Err(error) => {
             // Out of file descriptors, or the peer is gone already. The pause keeps the first from becoming a busy loop.
@@ -122,6 +128,7 @@ async fn greet<F: Front>(
     activity: &Arc<Activity>,
 ) {
     let _ = stream.set_nodelay(true);
+    let _ = SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE);
     match tls {
         None => serve_stream((stream, peer), front, options, activity).await,
         // Apart, so that plain connections do not pay for what only this one holds.

@@ -7,11 +7,21 @@
 //! A server that closes an idle connection may do so just when a request is on its way, which is lost then. So who is told to leave
 //! does it with the next answer, which says that it is the last, or after nothing was asked for [`LAST_CALL`].
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    net::IpAddr,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::{task::AbortHandle, time::Instant};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
+
+use super::connection_limiter::ConnectionLimiter;
+use crate::cache::Tenant;
 
 /// For how long nothing may have been asked on a connection that is closed although its client keeps it. Who asks more often hears of
 /// the end with an answer.
@@ -22,6 +32,13 @@ pub(crate) const LAST_CALL: Duration = Duration::from_secs(1);
 pub(crate) struct Activity {
     phase: Mutex<Phase>,
     leave: CancellationToken,
+    /// A subscriber is in use however long it sends nothing.
+    is_subscriber: AtomicBool,
+    /// The limiter that counts the connection, and its number there.
+    place: Option<(ConnectionLimiter, u64)>,
+    /// The tenant that the limiter counts it for; kept here so that most requests do not take the limiter's lock.
+    tenant: Mutex<Option<Tenant>>,
+    task: OnceLock<AbortHandle>,
 }
 
 /// Where a connection stands, and since when.
@@ -39,6 +56,13 @@ pub(crate) enum Phase {
     Idle(Instant),
 }
 
+/// The other end of a connection, as a request's handler needs it.
+#[derive(Clone, Debug)]
+pub(crate) struct Peer {
+    pub(crate) address: IpAddr,
+    pub(crate) activity: Arc<Activity>,
+}
+
 /// A request is being answered until this is dropped.
 #[derive(Debug)]
 pub(crate) struct Answering(Arc<Activity>);
@@ -46,7 +70,35 @@ pub(crate) struct Answering(Arc<Activity>);
 impl Activity {
     /// A connection that begins now. It is to leave when `leave` is cancelled.
     pub(crate) fn begin(leave: CancellationToken) -> Arc<Self> {
-        Arc::new(Self { phase: Mutex::new(Phase::New(Instant::now())), leave })
+        Self::counted(leave, None)
+    }
+
+    pub(super) fn counted(leave: CancellationToken, place: Option<(ConnectionLimiter, u64)>) -> Arc<Self> {
+        let (is_subscriber, tenant, task) = Default::default();
+        Arc::new(Self { phase: Mutex::new(Phase::New(Instant::now())), leave, is_subscriber, place, tenant, task })
+    }
+
+    /// Counts the connection for the tenant that uses it. On a full router this waits until the tenant may have another connection.
+    pub(crate) async fn assign(&self, tenant: Option<Tenant>) {
+        let (Some(tenant), Some((limiter, number))) = (tenant, &self.place) else { return };
+        if *self.tenant.lock() != Some(tenant) {
+            Box::pin(limiter.assign(*number, tenant)).await;
+            *self.tenant.lock() = Some(tenant);
+        }
+    }
+
+    pub(crate) fn set_subscriber(&self, is_subscriber: bool) {
+        self.is_subscriber.store(is_subscriber, Relaxed);
+    }
+
+    /// Notes the task that serves the connection.
+    pub(super) fn runs_in(&self, task: AbortHandle) {
+        let _ = self.task.set(task);
+    }
+
+    /// Closes the connection at once, whatever it is doing.
+    pub(super) fn abort(&self) {
+        self.task.get().inspect(|task| task.abort());
     }
 
     pub(crate) fn phase(&self) -> Phase {
@@ -99,10 +151,10 @@ impl Activity {
         tokio::time::sleep(LAST_CALL).await;
     }
 
-    /// Since when nothing has been asked on it; `None`: something is, or it leaves already.
+    /// Since when nothing has been asked on it; `None`: something is, it has subscriptions, or it leaves already.
     pub(crate) fn idle_since(&self) -> Option<Instant> {
         match self.phase() {
-            Phase::Idle(since) if !self.is_leaving() => Some(since),
+            Phase::Idle(since) if !self.is_leaving() && !self.is_subscriber.load(Relaxed) => Some(since),
             _ => None,
         }
     }

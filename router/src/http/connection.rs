@@ -10,15 +10,16 @@ use super::{
 };
 use crate::{
     api::Api,
-    connections::{Front, Stream, TimedIo},
+    connections::{Front, Peer, Stream, TimedIo},
 };
 
 impl Front for Api {
     /// Whoever can answers: most requests are plain.
     async fn serve<S: Stream>(&self, mut io: TimedIo<S>, peer: SocketAddr) {
+        let peer = Peer { address: peer.ip(), activity: io.activity.clone() };
         let mut quick = Quick::default();
         loop {
-            match quick.serve(&mut io, self, peer.ip()).await {
+            match quick.serve(&mut io, self, &peer).await {
                 Ok(Left::Others) => {}
                 Ok(Left::Nothing) => {
                     let _ = io.shutdown().await;
@@ -27,7 +28,7 @@ impl Front for Api {
                 Err(error) => return tracing::debug!(%error, "a connection ended early"),
             }
             // Apart, so that connections without such requests do not carry what it takes.
-            match Box::pin(full::serve(io, self, peer.ip())).await {
+            match Box::pin(full::serve(io, self, &peer)).await {
                 Some(between) => io = between,
                 None => return,
             }

@@ -4,7 +4,6 @@
 use std::{
     convert::Infallible,
     future::poll_fn,
-    net::IpAddr,
     pin::Pin,
     sync::atomic::{AtomicBool, Ordering::Relaxed},
     task::Poll,
@@ -26,7 +25,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::watched_body::{AnswerBody, WatchedBody};
 use crate::{
     api::Api,
-    connections::{Activity, BUFFER_BYTES, Phase, REFUSAL_PAUSE, TimedIo},
+    connections::{Activity, BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo},
 };
 
 /// Most headers of a request; more are answered 431.
@@ -36,7 +35,7 @@ const HEADERS_MAX: usize = 100;
 const HEAD_BYTES_MAX: usize = 32 * 1024;
 
 /// Serves requests, at least one. Answers the connection when another request may begin on it; `None`: it is over.
-pub(super) async fn serve<S>(io: TimedIo<S>, api: &Api, peer: IpAddr) -> Option<TimedIo<S>>
+pub(super) async fn serve<S>(io: TimedIo<S>, api: &Api, peer: &Peer) -> Option<TimedIo<S>>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
@@ -88,7 +87,7 @@ fn is_plain(request: &Request<Incoming>) -> bool {
 
 /// Answers one request. A client whose body was not read to its end is told that the connection closes: the next request
 /// would be lost on it. So is every client of a router that was told to stop, or needs the place.
-async fn answer(api: &Api, request: Request<Incoming>, peer: IpAddr, activity: &Activity) -> Response<Body> {
+async fn answer(api: &Api, request: Request<Incoming>, peer: &Peer, activity: &Activity) -> Response<Body> {
     let (mut response, is_read) = if request.body().is_end_stream() {
         (api.handle(request.map(Body::new), peer).await, true)
     } else {

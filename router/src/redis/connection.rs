@@ -121,6 +121,8 @@ impl<S: Stream> Connection<'_, S> {
                 let deadline = Deadline::after(front.shared.options.request_timeout);
                 let mut cx = Context { cache: &front.cache, session, deadline, front, guards: None };
                 rest = pipeline::run(&mut cx, rest, &mut self.reply, OUT_BYTES).await;
+                self.io.activity.set_subscriber(self.session.subscriptions.is_some());
+                self.io.activity.assign(self.session.caller.tenant()).await;
                 if self.reply.out.len() >= OUT_BYTES {
                     self.send().await?;
                 }

@@ -15,6 +15,7 @@ mod grant;
 mod keys;
 mod need;
 mod secret;
+mod tenant;
 mod token;
 
 pub(crate) use caller::Caller;
@@ -26,3 +27,4 @@ pub(crate) use need::{ADMIN, Need, Reach, Scope};
 pub use secret::Secret;
 pub(super) use secret::id_in;
 pub(crate) use secret::{hash, id_text, new_id, new_text, parse_id};
+pub(crate) use tenant::Tenant;

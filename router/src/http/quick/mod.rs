@@ -10,7 +10,7 @@ mod head;
 #[cfg(test)]
 mod tests;
 
-use std::{io, mem, net::IpAddr};
+use std::{io, mem};
 
 use bytes::Buf;
 use http::{
@@ -29,7 +29,7 @@ use self::{
 use super::fields::Fields;
 use crate::{
     api::{Api, Asked, Finished, Said},
-    connections::{BUFFER_BYTES, Phase, REFUSAL_PAUSE, TimedIo},
+    connections::{BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo},
 };
 
 /// Answers up to this size leave in one piece with their heads; larger ones are not copied for that.
@@ -57,7 +57,7 @@ pub(super) enum Left {
 
 impl Quick {
     /// Answers requests for as long as they are plain ones.
-    pub(super) async fn serve<S>(&mut self, io: &mut TimedIo<S>, api: &Api, peer: IpAddr) -> io::Result<Left>
+    pub(super) async fn serve<S>(&mut self, io: &mut TimedIo<S>, api: &Api, peer: &Peer) -> io::Result<Left>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send,
     {
