@@ -42,8 +42,24 @@ pub(crate) struct Common {
 
 /// For how long after the first client found a cluster the first ones wait until its nodes have agreed that all can keep any bytes.
 const LEVEL_WAIT: Duration = Duration::from_secs(3);
+/// Longest time for which `PING` waits for a leader. An election is shorter, and must not fail the health checks of clients.
+const LEADER_WAIT: Duration = Duration::from_secs(3);
+/// How often it looks for one meanwhile.
+const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Redis {
+    /// Whether the router sees a formed cluster with a leader, now or after a short wait.
+    pub(super) async fn has_cluster(&self, deadline: Deadline) -> bool {
+        let (view, end) = (&self.shared.view, Deadline::after(LEADER_WAIT).earlier(deadline));
+        while !view.load().state.is_formed() || view.status().leader.is_none() {
+            if end.has_passed() {
+                return false;
+            }
+            tokio::time::sleep(LEADER_POLL_INTERVAL).await;
+        }
+        true
+    }
+
     /// Lets the first clients wait for a cluster that has just begun. In one that is being upgraded there is nothing to wait for.
     pub(super) async fn await_level(&self) {
         let has_level = || self.shared.view.load().state.level >= FeatureLevel::V2;

@@ -5,7 +5,7 @@ use std::{collections::HashSet, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use ringhold_model::{
     Version,
-    wire::{Action, Condition, Conflict, Fault, Method, Pick, PointOp, PointResult},
+    wire::{Action, Condition, Conflict, Fault, Method, NodeStatus, Pick, PointOp, PointResult},
 };
 
 use crate::{
@@ -171,4 +171,18 @@ async fn a_write_behind_reads_that_overflow_a_reply_is_sent_once() {
     assert_eq!(told(&twin, &format!("{reads}DEL other\r\n")).await, "$1\r\n1\r\n".repeat(40) + ":1\r\n");
     let writes = |asked: &Asked| asked.point().ops.iter().filter(|op| !op.action.is_read()).count();
     assert_eq!(twin.asked(1, Method::Point).iter().map(writes).sum::<usize>(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn ping_outlasts_an_election_but_says_loading_without_a_cluster() {
+    let twin = Twin::start(alike(9, 3, &[1]));
+    let with_leader = (*twin.view.status()).clone();
+    twin.view.set_status(NodeStatus::default());
+    let said = told(&twin, "PING\r\n").await;
+    assert!(said.starts_with("-LOADING "), "{said}");
+    let election = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        twin.view.set_status(with_leader);
+    };
+    assert_eq!(tokio::join!(told(&twin, "PING\r\n"), election).0, "+PONG\r\n");
 }

@@ -38,6 +38,9 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
             reply.bulk(args.first().map_or(&b""[..], AsRef::as_ref));
             return Ok(());
         }
+        ("ping", [] | [_]) if !cx.front.has_cluster(cx.deadline).await => {
+            return Err(Refusal::coded("LOADING", "the router cannot reach a cluster with a leader"));
+        }
         ("echo", [text]) | ("ping", [text]) => {
             reply.bulk(text);
             return Ok(());

@@ -18,6 +18,10 @@ use crate::redis::{context::Context, front::VERSION};
 /// Longest wait for the figures: clients wait for the reply before they begin.
 const FIGURES_WAIT: Duration = Duration::from_secs(1);
 
+/// Symfony's `RedisTagAwareAdapter` sends `INFO Memory`, in this spelling, and refuses to store anything under an `allkeys` policy. It needs
+/// its tag sets, which have no TTL, to be evicted after the items, and they are. So this one request is answered with `volatile`.
+const SYMFONY_SECTION: &str = "Memory";
+
 /// Sections that need what nodes tell.
 const OF_NODES: [&str; 3] = ["memory", "stats", "keyspace"];
 /// All, in their order.
@@ -34,6 +38,7 @@ struct Figures {
 
 /// The text of the sections that are named; of none: all.
 pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
+    let is_symfony = matches!(names, [name] if name == SYMFONY_SECTION);
     let names: Vec<String> = names.iter().map(|name| String::from_utf8_lossy(name).to_lowercase()).collect();
     let is_all = names.is_empty() || names.iter().any(|name| matches!(&name[..], "all" | "default" | "everything"));
     let wanted = || SECTIONS.iter().filter(|section| is_all || names.iter().any(|name| name == *section));
@@ -54,7 +59,7 @@ pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
             let _ = write!(text, "{name}:{value}\r\n");
         }
     }
-    text
+    if is_symfony { text.replace("maxmemory_policy:allkeys", "maxmemory_policy:volatile") } else { text }
 }
 
 async fn figures(cx: &Context<'_>) -> Figures {

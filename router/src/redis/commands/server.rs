@@ -110,6 +110,7 @@ fn settings(cx: &Context<'_>) -> Vec<(&'static str, String)> {
         ("notify-keyspace-events", ""),
         ("replica-read-only", "yes"),
         ("slave-read-only", "yes"),
+        ("tcp-keepalive", "60"),
         ("timeout", "0"),
     ];
     let mut all: Vec<_> = fixed.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
@@ -132,17 +133,16 @@ pub(super) fn memory_max(cx: &Context<'_>) -> u64 {
     config.max_memory.saturating_mul(view.active_nodes().count() as u64)
 }
 
-/// The policy of Redis that is nearest to the one in force. What has no time to live and others depend on is evicted last, so it is one of
-/// those that say so.
+/// The policy of Redis that is nearest to the one in force. Every strategy can evict keys without a TTL, so it is never one of the
+/// `volatile` policies, which promise to keep them.
 pub(super) fn policy(cx: &Context<'_>) -> &'static str {
     let view = cx.front.shared.view.load();
     let namespace = view.namespace(cx.session.namespace()).unwrap_or_default();
     let (config, _) = view.state.config_of(namespace, view.default_backend());
     match config.strategy {
         _ if config.max_memory == 0 && config.max_items == 0 => "noeviction",
-        Strategy::Lfu | Strategy::WTinyLfu => "volatile-lfu",
-        Strategy::Ttl => "volatile-ttl",
-        _ => "volatile-lru",
+        Strategy::Lfu | Strategy::WTinyLfu => "allkeys-lfu",
+        _ => "allkeys-lru",
     }
 }
 
