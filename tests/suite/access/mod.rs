@@ -19,14 +19,23 @@ const JWT_SECRET: &str = "the-secret-that-signs-the-tokens-of-the-tests";
 
 /// One node and a router that asks who calls.
 pub async fn guarded() -> Cluster {
-    let router = |router: &mut ringhold_router::Options| {
-        router.authentication = Some(Authentication {
-            api_key: Some(Secret(FIRST_KEY.into())),
-            jwt_secret: Some(Secret(JWT_SECRET.into())),
-            jwt_audiences: Vec::new(),
-        });
-    };
-    Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await
+    Cluster::start_with(Options { nodes: 1, router: require_credentials, ..Options::default() }).await
+}
+
+/// Turns authentication on.
+pub fn require_credentials(router: &mut ringhold_router::Options) {
+    router.authentication = Some(Authentication {
+        api_key: Some(Secret(FIRST_KEY.into())),
+        jwt_secret: Some(Secret(JWT_SECRET.into())),
+        jwt_audiences: Vec::new(),
+    });
+    // On a slow machine, a router that stops waiting for a rate limit's counter would let more requests through.
+    router.counter_wait = std::time::Duration::from_secs(30);
+}
+
+/// A token with these scopes that expires after so many seconds.
+pub fn token_for(scopes: &str, seconds: i64) -> String {
+    tokens::token(JWT_SECRET, &json!({"exp": tokens::in_seconds(seconds), "scope": scopes}))
 }
 
 /// A client with the key of the settings.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use ::redis::{Value, cmd};
 use ringhold_router::Patience;
 
-use super::connection;
+use super::{client::Client, connection};
 use crate::{
     harness::cluster::{Cluster, Options},
     raw::{Raw, exchange},
@@ -86,4 +86,31 @@ async fn who_announces_much_and_sends_little_is_closed() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     assert!(start.elapsed() < Duration::from_secs(10), "{:?}", start.elapsed());
+}
+
+#[tokio::test]
+async fn the_eviction_policy_admits_that_keys_without_a_ttl_are_evicted() {
+    let mut client = Client::connect(shared::calm().redis_addresses()[0]).await;
+    assert_eq!(client.call("CONFIG GET maxmemory-policy").await, "[maxmemory-policy allkeys-lru]");
+    for info in ["INFO", "INFO memory"] {
+        assert!(client.call(info).await.contains("maxmemory_policy:allkeys-lru"), "{info}");
+    }
+    let for_symfony = client.call("INFO Memory").await;
+    assert!(for_symfony.contains("maxmemory_policy:volatile-lru"), "its tag-aware adapter would refuse to store");
+}
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn the_router_sends_tcp_keepalives() {
+    let address = shared::calm().redis_addresses()[0];
+    let mut client = Client::connect(address).await;
+    client.call("PING").await;
+    let ends = [address.port(), client.port()].map(|port| format!(":{port:04X}"));
+    crate::harness::wait::until("the keepalive timer on the router's socket", async || {
+        let sockets = std::fs::read_to_string("/proc/net/tcp").expect("Linux lists its sockets");
+        let mut rows = sockets.lines().map(|row| row.split_whitespace().collect::<Vec<_>>());
+        let row = rows.find(|row| row[1].ends_with(&ends[0]) && row[2].ends_with(&ends[1]))?;
+        row[5].starts_with("02").then_some(())
+    })
+    .await;
 }

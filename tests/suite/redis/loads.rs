@@ -2,7 +2,8 @@
 
 use ::redis::{RedisResult, cmd};
 
-use super::connection;
+use super::{client::Client, connection};
+use crate::shared;
 
 type Answer = (Option<String>, Option<String>);
 
@@ -27,4 +28,43 @@ async fn one_client_gets_a_token_and_the_others_wait_for_the_value() {
         let refused: RedisResult<Answer> = cmd("RINGHOLD.GET").arg("x").arg(options).query_async(&mut other).await;
         assert!(refused.is_err(), "{options:?}");
     }
+}
+
+#[tokio::test]
+async fn every_removal_ends_the_lease_of_an_absent_key() {
+    let mut client = Client::connect(shared::calm().redis_addresses()[0]).await;
+    // A database of its own, because some of the commands remove every key.
+    client.call("SELECT 13").await;
+    let (clear, take) = ("f2994557f1daca13bfef97c2a31ca4b174e031ca", "04907746998413a590f8f9d3fa941875bd85c6a8");
+    let removals = [
+        "DEL k",
+        "UNLINK other k",
+        "GETDEL k",
+        "EXPIRE k 0",
+        "PEXPIREAT k 1",
+        "EXPIRE k -1 LT",
+        "GETEX k PXAT 1",
+        "SET k v PXAT 1",
+        "SINTERSTORE k none",
+        "ZUNIONSTORE k 1 none",
+        "ZRANGESTORE k none 0 -1",
+        "HDEL k field",
+        "SREM k member",
+        "ZREM k member",
+        "FLUSHDB",
+        &format!("EVALSHA {clear} 1 k*"),
+        &format!("EVALSHA {take} 1 k"),
+    ];
+    let mut survived = Vec::new();
+    for removal in removals {
+        client.call("DEL k").await;
+        let leased = client.call("RINGHOLD.GET k LEASE 60").await;
+        let token = leased.strip_prefix("[nil ").and_then(|rest| rest.strip_suffix(']')).expect("a token");
+        let reply = client.call(removal).await;
+        assert!(!reply.starts_with("-ERR"), "{removal}: {reply}");
+        if client.call(&format!("RINGHOLD.SET k late TOKEN {token}")).await != "nil" {
+            survived.push(removal);
+        }
+    }
+    assert!(survived.is_empty(), "the lease survived {survived:?}");
 }

@@ -1,11 +1,16 @@
 //! Clients of Redis, through the router's other port: a real client library, and bytes by hand where a library would not send them.
 
+mod client;
+mod command_table;
 mod connections;
 mod data;
 mod loads;
 mod logins;
 mod messages;
+mod neighbours;
 mod pipelines;
+mod rate_limits;
+mod revocation;
 mod transactions;
 
 use std::net::SocketAddr;

@@ -1,0 +1,132 @@
+//! One tenant cannot use up the pub/sub buffers or the connection slots of the others.
+
+use futures_util::future::join_all;
+use serde_json::{Value, json};
+
+use super::client::{CLOSED, Client};
+use crate::{
+    access::{admin, guarded, made, require_credentials},
+    harness::cluster::{Cluster, Options},
+};
+
+fn tenant(namespace: &str) -> Value {
+    json!({"scopes": ["read", "write"], "namespaces": [namespace]})
+}
+
+#[tokio::test]
+async fn a_burst_in_one_namespace_disconnects_no_subscriber_of_another() {
+    let router = |router: &mut ringhold_router::Options| {
+        require_credentials(router);
+        (router.workers, router.request_timeout) = (1, crate::harness::wait::PATIENCE);
+    };
+    let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
+    Client::admin(&cluster).await;
+    let (mut calm, (_, busy)) =
+        (Client::with_new_key(&cluster, tenant("calm")).await, made(&admin(&cluster), tenant("busy")).await);
+    calm.call("SUBSCRIBE news").await;
+    let mut subscriber = Client::logged_in(&cluster, &busy).await;
+    subscriber.call("SUBSCRIBE images").await;
+    let mut publishers = join_all((0..48).map(|_| Client::logged_in(&cluster, &busy))).await;
+    let publish = format!("PUBLISH images {}", "m".repeat(1_000_000));
+    join_all(publishers.iter_mut().map(|publisher| publisher.call(&publish))).await;
+    Client::with_new_key(&cluster, tenant("calm")).await.call("PUBLISH news hello").await;
+    assert_eq!(calm.reply().await, "[message news hello]");
+}
+
+#[tokio::test]
+async fn a_subscriber_that_does_not_read_is_dropped_at_its_buffer_limit() {
+    let cluster = guarded().await;
+    let (mut stuck, mut publisher) = (Client::admin(&cluster).await, Client::admin(&cluster).await);
+    stuck.call("SUBSCRIBE news").await;
+    let (publish, mut megabytes) = (format!("PUBLISH news {}", "m".repeat(1_000_000)), 0);
+    while publisher.call(&publish).await != "0" {
+        megabytes += 1;
+        assert!(megabytes < 80, "it still counts as a subscriber");
+    }
+    assert!(megabytes >= 32, "{megabytes}");
+}
+
+#[tokio::test]
+async fn subscriptions_are_bounded_for_each_namespace() {
+    let router = |router: &mut ringhold_router::Options| {
+        require_credentials(router);
+        router.workers = 1;
+    };
+    let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
+    Client::admin(&cluster).await;
+    let mut greedy = Client::with_new_key(&cluster, tenant("greedy")).await;
+    let refused = greedy.call(&format!("SUBSCRIBE {}", "c".repeat(5_000))).await;
+    assert!(refused.starts_with("-ERR") && refused.contains("4096"), "{}", &refused[..40]);
+    assert_eq!(greedy.call("GET k").await, "nil", "a refused SUBSCRIBE does not make a subscriber");
+    let mut is_refused = false;
+    for batch in 0..40 {
+        let names: String = (0..250).map(|n| format!(" {batch}:{n:04000}")).collect();
+        is_refused = greedy.call(&format!("SUBSCRIBE{names}")).await.starts_with("-ERR the subscriptions");
+        if is_refused {
+            break;
+        }
+        for _ in 1..250 {
+            greedy.reply().await;
+        }
+    }
+    assert!(is_refused, "40 MB of channel names were accepted");
+    let mut other = Client::with_new_key(&cluster, tenant("other")).await;
+    assert_eq!(other.call("PUBSUB CHANNELS").await, "[]");
+    assert_eq!(other.call("SUBSCRIBE news").await, "[subscribe news 1]");
+}
+
+const SLOTS: usize = 8;
+
+#[tokio::test]
+async fn a_tenant_may_use_every_connection_slot_until_others_need_their_share() {
+    let router = |router: &mut ringhold_router::Options| {
+        require_credentials(router);
+        router.connections_max = SLOTS;
+    };
+    let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
+    Client::admin(&cluster).await;
+    let mut keys = Vec::new();
+    for namespace in ["greedy", "greedy", "calm"] {
+        keys.push(made(&admin(&cluster), tenant(namespace)).await.1);
+    }
+    // Connections that wait for a lock are never idle.
+    let mut held = Vec::new();
+    for _ in 0..SLOTS {
+        let mut client = Client::logged_in(&cluster, &keys[0]).await;
+        client.call("SET lock:job mine").await;
+        client.send("BLPOP lock-signal:job 600").await;
+        held.push(client);
+    }
+    // More of the same tenant queue up in front of everybody else.
+    for _ in 0..SLOTS {
+        let mut client = Client::connect(cluster.redis_addresses()[0]).await;
+        client.send(&format!("AUTH {}\nBLPOP lock-signal:job 600", keys[0])).await;
+        held.push(client);
+    }
+    for key in &keys[1..] {
+        let mut client = Client::logged_in(&cluster, key).await;
+        assert_eq!(client.call("SET k v").await, "OK");
+        held.push(client);
+    }
+    let rest = crate::harness::client::Api::new(cluster.api().base());
+    assert_eq!(rest.get("/livez").await.status, 200);
+    assert_eq!(rest.with_key(&keys[2]).in_namespace("calm").value("k").await, Some("v".into()));
+}
+
+#[tokio::test]
+async fn a_subscriber_is_not_idle() {
+    let router = |router: &mut ringhold_router::Options| router.connections_max = 3;
+    let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
+    let address = cluster.redis_addresses()[0];
+    let mut subscriber = Client::connect(address).await;
+    while subscriber.call("SUBSCRIBE news").await.starts_with('-') {}
+    let mut idle = Vec::new();
+    for _ in 0..5 {
+        let mut client = Client::connect(address).await;
+        assert_eq!(client.call("PING").await, "PONG");
+        idle.push(client);
+    }
+    idle[4].call("PUBLISH news one").await;
+    assert_eq!(subscriber.reply().await, "[message news one]");
+    assert_eq!(idle[0].reply().await, CLOSED);
+}
