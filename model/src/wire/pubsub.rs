@@ -55,10 +55,10 @@ pub struct Message<'a> {
     /// Channels of different namespaces have nothing to do with each other.
     pub namespace: Cow<'a, str>,
     /// The name of the channel, any bytes.
-    #[serde(serialize_with = "raw::bytes")]
+    #[serde(borrow, serialize_with = "raw::bytes")]
     pub channel: Cow<'a, [u8]>,
     /// Any bytes.
-    #[serde(serialize_with = "raw::bytes")]
+    #[serde(borrow, serialize_with = "raw::bytes")]
     pub payload: Cow<'a, [u8]>,
 }
 

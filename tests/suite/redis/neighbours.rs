@@ -35,7 +35,11 @@ async fn a_burst_in_one_namespace_disconnects_no_subscriber_of_another() {
 
 #[tokio::test]
 async fn a_subscriber_that_does_not_read_is_dropped_at_its_buffer_limit() {
-    let cluster = guarded().await;
+    let router = |router: &mut ringhold_router::Options| {
+        require_credentials(router);
+        router.patience.write_stall = std::time::Duration::from_secs(3_600);
+    };
+    let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
     let (mut stuck, mut publisher) = (Client::admin(&cluster).await, Client::admin(&cluster).await);
     stuck.call("SUBSCRIBE news").await;
     let (publish, mut megabytes) = (format!("PUBLISH news {}", "m".repeat(1_000_000)), 0);
@@ -47,32 +51,19 @@ async fn a_subscriber_that_does_not_read_is_dropped_at_its_buffer_limit() {
 }
 
 #[tokio::test]
-async fn subscriptions_are_bounded_for_each_namespace() {
-    let router = |router: &mut ringhold_router::Options| {
-        require_credentials(router);
-        router.workers = 1;
-    };
-    let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
+async fn channels_have_bounded_names_and_belong_to_their_namespace() {
+    let cluster = guarded().await;
     Client::admin(&cluster).await;
-    let mut greedy = Client::with_new_key(&cluster, tenant("greedy")).await;
-    let refused = greedy.call(&format!("SUBSCRIBE {}", "c".repeat(5_000))).await;
-    assert!(refused.starts_with("-ERR") && refused.contains("4096"), "{}", &refused[..40]);
-    assert_eq!(greedy.call("GET k").await, "nil", "a refused SUBSCRIBE does not make a subscriber");
-    let mut is_refused = false;
-    for batch in 0..40 {
-        let names: String = (0..250).map(|n| format!(" {batch}:{n:04000}")).collect();
-        is_refused = greedy.call(&format!("SUBSCRIBE{names}")).await.starts_with("-ERR the subscriptions");
-        if is_refused {
-            break;
-        }
-        for _ in 1..250 {
-            greedy.reply().await;
-        }
+    let mut client = Client::with_new_key(&cluster, tenant("shop")).await;
+    let long = "c".repeat(5_000);
+    for command in [format!("SUBSCRIBE {long}"), format!("PUBLISH {long} hello")] {
+        let refused = client.call(&command).await;
+        assert!(refused.starts_with("-ERR") && refused.contains("4096"), "{refused:.40}");
     }
-    assert!(is_refused, "40 MB of channel names were accepted");
-    let mut other = Client::with_new_key(&cluster, tenant("other")).await;
-    assert_eq!(other.call("PUBSUB CHANNELS").await, "[]");
-    assert_eq!(other.call("SUBSCRIBE news").await, "[subscribe news 1]");
+    assert_eq!(client.call("SUBSCRIBE news").await, "[subscribe news 1]");
+    for (namespace, channels) in [("shop", "[news]"), ("blog", "[]")] {
+        assert_eq!(Client::with_new_key(&cluster, tenant(namespace)).await.call("PUBSUB CHANNELS").await, channels);
+    }
 }
 
 const SLOTS: usize = 8;

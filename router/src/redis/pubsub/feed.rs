@@ -9,8 +9,8 @@ use crate::{cache::Failure, redis::front::Redis};
 
 /// Longest time for a feed to open or to change.
 const CHANGE_WAIT: Duration = Duration::from_secs(2);
-/// Most topics in one call, so that any number of subscriptions can change without a call timing out.
-const CHANGE_TOPICS_MAX: usize = 1_000;
+/// Bytes of topics after which a call is sent, so that any number of subscriptions can change without a call timing out.
+const CHANGE_BYTES_MAX: usize = 128 * 1024;
 /// Between attempts to open one.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 
@@ -70,8 +70,14 @@ impl Redis {
     }
 
     async fn send_topics(&self, feed: &crate::cache::Feed, topics: Vec<(Topic, u64)>) -> Result<(), Failure> {
-        for part in topics.chunks(CHANGE_TOPICS_MAX) {
-            self.cache.change_feed(feed, (false, part.to_vec()), Deadline::after(CHANGE_WAIT)).await?;
+        let (mut part, mut bytes, count) = (Vec::new(), 0, topics.len());
+        for (at, (topic, clients)) in topics.into_iter().enumerate() {
+            bytes += size_of::<Topic>() + topic.name.len() + topic.pattern.as_ref().map_or(0, String::len);
+            part.push((topic, clients));
+            if bytes >= CHANGE_BYTES_MAX || at + 1 == count {
+                self.cache.change_feed(feed, (false, std::mem::take(&mut part)), Deadline::after(CHANGE_WAIT)).await?;
+                bytes = 0;
+            }
         }
         Ok(())
     }

@@ -200,6 +200,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn each_namespace_has_its_own_budget_for_subscriptions() {
+        let (hub, outbox) = (Hub::default(), Outbox::default());
+        let topic = |namespace: &str, n: usize| Topic {
+            namespace: namespace.into(),
+            name: [&n.to_be_bytes()[..], &[0; 4_000]].concat(),
+            pattern: None,
+        };
+        let has_room = |namespace| hub.has_room(namespace, std::iter::once(&topic(namespace, 0)));
+        for n in 0..SUBSCRIPTION_BYTES_MAX / cost(&topic("greedy", 0)) {
+            hub.subscribe(1, &outbox, &topic("greedy", n));
+        }
+        assert!(!has_room("greedy") && has_room("other"));
+        hub.unsubscribe(1, &topic("greedy", 0), false);
+        assert!(has_room("greedy"));
+    }
+
+    #[test]
     fn the_slowest_subscriber_of_a_namespace_pays_for_its_backlog() {
         let (hub, payload) = (Hub::default(), vec![0; 1 << 20]);
         let subscribe = |id, namespace: &str, channel: u8| {
