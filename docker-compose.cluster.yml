@@ -1,6 +1,6 @@
-# Three nodes, two routers and a balancer. The API is on port 8000.
+# Three nodes, two routers and a balancer. The API is on port 8000. Set RINGHOLD_REDIS_PORT=6379 to serve Redis clients, too.
 #
-# WARNING: everyone who reaches port 8000 may do everything, unless you set CACHE_AUTH_ENABLED=true and CACHE_API_KEY.
+# WARNING: everyone who reaches these ports may do everything, unless you set CACHE_AUTH_ENABLED=true and CACHE_API_KEY.
 #
 #   docker compose -f docker-compose.cluster.yml up -d --build --wait          # docker-compose (v1): without --wait
 #   docker compose -f docker-compose.cluster.yml up -d --scale node=2          # two more nodes, which join by themselves
@@ -8,8 +8,11 @@
 #
 # While there are added nodes, every `up -d` needs the same --scale; otherwise they are stopped without being drained.
 #
-# docs/deploy.md explains draining, docs/runbook.md upgrades. Variables: RINGHOLD_PORT, RINGHOLD_IMAGE, RINGHOLD_BASE,
-# RINGHOLD_TARGET, HAPROXY_IMAGE, PROMETHEUS_IMAGE, GRAFANA_IMAGE, GRAFANA_PASSWORD, and the settings of the cache below.
+# docs/deploy.md explains draining, docs/runbook.md upgrades.
+#
+# Every setting in `.env` or the environment reaches the containers, except the addresses, zones and data folder, which this file and
+# the image fix. Compose itself reads RINGHOLD_PORT, RINGHOLD_REDIS_BIND, RINGHOLD_IMAGE, RINGHOLD_BASE, RINGHOLD_TARGET, HAPROXY_IMAGE,
+# PROMETHEUS_IMAGE, GRAFANA_IMAGE and GRAFANA_PASSWORD.
 
 x-ringhold: &ringhold
   image: ${RINGHOLD_IMAGE:-ringhold:local}
@@ -19,22 +22,86 @@ x-ringhold: &ringhold
   security_opt: ["no-new-privileges:true"]
   networks: [ringhold]
 
-x-settings: &settings
-  RUST_LOG: ${RUST_LOG:-info}
-  # Only for a new cluster; later use `ringhold cluster config set`. Limits are per node.
+# An empty value means the default in docs/settings.md.
+x-shared-settings: &shared-settings
+  CACHE_MAX_TTL: ${CACHE_MAX_TTL:-}
+  CACHE_METRICS_ENABLED: ${CACHE_METRICS_ENABLED:-}
+  CACHE_PERFORMANCE_TRACKING: ${CACHE_PERFORMANCE_TRACKING:-}
+  RINGHOLD_INTERNAL_CERT_FILE: ${RINGHOLD_INTERNAL_CERT_FILE:-}
+  RINGHOLD_INTERNAL_KEY_FILE: ${RINGHOLD_INTERNAL_KEY_FILE:-}
+  RINGHOLD_INTERNAL_CA_FILE: ${RINGHOLD_INTERNAL_CA_FILE:-}
+  RINGHOLD_INTERNAL_ALLOW_PLAIN: ${RINGHOLD_INTERNAL_ALLOW_PLAIN:-}
+  RUST_LOG: ${RUST_LOG:-}
+  RINGHOLD_LOG_FORMAT: ${RINGHOLD_LOG_FORMAT:-}
+  OTEL_SDK_DISABLED: ${OTEL_SDK_DISABLED:-}
+  OTEL_TRACES_EXPORTER: ${OTEL_TRACES_EXPORTER:-}
+  OTEL_EXPORTER_OTLP_ENDPOINT: ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
+  OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: ${OTEL_EXPORTER_OTLP_TRACES_ENDPOINT:-}
+  OTEL_EXPORTER_OTLP_HEADERS: ${OTEL_EXPORTER_OTLP_HEADERS:-}
+  OTEL_EXPORTER_OTLP_TRACES_HEADERS: ${OTEL_EXPORTER_OTLP_TRACES_HEADERS:-}
+  OTEL_EXPORTER_OTLP_TIMEOUT: ${OTEL_EXPORTER_OTLP_TIMEOUT:-}
+  OTEL_EXPORTER_OTLP_TRACES_TIMEOUT: ${OTEL_EXPORTER_OTLP_TRACES_TIMEOUT:-}
+  OTEL_TRACES_SAMPLER: ${OTEL_TRACES_SAMPLER:-}
+  OTEL_TRACES_SAMPLER_ARG: ${OTEL_TRACES_SAMPLER_ARG:-}
+  OTEL_RESOURCE_ATTRIBUTES: ${OTEL_RESOURCE_ATTRIBUTES:-}
+  OTEL_SERVICE_NAME: ${OTEL_SERVICE_NAME:-}
+  RINGHOLD_WORKERS: ${RINGHOLD_WORKERS:-}
+
+x-node-settings: &node-settings
+  <<: *shared-settings
+  # The first eight only seed a new cluster; later use `ringhold cluster config set`. Limits are per node.
+  CACHE_BACKEND: ${CACHE_BACKEND:-}
+  CACHE_STRATEGY: ${CACHE_STRATEGY:-}
   CACHE_MAX_MEMORY: ${CACHE_MAX_MEMORY:-268435456}
   CACHE_MAX_ITEMS: ${CACHE_MAX_ITEMS:-0}
-  CACHE_DEFAULT_TTL: ${CACHE_DEFAULT_TTL:-3600}
-  RINGHOLD_RANGES: ${RINGHOLD_RANGES:-1024}
-  RINGHOLD_WORKERS: ${RINGHOLD_WORKERS:-0}
-  OTEL_EXPORTER_OTLP_ENDPOINT: ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
-  # Backends and encryption: docs/backends.md, docs/values.md. Empty means not set.
+  CACHE_DEFAULT_TTL: ${CACHE_DEFAULT_TTL:-}
+  CACHE_CLEANUP_INTERVAL: ${CACHE_CLEANUP_INTERVAL:-}
+  CACHE_COMPRESSION_ENABLED: ${CACHE_COMPRESSION_ENABLED:-}
+  CACHE_ENCRYPTION_ENABLED: ${CACHE_ENCRYPTION_ENABLED:-}
+  # The others are read at every start.
+  CACHE_COMPRESSION_THRESHOLD: ${CACHE_COMPRESSION_THRESHOLD:-}
+  CACHE_ENCRYPTION_KEY: ${CACHE_ENCRYPTION_KEY:-}
+  CACHE_SERIALIZATION_FORMAT: ${CACHE_SERIALIZATION_FORMAT:-}
   REDIS_URL: ${REDIS_URL:-}
+  REDIS_DB: ${REDIS_DB:-}
   REDIS_PASSWORD: ${REDIS_PASSWORD:-}
+  REDIS_CA_FILE: ${REDIS_CA_FILE:-}
   MEMCACHED_URL: ${MEMCACHED_URL:-}
   DATABASE_URL: ${DATABASE_URL:-}
+  FILE_CACHE_PATH: ${FILE_CACHE_PATH:-}
   CACHE_WRITE_STORE: ${CACHE_WRITE_STORE:-}
-  CACHE_ENCRYPTION_KEY: ${CACHE_ENCRYPTION_KEY:-}
+  CACHE_WRITE_BEHIND_MAX: ${CACHE_WRITE_BEHIND_MAX:-}
+  RINGHOLD_HEALTH_TLS: ${RINGHOLD_HEALTH_TLS:-}
+  RINGHOLD_STORE: ${RINGHOLD_STORE:-}
+  RINGHOLD_RANGES: ${RINGHOLD_RANGES:-}
+  RINGHOLD_WEIGHT: ${RINGHOLD_WEIGHT:-}
+
+x-router-settings: &router-settings
+  <<: *shared-settings
+  CACHE_MAX_KEY_LENGTH: ${CACHE_MAX_KEY_LENGTH:-}
+  CACHE_MAX_VALUE_SIZE: ${CACHE_MAX_VALUE_SIZE:-}
+  CACHE_MAX_BATCH_SIZE: ${CACHE_MAX_BATCH_SIZE:-}
+  CACHE_MAX_BODY_SIZE: ${CACHE_MAX_BODY_SIZE:-}
+  CACHE_CONSOLE_ENABLED: ${CACHE_CONSOLE_ENABLED:-}
+  CACHE_ACCESS_LOG_ENABLED: ${CACHE_ACCESS_LOG_ENABLED:-}
+  RINGHOLD_REDIS_PORT: ${RINGHOLD_REDIS_PORT:-}
+  CACHE_AUTH_ENABLED: ${CACHE_AUTH_ENABLED:-}
+  CACHE_API_KEY: ${CACHE_API_KEY:-}
+  CACHE_JWT_SECRET: ${CACHE_JWT_SECRET:-}
+  CACHE_JWT_AUDIENCE: ${CACHE_JWT_AUDIENCE:-}
+  ALLOWED_ORIGINS: ${ALLOWED_ORIGINS:-}
+  ALLOWED_HOSTS: ${ALLOWED_HOSTS:-}
+  CACHE_STRICT_HOSTS: ${CACHE_STRICT_HOSTS:-}
+  RATE_LIMIT_PER_MINUTE: ${RATE_LIMIT_PER_MINUTE:-}
+  TLS_CERT_FILE: ${TLS_CERT_FILE:-}
+  TLS_KEY_FILE: ${TLS_KEY_FILE:-}
+  TLS_CLIENT_CA_FILE: ${TLS_CLIENT_CA_FILE:-}
+  RINGHOLD_MAX_CONNECTIONS: ${RINGHOLD_MAX_CONNECTIONS:-}
+  RINGHOLD_MAX_CONNECTIONS_PER_ADDRESS: ${RINGHOLD_MAX_CONNECTIONS_PER_ADDRESS:-}
+  CACHE_REQUEST_TIMEOUT_MS: ${CACHE_REQUEST_TIMEOUT_MS:-}
+  RINGHOLD_IDLE_TIMEOUT_MS: ${RINGHOLD_IDLE_TIMEOUT_MS:-}
+  # Must be longer than the balancer takes to notice that a router is stopping.
+  RINGHOLD_SHUTDOWN_DELAY_MS: ${RINGHOLD_SHUTDOWN_DELAY_MS:-3000}
 
 x-node: &node
   <<: *ringhold
@@ -50,7 +117,7 @@ x-node: &node
     start_period: 600s
 
 x-seeds: &seeds
-  <<: *settings
+  <<: *node-settings
   RINGHOLD_SEEDS: node-1:7400,node-2:7400,node-3:7400
 
 x-router: &router
@@ -58,19 +125,8 @@ x-router: &router
   command: [router]
   stop_grace_period: 20s
   environment:
-    RUST_LOG: ${RUST_LOG:-info}
+    <<: *router-settings
     RINGHOLD_NODES: node-1:7400,node-2:7400,node-3:7400
-    RINGHOLD_WORKERS: ${RINGHOLD_WORKERS:-0}
-    # Longer than the balancer takes to notice that it stops.
-    RINGHOLD_SHUTDOWN_DELAY_MS: "3000"
-    CACHE_ACCESS_LOG_ENABLED: ${CACHE_ACCESS_LOG_ENABLED:-true}
-    OTEL_EXPORTER_OTLP_ENDPOINT: ${OTEL_EXPORTER_OTLP_ENDPOINT:-}
-    # Who may call, and how often: docs/access.md, docs/limits.md.
-    CACHE_AUTH_ENABLED: ${CACHE_AUTH_ENABLED:-false}
-    CACHE_API_KEY: ${CACHE_API_KEY:-}
-    CACHE_JWT_SECRET: ${CACHE_JWT_SECRET:-}
-    RATE_LIMIT_PER_MINUTE: ${RATE_LIMIT_PER_MINUTE:-0}
-    ALLOWED_ORIGINS: ${ALLOWED_ORIGINS:-}
   healthcheck:
     test: [CMD, ringhold, health, --timeout, "2", "http://127.0.0.1:8000"]
     interval: 2s
@@ -112,7 +168,7 @@ services:
     <<: *node
     scale: 0
     environment:
-      <<: *settings
+      <<: *node-settings
       RINGHOLD_JOIN: node-1:7400,node-2:7400,node-3:7400
     volumes: ["/var/lib/ringhold"]
     depends_on:
@@ -122,6 +178,11 @@ services:
   router-2: *router
 
   balancer:
+    # Compose has no conditional ports, so the path makes the choice: it resolves to deploy/compose/redis/balancer.yml, which publishes
+    # the Redis port, if RINGHOLD_REDIS_PORT is set, and to deploy/compose/balancer.yml if it is not.
+    extends:
+      file: deploy/compose/redis/${RINGHOLD_REDIS_PORT:-.}/../balancer.yml
+      service: balancer
     image: ${HAPROXY_IMAGE:-haproxy:2.8}
     restart: unless-stopped
     networks: [ringhold]

@@ -13,6 +13,9 @@ mod any_bytes;
 mod authentication;
 mod backends;
 mod build;
+#[cfg(test)]
+#[path = "tests/compose.rs"]
+mod compose;
 mod env_file;
 mod fault;
 mod given;

@@ -14,16 +14,23 @@ use crate::{
 pub(crate) struct Project {
     name: String,
     port: u16,
+    /// Extra environment variables for Compose.
+    settings: Vec<(String, String)>,
     _engine: Engine,
 }
 
 impl Project {
     /// Everything in the file, healthy.
     pub(crate) async fn up() -> Self {
+        Self::up_with(&[]).await
+    }
+
+    /// Starts everything in the file with these settings in Compose's environment.
+    pub(crate) async fn up_with(settings: &[(&str, &str)]) -> Self {
         let engine = Engine::take().await;
-        // Nobody else is given it so soon: the system gives out others first.
-        let port = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a port").port();
-        let project = Self { name: format!("ringhold-test-{}", rand::random::<u32>()), port, _engine: engine };
+        let settings = settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        let name = format!("ringhold-test-{}", rand::random::<u32>());
+        let project = Self { name, port: free_port(), settings, _engine: engine };
         project.compose(&["up", "-d", "--no-build"]);
         project
     }
@@ -52,12 +59,20 @@ impl Project {
         };
         command.arg("--project-name").arg(&self.name).arg("--file");
         command.arg(engine::repository().join("docker-compose.cluster.yml")).args(arguments);
+        command.envs(self.settings.iter().cloned());
         command
     }
 
     /// The balancer.
     pub(crate) fn address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.port))
+    }
+
+    /// Returns the balancer's container ports that are published on the host, in ascending order.
+    pub(crate) fn published_ports(&self) -> Vec<String> {
+        let format = "{{range $port, $_ := .HostConfig.PortBindings}}{{$port}} {{end}}";
+        let ports = engine::docker(&["inspect", "--format", format, &self.containers("balancer")[0]]);
+        ports.split_whitespace().map(str::to_owned).collect()
     }
 
     /// A client of the balancer.
@@ -97,6 +112,11 @@ impl Project {
         })
         .await;
     }
+}
+
+/// Returns a free loopback port. The system hands out all others before it reuses this one.
+pub(crate) fn free_port() -> u16 {
+    TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a port").port()
 }
 
 impl Drop for Project {

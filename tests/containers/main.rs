@@ -17,3 +17,4 @@ mod seen;
 mod faults;
 mod planned;
 mod power;
+mod redis;

@@ -11,6 +11,7 @@ use crate::{
 #[ignore = "needs a container engine: cargo test-slow --test containers -- --include-ignored"]
 async fn scaling_rolling_restarts_and_drains_of_the_compose_file_fail_no_request() {
     let project = Project::up().await;
+    assert_eq!(project.published_ports(), ["8000/tcp"], "the Redis port opens only when it is asked for");
     let api = project.api();
     seen::wait_until(&api, "the cluster to form", |cluster| seen::is_settled(cluster) && seen::holders(cluster) == 3)
         .await;

@@ -1,0 +1,43 @@
+//! Checks `docker-compose.cluster.yml` against the table of settings. Compose silently drops every variable that the file does not list.
+
+use super::variables::{Role, VARIABLES};
+
+const FILE: &str = include_str!("../../../docker-compose.cluster.yml");
+
+/// Addresses, zones and the data folder. The Compose file or the image fixes them, because the containers depend on them.
+const FIXED: [&str; 11] = [
+    "HOST",
+    "PORT",
+    "RINGHOLD_DATA",
+    "RINGHOLD_LISTEN",
+    "RINGHOLD_ADVERTISE",
+    "RINGHOLD_HEALTH_LISTEN",
+    "RINGHOLD_ADVERTISE_HEALTH",
+    "RINGHOLD_SEEDS",
+    "RINGHOLD_JOIN",
+    "RINGHOLD_ZONE",
+    "RINGHOLD_NODES",
+];
+
+/// Returns the variables that the top-level mapping `block` passes on under their own name, with those of the mappings that it merges.
+fn passed_on(block: &str) -> Vec<&'static str> {
+    let lines = FILE.lines().skip_while(|line| *line != format!("x-{block}: &{block}")).skip(1);
+    let entries = lines.take_while(|line| line.starts_with(' ')).filter_map(|line| line.trim().split_once(": "));
+    let names = entries.flat_map(|(name, value)| match value.strip_prefix('*') {
+        Some(merged) => passed_on(merged),
+        None if value.starts_with(&format!("${{{name}:-")) => vec![name],
+        None => Vec::new(),
+    });
+    names.collect()
+}
+
+#[test]
+fn compose_passes_every_setting_to_the_role_that_reads_it_and_to_no_other() {
+    for (role, block) in [(Role::Node, "node-settings"), (Role::Router, "router-settings")] {
+        let passed = passed_on(block);
+        for variable in VARIABLES {
+            let is_wanted = variable.roles.contains(&role) && !FIXED.contains(&variable.name);
+            assert_eq!(passed.contains(&variable.name), is_wanted, "{} in x-{block}", variable.name);
+        }
+    }
+}
