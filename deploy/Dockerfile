@@ -11,6 +11,7 @@
 # The root file system may be read-only: only the data folder is written to.
 #
 # The API listens on all addresses and is open to everyone until CACHE_AUTH_ENABLED and CACHE_API_KEY are set.
+# A router serves Redis clients, too, with `-e RINGHOLD_REDIS_PORT=6379 -p 6379:6379`.
 
 ARG BASE=debian:12-slim
 ARG BUILDER=rust:1-slim-bookworm

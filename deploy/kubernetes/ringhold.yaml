@@ -1,3 +1,5 @@
+# Generated from deploy/helm/ringhold by .ci/manifests. To serve Redis clients on port 6379, too:
+#   sed 's/^#redis //' ringhold.yaml | kubectl apply -f -
 ---
 # Source: ringhold/templates/configmap.yaml
 apiVersion: v1
@@ -100,6 +102,7 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - ports: [{port: 8000}]
+#redis     - ports: [{port: 6379}]
 ---
 # Source: ringhold/templates/nodes.yaml
 apiVersion: v1
@@ -265,6 +268,7 @@ spec:
     app.kubernetes.io/component: router
   ports:
     - {name: http, port: 8000, targetPort: http}
+#redis     - {name: redis, port: 6379, targetPort: redis}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -338,8 +342,10 @@ spec:
               value: ringhold-node-0.ringhold-node.default.svc.cluster.local:7400,ringhold-node-1.ringhold-node.default.svc.cluster.local:7400,ringhold-node-2.ringhold-node.default.svc.cluster.local:7400
             - name: RINGHOLD_SHUTDOWN_DELAY_MS
               value: "5000"
+#redis             - {name: RINGHOLD_REDIS_PORT, value: "6379"}
           ports:
             - {name: http, containerPort: 8000}
+#redis             - {name: redis, containerPort: 6379}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1

@@ -55,6 +55,12 @@ service:
   type: ClusterIP
   port: 8000
 
+# Serves Redis clients on this port of the same service. They log in with an API key as their password, and networkPolicy.clients
+# applies to them, too. (To use a Redis server as a backend, set REDIS_URL in `settings`.)
+redis:
+  enabled: false
+  port: 6379
+
 ingress:
   enabled: false
   className: ""

@@ -32,6 +32,11 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 {{- end -}}
 
+{{- /* The service's Redis port, or nothing if it is off. After `helm upgrade --reuse-values`, the `redis` values may be missing. */ -}}
+{{- define "ringhold.redisPort" -}}
+{{- with .Values.redis }}{{ if .enabled }}{{ .port | default 6379 }}{{ end }}{{ end -}}
+{{- end -}}
+
 {{- define "ringhold.podSecurity" -}}
 runAsNonRoot: true
 runAsUser: 10001

@@ -53,4 +53,14 @@ spec:
     {{- else }}
     - ports: [{port: 8000}]
     {{- end }}
+    {{- if include "ringhold.redisPort" . }}
+    - ports: [{port: 6379}]
+      {{- with .Values.networkPolicy.clients }}
+      from:
+        - namespaceSelector: {}
+          podSelector:
+            matchLabels:
+              {{- toYaml . | nindent 14 }}
+      {{- end }}
+    {{- end }}
 {{- end }}

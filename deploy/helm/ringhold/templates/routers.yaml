@@ -12,6 +12,9 @@ spec:
     app.kubernetes.io/component: router
   ports:
     - {name: http, port: {{ .Values.service.port }}, targetPort: http}
+    {{- with include "ringhold.redisPort" . }}
+    - {name: redis, port: {{ . }}, targetPort: redis}
+    {{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -67,11 +70,17 @@ spec:
               value: {{ include "ringhold.founders" . }}
             - name: RINGHOLD_SHUTDOWN_DELAY_MS
               value: {{ mul .Values.router.shutdownDelaySeconds 1000 | quote }}
+            {{- if include "ringhold.redisPort" . }}
+            - {name: RINGHOLD_REDIS_PORT, value: "6379"}
+            {{- end }}
             {{- if .Values.internalTls.routerSecret }}
             {{- include "ringhold.internalTlsEnv" . | nindent 12 }}
             {{- end }}
           ports:
             - {name: http, containerPort: 8000}
+            {{- if include "ringhold.redisPort" . }}
+            - {name: redis, containerPort: 6379}
+            {{- end }}
           startupProbe:
             httpGet: {path: /livez, port: http}
             periodSeconds: 1
