@@ -203,7 +203,7 @@ async fn a_stale_item_is_used_while_one_caller_loads_it_anew() {
     }
     assert_eq!(
         api.get("/api/cache/get/a?stale=true").await.header("cache-status"),
-        Some("Ringhold; hit; detail=stale")
+        Some("Ringhold; hit; ttl=-1; detail=stale")
     );
     let batch = api.post("/api/cache/get-batch?stale=true", &json!(["a", "b"])).await.ok()["results"].clone();
     assert_eq!((&batch[0]["result"]["stale"], &batch[1]["result"]["found"]), (&json!(true), &json!(false)));

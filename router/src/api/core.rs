@@ -243,7 +243,8 @@ impl Declared {
 
 /// Refuses a body that is compressed: what it would grow to is not known before it is there.
 pub(super) fn check_coding(headers: &HeaderMap) -> Result<(), ApiError> {
-    let is_plain = headers.get_all(CONTENT_ENCODING).iter().all(|coding| coding == "identity");
+    let is_plain =
+        headers.get_all(CONTENT_ENCODING).iter().all(|coding| coding.as_bytes().eq_ignore_ascii_case(b"identity"));
     let refusal = || ApiError::NotJson("Encoded bodies are not taken; send the JSON without Content-Encoding".into());
     is_plain.then_some(()).ok_or_else(refusal)
 }

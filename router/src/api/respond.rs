@@ -25,7 +25,8 @@ pub(super) const X_CACHE_COVERAGE: HeaderName = HeaderName::from_static("x-cache
 pub(super) const RATE_LIMIT: HeaderName = HeaderName::from_static("ratelimit");
 /// See [`RATE_LIMIT`].
 pub(super) const RATE_LIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
-const CACHE_STATUS: HeaderName = HeaderName::from_static("cache-status");
+/// Whether a read was a hit, and the item's remaining TTL (RFC 9211).
+pub(super) const CACHE_STATUS: HeaderName = HeaderName::from_static("cache-status");
 const JSON: &str = "application/json";
 /// A browser would keep what has an entity tag, and show it under a lifetime and a namespace that are no longer its own.
 const NO_STORE: &str = "no-store";
@@ -116,7 +117,8 @@ fn put_cache_status(status: CacheStatus, head: &mut impl Fields) {
     head.put(AGE, number.format(age_s).as_bytes());
     match ttl_s {
         None => head.put(CACHE_STATUS, b"Ringhold; hit"),
-        Some(0) => head.put(CACHE_STATUS, b"Ringhold; hit; detail=stale"),
+        // A negative TTL means stale (RFC 9211, section 2.4). Nodes do not report for how long an item has been stale.
+        Some(0) => head.put(CACHE_STATUS, b"Ringhold; hit; ttl=-1; detail=stale"),
         Some(ttl_s) => {
             let mut text = SmallVec::<[u8; 48]>::from_slice(b"Ringhold; hit; ttl=");
             text.extend_from_slice(number.format(ttl_s).as_bytes());

@@ -50,6 +50,8 @@ fn cors(origins: &[String]) -> CorsLayer {
             X_REQUEST_ID,
             respond::X_CACHE_COVERAGE,
             header::ETAG,
+            header::AGE,
+            respond::CACHE_STATUS,
             header::RETRY_AFTER,
             respond::RATE_LIMIT,
             respond::RATE_LIMIT_POLICY,

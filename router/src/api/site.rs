@@ -12,7 +12,7 @@ use axum::extract::Request;
 use http::{HeaderMap, HeaderName, Method, Version, header, uri::Authority};
 
 use super::core::Core;
-use crate::rest::ApiError;
+use crate::{http::is_valid_host, rest::ApiError};
 
 /// Longest name of a host that is shown in an error, in characters.
 const SHOWN_MAX: usize = 100;
@@ -31,7 +31,8 @@ const OF_BROWSERS: [HeaderName; 4] = [
 pub(super) fn check_host_field(request: &Request) -> Result<(), ApiError> {
     let mut fields = request.headers().get_all(header::HOST).iter();
     match (fields.next(), fields.next()) {
-        (Some(_), None) => Ok(()),
+        (Some(host), None) if is_valid_host(host.as_bytes()) => Ok(()),
+        (Some(_), None) => Err(ApiError::BadRequest("The header Host must be a host with an optional port".into())),
         (None, _) if request.version() < Version::HTTP_11 => Ok(()),
         (None, _) => Err(ApiError::BadRequest("HTTP/1.1 needs the header Host".into())),
         (Some(_), Some(_)) => Err(ApiError::BadRequest("The header Host may be there only once".into())),

@@ -55,6 +55,8 @@ where
         .timer(TokioTimer::new())
         // The socket keeps the deadlines. This one only has it looked at after each answer, and comes after them.
         .header_read_timeout(io.patience())
+        // Like the fast path, answer a client that has shut down its sending side (RFC 9112, section 9.6).
+        .half_close(true)
         .max_headers(HEADERS_MAX)
         .max_header_size(HEAD_BYTES_MAX)
         .max_buf_size(BUFFER_BYTES)

@@ -7,10 +7,12 @@ mod body;
 mod connection;
 mod fields;
 mod full;
+mod host;
 mod quick;
 mod request_id;
 mod watched_body;
 
 pub(crate) use body::{Coming, read_body};
 pub(crate) use fields::Fields;
+pub(crate) use host::is_valid_host;
 pub(crate) use request_id::{RequestIds, RequestTag, X_REQUEST_ID};

@@ -16,6 +16,7 @@ use ringhold_model::text::utf8;
 use crate::{
     api::{ItemCall, frequent_call},
     cache::Need,
+    http::is_valid_host,
 };
 
 /// Longest head that is looked at, in bytes. Parts of longer ones are not waited for.
@@ -161,7 +162,8 @@ impl Heads {
     /// `None`: the field, or another one of this name, may mean something that is not for here.
     fn judge(&self, name: &HeaderName, value: &[u8]) -> Option<()> {
         let is_fit = match *name {
-            header::CONTENT_LENGTH | header::HOST => !self.fields.contains_key(name),
+            header::CONTENT_LENGTH => !self.fields.contains_key(name),
+            header::HOST => !self.fields.contains_key(name) && is_valid_host(value),
             header::CONNECTION => value.eq_ignore_ascii_case(b"keep-alive"),
             header::TRANSFER_ENCODING | header::EXPECT | header::UPGRADE | header::TE | header::TRAILER => false,
             // Pages are told what their browsers may do with the answer.
