@@ -108,8 +108,8 @@ impl Serving<'_> {
             (Action::Swap { record, .. }, _) => row(record, ttl_ms),
             (Action::Touch { .. }, Some(item)) => row(&with_value(item, item.block.value()), ttl_ms),
             (Action::Increment { by, initial, record, .. }, _) => {
-                let Ok(sum) = incremented(former.map(|item| &item.block), *by, *initial) else { return Ok(None) };
-                let (digits, data_type) = (sum.to_string(), Kind::Number);
+                let (there, data_type) = (former.map(|item| &item.block), Kind::Number);
+                let Ok((_, digits)) = incremented(there, *by, *initial, record.data_type) else { return Ok(None) };
                 match former {
                     Some(item) => row(&with_value(item, digits.as_bytes()), item.ttl_ms),
                     None => row(&NewRecord { value: digits.as_bytes(), data_type, ..record.clone() }, ttl_ms),

@@ -1,7 +1,10 @@
 //! The second half of a write to a backend outside that depends on the value that is there: increments, swaps, new times to
 //! live. Only the backend has the value, so the caller reads it first, writes the new row, and says here what it found.
 
-use ringhold_model::{value::Form, wire::Conflict};
+use ringhold_model::{
+    value::{Form, Kind},
+    wire::Conflict,
+};
 
 use crate::engine::{records::Block, table::Item};
 
@@ -16,16 +19,28 @@ pub struct StubWrite<'a> {
     pub value: &'a [u8],
 }
 
-/// The sum that an increment makes; `there`: the record to be counted up.
+/// Returns the sum of an increment of the record `there`, and the value that stores it.
+///
+/// `requested` is the kind in the increment's own record. With [`Kind::String`], a JSON string of digits is counted too, and stays a
+/// string: Redis clients read it without its quotes, and cannot tell it from a number.
 ///
 /// # Errors
-/// There is no such sum.
-pub fn incremented(there: Option<&Block>, by: i64, initial: i64) -> Result<i64, Conflict> {
+/// The value is not an integer, or the sum overflows.
+pub fn incremented(there: Option<&Block>, by: i64, initial: i64, requested: Kind) -> Result<(i64, String), Conflict> {
+    let quoted = there.filter(|_| requested == Kind::String).and_then(quoted_integer);
     let from = match there {
         None => initial,
-        Some(block) => integer(block).ok_or(Conflict::NotInteger { version: block.version() })?,
+        Some(block) => quoted.or_else(|| integer(block)).ok_or(Conflict::NotInteger { version: block.version() })?,
     };
-    from.checked_add(by).ok_or(Conflict::Overflow { version: there.map(Block::version) })
+    let sum = from.checked_add(by).ok_or(Conflict::Overflow { version: there.map(Block::version) })?;
+    Ok((sum, if quoted.is_some() { format!("\"{sum}\"") } else { sum.to_string() }))
+}
+
+/// Returns the integer in a JSON string, if it is written as Redis writes integers.
+fn quoted_integer(block: &Block) -> Option<i64> {
+    let json = matches!(block.data_type(), Kind::String | Kind::Json).then(|| block.value())?;
+    let text = std::str::from_utf8(json).ok()?.strip_prefix('"')?.strip_suffix('"')?;
+    text.parse().ok().filter(|number: &i64| number.to_string() == text)
 }
 
 /// The value as a whole number within 64 bits, however JSON has it written: `5`, `5.0`, `5e0`. Text that is no JSON has one way only.

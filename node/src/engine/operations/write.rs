@@ -330,11 +330,10 @@ impl Engine {
             (None, Some(slot)) => Some(self.opened(frame.info.key(), slot.bytes())?),
             (None, None) => None,
         };
-        let sum = match incremented(former.as_ref(), by, initial) {
+        let (sum, digits) = match incremented(former.as_ref(), by, initial, record.data_type) {
             Ok(sum) => sum,
             Err(conflict) => return Ok(Decided::Same(OpResult::Conflict(conflict))),
         };
-        let digits = sum.to_string();
         let kept = frame.stub_write.map_or((Form::default(), digits.as_bytes()), |write| (write.form, write.value));
         Ok(Decided::Stored(match there {
             None => {

@@ -58,7 +58,8 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
 
 /// Adds to a number that is there; to 0 where none is, which then lives for `ttl`.
 fn increment(by: i64, ttl: Ttl, when: Option<Condition>) -> Action<'static> {
-    let record = NewRecord { ttl, when: when.into_iter().collect(), ..NewRecord::new(b"0", Kind::Number) };
+    // This kind asks the node to count a JSON string of digits, too. Older nodes ignore it; a new counter is a number on all of them.
+    let record = NewRecord { ttl, when: when.into_iter().collect(), ..NewRecord::new(b"0", Kind::String) };
     Action::Increment { n: 0, by, initial: 0, record }
 }
 
