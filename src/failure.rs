@@ -2,6 +2,8 @@
 
 use std::{io, process::ExitCode};
 
+use crate::terminal::print_note;
+
 #[derive(Debug)]
 pub(crate) enum Failure {
     /// It was asked for wrongly, or a setting is wrong.
@@ -28,8 +30,8 @@ impl Failure {
     /// Says it on standard error.
     pub(crate) fn report(&self) -> ExitCode {
         match self {
-            Self::Usage(_) | Self::Failed(_) => eprintln!("error: {}", self.text()),
-            Self::NotFound(_) | Self::No(_) => eprintln!("{}", self.text()),
+            Self::Usage(_) | Self::Failed(_) => print_note(&format!("error: {}", self.text())),
+            Self::NotFound(_) | Self::No(_) => print_note(&self.text()),
             Self::ReaderGone => {}
         }
         ExitCode::from(self.code())

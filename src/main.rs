@@ -18,6 +18,7 @@ mod roles;
 mod settings;
 mod signals;
 mod telemetry;
+mod terminal;
 mod traces;
 
 use std::{collections::BTreeMap, process::ExitCode};

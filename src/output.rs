@@ -5,11 +5,23 @@ use std::io::{self, Write};
 use comfy_table::{ContentArrangement, Table, presets};
 use serde_json::value::RawValue;
 
-use crate::{failure::Failure, fields::Fields};
+use crate::{
+    failure::Failure,
+    fields::Fields,
+    terminal::{Escaping, steers},
+};
 
-/// Writes to standard output; a reader that has gone ends the command quietly.
+/// Writes to standard output, escaped if that is a terminal. A reader that has gone ends the command quietly.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    let mut out = io::stdout().lock();
+    write(Escaping::new(io::stdout().lock()), text)
+}
+
+/// Writes one of our own control sequences to standard output.
+pub(crate) fn print_control(sequence: &'static str) -> Result<(), Failure> {
+    write(io::stdout().lock(), sequence)
+}
+
+fn write(mut out: impl Write, text: &str) -> Result<(), Failure> {
     out.write_all(text.as_bytes()).and_then(|()| out.flush()).map_err(Failure::of_output)
 }
 
@@ -39,7 +51,8 @@ fn flatten<'a>(
     lists: &mut Vec<(String, Vec<Fields<'a>>)>,
 ) {
     for (name, value) in &object.0 {
-        let path = if prefix.is_empty() { name.to_string() } else { format!("{prefix}.{name}") };
+        let name = escaped(name);
+        let path = if prefix.is_empty() { name } else { format!("{prefix}.{name}") };
         if let Some(inner) = Fields::of(value) {
             flatten(&path, &inner, rows, lists);
         } else if let Some(items) = objects(value) {
@@ -121,7 +134,7 @@ pub(crate) fn cell(value: &RawValue) -> String {
 
 /// `text` without anything that steers the terminal.
 pub(crate) fn escaped(text: &str) -> String {
-    text.chars().flat_map(|c| if c.is_control() { c.escape_default().collect() } else { vec![c] }).collect()
+    text.chars().flat_map(|c| if steers(c) { c.escape_default().collect() } else { vec![c] }).collect()
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use crate::{
     client::{Answer, Client, Path, given},
     failure::Failure,
     output::{describe, escaped, list, table},
+    terminal::print_note,
 };
 
 /// What fits on a line of the list; `-o json` has all of it.
@@ -85,7 +86,7 @@ fn changes(changes: &[Change]) -> String {
 /// The key on standard output; that its text comes once only, on standard error.
 fn show_key(answer: &Answer, client: &Client) -> Result<(), Failure> {
     client.show(answer, || {
-        eprintln!("{}", answer.message());
+        print_note(&answer.message());
         Ok(describe(&answer.substance()))
     })
 }

@@ -21,6 +21,7 @@ use crate::{
     client::{Client, Path, gap},
     failure::Failure,
     fields::Fields,
+    terminal::Escaping,
 };
 
 /// After an export that failed the next one of a series begins no later.
@@ -105,14 +106,14 @@ async fn write(file: &FilePath, arguments: &ExportArgs, client: &Client) -> Resu
 }
 
 enum Target {
-    Stdout(io::Stdout),
+    Stdout(Escaping<io::Stdout>),
     File { writer: BufWriter<File>, partial: PathBuf, path: PathBuf },
 }
 
 impl Target {
     fn create(path: &FilePath) -> Result<Self, Failure> {
         if path.as_os_str() == "-" {
-            return Ok(Self::Stdout(io::stdout()));
+            return Ok(Self::Stdout(Escaping::new(io::stdout())));
         }
         let partial = path.with_added_extension("partial");
         let file = File::create(&partial).with_context(|| format!("{} cannot be written", partial.display()))?;

@@ -14,6 +14,7 @@ use crate::{
     cli::GetArgs,
     client::{Client, Path},
     failure::Failure,
+    terminal::print_note,
 };
 
 /// Prints a value that is there, or what the command prints.
@@ -38,24 +39,31 @@ pub(super) async fn get(arguments: &GetArgs, command: &str, client: &Client) -> 
             token => break token.and_then(|token| serde_json::from_str::<String>(token.get()).ok()),
         }
     };
-    let text = match printed_by(command) {
-        Ok(text) => text,
+    let prepared = printed_by(command).and_then(|text| {
+        let value = value(&text, false)?;
+        Ok((loaded(arguments, &value, token.as_deref())?, value))
+    });
+    let (body, value) = match prepared {
+        Ok(prepared) => prepared,
         Err(failure) => {
-            if let Some(token) = token {
-                // The next caller need not wait for the end of the lease.
-                let path = Path::new("/api/cache/delete").segment(&arguments.key).query("backend", backend);
-                let request = client.request(Method::DELETE, &path).header("If-Match", format!("\"{token}\""));
-                let _ = client.answer(request.timeout(client.timeout)).await;
-            }
+            release(arguments, token.as_deref(), client).await;
             return Err(failure);
         }
     };
-    let value = value(&text, false)?;
-    let body = loaded(arguments, &value, token.as_deref())?;
-    if let Err(Failure::Failed(error)) = client.call_with(Method::POST, &Path::new("/api/cache/set"), body).await {
-        eprintln!("the value was not stored: {error:#}");
+    if let Err(failure) = client.call_with(Method::POST, &Path::new("/api/cache/set"), body).await {
+        print_note(&format!("the value was not stored: {}", failure.text()));
+        release(arguments, token.as_deref(), client).await;
     }
     print(&value, client.output)
+}
+
+/// Releases the lease, so that the next caller need not wait for its end. Does nothing if the lease has ended already.
+async fn release(arguments: &GetArgs, token: Option<&str>, client: &Client) {
+    let Some(token) = token else { return };
+    let backend = arguments.target.backend.as_deref();
+    let path = Path::new("/api/cache/delete").segment(&arguments.key).query("backend", backend);
+    let request = client.request(Method::DELETE, &path).header("If-Match", format!("\"{token}\""));
+    let _ = client.answer(request.timeout(client.timeout)).await;
 }
 
 /// What a command prints, without the end of its last line.

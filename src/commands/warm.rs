@@ -14,6 +14,7 @@ use crate::{
     failure::Failure,
     fields::Fields,
     output::{cell, print_line},
+    terminal::print_note,
 };
 
 /// Values in one call; the API's default limit is 1,000.
@@ -51,7 +52,7 @@ async fn store(file: &FilePath, arguments: &WarmArgs, client: &Client) -> Result
         let results = answer.list("results").unwrap_or_default();
         for result in results.iter().filter(|result| is_failed(result)).take(FAILURES_SHOWN_MAX) {
             let key = result.get("key").map(cell).unwrap_or_default();
-            eprintln!("{key}: {}", result.get("error").map(reason).unwrap_or_default());
+            print_note(&format!("{key}: {}", result.get("error").map(reason).unwrap_or_default()));
         }
     }
     bar.finish_and_clear();

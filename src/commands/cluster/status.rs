@@ -17,7 +17,7 @@ use crate::{
     cli::{Output, StatusArgs},
     client::{Answer, Client, Path},
     failure::Failure,
-    output::{escaped, print, print_line, table},
+    output::{escaped, print_control, print_line, table},
 };
 
 /// Most fills that are listed; the sums tell of the others.
@@ -41,7 +41,7 @@ pub(super) async fn status(arguments: &StatusArgs, client: &Client) -> Result<()
     loop {
         let answer = poll.next().await?;
         if clears {
-            print(CLEAR)?;
+            print_control(CLEAR)?;
         }
         show(&answer)?;
         if client.output == Output::Table && !clears {
