@@ -7,6 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use reqwest::Method;
 use serde_json::json;
 
 use crate::{dev::Dev, harness::wait};
@@ -26,13 +27,15 @@ async fn the_calls_that_the_manual_shows_are_answered() {
     }
 }
 
-/// What each language's helper is called with: it takes a second to load a value, and fails if it is given an argument.
+/// Each language's loader takes a second. With the argument `fail` it fails; with `large` its value is too large for the cache.
 const PYTHON: &str = r#"
 import sys, time
 def load():
     print("python", file=open("loads", "a"))
     time.sleep(1)
-    return {"by": "python"} if len(sys.argv) == 1 else 1 / 0
+    if "large" in sys.argv:
+        return {"by": "x" * 1100000}
+    return 1 / 0 if "fail" in sys.argv else {"by": "python"}
 print(json.dumps(get_or_load("page: 1/ä", 600, load)))
 "#;
 const JAVASCRIPT: &str = r#"
@@ -40,20 +43,22 @@ import { appendFileSync } from 'node:fs';
 const load = async () => {
     appendFileSync('loads', 'javascript\n');
     await new Promise(done => setTimeout(done, 1000));
-    if (process.argv.length > 2) throw new Error('as asked');
+    if (process.argv[2] === 'large') return { by: 'x'.repeat(1100000) };
+    if (process.argv[2] === 'fail') throw new Error('as asked');
     return { by: 'javascript' };
 };
 console.log(JSON.stringify(await getOrLoad('page: 1/ä', 600, load)));
 "#;
 const GO: &str = r#"package main
 
-import ("encoding/json"; "errors"; "os"; "time")
+import ("encoding/json"; "errors"; "os"; "strings"; "time")
 
 func main() {
 	value, err := GetOrLoad("page: 1/ä", 600, func() (map[string]string, error) {
 		file, _ := os.OpenFile("loads", os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
 		file.WriteString("go\n")
 		time.Sleep(time.Second)
+		if len(os.Args) > 1 && os.Args[1] == "large" { return map[string]string{"by": strings.Repeat("x", 1100000)}, nil }
 		if len(os.Args) > 1 { return nil, errors.New("as asked") }
 		return map[string]string{"by": "go"}, nil
 	})
@@ -103,10 +108,20 @@ async fn the_helpers_of_the_manual_cause_one_load() {
     assert!(begin.elapsed() < Duration::from_secs(20));
     assert_eq!(loads(), "python\njavascript\ngo\n");
 
+    // A loader whose value the cache refuses still returns it, and releases its lease.
+    for program in &programs {
+        let output = start(&[program, &["large"][..]].concat()).wait_with_output().expect("it ends");
+        assert_eq!(value(&output)["by"].as_str().map(str::len), Some(1_100_000));
+        let next = dev.api().get("/api/cache/get/page: 1%2Fä?lease=30").await.ok();
+        assert!(next["token"].is_string(), "{program:?} kept its lease");
+        let own = dev.api().request(Method::DELETE, "/api/cache/delete/page: 1%2Fä");
+        dev.api().send(own.header("If-Match", next["token"].to_string())).await.ok();
+    }
+
     // Of a crowd, one does.
     let crowd: Vec<_> = programs.iter().cycle().take(12).map(|program| start(program)).collect();
     let told: Vec<_> = crowd.into_iter().map(|one| value(&one.wait_with_output().expect("it ends"))).collect();
-    assert_eq!(loads().lines().count(), 4);
+    assert_eq!(loads().lines().count(), 7);
     assert!(told.iter().all(|value| *value == json!({"by": loads().lines().last()})), "{told:?}");
 
     // An old value is better than none.
@@ -114,5 +129,5 @@ async fn the_helpers_of_the_manual_cause_one_load() {
     dev.api().post("/api/cache/set", &item).await.ok();
     wait::until("its time to end", async || dev.api().value("page: 1%2Fä").await.is_none().then_some(())).await;
     assert!(programs.iter().all(|program| value(&fail(program)) == item["value"]));
-    assert_eq!(loads().lines().count(), 5, "the others leave the item to who has the lease");
+    assert_eq!(loads().lines().count(), 8, "the others leave the item to who has the lease");
 }
