@@ -62,6 +62,25 @@ async fn the_openapi_document_knows_every_route() {
     }
 }
 
+/// Generated clients send every default that the document gives. `.ci/generated-client` covers the calls that change something.
+#[tokio::test]
+async fn reads_accept_the_defaults_that_the_document_gives() {
+    let api = shared::api();
+    let document = api.get("/openapi.json").await.ok();
+    let mut checked = 0;
+    for (path, item) in document["paths"].as_object().expect("an object") {
+        let parameters = item["get"]["parameters"].as_array().into_iter().flatten();
+        let defaults = parameters.filter_map(|one| Some((one["name"].as_str()?, one["schema"].get("default")?)));
+        let query: String = defaults.map(|(name, value)| format!("&{name}={value}").replace('"', "")).collect();
+        if !query.is_empty() {
+            let response = api.get(&format!("{}?{}", path.replace("{key}", "k"), &query[1..])).await;
+            assert_eq!(response.status, 200, "{path}?{query}: {}", response.text);
+            checked += 1;
+        }
+    }
+    assert!(checked >= 5, "{checked}");
+}
+
 #[tokio::test]
 async fn the_manual_explains_every_error_code() {
     let document = shared::api().get("/openapi.json").await.ok();

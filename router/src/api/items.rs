@@ -46,13 +46,16 @@ const PEEK: &str = "Only a look: no access is counted, and nothing is evicted la
 const LEASE: &str = "Seconds that one caller may take to load what is missing: the first one to miss it, who gets a `token`. \
     `set` with that as `if_version` stores only while the lease lasts and nobody else has written, deleted, cleared or invalidated the key. \
     Needs the scope `write`.";
-const WAIT: &str = "Milliseconds that the others wait for the item.";
-const WAIT_BATCH: &str = "Milliseconds to wait for items that others load. Who has one to load does not wait.";
+const WAIT: &str = "With `lease`: milliseconds that the others wait for the item.";
+const WAIT_BATCH: &str =
+    "With `lease`: milliseconds to wait for items that others load. Who has one to load does not wait.";
 const EARLY: &str = "With `lease`: one of the callers of an item that has fewer seconds left gets a token with it, to load it anew before it expires.";
 const STALE: &str = "An item whose `ttl` is over is better than none, for as long as its `stale_ttl` keeps it. It is marked as `stale`.";
 /// Of a lease.
 const TOKEN: Version = Version { epoch: VERSION.epoch, seq: 1 << 63 | VERSION.seq };
 const KEEP_TTL: &str = "An item that is there keeps the time that it has; `ttl` is for one that is made.";
+const KEEP_KIND: &str = "If the existing item holds raw bytes, as a Redis client's value does, a `string` is stored as its text and \
+    `binary` as its bytes, not as JSON. Use it to write back a value that was read.";
 
 /// A definition by route, scope and call.
 macro_rules! item_call {
@@ -75,11 +78,12 @@ pub(super) fn calls(limits: &Limits) -> [Call; 9] {
             .query("early", schema::count("").maximum(Some(LEASE_S_MAX)).default(Some(json!(0))), EARLY)
             .query("stale", switch(), STALE)
             .sends(hit_or_miss(), GUARDED)
-            .or("304", plain("The item has an entity tag of `If-None-Match`. No body.").header("ETag", etag())),
+            .or("304", with_item_headers(plain("The item has an entity tag of `If-None-Match`. No body."))),
         item_call!(POST "/api/cache/set", Write, Set)
             .about("set", "cache", "Store an item", SETTING)
             .on_conditions()
             .query("keep_ttl", switch(), KEEP_TTL)
+            .query("keep_kind", switch(), KEEP_KIND)
             .takes_named("CacheRequest", item())
             .sends(tagged(STORED, "SetResponse", body(|out| render::stored(out, KEY, &stored()))), SET),
         item_call!(POST "/api/cache/get-batch", Read, GetBatch)
@@ -152,7 +156,11 @@ fn hit_or_miss() -> ResponseBuilder {
         .map(|(name, value)| (name, ExampleBuilder::new().value(Some(value)).build()));
     let content = ContentBuilder::new().schema(Some(named("GetResponse"))).examples_from_iter(examples).build();
     let success = plain("A hit (`found: true`) or a miss (`found: false`).").content("application/json", content);
-    success.header("ETag", etag()).header("Age", age()).header("Cache-Status", cache_status())
+    with_item_headers(success)
+}
+
+fn with_item_headers(response: ResponseBuilder) -> ResponseBuilder {
+    response.header("ETag", etag()).header("Age", age()).header("Cache-Status", cache_status())
 }
 
 fn counted() -> Value {

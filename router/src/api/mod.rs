@@ -25,7 +25,7 @@ mod health;
 mod import;
 mod imported;
 mod items;
-mod keep_ttl;
+mod keep;
 mod keys;
 mod locate;
 mod namespaces;

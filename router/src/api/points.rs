@@ -13,7 +13,7 @@ use super::{
     asked::Asked,
     claims,
     core::{Core, wall_ms},
-    keep_ttl,
+    keep,
     respond::{CacheStatus, Reply, Tag},
     said::Said,
 };
@@ -39,14 +39,14 @@ const DELETE_PATH: &str = "/api/cache/delete/";
 /// Stores one item.
 pub(super) async fn set(core: &Core, caller: &Caller, asked: Asked<'_>) -> Result<Reply, ApiError> {
     let deadline = asked.deadline(core);
-    let keeps_ttl = rest::query::keeps_ttl(asked.query)?;
+    let keep = rest::query::keep(asked.query)?;
     let body = core.declared_body(&asked.said.body, asked.body).await?;
     let mut set = rest::set::parse(&body, &core.options().limits)?;
     core.settle_ttl(&mut set);
-    match keeps_ttl {
+    match keep.ttl || keep.kind {
         false => store(core, (caller, asked.said, deadline), &set).await,
         // Apart, so that others do not carry what it takes.
-        true => Box::pin(keep_ttl::set(core, (caller, asked.said, deadline), &set)).await,
+        true => Box::pin(keep::set(core, (caller, asked.said, deadline), &set, keep)).await,
     }
 }
 
@@ -75,14 +75,16 @@ pub(super) async fn get(core: &Core, caller: &Caller, asked: Asked<'_>) -> Resul
     let answer = |outcome: Outcome<'_>, loader: Loader| match outcome {
         Outcome::Hit(item) => {
             let tag = Tag::of_item(item.version, core.shared.view.load().state.level);
+            let now_ms = wall_ms();
+            let age_s = now_ms.saturating_sub(item.created_at_ms) / 1_000;
+            let status = CacheStatus::Hit { age_s, ttl_s: item.ttl_ms.map(render::seconds) };
             if let Some(at) = Condition::first_unmet(when, Some(item.version)) {
-                return unmet(when, at, (item.version, tag));
+                return unmet(when, at, (item.version, tag)).map(|reply| reply.with_status(status));
             }
             let bytes = ITEM_BYTES + key.len() + item.value.len() + item.metadata.map_or(0, <[u8]>::len);
-            let at = (core.backend_now(query.backend), wall_ms());
+            let at = (core.backend_now(query.backend), now_ms);
             let reply = Reply::tagged(tag, bytes, |out| render::hit(out, &key, &item, at, loader));
-            let age_s = at.1.saturating_sub(item.created_at_ms) / 1_000;
-            Ok(reply.with_status(CacheStatus::Hit { age_s, ttl_s: item.ttl_ms.map(render::seconds) }))
+            Ok(reply.with_status(status))
         }
         Outcome::Miss => match Condition::first_unmet(when, None) {
             None => {

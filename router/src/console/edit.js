@@ -141,8 +141,8 @@ async function save(key, there, form) {
   }
   const keepsTime = form.lifetime.select.value === 'keep';
   const left = there && secondsLeft(there);
-  // Routers of the last release know only the second one.
-  const query = { keep_ttl: keepsTime || undefined };
+  // `keep_kind` leaves the value of a Redis client as raw bytes. `ttl` is sent too, for routers that do not know `keep_ttl`.
+  const query = { keep_ttl: keepsTime || undefined, keep_kind: there ? true : undefined };
   const ttl = keepsTime ? (left === null ? 0 : Math.max(1, Math.ceil(left))) : secondsOf(form.lifetime);
   const others = { ttl, backend: session.backend || null, ...(there && (await kept(there, value))) };
   const rest = JSON.stringify(others).slice(1);

@@ -144,7 +144,7 @@ function countDown(panel, item, signal) {
 function facts({ key, about, metadata }, left, retime) {
   left.append(h('span', { class: 'time', 'data-version': about.version }), ' ', retime ? button('Change', retime) : '');
   const tags = members(inside(metadata, 'tags') || '[]').map((tag) => JSON.parse(tag.value));
-  const others = metadata !== 'null' && members(metadata).some((one) => one.name !== '"tags"');
+  const others = members(metadata).some((one) => one.name !== '"tags"');
   /** @type {HTMLElement} */
   const places = h(
     'dd',

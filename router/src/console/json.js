@@ -4,13 +4,23 @@ const SCALAR = /[^,\]}\s]*/y;
 const SPACE = /\s*/y;
 
 /**
+ * Returns the end of a sticky pattern's match at a position. Past the end of the text nothing matches, and `lastIndex` is reset to 0,
+ * which would send the caller back to the start.
+ * @param {RegExp} pattern
+ * @param {string} text
+ * @param {number} at
+ */
+function matchEnd(pattern, text, at) {
+  pattern.lastIndex = at;
+  return pattern.test(text) ? pattern.lastIndex : text.length;
+}
+
+/**
  * @param {string} text
  * @param {number} at
  */
 function skipSpace(text, at) {
-  SPACE.lastIndex = at;
-  SPACE.exec(text);
-  return SPACE.lastIndex;
+  return matchEnd(SPACE, text, at);
 }
 
 /**
@@ -34,11 +44,7 @@ function stringEnd(text, at) {
  */
 function valueEnd(text, at) {
   if (text[at] === '"') return stringEnd(text, at);
-  if (text[at] !== '{' && text[at] !== '[') {
-    SCALAR.lastIndex = at;
-    SCALAR.exec(text);
-    return SCALAR.lastIndex;
-  }
+  if (text[at] !== '{' && text[at] !== '[') return matchEnd(SCALAR, text, at);
   let depth = 0;
   let end = at;
   while (end < text.length) {
@@ -58,7 +64,7 @@ function valueEnd(text, at) {
 /** @typedef {{name: string | null, value: string}} Member The name as it is written, quotes and all; none in lists. */
 
 /**
- * The first members of an object or a list, in their order.
+ * The first members of an object or a list, in their order. Other values, such as `null`, have none.
  * @param {string} text
  * @param {number} [max]
  */
@@ -66,6 +72,7 @@ export function members(text, max = Number.POSITIVE_INFINITY) {
   /** @type {Member[]} */
   const found = [];
   const isObject = text[0] === '{';
+  if (!isObject && text[0] !== '[') return found;
   let at = skipSpace(text, 1);
   while (at < text.length - 1 && found.length < max) {
     let name = null;

@@ -97,3 +97,20 @@ export const percent = (part) => `${part >= 10 || part === 0 ? Math.round(part) 
  * @param {string} text
  */
 export const quoted = (text) => `'${text.replaceAll("'", `'\\''`)}'`;
+
+/**
+ * Returns a key, or its prefix, as patterns see it. The API spells a binary key as U+0010 and percent-encoded bytes, but matches patterns
+ * against the bytes, with U+FFFD for each one that is part of no character.
+ * @param {string} key
+ */
+export function matchedAs(key) {
+  if (!key.startsWith('\u0010')) return key;
+  const character = /%[cd].%[89ab].|%e.(%[89ab].){2}|%f.(%[89ab].){3}|%../gi;
+  return key.slice(1).replace(character, (encoded) => {
+    try {
+      return decodeURIComponent(encoded);
+    } catch {
+      return '\ufffd'.repeat(encoded.length / 3);
+    }
+  });
+}

@@ -4,7 +4,7 @@ import { call, session } from './api.js';
 import { button, foreign, h, part, show } from './dom.js';
 import { attempt, follow, table } from './parts.js';
 import { link } from './route.js';
-import { bytes, count, duration, many, percent } from './text.js';
+import { bytes, count, duration, many, matchedAs, percent } from './text.js';
 
 const USAGE_SECONDS = 15;
 const ROWS = 20;
@@ -56,7 +56,7 @@ function hotKeys({ hot_keys: keys, window_seconds: seconds }) {
 const group = (prefix) =>
   prefix === null
     ? 'keys without “:”'
-    : h('a', { href: link('keys', { by: 'prefix', text: `${prefix}:` }) }, foreign(`${prefix}:`));
+    : h('a', { href: link('keys', { by: 'prefix', text: `${matchedAs(prefix)}:` }) }, foreign(`${prefix}:`));
 
 /** @param {any} answer */
 function prefixes({ prefixes: all }) {

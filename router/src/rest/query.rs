@@ -65,6 +65,15 @@ pub enum Consistency {
     Strict,
 }
 
+/// Parameters of set: the properties of an existing item that the write keeps.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Keep {
+    /// Its remaining TTL.
+    pub ttl: bool,
+    /// Its raw form, if it holds bytes rather than JSON text.
+    pub kind: bool,
+}
+
 /// Parameters of delete.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BackendQuery {
@@ -88,20 +97,23 @@ pub fn read(query: Option<&str>) -> Result<ReadQuery, ApiError> {
     let has_lease = params.has("lease");
     let lease_s = params.number("lease", 1, LEASE_S_MAX);
     let [wait_ms, early_s] = [("wait", WAIT_MS_MAX), ("early", LEASE_S_MAX)].map(|(name, max)| {
-        if !has_lease && params.has(name) {
+        let value = params.number(name, 0, max).unwrap_or_default();
+        // Generated clients send the default, 0, with every read.
+        if !has_lease && value > 0 {
             let msg = "Only with `lease` does one caller load an item while others wait";
             params.faults.push(QUERY.fault("value_error", &[name], msg));
         }
-        params.number(name, 0, max).unwrap_or_default()
+        value
     });
     params.done(ReadQuery { backend, consistency, is_peek, lease_s, wait_ms, early_s, takes_stale })
 }
 
-/// Reads the query of set: whether the item that is there keeps the time it has.
-pub fn keeps_ttl(query: Option<&str>) -> Result<bool, ApiError> {
+/// Reads the query of set.
+pub fn keep(query: Option<&str>) -> Result<Keep, ApiError> {
     let mut params = Params::read(query, &set::ONE);
-    let keeps_ttl = params.one_of("keep_ttl", FALSE_OR_TRUE) == Some(1);
-    params.done(keeps_ttl)
+    let ttl = params.one_of("keep_ttl", FALSE_OR_TRUE) == Some(1);
+    let kind = params.one_of("keep_kind", FALSE_OR_TRUE) == Some(1);
+    params.done(Keep { ttl, kind })
 }
 
 /// Reads the query of a call that takes these names, such as delete.
@@ -138,8 +150,9 @@ mod tests {
         assert_eq!((loading.action(), read(None).unwrap().action()), (Action::Latest, Action::Get));
         assert_eq!(kinds(read(Some("wait=5000&early=1"))), ["value_error", "value_error"], "for whom?");
         assert_eq!(kinds(read(Some("lease=0&wait=60001"))), ["greater_than_equal", "less_than_equal"]);
-        assert!(keeps_ttl(Some("keep_ttl=true")).unwrap() && !keeps_ttl(None).unwrap());
-        assert_eq!(kinds(keeps_ttl(Some("ttl=5"))), ["extra_forbidden"], "it belongs in the body");
+        assert_eq!(read(Some("wait=0&early=0")), read(None), "a default is the same as no parameter");
+        assert!(keep(Some("keep_ttl=true")).unwrap().ttl && keep(None).unwrap() == Keep::default());
+        assert_eq!(kinds(keep(Some("ttl=5"))), ["extra_forbidden"], "it belongs in the body");
         assert_eq!(kinds(backend_of(Some("backend=&backnd=file"), &DELETE)), ["extra_forbidden", "enum"]);
         assert!(none(Some("max_items=1"), &Names::strict(&[], &[])).is_err());
     }

@@ -38,7 +38,7 @@ pub(super) const FIELDS: usize = 11;
 /// What set-batch and getset take.
 pub const ITEM: Names<'static> = Names::lenient(&[], &NAMES);
 /// What set takes.
-pub const ONE: Names<'static> = Names::lenient(&["keep_ttl"], &NAMES);
+pub const ONE: Names<'static> = Names::lenient(&["keep_ttl", "keep_kind"], &NAMES);
 
 /// A valid set request. Borrows from the body whatever came without whitespace and escapes.
 #[derive(Clone, Debug, PartialEq)]
