@@ -80,8 +80,8 @@ def before_call(_context, case, _kwargs):
         if case.query.get("backend") in OUTSIDE:
             case.query["backend"] = "memory"
         if not case.query.get("lease"):
-            # Only who may load an item waits for others that do, or is early.
-            case.query = {name: value for name, value in case.query.items() if name not in ("wait", "early")}
+            # Without a lease, `wait` and `early` take only their default.
+            case.query = {name: 0 if name in ("wait", "early") else value for name, value in case.query.items()}
         elif "wait" in case.query:
             # Nobody loads what the others wait for.
             case.query["wait"] = min(int(case.query["wait"]), 10)

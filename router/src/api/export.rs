@@ -70,7 +70,7 @@ pub(super) fn document() -> Value {
 }
 
 /// Items one a line, as they are exported and imported.
-pub(super) fn lines(description: &str) -> Content {
+fn lines(description: &str) -> Content {
     let mut out = Vec::new();
     render::ndjson_entry(&mut out, KEY, &ITEM, SOURCE);
     render::ndjson_tail(&mut out, "default", &TAIL);

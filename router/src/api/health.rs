@@ -19,7 +19,7 @@ use crate::{
     cache::{Need, Reach, Scope},
     docs::{
         example::NOW_MS,
-        operation::{answer, covered, plain, text_content},
+        operation::{answer, covered, text_content, text_response},
         schema,
     },
     metrics,
@@ -34,8 +34,11 @@ pub(super) fn calls() -> [Call; 4] {
     let healthy = || Health { checks: check(), ..Health::new(State::Healthy, NOW_MS) };
     let cannot = answer("Requests cannot be served.", "HealthResponse", json!(Health::new(State::Unhealthy, NOW_MS)));
     let about = "For people and dashboards: always 200, the state is in the body.";
-    let text = plain("Prometheus text, as OpenMetrics.")
-        .content("application/openmetrics-text", text_content("Metrics.", None));
+    let text = text_response(
+        "Prometheus text, as OpenMetrics.",
+        "application/openmetrics-text",
+        text_content("Metrics.", None),
+    );
     [
         Draft::new(Method::GET, "/health", Need::Public, health)
             .about("health", "service", "Health", about)

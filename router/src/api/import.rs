@@ -19,7 +19,7 @@ use utoipa::openapi::request_body::RequestBodyBuilder;
 use super::{
     call::{Ask, Call, Covered, Draft, Raw},
     core::{Core, check_coding, shown, wall_ms},
-    export::{document, lines},
+    export::document,
     imported::{Counts, Imported},
 };
 use crate::{
@@ -43,13 +43,16 @@ const BATCH_BYTES: usize = 1024 * 1024;
 /// Times the usual patience: an import is often fed by a program that has its own work to do.
 const PATIENCE_TIMES: u32 = 3;
 
+/// NDJSON is described in words only: client generators refuse request bodies of media types that they do not know.
+const BODY: &str = "An export, a list of items, or an object of keys and values. The call also takes `application/x-ndjson`, with one \
+    item, or one object of keys and values, per line; that is the format of `export?format=ndjson`.";
+
 pub(super) fn calls() -> [Call; 1] {
     let about = "Streamed, each item on its own. Metadata and counts survive, and times to live go on from the export. Stops with \
         409 when the namespace is cleared meanwhile.";
     let body = RequestBodyBuilder::new()
-        .description(Some("What export gave in either form, a list of items, or an object of keys and values."))
-        .content("application/json", json_content("ImportRequest", json!({"data": document()["data"]})))
-        .content("application/x-ndjson", lines("One item, or one object of keys and values, a line."));
+        .description(Some(BODY))
+        .content("application/json", json_content("ImportRequest", json!({"data": document()["data"]})));
     let choice = schema::word("", ["replace", "skip"]).default(Some(json!("replace")));
     let mut example = Imported::new(Counts { stored: 99, ..Counts::default() }, 5);
     example.fail(17, Some("user:456"), field_fault());

@@ -31,7 +31,7 @@ use crate::{
     cache::{Coverage, Evictions, Filter, Need, One, Outcome, PageRequest, Reach, Reads, Scope},
     docs::{
         example::COVERAGE,
-        operation::{plain, text_content},
+        operation::{text_content, text_response},
         schema,
     },
     rest::{self, ApiError, CallKind},
@@ -61,7 +61,7 @@ pub(super) fn calls() -> [Call; 1] {
         .of_pattern("Only keys that match.")
         .query("items_per_second", pace, "Left out: as fast as it goes.")
         .sends(
-            plain("How far it is.").content("application/x-ndjson", text_content(progress, Some(json!(lines)))),
+            text_response("How far it is.", "application/x-ndjson", text_content(progress, Some(json!(lines)))),
             &[4095, 422, 500, 503, 504],
         );
     [call]

@@ -8,7 +8,7 @@ use utoipa::openapi::{
     tag::TagBuilder,
 };
 
-use super::{Documented, guard, operation, schema};
+use super::{Documented, enums, guard, operation, schema};
 use crate::rest::Limits;
 
 const ABOUT: &str = "A clustered cache. JSON in, JSON out, UTF-8; times are RFC 3339 in UTC.\n\n\
@@ -32,14 +32,16 @@ pub(crate) fn openapi(mut calls: Vec<Documented>, limits: &Limits, is_guarded: b
     let (closed, open): (Vec<_>, Vec<_>) = schemas.partition(|(_, schema)| schema::derived::is_closed(schema));
     let components = open.into_iter().chain(closed).fold(components, |all, (name, schema)| all.schema(name, schema));
     let tags = operation::TAGS.map(|(name, about)| TagBuilder::new().name(name).description(Some(about)).build());
-    OpenApiBuilder::new()
+    let mut document = OpenApiBuilder::new()
         .info(info())
         // Where the document is, whatever prefix a proxy puts before it.
         .servers(Some([Server::new(".")]))
         .tags(Some(tags))
         .paths(paths(calls, is_guarded))
         .components(Some(components.build()))
-        .build()
+        .build();
+    enums::refer_to_named(&mut document);
+    document
 }
 
 fn info() -> Info {

@@ -4,6 +4,7 @@
 
 mod assets;
 mod document;
+mod enums;
 pub(crate) mod example;
 mod guard;
 pub(crate) mod operation;

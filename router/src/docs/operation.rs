@@ -167,11 +167,11 @@ pub(crate) fn operation(id: &str, tag: &str, summary: &str, description: &str) -
 }
 
 pub(crate) fn age() -> Header {
-    header(Type::Integer, "Seconds since the item was stored.")
+    header(Type::Integer, "Seconds since `created_at`. `incr` and `touch` do not reset it.")
 }
 
 pub(crate) fn cache_status() -> Header {
-    header(Type::String, "Whether it is a hit, and the seconds that it has left (RFC 9211).")
+    header(Type::String, "Whether it is a hit, and the remaining TTL; `ttl=-1` if the item is stale (RFC 9211).")
 }
 
 pub(crate) fn etag() -> Header {
@@ -233,6 +233,14 @@ pub(crate) fn json_content(schema: &str, example: Value) -> Content {
 /// A text that is no JSON, such as lines of it.
 pub(crate) fn text_content(description: &str, example: Option<Value>) -> Content {
     ContentBuilder::new().schema(Some(schema::text(description))).example(example).build()
+}
+
+/// A response that is text of a media type that client generators do not know. They drop such a response unless it has a form that they
+/// can read.
+pub(crate) fn text_response(description: &str, media_type: &str, content: Content) -> ResponseBuilder {
+    let fallback =
+        format!("The same body, for clients that read it as plain text. Its Content-Type is always {media_type}.");
+    plain(description).content(media_type, content).content("text/plain", text_content(&fallback, None))
 }
 
 fn parameter(name: &str, place: ParameterIn, schema: impl Into<AnySchema>) -> ParameterBuilder {

@@ -8,8 +8,8 @@ use serde_json::json;
 use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, SchemaFormat, Type};
 
 use super::{
-    AnySchema, Field, Named, any, any_of, boolean, count, count_or_null, list, map, may, must, named, object, or_null,
-    text, time, word, words_and_null,
+    AnySchema, Field, Named, any, boolean, count, count_or_null, list, may, must, named, object, or_null, text, time,
+    word, words_and_null,
 };
 use crate::rest::{Limits, OFFSET_MAX, PAGE_KEYS_DEFAULT, PAGE_KEYS_MAX, PATTERN_BYTES_MAX, shape};
 
@@ -220,9 +220,9 @@ pub(super) fn version() -> ObjectBuilder {
     text("Opaque; changes with every write, a touch included. In quotes it is the entity tag.").examples(["12-345"])
 }
 
-/// Items by key, as import takes them.
-pub(super) fn import_data() -> ObjectBuilder {
-    let item = object(
+/// An item as import takes it.
+pub(super) fn import_item() -> ObjectBuilder {
+    object(
         "An item as export wrote it; at least its value. What does not validate fails alone.",
         [
             may("key", named("Key")),
@@ -243,8 +243,7 @@ pub(super) fn import_data() -> ObjectBuilder {
             may("structure", structure()),
             may("exported_at", time("The time to live counts from here on. Left out: from the import on.")),
         ],
-    );
-    map("Items by key.", any_of("", [item.into(), any("Anything else fails alone.").into()]))
+    )
 }
 
 /// Which answers are whole.

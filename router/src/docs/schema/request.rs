@@ -21,6 +21,8 @@ pub(super) fn add(all: &mut Named, limits: &Limits) {
     all.push(("GetBatchRequest", keys(limits, "Keys to read. One that does not validate fails alone.")));
     all.push(("DeleteBatchRequest", keys(limits, "Keys to delete. One that does not validate fails alone.")));
     all.push(("WarmRequest", warm(limits)));
+    all.push(("ImportItem", item::import_item().into()));
+    all.push(("ImportDocument", import_document()));
     all.push(("ImportRequest", import()));
 }
 
@@ -101,8 +103,15 @@ fn warm(limits: &Limits) -> AnySchema {
         .into()
 }
 
+fn import_document() -> AnySchema {
+    let item = any_of("", [named("ImportItem"), any("Anything else fails alone.").into()]);
+    object("An export in its JSON form.", [must("data", map("Items by key.", item))]).into()
+}
+
 fn import() -> AnySchema {
-    let export = object("What export gave.", [must("data", item::import_data())]);
     let items = list("Items.", any("As export wrote it, at least with `key` and `value`. Anything else fails alone."));
-    any_of("", [export.into(), items.into(), object("Keys and their values.", []).min_properties(Some(1)).into()])
+    any_of(
+        "",
+        [named("ImportDocument"), items.into(), object("Keys and their values.", []).min_properties(Some(1)).into()],
+    )
 }
