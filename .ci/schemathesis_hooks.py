@@ -139,6 +139,9 @@ def in_memory(body):
         outside = {name: "memory" for name in ("backend", "default_backend") if body.get(name) in OUTSIDE}
         if body.get("stale_ttl") and body.get("strategy") in ("write_through", "write_behind"):
             outside["stale_ttl"] = 0
+        if body.get("ttl_jitter") and not body.get("ttl"):
+            # Jitter shortens a TTL that the request gives, which the schema does not say.
+            outside["ttl_jitter"] = 0
         return {**body, **outside} if outside else body
     return body
 
