@@ -55,10 +55,10 @@ pub struct Message<'a> {
     /// Channels of different namespaces have nothing to do with each other.
     pub namespace: Cow<'a, str>,
     /// The name of the channel, any bytes.
-    #[serde(borrow, serialize_with = "raw::bytes")]
+    #[serde(serialize_with = "raw::bytes", deserialize_with = "raw::owned_bytes")]
     pub channel: Cow<'a, [u8]>,
     /// Any bytes.
-    #[serde(borrow, serialize_with = "raw::bytes")]
+    #[serde(serialize_with = "raw::bytes", deserialize_with = "raw::owned_bytes")]
     pub payload: Cow<'a, [u8]>,
 }
 
@@ -90,4 +90,21 @@ pub struct FeedReply<'a> {
     /// Those from the asked one on.
     #[serde(borrow)]
     pub messages: Vec<Message<'a>>,
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::DeserializeOwned;
+
+    use super::*;
+    use crate::wire::{decode, encode};
+
+    #[test]
+    fn a_decoded_message_outlives_its_frame() {
+        fn round_trip<T: Serialize + DeserializeOwned>(value: &T) -> T {
+            decode(&encode(value).unwrap()).unwrap()
+        }
+        let message = Message { namespace: "shop".into(), channel: b"news"[..].into(), payload: b"\xff"[..].into() };
+        assert_eq!(round_trip::<Message<'static>>(&message), message);
+    }
 }

@@ -36,6 +36,7 @@ mod walks;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use self::operations::stub_write::incremented_value;
 #[cfg(test)]
 pub(crate) use self::records::kept_bytes;
 #[doc(hidden)]

@@ -116,6 +116,12 @@ pub fn keep(query: Option<&str>) -> Result<Keep, ApiError> {
     params.done(Keep { ttl, kind })
 }
 
+/// Reads the query of set, and returns whether an existing item keeps its TTL.
+#[deprecated(since = "0.2.0", note = "use `keep`")]
+pub fn keeps_ttl(query: Option<&str>) -> Result<bool, ApiError> {
+    keep(query).map(|keep| keep.ttl)
+}
+
 /// Reads the query of a call that takes these names, such as delete.
 pub fn backend_of(query: Option<&str>, names: &Names<'_>) -> Result<BackendQuery, ApiError> {
     let mut params = Params::read(query, names);
@@ -155,5 +161,11 @@ mod tests {
         assert_eq!(kinds(keep(Some("ttl=5"))), ["extra_forbidden"], "it belongs in the body");
         assert_eq!(kinds(backend_of(Some("backend=&backnd=file"), &DELETE)), ["extra_forbidden", "enum"]);
         assert!(none(Some("max_items=1"), &Names::strict(&[], &[])).is_err());
+    }
+
+    #[test]
+    #[expect(deprecated, reason = "earlier releases export it")]
+    fn keeps_ttl_still_reads_its_parameter() {
+        assert_eq!([Some("keep_ttl=true"), None].map(|query| keeps_ttl(query).unwrap()), [true, false]);
     }
 }

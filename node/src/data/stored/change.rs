@@ -10,7 +10,7 @@ use ringhold_model::{
 use super::{Serving, WritePath, fate::after_removal};
 use crate::{
     backend::Row,
-    engine::{Item, Outcome, Prepared, StubWrite, incremented},
+    engine::{Item, Outcome, Prepared, StubWrite, incremented_value},
 };
 
 impl Serving<'_> {
@@ -109,7 +109,9 @@ impl Serving<'_> {
             (Action::Touch { .. }, Some(item)) => row(&with_value(item, item.block.value()), ttl_ms),
             (Action::Increment { by, initial, record, .. }, _) => {
                 let (there, data_type) = (former.map(|item| &item.block), Kind::Number);
-                let Ok((_, digits)) = incremented(there, *by, *initial, record.data_type) else { return Ok(None) };
+                let Ok((_, digits)) = incremented_value(there, *by, *initial, record.data_type) else {
+                    return Ok(None);
+                };
                 match former {
                     Some(item) => row(&with_value(item, digits.as_bytes()), item.ttl_ms),
                     None => row(&NewRecord { value: digits.as_bytes(), data_type, ..record.clone() }, ttl_ms),

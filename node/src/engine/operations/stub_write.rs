@@ -19,6 +19,14 @@ pub struct StubWrite<'a> {
     pub value: &'a [u8],
 }
 
+/// Returns the sum of an increment of the record `there`.
+///
+/// # Errors
+/// The value is not an integer, or the sum overflows.
+pub fn incremented(there: Option<&Block>, by: i64, initial: i64) -> Result<i64, Conflict> {
+    incremented_value(there, by, initial, Kind::Number).map(|(sum, _)| sum)
+}
+
 /// Returns the sum of an increment of the record `there`, and the value that stores it.
 ///
 /// `requested` is the kind in the increment's own record. With [`Kind::String`], a JSON string of digits is counted too, and stays a
@@ -26,7 +34,12 @@ pub struct StubWrite<'a> {
 ///
 /// # Errors
 /// The value is not an integer, or the sum overflows.
-pub fn incremented(there: Option<&Block>, by: i64, initial: i64, requested: Kind) -> Result<(i64, String), Conflict> {
+pub(crate) fn incremented_value(
+    there: Option<&Block>,
+    by: i64,
+    initial: i64,
+    requested: Kind,
+) -> Result<(i64, String), Conflict> {
     let quoted = there.filter(|_| requested == Kind::String).and_then(quoted_integer);
     let from = match there {
         None => initial,

@@ -16,7 +16,7 @@ use super::{
     check::{check_write, unmet},
     draft::{Decided, Draft, Made},
     frame::{Frame, Waits},
-    stub_write::incremented,
+    stub_write::incremented_value,
 };
 use crate::{
     engine::{
@@ -330,7 +330,7 @@ impl Engine {
             (None, Some(slot)) => Some(self.opened(frame.info.key(), slot.bytes())?),
             (None, None) => None,
         };
-        let (sum, digits) = match incremented(former.as_ref(), by, initial, record.data_type) {
+        let (sum, digits) = match incremented_value(former.as_ref(), by, initial, record.data_type) {
             Ok(sum) => sum,
             Err(conflict) => return Ok(Decided::Same(OpResult::Conflict(conflict))),
         };
