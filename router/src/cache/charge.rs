@@ -1,6 +1,10 @@
 //! What calls cost, and whether who makes them can pay.
 
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
 
 use ringhold_model::{
     FeatureLevel, NamespaceId,
@@ -14,7 +18,7 @@ use tokio::time::Instant;
 
 use super::{
     Cache, Caller, Failure, One, Operations, Outcome, Reads, Reason,
-    spending::{Payer, RateLimit, Standing, Told},
+    spending::{Payer, Prepaid, RateLimit, Standing, Told},
 };
 
 /// How long after a refusal work that waits for its turn tries again.
@@ -25,6 +29,13 @@ const MINUTE: Duration = Duration::from_secs(60);
 /// So many operations a second.
 const fn a_second(limit: u64) -> RateLimit {
     RateLimit { limit, window: Duration::from_secs(1) }
+}
+
+/// The work of a transaction in one namespace, as far as it is known beforehand.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Demand {
+    pub(crate) commands: u64,
+    pub(crate) operations: usize,
 }
 
 impl Cache {
@@ -50,18 +61,51 @@ impl Cache {
         (paid, (paid < count).then(|| Failure::not_applied(Reason::RateLimited(standing))))
     }
 
+    /// Charges a whole transaction. For as long as the result lives, no rate limit or operations quota refuses the caller.
+    ///
+    /// # Errors
+    /// The transaction does not fit into the rate limit or into the quota of one of its namespaces.
+    pub(crate) async fn charge_transaction(
+        &self,
+        caller: &mut Caller,
+        requests: u64,
+        demands: BTreeMap<String, Demand>,
+    ) -> Result<Arc<Prepaid>, Failure> {
+        if let Some(rate_limit) = self.rate_limit(caller) {
+            let charged = self.charge(&caller.payer(), rate_limit, requests).await;
+            charged.map_err(|standing| Failure::not_applied(Reason::RateLimited(standing)))?;
+        }
+        let mut paid = HashMap::new();
+        for (name, Demand { commands, operations }) in demands {
+            let Some((id, limit)) = self.operations_quota(&name) else { continue };
+            // An account lets a price above its limit through, which would make a transaction a way around the quota.
+            if commands > limit || self.charge(&Payer::Namespace(id), a_second(limit), operations as u64).await.is_err()
+            {
+                return Err(Failure::not_applied(Reason::TooManyOperations(limit)));
+            }
+            paid.insert(id, operations);
+        }
+        let prepaid = Arc::new(Prepaid::new(paid));
+        caller.prepaid = Arc::downgrade(&prepaid);
+        Ok(prepaid)
+    }
+
+    /// The limit that the caller's next request counts against; `None` also within a transaction, which has paid already.
     fn rate_limit(&self, caller: &Caller) -> Option<RateLimit> {
-        self.requests_per_minute(caller).map(|limit| RateLimit { limit: limit.into(), window: MINUTE })
+        let limit = self.requests_per_minute(caller).filter(|_| caller.prepaid.strong_count() == 0)?;
+        Some(RateLimit { limit: limit.into(), window: MINUTE })
+    }
+
+    /// The id of a namespace and its operations per second, if they are limited.
+    fn operations_quota(&self, namespace: &str) -> Option<(NamespaceId, u64)> {
+        let view = self.dispatcher.view.load();
+        let id = view.has_operation_limits().then(|| view.namespace(namespace))??;
+        Some((id, view.operations_per_second(id)?))
     }
 
     /// Refuses to look at a request in a namespace that has made all its operations already, so that who does not listen costs little.
     pub(crate) fn check_operations(&self, namespace: &str) -> Result<(), Failure> {
-        let view = self.dispatcher.view.load();
-        if !view.has_operation_limits() {
-            return Ok(());
-        }
-        let limited = view.namespace(namespace).and_then(|id| Some((id, view.operations_per_second(id)?)));
-        match limited {
+        match self.operations_quota(namespace) {
             Some((id, limit)) if self.admission.ledger.is_spent(&Payer::Namespace(id), a_second(limit)) => {
                 Err(Failure::not_applied(Reason::TooManyOperations(limit)))
             }
@@ -76,10 +120,16 @@ impl Cache {
         &self,
         namespace: NamespaceId,
         ops: &dyn Operations,
+        caller: Option<&Caller>,
     ) -> Result<Option<(usize, Failure)>, Failure> {
         let Some(limit) = self.dispatcher.view.load().operations_per_second(namespace) else { return Ok(None) };
         let places = || (0..ops.places()).filter(|at| ops.subject(*at).is_some());
         let (payer, count) = (Payer::Namespace(namespace), places().count());
+        if let Some(prepaid) = caller.and_then(|caller| caller.prepaid.upgrade()) {
+            // Operations that an admitted transaction did not foresee use up the quota too, but are never refused.
+            self.charge_each(&payer, a_second(limit), prepaid.spend(namespace, count)).await;
+            return Ok(None);
+        }
         let failure = Failure::not_applied(Reason::TooManyOperations(limit));
         if !ops.are_independent() {
             return self.charge(&payer, a_second(limit), count as u64).await.map(|_| None).map_err(|_| failure);
@@ -95,7 +145,7 @@ impl Cache {
     pub(crate) async fn await_operations(&self, namespace: NamespaceId, ops: &dyn Operations) -> Result<(), Failure> {
         let end = Instant::now() + MINUTE;
         loop {
-            let charged = self.charge_operations(namespace, ops).await;
+            let charged = self.charge_operations(namespace, ops, None).await;
             if charged.is_ok() || Instant::now() > end {
                 return charged.map(drop);
             }

@@ -46,6 +46,7 @@ pub(crate) use admission::{
     ADMIN, Admission, Caller, Need, Reach, Scope, Tenant, hash, id_text, new_id, new_text, parse_id,
 };
 pub use admission::{Authentication, Secret};
+pub(crate) use charge::Demand;
 pub(crate) use claims::Loading;
 #[cfg(test)]
 pub(crate) use dispatch::twin;

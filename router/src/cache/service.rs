@@ -109,7 +109,7 @@ impl Cache {
             }
             return Ok(self.whole());
         };
-        let excess = self.charge_operations(namespace, ops).await?;
+        let excess = self.charge_operations(namespace, ops, Some(call.caller)).await?;
         let unpaid = excess.as_ref().map_or(ops.places(), |(at, _)| *at);
         let is_paid = |at: usize, _: &str| at < unpaid;
         let paid = Selected { ops, has: &is_paid };

@@ -207,7 +207,8 @@ async fn one(cx: &mut Context<'_>, request: &Request, reply: &mut Reply) {
             commands::end_refused(cx.session, request);
             // A browser that was sent here by somebody else's page.
             cx.session.is_over = matches!(&request.args[0].to_ascii_lowercase()[..], b"post" | b"host:");
-            Err(refusal)
+            // As over REST, a refused request counts too.
+            charge(cx, request).await.and(Err(refusal))
         }
     };
     if let Err(refusal) = done {
@@ -228,14 +229,21 @@ async fn run_checked(
     if cx.session.queue.is_some() && !commands::stays_outside(known.command.name) {
         return commands::queue(cx.session, request, reply);
     }
-    if let Err(failure) = cx.cache.charge_request(&cx.session.caller).await {
-        commands::end_refused(cx.session, request);
-        tokio::time::sleep(REFUSAL_PAUSE).await;
-        return Err(failure.into());
+    // EXEC pays for MULTI. If MULTI were refused, the commands behind it would run outside of their transaction.
+    if known.command.name != "multi" || cx.session.queue.is_some() {
+        charge(cx, request).await?;
     }
     // It is one that cannot be done as it was asked for, or `parts` would have taken it.
     commands::single(name, args)?;
     commands::run(cx, name, args, reply).await
+}
+
+/// Counts one command against the caller's rate limit.
+async fn charge(cx: &mut Context<'_>, request: &Request) -> Result<(), Refusal> {
+    let Err(failure) = cx.cache.charge_request(&cx.session.caller).await else { return Ok(()) };
+    commands::end_refused(cx.session, request);
+    tokio::time::sleep(REFUSAL_PAUSE).await;
+    Err(failure.into())
 }
 
 /// Finds the command of a request, and refuses what may not be done.

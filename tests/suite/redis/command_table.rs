@@ -107,7 +107,12 @@ async fn every_command_counts_against_the_rate_limit() {
     let (_, key) = made(&admin(&cluster), json!({"scopes": ["admin"], "rate_limit_per_minute": 1})).await;
     assert_eq!(Client::logged_in(&cluster, &key).await.call("PING").await, "PONG");
     let refusals = commands.iter().map(async |(_, call, _)| {
-        let reply = Client::logged_in(&cluster, &key).await.call(call).await;
+        let mut client = Client::logged_in(&cluster, &key).await;
+        let mut reply = client.call(call).await;
+        if call == "multi" {
+            // A transaction is counted when it is executed.
+            reply = client.call("EXEC").await;
+        }
         assert!(reply.contains("may make 1 requests"), "{call}: {reply}");
     });
     join_all(refusals).await;

@@ -1,6 +1,9 @@
 //! Who makes calls.
 
-use std::{net::IpAddr, sync::Arc};
+use std::{
+    net::IpAddr,
+    sync::{Arc, Weak},
+};
 
 use ringhold_model::{
     KeyId,
@@ -8,13 +11,19 @@ use ringhold_model::{
 };
 
 use super::{grant::Grant, keys::Keys, need::Need};
-use crate::cache::{Failure, Reason, spending::Payer, wall_ms};
+use crate::cache::{
+    Failure, Reason,
+    spending::{Payer, Prepaid},
+    wall_ms,
+};
 
 /// Whoever makes a call: settled once, by what a front was shown.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     address: IpAddr,
     identity: Identity,
+    /// The transaction that the caller is executing. The reference is weak so that it cannot outlive the transaction.
+    pub(in crate::cache) prepaid: Weak<Prepaid>,
 }
 
 /// What is known of a caller.
@@ -38,7 +47,7 @@ impl Caller {
     }
 
     pub(in crate::cache) const fn new(address: IpAddr, identity: Identity) -> Self {
-        Self { address, identity }
+        Self { address, identity, prepaid: Weak::new() }
     }
 
     /// Refuses a call that is not the caller's to make. `namespace` is the one that it is about; `None`: it names none that can be.

@@ -18,8 +18,10 @@
 
 mod ledger;
 mod payer;
+mod prepaid;
 mod window;
 
 pub(crate) use ledger::{Ledger, Told};
 pub(crate) use payer::{Payer, network_of};
+pub(crate) use prepaid::Prepaid;
 pub(crate) use window::{RateLimit, Standing};

@@ -1,16 +1,20 @@
 //! `MULTI`, `EXEC` and the watch on keys.
 //!
 //! Commands are queued and then done in their order, which is what clients use transactions for; others may see a part of them. A command
-//! that fails does not stop the others. A watched key is written as it was seen, or nothing is.
+//! that fails does not stop the others. A watched key is written as it was seen, or nothing is. Rate limits and quotas admit or refuse a
+//! transaction as a whole.
+
+use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
 use super::table::{ALL, Command, NO_KEYS, READ, command, find};
 use crate::{
-    cache::{Need, Reads},
+    cache::{Demand, Need, Reads},
+    connections::REFUSAL_PAUSE,
     redis::{
         context::{Context, cache_key},
-        pipeline,
+        number, pipeline,
         refusal::Refusal,
         reply::Reply,
         request::Request,
@@ -105,6 +109,15 @@ async fn exec(cx: &mut Context<'_>, queue: Queue, watched: Vec<Watched>, reply: 
         reply.null_array();
         return Ok(());
     }
+    // One request more for MULTI, which was not charged.
+    let (requests, demands) = (queue.requests.len() as u64 + 1, demands(cx.session, &queue.requests));
+    let _prepaid = match cx.cache.charge_transaction(&mut cx.session.caller, requests, demands).await {
+        Ok(prepaid) => prepaid,
+        Err(failure) => {
+            tokio::time::sleep(REFUSAL_PAUSE).await;
+            return Err(failure.into());
+        }
+    };
     let mark = reply.out.len();
     let first = first_write(&queue.requests, &watched);
     let guards = Guards::new(watched);
@@ -137,6 +150,27 @@ async fn exec(cx: &mut Context<'_>, queue: Queue, watched: Vec<Watched>, reply: 
             "a watched key changed while the transaction was done: some of its commands were done, and others not",
         )),
     }
+}
+
+/// Estimates the operations of queued commands in each namespace: one for each key that they name.
+fn demands(session: &Session, requests: &[Request]) -> BTreeMap<String, Demand> {
+    let mut demands = BTreeMap::<&str, Demand>::new();
+    let mut namespace = session.namespace();
+    for request in requests {
+        let Some(command) = find(&request.args[0]).map(|known| known.command) else { continue };
+        if let ("select", [_, database]) = (command.name, &request.args[..]) {
+            let database = number::whole(database).and_then(|database| usize::try_from(database).ok());
+            namespace = database.and_then(|database| session.namespace_of(database)).unwrap_or(namespace);
+        }
+        let keys = command.keys(&request.args).count();
+        // Scripts and some other writes do not list their keys in the command table.
+        if keys > 0 || command.is_write() {
+            let demand = demands.entry(namespace).or_default();
+            demand.commands += 1;
+            demand.operations += keys.max(1);
+        }
+    }
+    demands.into_iter().map(|(namespace, demand)| (namespace.to_owned(), demand)).collect()
 }
 
 /// Whether watched keys are as they were.
