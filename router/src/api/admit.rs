@@ -8,10 +8,11 @@ use axum::{
     middleware::Next,
     response::Response,
 };
+use ringhold_model::wire::Fault;
 
 use super::{calls::need_of, core::Core, origin::Origin, respond, revocable::RevocableBody, said::Said};
 use crate::{
-    cache::{ADMIN, Cache, Caller, Failure, Need, Reach, Standing},
+    cache::{ADMIN, Cache, Caller, Failure, Need, Reach, Reason, Standing},
     connections::Peer,
     rest::{ApiError, CallKind},
 };
@@ -73,7 +74,9 @@ impl Core {
             return Ok((Caller::anyone(peer.address), None));
         }
         let caller = self.cache.identify(said.credential.as_deref(), peer.address).await;
-        peer.activity.assign(caller.tenant()).await;
+        if !peer.activity.is_assigned(caller.tenant()) {
+            self.told(Box::pin(self.await_slot(&caller, peer)).await, CallKind::Read)?;
+        }
         // Who guesses keys pays for that too.
         let standing = self.told(self.cache.charge_request(&caller).await, CallKind::Read)?;
         // A name that is none is told by the handler.
@@ -83,5 +86,20 @@ impl Core {
             self.told(self.cache.check_operations(name), CallKind::Read)?;
         }
         Ok((caller, standing))
+    }
+
+    /// Waits until the connection has a slot of the caller's tenant.
+    ///
+    /// # Errors
+    /// The caller's credential lapsed meanwhile, or the request timeout passed.
+    async fn await_slot(&self, caller: &Caller, peer: &Peer) -> Result<(), Failure> {
+        tokio::select! {
+            biased;
+            () = peer.activity.assign(caller.tenant()) => self.cache.confirm(caller),
+            failure = self.cache.lapsed(caller) => Err(failure),
+            () = tokio::time::sleep_until(self.deadline().instant()) => {
+                Err(Failure::not_applied(Reason::Refused(Fault::Overloaded)))
+            }
+        }
     }
 }

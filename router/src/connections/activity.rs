@@ -78,6 +78,11 @@ impl Activity {
         Arc::new(Self { phase: Mutex::new(Phase::New(Instant::now())), leave, is_subscriber, place, tenant, task })
     }
 
+    /// Whether [`Self::assign`] has nothing to do for this tenant.
+    pub(crate) fn is_assigned(&self, tenant: Option<Tenant>) -> bool {
+        tenant.is_none() || self.place.is_none() || *self.tenant.lock() == tenant
+    }
+
     /// Counts the connection for the tenant that uses it. On a full router this waits until the tenant may have another connection.
     pub(crate) async fn assign(&self, tenant: Option<Tenant>) {
         let (Some(tenant), Some((limiter, number))) = (tenant, &self.place) else { return };

@@ -6,8 +6,11 @@ use serde_json::json;
 
 use super::client::{CLOSED, Client};
 use crate::{
-    access::{admin, guarded, made, token_for},
-    harness::{cluster::Cluster, wait},
+    access::{admin, guarded, made, require_credentials, token_for},
+    harness::{
+        cluster::{Cluster, Options},
+        wait,
+    },
     raw::{Raw, status},
 };
 
@@ -122,4 +125,29 @@ async fn a_login_with_another_key_ends_subscriptions_and_watches() {
     tokio::time::timeout(Duration::from_secs(20), unsubscribed).await.expect("the subscription ends");
     let replies = client.pipeline("MULTI\nEXEC").await;
     assert!(replies[0] == "OK" && replies[1].starts_with("-NOPERM"), "{replies:?}");
+}
+
+/// Returns the status of an admin call that waits for the router's only connection slot, which is busy for 8 seconds.
+async fn status_after_waiting(router: fn(&mut ringhold_router::Options), token_lifetime_s: u8) -> u16 {
+    let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
+    let mut holder = Client::admin(&cluster).await;
+    holder.call("SET lock:job mine").await;
+    holder.send("BLPOP lock-signal:job 8").await;
+    let mut raw = Raw::connect(cluster.router_address()).await;
+    let token = token_for("admin", token_lifetime_s.into());
+    raw.send(format!("GET /api/keys HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer {token}\r\n\r\n")).await;
+    status(&raw.until(|text| text.ends_with('}')).await)
+}
+
+#[tokio::test]
+async fn the_wait_for_a_connection_slot_ends_with_the_credential_or_the_request_timeout() {
+    let patient = |router: &mut ringhold_router::Options| {
+        require_credentials(router);
+        (router.connections_max, router.request_timeout) = (1, wait::PATIENCE);
+    };
+    let hasty = |router: &mut ringhold_router::Options| {
+        require_credentials(router);
+        (router.connections_max, router.request_timeout) = (1, Duration::from_secs(3));
+    };
+    assert_eq!(tokio::join!(status_after_waiting(patient, 3), status_after_waiting(hasty, 100)), (401, 503));
 }
