@@ -40,7 +40,7 @@ struct Why<'a> {
     now_ms: u64,
     /// Hash of the record that the room is for.
     spare: Option<u64>,
-    /// The pools in which a substitute for the victim may be found.
+    /// The pools in which a substitute for the victim may be found. Empty when the victim is a substitute itself.
     pools: &'a [Arc<Pool>],
     /// The structure without a TTL that has been idle longest in these pools, with its pool and shard.
     idlest: Option<(&'a Pool, usize, Candidate)>,
@@ -56,7 +56,8 @@ impl Engine {
     }
 
     fn evict_from(&self, pools: &[Arc<Pool>], budget: &Budget, spare: Option<u64>, now_ms: u64) -> bool {
-        let why = Why { cause: Cause::in_budget(budget), now_ms, spare, pools, idlest: self.idlest_structure(pools) };
+        let idlest = self.idlest_structure(pools, spare);
+        let why = Why { cause: Cause::in_budget(budget), now_ms, spare, pools, idlest };
         let mut without = [false; POOL_LISTS];
         while let Some(list) = most_over_its_share(pools, budget.is_bound_by_items(), without) {
             if let Some(is_evicted) = self.evict_of(pools, list, why) {
@@ -67,14 +68,16 @@ impl Engine {
         false
     }
 
-    fn idlest_structure<'a>(&self, pools: &'a [Arc<Pool>]) -> Option<(&'a Pool, usize, Candidate)> {
+    fn idlest_structure<'a>(&self, pools: &'a [Arc<Pool>], spare: Option<u64>) -> Option<(&'a Pool, usize, Candidate)> {
         if !pools.iter().any(|pool| pool.is_open(KEPT)) {
             return None;
         }
         let queue = queues_of(KEPT).start;
         let (pool, number) = lowest(pools, queue)?;
         let shard = self.shards[number].lock();
-        Some((pool, number, shard.candidate(shard.lists.first(pool, (KEPT, queue))?)))
+        // A write has just moved its own record to the end of the list, so that record is first only if it is alone.
+        let first = shard.lists.first(pool, (KEPT, queue)).filter(|at| spare != Some(shard.slots.get(*at).hash))?;
+        Some((pool, number, shard.candidate(first)))
     }
 
     /// Evicts the first record of a list. `None`: there is only the one to spare.
@@ -181,7 +184,12 @@ impl Engine {
         let is_spared = |at: &u32| why.spare == Some(shard.slots.get(*at).hash);
         let Some(mut at) = victims.next() else { return false };
         if is_spared(&at) {
-            at = victims.next().unwrap_or(at);
+            match victims.next() {
+                Some(next) => at = next,
+                // This is the search for a substitute, and the original victim can still go.
+                None if why.pools.is_empty() => return false,
+                None => {}
+            }
         }
         let hash = shard.slots.get(at).hash;
         let substitute = shard.substitute(why.pools, at, |other| may_go(shard.slots.get(other)) && !is_spared(&other));

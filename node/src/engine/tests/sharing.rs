@@ -69,3 +69,26 @@ fn unanswered_swaps_of_one_namespace_do_not_stop_those_of_another() {
     rig.namespace = DEFAULT;
     assert!(matches!(swap(&rig, 6), Outcome::Failed(Fault::Overloaded)));
 }
+
+#[test]
+fn a_write_does_not_evict_the_idle_structure_that_it_edits() {
+    let large = vec![b'1'; 30_000];
+    for strategy in LISTS {
+        let mut rig = Rig::new(CacheConfig { strategy, max_memory: 100_000, ..unlimited() });
+        let edit = |rig: &mut Rig, edit| {
+            let n = rig.next();
+            assert!(matches!(rig.run("set0", Action::Edit { n, edit }), Outcome::Edited { .. }), "{strategy}");
+        };
+        write_sets(&mut rig, 1);
+        rig.namespace = OTHER;
+        for at in 0..16 {
+            rig.put(&format!("string{at}"), &large[..5_000]);
+            rig.advance(1);
+        }
+        rig.namespace = DEFAULT;
+        edit(&mut rig, Edit { put: vec![Member { name: &large, value: b"" }], ..Edit::new(Kind::Set) });
+        edit(&mut rig, Edit { remove: vec![&large], ..Edit::new(Kind::Set) });
+        let rest = rig.run("set0", Action::Pick(Pick::Count));
+        assert!(matches!(rest, Outcome::Hit(_)), "{strategy}: the first member is lost");
+    }
+}
