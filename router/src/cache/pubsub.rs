@@ -10,7 +10,7 @@ use ringhold_model::{
     FeatureLevel, NodeId,
     wire::{Fault, FeedReply, Message, Method, PubSubRequest, PublishReply, Topic, decode},
 };
-use ringhold_rpc::{CallError, Deadline};
+use ringhold_rpc::{Backoff, CallError, Deadline};
 
 use super::{Cache, Failure, Reason};
 
@@ -22,6 +22,8 @@ const LISTEN_SLACK: Duration = Duration::from_secs(1);
 const LISTEN_WAIT_MS: u32 = 500;
 /// Pause before a call about a feed is sent again to an overloaded node.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(20);
+/// Shortest and longest pause before a message is sent again to a node that has no room for it.
+const THROTTLE_PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(200));
 
 /// An open feed.
 #[derive(Debug)]
@@ -37,6 +39,7 @@ impl Cache {
         let ids = self.dispatcher.window.open(1);
         let request = &PubSubRequest::Publish { id: (self.dispatcher.router, ids.first), message };
         let (mut asked, mut receivers, mut has_lease) = (BTreeSet::new(), 0, false);
+        let mut backoff = Backoff::new(THROTTLE_PAUSES.0, THROTTLE_PAUSES.1);
         loop {
             let nodes: Vec<NodeId> =
                 self.dispatcher.view.load().active_nodes().filter(|node| !asked.contains(node)).collect();
@@ -45,20 +48,30 @@ impl Cache {
             }
             let tell = |node| async move {
                 let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
-                let frame = self.dispatcher.call(node, Method::PubSub, request, attempt).await;
-                decode::<PublishReply>(&frame.ok()?).ok()
+                match self.dispatcher.call(node, Method::PubSub, request, attempt).await {
+                    // The node is alive, so there is no reason to ask the leader about it.
+                    Err(CallError::Fault(Fault::Busy)) => Some(Err(node)),
+                    frame => decode::<PublishReply>(&frame.ok()?).ok().map(Ok),
+                }
             };
             let told = self.dispatcher.ask_lease_holders(nodes.iter().copied(), tell, deadline).await;
             if !told.missing.is_empty() {
                 return Err(Failure::unknown(Reason::Unavailable));
             }
-            let clients = told.answers.iter().filter_map(|answer| answer.receivers);
+            let busy: Vec<NodeId> = told.answers.iter().filter_map(|answer| answer.err()).collect();
+            let clients = told.answers.iter().flatten().filter_map(|answer| answer.receivers);
             has_lease |= clients.clone().next().is_some();
             receivers += clients.sum::<u64>();
-            asked.extend(nodes);
-            let newest = told.answers.iter().map(|answer| answer.view).max().unwrap_or_default();
+            asked.extend(nodes.into_iter().filter(|node| !busy.contains(node)));
+            let newest = told.answers.iter().flatten().map(|answer| answer.view).max().unwrap_or_default();
             if self.dispatcher.view.load().index() < newest && !self.dispatcher.view.at_least(newest, deadline).await {
                 return Err(Failure::unknown(Reason::DeadlinePassed));
+            }
+            if !busy.is_empty() {
+                tokio::time::sleep(backoff.pause().min(deadline.remaining())).await;
+                if deadline.has_passed() {
+                    return Err(Failure::unknown(Reason::Unavailable));
+                }
             }
         }
         if has_lease { Ok(receivers) } else { Err(Failure::not_applied(Reason::NoLease)) }

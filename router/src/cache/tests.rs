@@ -3,9 +3,9 @@
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
 use ringhold_model::{
-    KeyId, NamespaceId,
+    FeatureLevel, KeyId, NamespaceId,
     cluster::{AccessKey, ClusterState, KeySecret, Scopes},
-    wire::{Action, Condition, Conflict, Fault, Method, PointResult, ProgressReply, encode},
+    wire::{Action, Condition, Conflict, Fault, Message, Method, PointResult, ProgressReply, PublishReply, encode},
 };
 
 use super::{
@@ -100,4 +100,26 @@ async fn what_the_owners_refuse_for_a_removed_namespace_is_done_in_the_next_one_
     let (told, ()) = tokio::join!(run(&cache, &caller, "default", &ops), news);
     assert!(matches!(&told[..], [(0, Held::Hit(_)), (1, Held::Hit(_))]), "{told:?}");
     assert_eq!(twin.points(1), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_throttled_publish_is_retried_without_asking_the_leader() {
+    let mut state = alike(9, 3, &[1]);
+    state.level = FeatureLevel::V3;
+    let twin = Twin::start(state);
+    for node in 1..=NODES {
+        let mut refusals = if node == 1 { 5 } else { 0 };
+        twin.script(node, move |asked| match asked.method {
+            Method::PubSub if refusals > 0 => {
+                refusals -= 1;
+                Answer::Fault(Fault::Busy)
+            }
+            Method::PubSub => Answer::Now(encode(&PublishReply { view: 9, receivers: Some(1) }).unwrap()),
+            _ => Answer::Never,
+        });
+    }
+    let message = Message { namespace: "default".into(), channel: b"news"[..].into(), payload: b"hello"[..].into() };
+    assert_eq!(twin.cache().publish(message, soon()).await.ok(), Some(NODES));
+    assert_eq!([1, 2].map(|node| twin.asked(node, Method::PubSub).len()), [6, 1]);
+    assert!((1..=NODES).all(|node| twin.asked(node, Method::Leases).is_empty()));
 }
