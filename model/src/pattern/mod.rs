@@ -12,10 +12,12 @@
 mod automaton;
 mod class;
 mod literals;
+mod map;
 mod parse;
 
 use thiserror::Error;
 
+pub use self::map::PatternMap;
 use self::{automaton::Automaton, literals::Literals, parse::Token};
 use crate::key::{is_escaped, key_bytes};
 

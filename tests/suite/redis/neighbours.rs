@@ -121,3 +121,20 @@ async fn a_subscriber_is_not_idle() {
     assert_eq!(subscriber.reply().await, "[message news one]");
     assert_eq!(idle[0].reply().await, CLOSED);
 }
+
+#[tokio::test]
+async fn only_patterns_that_every_publish_may_have_to_try_are_limited_in_number() {
+    let cluster = guarded().await;
+    Client::admin(&cluster).await;
+    let subscribe = async |namespace, pattern: &str, count| {
+        let mut client = Client::with_new_key(&cluster, tenant(namespace)).await;
+        let patterns: Vec<String> = (0..count).map(|n: usize| pattern.replace('N', &n.to_string())).collect();
+        (client.call(&format!("PSUBSCRIBE {}", patterns.join(" "))).await, client)
+    };
+    let (refused, _) = subscribe("shop", "*:N:*", 1_025).await;
+    assert!(refused.starts_with("-ERR") && refused.contains("1024"), "{refused}");
+    let (_, _prefixes) = subscribe("shop", "user:N:*", 2_000).await;
+    let (_, _others) = subscribe("shop", "*:N:*", 1_024).await;
+    let mut publisher = Client::with_new_key(&cluster, tenant("shop")).await;
+    assert_eq!(publisher.call("PUBLISH user:7:inbox hello").await, "2");
+}

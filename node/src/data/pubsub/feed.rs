@@ -6,7 +6,7 @@ use std::{
 };
 
 use ringhold_model::{
-    pattern::Pattern,
+    pattern::{Pattern, PatternMap},
     wire::{FEED_REPLY_BYTES_MAX, Message, Topic},
 };
 use tokio::{sync::Notify, time::Instant};
@@ -34,7 +34,7 @@ pub(super) struct Feed {
 #[derive(Debug, Default)]
 struct Subscriptions {
     channels: HashMap<Vec<u8>, u64>,
-    patterns: HashMap<Topic, (Pattern, u64)>,
+    patterns: PatternMap<Topic, u64>,
 }
 
 impl Feed {
@@ -54,16 +54,13 @@ impl Feed {
     pub(super) fn set(&mut self, topic: Topic, clients: u64) {
         let namespace = topic.namespace.clone();
         let own = self.namespaces.entry(namespace.clone()).or_default();
-        match &topic.pattern {
+        match topic.pattern.as_deref().map(Pattern::parse) {
             None if clients == 0 => _ = own.channels.remove(&topic.name),
             None => _ = own.channels.insert(topic.name, clients),
-            Some(_) if clients == 0 => _ = own.patterns.remove(&topic),
-            Some(text) => {
-                // The router has read it before.
-                if let Ok(pattern) = Pattern::parse(text) {
-                    own.patterns.insert(topic, (pattern, clients));
-                }
-            }
+            Some(Ok(pattern)) if clients == 0 => own.patterns.remove(&pattern, &topic),
+            Some(Ok(pattern)) => own.patterns.insert(pattern, topic, clients),
+            // Routers send only patterns that they have parsed.
+            Some(Err(_)) => {}
         }
         if own.channels.is_empty() && own.patterns.is_empty() {
             self.namespaces.remove(&namespace);
@@ -76,14 +73,14 @@ impl Feed {
         wanted.flat_map(|(namespace, own)| {
             let channel = |name: &Vec<u8>| Topic { namespace: namespace.clone(), name: name.clone(), pattern: None };
             let channels = own.channels.iter().map(move |(name, clients)| (channel(name), *clients));
-            channels.chain(own.patterns.iter().map(|(topic, (_, clients))| (topic.clone(), *clients)))
+            channels.chain(own.patterns.iter().map(|(topic, clients)| (topic.clone(), *clients)))
         })
     }
 
     /// How many clients get a message; `text` is its channel's, as patterns see it.
     pub(super) fn clients_of(&self, message: &Message<'_>, text: &str) -> u64 {
         let Some(own) = self.namespaces.get(&*message.namespace) else { return 0 };
-        let matching = own.patterns.values().filter(|(pattern, _)| pattern.matches(text));
+        let matching = own.patterns.matching(text).into_iter();
         own.channels.get(&*message.channel).copied().unwrap_or_default()
             + matching.map(|(_, clients)| clients).sum::<u64>()
     }

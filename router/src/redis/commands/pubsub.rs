@@ -12,13 +12,7 @@ use ringhold_model::{
 use super::table::{Command, NO_KEYS, READ, WRITE, command};
 use crate::{
     cache::{Need, Reach, Scope},
-    redis::{
-        context::Context,
-        glob::pattern_of,
-        pubsub::{SUBSCRIPTION_BYTES_MAX, Subscriptions},
-        refusal::Refusal,
-        reply::Reply,
-    },
+    redis::{context::Context, glob::pattern_of, pubsub::Subscriptions, refusal::Refusal, reply::Reply},
 };
 
 /// The commands of this file.
@@ -98,11 +92,7 @@ async fn subscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &mu
     if own.topics.len() + topics.len() > TOPICS_MAX {
         return Err(Refusal::error(format!("a connection may have {TOPICS_MAX} subscriptions")));
     }
-    if !hub.has_room(&namespace, topics.iter().filter(|topic| !own.topics.contains(topic))) {
-        let text =
-            format!("the subscriptions of this namespace may take {SUBSCRIPTION_BYTES_MAX} bytes on a router worker");
-        return Err(Refusal::error(text));
-    }
+    hub.check_room(&namespace, topics.iter().filter(|topic| !own.topics.contains(topic)))?;
     let (mut new, mut counts) = (Vec::new(), Vec::with_capacity(names.len()));
     for topic in topics {
         if own.add(&topic) {

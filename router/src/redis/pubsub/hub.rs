@@ -9,16 +9,20 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use ringhold_model::{
     key::key_text,
-    pattern::Pattern,
+    pattern::{Pattern, PatternMap},
     wire::{Message, Topic},
 };
 use ringhold_rpc::Deadline;
 use tokio::sync::{Notify, watch};
 
 use super::outbox::{Backlog, Delivery, Outbox, Published};
+use crate::redis::{glob::prefix_of, refusal::Refusal};
 
 /// Most memory for the subscriptions of one namespace on one worker, in bytes as [`cost`] estimates them.
-pub(in crate::redis) const SUBSCRIPTION_BYTES_MAX: usize = 64 * 1024 * 1024;
+const SUBSCRIPTION_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Most total [`weight`] of the patterns of one namespace on one worker. It bounds the time for which a publish holds up the worker and
+/// the node's pub/sub lock, which all namespaces share.
+const PATTERN_WEIGHT_MAX: usize = 1_024;
 /// Most bytes of messages that wait for the subscribers of one namespace on one worker. Beyond that, the slowest are disconnected.
 const BACKLOG_BYTES_MAX: usize = 128 * 1024 * 1024;
 
@@ -37,7 +41,8 @@ pub(in crate::redis) struct Hub {
 struct State {
     /// How often somebody subscribed or unsubscribed.
     changes: u64,
-    topics: HashMap<Topic, Subscribers>,
+    /// The numbers of the connections that have subscribed to each topic.
+    topics: HashMap<Topic, BTreeSet<u64>>,
     /// Topics whose number of subscribers the feed does not know.
     unknown: BTreeSet<Topic>,
     /// The namespaces that have subscribers.
@@ -49,23 +54,38 @@ struct Namespace {
     /// By the numbers of their connections.
     outboxes: BTreeMap<u64, Outbox>,
     /// Its topics that are patterns.
-    patterns: BTreeSet<Topic>,
+    patterns: PatternMap<Topic, ()>,
+    pattern_weight: usize,
     subscription_bytes: usize,
     backlog: Backlog,
 }
 
-#[derive(Debug, Default)]
-struct Subscribers {
-    /// By the numbers of their connections.
-    ids: BTreeSet<u64>,
-    pattern: Option<Pattern>,
-}
-
 impl Hub {
-    /// Whether a namespace may have these subscriptions in addition to its present ones.
-    pub(in crate::redis) fn has_room<'t>(&self, namespace: &str, topics: impl Iterator<Item = &'t Topic>) -> bool {
-        let used = self.state.lock().namespaces.get(namespace).map_or(0, |own| own.subscription_bytes);
-        used + topics.map(cost).sum::<usize>() <= SUBSCRIPTION_BYTES_MAX
+    /// Refuses subscriptions that a namespace has no room for beside its present ones.
+    pub(in crate::redis) fn check_room<'t>(
+        &self,
+        namespace: &str,
+        topics: impl Iterator<Item = &'t Topic>,
+    ) -> Result<(), Refusal> {
+        let state = self.state.lock();
+        let own = state.namespaces.get(namespace);
+        let (mut bytes, mut weights) = own.map_or((0, 0), |own| (own.subscription_bytes, own.pattern_weight));
+        for topic in topics {
+            bytes += cost(topic);
+            weights += if state.topics.contains_key(topic) { 0 } else { weight(topic) };
+        }
+        if bytes > SUBSCRIPTION_BYTES_MAX {
+            let text = format!(
+                "the subscriptions of this namespace may take {SUBSCRIPTION_BYTES_MAX} bytes on a router worker"
+            );
+            return Err(Refusal::error(text));
+        }
+        if weights > PATTERN_WEIGHT_MAX {
+            return Err(Refusal::error(format!(
+                "this namespace may have {PATTERN_WEIGHT_MAX} short patterns on a router worker, not counting those of the form prefix*"
+            )));
+        }
+        Ok(())
     }
 
     /// Notes a new subscription of a connection. Answers the number of the change.
@@ -75,11 +95,13 @@ impl Hub {
         own.outboxes.entry(id).or_insert_with(|| outbox.clone());
         own.subscription_bytes += cost(topic);
         let subscribers = state.topics.entry(topic.clone()).or_default();
-        subscribers.ids.insert(id);
-        if let Some(text) = topic.pattern.as_deref().filter(|_| subscribers.pattern.is_none()) {
-            subscribers.pattern = Pattern::parse(text).ok();
-            own.patterns.insert(topic.clone());
+        if subscribers.is_empty()
+            && let Some(pattern) = compiled(topic)
+        {
+            own.patterns.insert(pattern, topic.clone(), ());
+            own.pattern_weight += weight(topic);
         }
+        subscribers.insert(id);
         self.note(state, topic)
     }
 
@@ -89,11 +111,14 @@ impl Hub {
         if let (Some(subscribers), Some(own)) =
             (state.topics.get_mut(topic), state.namespaces.get_mut(&topic.namespace))
         {
-            subscribers.ids.remove(&id);
+            subscribers.remove(&id);
             own.subscription_bytes -= cost(topic);
-            if subscribers.ids.is_empty() {
+            if subscribers.is_empty() {
                 state.topics.remove(topic);
-                own.patterns.remove(topic);
+                if let Some(pattern) = compiled(topic) {
+                    own.patterns.remove(&pattern, topic);
+                    own.pattern_weight -= weight(topic);
+                }
             }
             if is_last && own.outboxes.remove(&id).is_some() && own.outboxes.is_empty() {
                 state.namespaces.remove(&topic.namespace);
@@ -143,7 +168,7 @@ impl Hub {
     pub(super) fn changes(&self) -> (Vec<(Topic, u64)>, u64) {
         let mut state = self.state.lock();
         let unknown = std::mem::take(&mut state.unknown);
-        let count = |topic: &Topic| state.topics.get(topic).map_or(0, |subscribers| subscribers.ids.len() as u64);
+        let count = |topic: &Topic| state.topics.get(topic).map_or(0, |subscribers| subscribers.len() as u64);
         let changes = unknown.into_iter().map(|topic| {
             let count = count(&topic);
             (topic, count)
@@ -162,16 +187,14 @@ impl Hub {
         let Some(own) = state.namespaces.get(&*message.namespace) else { return };
         let exact = Topic { namespace: message.namespace.to_string(), name: message.channel.to_vec(), pattern: None };
         let text = key_text(&message.channel);
-        let topics = std::iter::once(&exact).chain(&own.patterns).filter_map(|topic| state.topics.get_key_value(topic));
-        let is_match = |(topic, subscribers): &(&Topic, &Subscribers)| {
-            topic.pattern.is_none() || subscribers.pattern.as_ref().is_some_and(|pattern| pattern.matches(&text))
-        };
-        let matches: Vec<_> = topics.filter(is_match).collect();
-        let receivers = matches.iter().map(|(_, subscribers)| subscribers.ids.len()).sum();
+        let patterns = own.patterns.matching(&text).into_iter().map(|(topic, ())| topic);
+        let matches: Vec<_> =
+            std::iter::once(&exact).chain(patterns).filter_map(|topic| state.topics.get_key_value(topic)).collect();
+        let receivers = matches.iter().map(|(_, subscribers)| subscribers.len()).sum();
         let published = Arc::new(Published::new(message, receivers, &own.backlog));
         for (topic, subscribers) in matches {
             let pattern = topic.pattern.as_ref().map(|_| Bytes::copy_from_slice(&topic.name));
-            for outbox in subscribers.ids.iter().filter_map(|id| own.outboxes.get(id)) {
+            for outbox in subscribers.iter().filter_map(|id| own.outboxes.get(id)) {
                 outbox.push(Delivery { pattern: pattern.clone(), message: published.clone() });
             }
         }
@@ -195,6 +218,20 @@ fn cost(topic: &Topic) -> usize {
     128 + 2 * topic.name.len() + topic.pattern.as_ref().map_or(0, |text| 1_024 + 8 * text.len())
 }
 
+fn compiled(topic: &Topic) -> Option<Pattern> {
+    Pattern::parse(topic.pattern.as_deref()?).ok()
+}
+
+/// The work that a topic can add to every publish in its namespace: one unit for each 64 bytes of a pattern. Channels and patterns of the
+/// form `prefix*` add none, because they are looked up.
+fn weight(topic: &Topic) -> usize {
+    let Some(text) = &topic.pattern else { return 0 };
+    let prefix = prefix_of(&topic.name);
+    // Bytes that are not text match each other, so any number of such prefixes can match one channel.
+    let is_looked_up = matches!(&topic.name[prefix.len()..], b"" | b"*") && std::str::from_utf8(prefix).is_ok();
+    if is_looked_up { 0 } else { text.len().div_ceil(64) }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -207,7 +244,7 @@ mod tests {
             name: [&n.to_be_bytes()[..], &[0; 4_000]].concat(),
             pattern: None,
         };
-        let has_room = |namespace| hub.has_room(namespace, std::iter::once(&topic(namespace, 0)));
+        let has_room = |namespace| hub.check_room(namespace, std::iter::once(&topic(namespace, 0))).is_ok();
         for n in 0..SUBSCRIPTION_BYTES_MAX / cost(&topic("greedy", 0)) {
             hub.subscribe(1, &outbox, &topic("greedy", n));
         }

@@ -13,7 +13,7 @@ mod outbox;
 mod subscriptions;
 mod throttle;
 
-pub(super) use hub::{Hub, SUBSCRIPTION_BYTES_MAX};
+pub(super) use hub::Hub;
 pub(super) use outbox::Closed;
 pub(super) use subscriptions::Subscriptions;
 pub(super) use throttle::Throttle;
