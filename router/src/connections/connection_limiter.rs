@@ -280,4 +280,18 @@ mod tests {
         assert!(tasks.try_join_next().is_some() && tasks.try_join_next().is_none());
         assert!(limiter.places.lock().open.contains_key(&0), "a regular slot is not taken");
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_connections_share_their_scans_of_the_table() {
+        let limiter = ConnectionLimiter::new(1, 0).with_tenants(true);
+        let _seated = take_all(&limiter, 0, 0).await;
+        let before = limiter.places.lock().scans;
+        let wait = async |group| {
+            let connection = accept(&limiter).await;
+            connection.activity.assign(Some(Tenant { group, credential: group })).await;
+        };
+        assert!(tokio::time::timeout(LAST_CALL, futures_util::future::join_all((1..200).map(wait))).await.is_err());
+        let scans = limiter.places.lock().scans - before;
+        assert!((1..=11).contains(&scans), "{scans}");
+    }
 }

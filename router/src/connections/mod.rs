@@ -6,6 +6,7 @@
 mod accept;
 mod access_log;
 mod activity;
+mod census;
 mod connection_limiter;
 mod listen;
 mod places;

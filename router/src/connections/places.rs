@@ -1,10 +1,13 @@
 //! The open connections of a router, and which of them gives way when all slots are taken.
 
-use std::{collections::HashMap, hash::Hash, net::IpAddr, sync::Arc, time::Duration};
+use std::{collections::HashMap, net::IpAddr, sync::Arc, time::Duration};
 
 use tokio::{sync::OwnedSemaphorePermit, time::Instant};
 
-use super::activity::{Activity, LAST_CALL};
+use super::{
+    activity::{Activity, LAST_CALL},
+    census::{Census, Victim},
+};
 use crate::cache::Tenant;
 
 /// A connection's permission to be open.
@@ -34,15 +37,16 @@ pub(super) struct Places {
     pub(super) open: HashMap<u64, Place>,
     /// Addresses, or networks of version 6, with at least one connection, so never more than there are connections.
     pub(super) counts: HashMap<IpAddr, usize>,
+    /// The last census, if it found no connection to give way.
+    census: Option<Census>,
+    /// How often all connections were counted.
+    #[cfg(test)]
+    pub(super) scans: usize,
 }
 
 impl Place {
     pub(super) fn has_regular_slot(&self) -> bool {
         self.slot.as_ref().is_some_and(|slot| !slot.is_overflow)
-    }
-
-    fn group(&self) -> Option<u64> {
-        self.tenant.map(|tenant| tenant.group)
     }
 }
 
@@ -91,29 +95,27 @@ impl Places {
         Ok(())
     }
 
-    /// The connection that gives way to one of `tenant`: one of the largest group if that has at least two more than the tenant's; else one
-    /// of the largest credential in the tenant's own group, by the same rule; else an idle one, but not of a smaller group.
-    fn victim(&self, tenant: Tenant) -> Result<u64, Duration> {
-        let seated = || self.open.iter().filter(|(_, place)| place.has_regular_slot());
-        let own_group = Some(tenant.group);
-        let groups = count(seated().map(|(_, place)| place.group()));
-        let group = larger_than(&groups, own_group).unwrap_or(own_group);
-        let members = count(seated().filter(|(_, place)| place.group() == group).map(|(_, place)| place.tenant));
-        let largest = match group == own_group {
-            true => larger_than(&members, Some(tenant)),
-            false => members.iter().max_by_key(|(_, count)| **count).map(|(member, _)| *member),
-        };
-        if let Some(largest) = largest {
-            let own = seated().filter(|(_, place)| place.tenant == largest);
-            // The one idle longest, or else the newest.
-            let order =
-                |(number, place): &(&u64, &Place)| (place.activity.idle_since().map(std::cmp::Reverse), **number);
-            return own.max_by_key(order).map(|(number, _)| *number).ok_or(LAST_CALL);
+    /// The connection that gives way to one of `tenant`. A recent census is enough to find that none does, but not to close one.
+    fn victim(&mut self, tenant: Tenant) -> Result<u64, Duration> {
+        if self.census.as_ref().is_some_and(|census| census.is_recent() && census.victim(tenant).is_err()) {
+            return Err(Duration::ZERO);
         }
-        let size = |group| groups.get(&group).copied().unwrap_or_default();
-        self.longest_idle(|place| {
-            place.has_regular_slot() && (place.tenant.is_none() || size(place.group()) >= size(own_group))
-        })
+        #[cfg(test)]
+        {
+            self.scans += 1;
+        }
+        let victim = self.census.insert(Census::take(&self.open)).victim(tenant)?;
+        self.census = None;
+        match victim {
+            Victim::Idle(number) => Ok(number),
+            Victim::Of(largest) => {
+                let own = self.open.iter().filter(|(_, place)| place.has_regular_slot() && place.tenant == largest);
+                // The one idle longest, or else the newest.
+                let order =
+                    |(number, place): &(&u64, &Place)| (place.activity.idle_since().map(std::cmp::Reverse), **number);
+                own.max_by_key(order).map(|(number, _)| *number).ok_or(LAST_CALL)
+            }
+        }
     }
 
     fn longest_idle(&self, is_candidate: impl Fn(&Place) -> bool) -> Result<u64, Duration> {
@@ -125,19 +127,7 @@ impl Places {
 }
 
 /// Fails with the remaining time unless [`LAST_CALL`] has passed.
-fn check_last_call(since: Instant) -> Result<(), Duration> {
+pub(super) fn check_last_call(since: Instant) -> Result<(), Duration> {
     let early = (since + LAST_CALL).saturating_duration_since(Instant::now());
     if early.is_zero() { Ok(()) } else { Err(early) }
-}
-
-fn count<K: Eq + Hash>(keys: impl Iterator<Item = K>) -> HashMap<K, usize> {
-    let mut counts = HashMap::new();
-    keys.for_each(|key| *counts.entry(key).or_default() += 1);
-    counts
-}
-
-/// The key with the highest count, if it would still have at least as many as `own` after giving it one.
-fn larger_than<K: Copy + Eq + Hash>(counts: &HashMap<K, usize>, own: K) -> Option<K> {
-    let (largest, count) = counts.iter().max_by_key(|(_, count)| **count)?;
-    (*count > counts.get(&own).copied().unwrap_or_default() + 1).then_some(*largest)
 }

@@ -1,0 +1,91 @@
+//! The connection slots of each tenant, counted in one scan that all waiting connections share.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use super::{
+    activity::LAST_CALL,
+    places::{Place, check_last_call},
+};
+use crate::cache::Tenant;
+
+/// How long a census is trusted when it finds that no connection has to give way.
+const VALID_FOR: Duration = Duration::from_millis(100);
+
+/// The connection that gives way.
+pub(super) enum Victim {
+    /// One of this tenant; `None`: one without a credential.
+    Of(Option<Tenant>),
+    /// The idle connection with this number.
+    Idle(u64),
+}
+
+/// Counts of the connections that have a regular slot.
+#[derive(Debug)]
+pub(super) struct Census {
+    taken_at: Instant,
+    groups: HashMap<Option<u64>, Group>,
+    largest_group: Option<u64>,
+    /// For each size of a group, the connection that has been idle longest. Those without a credential are listed under `usize::MAX`.
+    idle: BTreeMap<usize, (Instant, u64)>,
+}
+
+#[derive(Debug, Default)]
+struct Group {
+    size: usize,
+    members: HashMap<Option<Tenant>, usize>,
+    /// The highest count in `members`, and its credential.
+    largest: (usize, Option<Tenant>),
+    longest_idle: Option<(Instant, u64)>,
+}
+
+impl Census {
+    pub(super) fn take(open: &HashMap<u64, Place>) -> Self {
+        let mut groups = HashMap::<Option<u64>, Group>::new();
+        for (number, place) in open.iter().filter(|(_, place)| place.has_regular_slot()) {
+            let group = groups.entry(place.tenant.map(|tenant| tenant.group)).or_default();
+            group.size += 1;
+            let count = group.members.entry(place.tenant).or_default();
+            *count += 1;
+            if *count > group.largest.0 {
+                group.largest = (*count, place.tenant);
+            }
+            let idle = place.activity.idle_since().map(|since| (since, *number));
+            group.longest_idle = group.longest_idle.into_iter().chain(idle).min();
+        }
+        let mut idle = BTreeMap::new();
+        for (name, group) in &groups {
+            if let Some(own) = group.longest_idle {
+                let longest = idle.entry(name.map_or(usize::MAX, |_| group.size)).or_insert(own);
+                *longest = own.min(*longest);
+            }
+        }
+        let largest_group = groups.iter().max_by_key(|(_, group)| group.size).and_then(|(name, _)| *name);
+        Self { taken_at: Instant::now(), groups, largest_group, idle }
+    }
+
+    pub(super) fn is_recent(&self) -> bool {
+        self.taken_at.elapsed() < VALID_FOR
+    }
+
+    /// The connection that gives way to one of `tenant`: one of the largest group if that has at least two more than the tenant's; else one
+    /// of the largest credential in the tenant's own group, by the same rule; else an idle one, but not of a smaller group.
+    ///
+    /// # Errors
+    /// No connection has to give way; the time after which one may have to.
+    pub(super) fn victim(&self, tenant: Tenant) -> Result<Victim, Duration> {
+        let own = self.groups.get(&Some(tenant.group));
+        let own_size = own.map_or(0, |own| own.size);
+        let larger = self.groups.get(&self.largest_group).filter(|largest| largest.size > own_size + 1);
+        let uneven = own.filter(|own| own.largest.0 > own.members.get(&Some(tenant)).unwrap_or(&0) + 1);
+        if let Some(group) = larger.or(uneven) {
+            return Ok(Victim::Of(group.largest.1));
+        }
+        let (since, number) = self.idle.range(own_size..).map(|(_, idle)| *idle).min().ok_or(LAST_CALL)?;
+        check_last_call(since).map(|()| Victim::Idle(number))
+    }
+}
