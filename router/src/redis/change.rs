@@ -139,6 +139,11 @@ impl Context<'_> {
         self.write(key, action).await
     }
 
+    /// Ends the lease of a key if the key is absent. For removals that found nothing to remove, and so write nothing.
+    pub(super) async fn end_lease(&self, key: &[u8]) -> Result<(), Refusal> {
+        self.apply(key, None, Change::Removal, Instant::now()).await.map(drop)
+    }
+
     /// Does a conditional write; false: its condition does not hold.
     pub(super) async fn write(&self, key: &[u8], action: Action<'_>) -> Result<bool, Refusal> {
         self.point(key, (Reads::Strict, action), |outcome| is_done(&outcome)).await

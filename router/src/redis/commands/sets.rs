@@ -120,7 +120,7 @@ async fn pop(cx: &Context<'_>, key: &[u8], count: i64) -> Result<Vec<Bytes>, Ref
         let chosen = random_members(cx, key, Kind::Set, Some(&text)).await?;
         let names: Vec<&[u8]> = chosen.iter().map(|member| &*member.name).collect();
         if names.is_empty() {
-            return Ok(Vec::new());
+            return cx.end_lease(key).await.map(|()| Vec::new());
         }
         // Those that somebody else took meanwhile are not ours.
         let taken = cx.edit_by((key, Kind::Set), Pick::Named(names), |found| {
@@ -137,9 +137,13 @@ async fn pop(cx: &Context<'_>, key: &[u8], count: i64) -> Result<Vec<Bytes>, Ref
 
 /// Moves a member to another set. For a moment it is in both: nothing is lost if somebody stops in between.
 async fn put_elsewhere(cx: &Context<'_>, (from, to): (&Bytes, &Bytes), name: &Bytes) -> Result<bool, Refusal> {
-    let is_there = cx.named(from, Kind::Set, std::slice::from_ref(name)).await?.first().is_some();
+    let source = cx.named(from, Kind::Set, std::slice::from_ref(name)).await?;
+    let is_there = source.first().is_some();
     // It must be a set, too, or nothing.
     cx.members(to, Kind::Set, Pick::Count).await?;
+    if source.length == 0 {
+        cx.end_lease(from).await?;
+    }
     if !is_there || from == to {
         return Ok(is_there);
     }

@@ -147,13 +147,16 @@ async fn remove(cx: &mut Context<'_>, key: &[u8], mut span: Span<'_>) -> Result<
     let mut count = 0;
     loop {
         let pick = ordered(span.clone(), false, (0, PAGE_MEMBERS));
-        let (removed, matches) = cx
+        let (removed, matches, length) = cx
             .edit_by((key, Kind::SortedSet), pick, |found| {
                 let remove: Vec<Bytes> = found.present().map(|member| member.name.clone()).collect();
                 let removed = remove.len() as i64;
-                Ok((Edits { remove, ..Edits::default() }, (removed, found.matches as i64)))
+                Ok((Edits { remove, ..Edits::default() }, (removed, found.matches as i64, found.length)))
             })
             .await?;
+        if length == 0 {
+            cx.end_lease(key).await?;
+        }
         count += removed;
         if removed == 0 || removed >= matches {
             return Ok(count);
@@ -225,11 +228,15 @@ fn tell_pair(member: &Own, reply: &mut Reply) {
 /// Takes the first members out, or the last ones.
 async fn take(cx: &Context<'_>, key: &[u8], is_last: bool, count: u64) -> Result<Vec<Own>, Refusal> {
     let pick = ordered(Span::Positions(0, -1), is_last, (0, count.min(PAGE_MEMBERS)));
-    cx.edit_by((key, Kind::SortedSet), pick, |found| {
+    let taken = cx.edit_by((key, Kind::SortedSet), pick, |found| {
         let own: Vec<Own> = found.present().cloned().collect();
         Ok((Edits { remove: own.iter().map(|member| member.name.clone()).collect(), ..Edits::default() }, own))
-    })
-    .await
+    });
+    let taken = taken.await?;
+    if taken.is_empty() {
+        cx.end_lease(key).await?;
+    }
+    Ok(taken)
 }
 
 #[cfg(test)]
