@@ -77,21 +77,21 @@ async fn run(
         index_rebuild::whole(node, backend, deadline).await?;
     }
     if is_short {
-        return answer(node, (method, body, backend), None, deadline).await;
+        return answer(node, (method, body, namespace, backend), None, deadline).await;
     }
     if matches!(method, Method::FirstKeys | Method::TaggedKeys | Method::Count) {
         let (asked, question) = (node.clone(), (method, body.clone()));
-        let look = async move |turn| answer(&asked, (method, body, backend), turn, deadline).await;
-        return node.turns.share(question, deadline, look).await;
+        let look = async move |turn| answer(&asked, (method, body, namespace, backend), turn, deadline).await;
+        return node.turns.share(question, namespace, deadline, look).await;
     }
-    let turn = node.turns.take(method, deadline).await?;
-    answer(node, (method, body, backend), turn, deadline).await
+    let turn = node.turns.take(method, namespace, deadline).await?;
+    answer(node, (method, body, namespace, backend), turn, deadline).await
 }
 
 /// Looks at the records in its turn, and waits for what the answer rests on.
 async fn answer(
     node: &Arc<Node>,
-    (method, body, backend): (Method, Bytes, Backend),
+    (method, body, namespace, backend): (Method, Bytes, NamespaceId, Backend),
     turn: Option<Turn>,
     deadline: Deadline,
 ) -> Result<Vec<u8>, Fault> {
@@ -114,7 +114,7 @@ async fn answer(
                 stored::fill(node, backend, namespace, page, deadline).await?;
             }
             if let Found::Removal(removal) = &mut found {
-                go_on(node, removal, (&body, backend), (bounds, deadline)).await?;
+                go_on(node, removal, (&body, namespace, backend), (bounds, deadline)).await?;
                 rows_gone(node, backend, deadline).await?;
                 let has_journal = node.engine().is_some_and(Engine::has_behind);
                 let has_rows = backend != Backend::Memory || node.engine().is_some_and(Engine::has_tiers);
@@ -148,12 +148,12 @@ async fn looking<T: Send + 'static>(
 async fn go_on(
     node: &Arc<Node>,
     removal: &mut Removal,
-    (body, backend): (&Bytes, Backend),
+    (body, namespace, backend): (&Bytes, NamespaceId, Backend),
     (bounds, deadline): (Bounds, Deadline),
 ) -> Result<(), Fault> {
     while !removal.unfinished.is_empty() && !bounds.until.has_passed() {
         rows_gone(node, backend, deadline).await?;
-        let Ok(turn) = node.turns.take(Method::Remove, bounds.until).await else { break };
+        let Ok(turn) = node.turns.take(Method::Remove, namespace, bounds.until).await else { break };
         let (ranges, body) = (std::mem::take(&mut removal.unfinished), body.clone());
         let mut more = looking(node, bounds, move |node, stop| remove_from(node, &body, &ranges, stop)).await?;
         drop(turn);

@@ -12,7 +12,7 @@
 use std::{
     collections::HashMap,
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicBool, Ordering::SeqCst},
     },
 };
@@ -23,7 +23,10 @@ use futures_util::{
     future::{BoxFuture, Shared, WeakShared},
 };
 use parking_lot::Mutex;
-use ringhold_model::wire::{Fault, Method};
+use ringhold_model::{
+    NamespaceId,
+    wire::{Fault, Method},
+};
 use ringhold_rpc::Deadline;
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
@@ -40,7 +43,40 @@ const REMOVALS_MAX: usize = 2;
 pub(super) const TURNS_MAX: usize = LISTS_MAX + PAGES_MAX + REMOVALS_MAX;
 
 /// Given back when it is dropped.
-pub(super) type Turn = OwnedSemaphorePermit;
+pub(super) struct Turn {
+    _shared: OwnedSemaphorePermit,
+    _own: OwnedSemaphorePermit,
+}
+
+/// The turns of one kind of call. A namespace may use all of them, but never has more calls running or in the shared queue than there are
+/// turns. Its other calls wait in a queue of its own, where they do not hold up other namespaces.
+struct Queue {
+    turns: usize,
+    shared: Arc<Semaphore>,
+    own: Mutex<HashMap<NamespaceId, Weak<Semaphore>>>,
+}
+
+impl Queue {
+    fn new(turns: usize) -> Self {
+        Self { turns, shared: Arc::new(Semaphore::new(turns)), own: Mutex::default() }
+    }
+
+    async fn take(&self, namespace: NamespaceId) -> Option<Turn> {
+        let own = self.queue_of(namespace).acquire_owned().await.ok()?;
+        Some(Turn { _shared: self.shared.clone().acquire_owned().await.ok()?, _own: own })
+    }
+
+    fn queue_of(&self, namespace: NamespaceId) -> Arc<Semaphore> {
+        let mut queues = self.own.lock();
+        if let Some(queue) = queues.get(&namespace).and_then(Weak::upgrade) {
+            return queue;
+        }
+        queues.retain(|_, queue| queue.strong_count() > 0);
+        let queue = Arc::new(Semaphore::new(self.turns));
+        queues.insert(namespace, Arc::downgrade(&queue));
+        queue
+    }
+}
 
 /// A method and its encoded request.
 pub(super) type Question = (Method, Bytes);
@@ -49,9 +85,9 @@ type Replying = BoxFuture<'static, Result<Bytes, Fault>>;
 
 /// See the module.
 pub(crate) struct Turns {
-    lists: Arc<Semaphore>,
-    pages: Arc<Semaphore>,
-    removals: Arc<Semaphore>,
+    lists: Queue,
+    pages: Queue,
+    removals: Queue,
     /// Lists that have not begun.
     waiting: Mutex<HashMap<Question, Waiting>>,
 }
@@ -70,9 +106,9 @@ struct Look {
 impl Default for Turns {
     fn default() -> Self {
         Self {
-            lists: Arc::new(Semaphore::new(LISTS_MAX)),
-            pages: Arc::new(Semaphore::new(PAGES_MAX)),
-            removals: Arc::new(Semaphore::new(REMOVALS_MAX)),
+            lists: Queue::new(LISTS_MAX),
+            pages: Queue::new(PAGES_MAX),
+            removals: Queue::new(REMOVALS_MAX),
             waiting: Mutex::default(),
         }
     }
@@ -83,15 +119,20 @@ impl Turns {
     ///
     /// # Errors
     /// `Overloaded`, when half of the time is over: with less left the look would mostly be for nothing.
-    pub(super) async fn take(&self, method: Method, deadline: Deadline) -> Result<Option<Turn>, Fault> {
+    pub(super) async fn take(
+        &self,
+        method: Method,
+        namespace: NamespaceId,
+        deadline: Deadline,
+    ) -> Result<Option<Turn>, Fault> {
         let turns = match method {
             Method::Scan => &self.pages,
             Method::Remove => &self.removals,
             Method::FirstKeys | Method::TaggedKeys | Method::Count | Method::Survey => &self.lists,
             _ => return Ok(None),
         };
-        let turn = timeout_at(half(deadline).instant(), turns.clone().acquire_owned()).await;
-        turn.map(Result::ok).map_err(|_| Fault::Overloaded)
+        let turn = timeout_at(half(deadline).instant(), turns.take(namespace)).await;
+        turn.map_err(|_| Fault::Overloaded)
     }
 
     /// Answers a list by one look for all equal ones that wait for their turn; `look` begins it.
@@ -101,13 +142,14 @@ impl Turns {
     pub(super) async fn share<F>(
         self: &Arc<Self>,
         question: Question,
+        namespace: NamespaceId,
         deadline: Deadline,
         look: impl FnOnce(Option<Turn>) -> F + Send + 'static,
     ) -> Result<Vec<u8>, Fault>
     where
         F: Future<Output = Result<Vec<u8>, Fault>> + Send,
     {
-        let mut joined = self.join(question, look);
+        let mut joined = self.join(question, namespace, look);
         let reply = match timeout_at(half(deadline).instant(), &mut joined.reply).await {
             Ok(reply) => reply,
             Err(_) if joined.has_begun.load(SeqCst) => joined.reply.await,
@@ -116,7 +158,12 @@ impl Turns {
         reply.map(Vec::from)
     }
 
-    fn join<F>(self: &Arc<Self>, question: Question, look: impl FnOnce(Option<Turn>) -> F + Send + 'static) -> Look
+    fn join<F>(
+        self: &Arc<Self>,
+        question: Question,
+        namespace: NamespaceId,
+        look: impl FnOnce(Option<Turn>) -> F + Send + 'static,
+    ) -> Look
     where
         F: Future<Output = Result<Vec<u8>, Fault>> + Send,
     {
@@ -129,7 +176,7 @@ impl Turns {
         let has_begun = Arc::<AtomicBool>::default();
         let (entry, begun) = (Entry { turns: self.clone(), question: question.clone() }, has_begun.clone());
         let reply = async move {
-            let turn = entry.turns.lists.clone().acquire_owned().await.ok();
+            let turn = entry.turns.lists.take(namespace).await;
             // Nobody joins from here on.
             drop(entry);
             begun.store(true, SeqCst);
@@ -191,7 +238,7 @@ mod tests {
                 Ok(vec![number])
             };
             let question = (Method::Count, Bytes::from_static(what.as_bytes()));
-            self.turns.share(question, Deadline::after(Duration::from_millis(ms)), look).await
+            self.turns.share(question, NamespaceId(1), Deadline::after(Duration::from_millis(ms)), look).await
         }
 
         fn looks(&self) -> usize {
@@ -238,7 +285,7 @@ mod tests {
         assert_eq!((refused, after), (Err(Fault::Overloaded), Duration::from_millis(500)));
         assert_eq!(node.looks(), 2, "nobody looks for one that has gone");
         assert!(node.turns.waiting.lock().is_empty());
-        let removal = node.turns.take(Method::Remove, Deadline::after(Duration::ZERO)).await;
+        let removal = node.turns.take(Method::Remove, NamespaceId(1), Deadline::after(Duration::ZERO)).await;
         assert!(removal.is_ok_and(|turn| turn.is_some()), "removals have turns of their own");
     }
 
@@ -248,6 +295,23 @@ mod tests {
         let wait = Duration::from_millis(50);
         let first = tokio::time::timeout(wait, node.list("a", 1_000)).await;
         assert!(first.is_err());
-        assert_eq!(node.turns.lists.available_permits(), LISTS_MAX, "its turn is free again");
+        assert_eq!(node.turns.lists.shared.available_permits(), LISTS_MAX, "its turn is free again");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_queue_of_one_namespace_does_not_hold_up_another() {
+        let (turns, work) = (Turns::default(), Duration::from_millis(100));
+        for method in [Method::Remove, Method::Scan, Method::Survey] {
+            let start = Instant::now();
+            let waited = async |namespace| {
+                let turn = turns.take(method, NamespaceId(namespace), Deadline::after(100 * work)).await;
+                let waited = start.elapsed();
+                tokio::time::sleep(work).await;
+                turn.map(|_| waited)
+            };
+            let (busy, calm) = join!(futures_util::future::join_all([1; 20].map(&waited)), waited(2));
+            assert_eq!(busy[..2], [Ok(Duration::ZERO), Ok(Duration::ZERO)], "one namespace may use all turns");
+            assert_eq!(calm, Ok(work));
+        }
     }
 }

@@ -39,7 +39,7 @@ use crate::{
 
 #[derive(Debug, Default)]
 pub(crate) struct Behind {
-    /// Most items that this node holds, as primary or copy, and backends do not have.
+    /// Most items that this node holds, as primary or copy, and backends do not have, apart from a reserve for other namespaces.
     pub(crate) max: usize,
     pub(crate) refused: Refused,
     /// Relaxed: mere counts, by [`Backend`] as a number.

@@ -111,7 +111,9 @@ impl Serving<'_> {
     /// `Overloaded` when too many wait already; else this node's disk does not take the journal.
     pub(super) fn check_behind(&self, op: &PointOp<'_>) -> Result<(), Fault> {
         let (stores, backend) = (&self.node.stores, self.request.backend);
-        if self.engine.dirty_count() >= stores.behind.max && !self.engine.is_dirty(self.location(op)) {
+        if !self.engine.has_room_behind(self.request.namespace, stores.behind.max)
+            && !self.engine.is_dirty(self.location(op))
+        {
             return Err(Fault::Overloaded);
         }
         let journal = stores.journal.as_ref().ok_or(Fault::Malformed)?;

@@ -7,7 +7,7 @@ use ringhold_model::{
     wire::{Action, Fault, RemoveRequest},
 };
 
-use super::rig::{DEFAULT, New, Rig, unlimited};
+use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
 use crate::engine::{
     Item, Outcome, RecordLocation, Rows,
     records::{reason::Reason, stub::to_bytes},
@@ -157,6 +157,23 @@ fn what_a_backend_lacks_stays_in_memory_until_it_has_it() {
     let dropped = rig.engine.take_dropped(Rows::Journal, 10);
     let numbers: Vec<u64> = dropped.iter().map(|row| row.stamp.seq).collect();
     assert_eq!((numbers, rig.engine.dirty_count()), (vec![7, 0], 1));
+}
+
+#[test]
+fn the_write_behind_backlog_of_one_namespace_leaves_a_reserve_to_the_others() {
+    let mut rig = Rig::new(unlimited());
+    let accepted = [DEFAULT, OTHER].map(|namespace| {
+        rig.namespace = namespace;
+        let mut count = 0;
+        while rig.engine.has_room_behind(namespace, 300) {
+            rig.put(&format!("k{count}"), unwritten(1).as_bytes());
+            count += 1;
+        }
+        count
+    });
+    assert_eq!(accepted, [300, 3]);
+    let newcomer = ringhold_model::NamespaceId(9);
+    assert!(rig.engine.has_room_behind(newcomer, 300) && !rig.engine.has_room_behind(newcomer, 275), "it is bounded");
 }
 
 /// A removal that is answered while rows are left brings items back after a restart of all nodes.

@@ -40,6 +40,19 @@ impl Engine {
         self.shared.dirty.locations.lock().len()
     }
 
+    /// Whether a namespace may have one more such record. One namespace may use all of `max`. Beyond that, a reserve of a tenth of `max`
+    /// is left to namespaces that have less than a hundredth of it, so that they do not pay for the backlog of another.
+    pub(crate) fn has_room_behind(&self, namespace: NamespaceId, max: usize) -> bool {
+        let locations = self.shared.dirty.locations.lock();
+        let is_small = || {
+            let first = |backend| RecordLocation { namespace, backend, hash: 0 };
+            let of_backend =
+                |backend| locations.range(first(backend)..=RecordLocation { hash: u64::MAX, ..first(backend) });
+            Backend::ALL.iter().copied().flat_map(of_backend).nth(max.saturating_sub(1) / 100).is_none()
+        };
+        locations.len() < max || (locations.len() - max < max.div_ceil(10) && is_small())
+    }
+
     /// Whether there is such a record at a location.
     pub fn is_dirty(&self, location: RecordLocation) -> bool {
         self.shared.dirty.has(location)
