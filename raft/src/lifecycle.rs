@@ -292,6 +292,7 @@ impl Lifecycle {
             registered: matches!(standing, Standing::Registered { .. }) || has_log,
             raft: self.raft.clone(),
             raft_run: self.raft_run,
+            durability: self.log.as_ref().map(LogStore::durability).unwrap_or_default(),
         });
     }
 

@@ -60,7 +60,20 @@ impl Link {
         &self,
         request: &AppendEntriesRequest<TypeConfig>,
     ) -> Result<AppendEntriesResponse<u64>, Failure<RaftError<u64>>> {
-        self.call((Method::RaftAppend, RPCTypes::AppendEntries), request, CALL_MAX).await
+        let call = (Method::RaftAppend, RPCTypes::AppendEntries);
+        if !request.entries.is_empty() {
+            return self.call(call, request, self.write_timeout()).await;
+        }
+        // Only heartbeats measure the distance to a peer: the other calls include the time that its disk takes.
+        let sent_ms = now_ms();
+        let answer = self.call(call, request, CALL_MAX).await?;
+        self.shared.election.answered(NodeId(self.target), sent_ms);
+        Ok(answer)
+    }
+
+    /// The timeout of a call that the peer answers after an fsync, which may have to wait for a running one.
+    fn write_timeout(&self) -> Duration {
+        CALL_MAX + self.shared.sync_allowance() * 2
     }
 
     async fn call<Req: Serialize, Rep: DeserializeOwned, E>(
@@ -75,12 +88,7 @@ impl Link {
         let target = NodeId(self.target);
         let address = self.shared.book.rpc_address(target).unwrap_or_else(|| self.first_address.clone());
         let caller = self.shared.peers.to(&address, Channel::Control, Some(target));
-        let sent_ms = now_ms();
-        let answer = caller.call_typed::<Req, Result<Rep, E>>(method, request, Deadline::after(timeout)).await;
-        if answer.is_ok() {
-            self.shared.election.answered(target, sent_ms);
-        }
-        match answer {
+        match caller.call_typed::<Req, Result<Rep, E>>(method, request, Deadline::after(timeout)).await {
             Ok(Ok(reply)) => Ok(reply),
             Ok(Err(error)) => Err(RPCError::RemoteError(RemoteError::new(self.target, error))),
             Err(CallError::TimedOut) => Err(RPCError::Timeout(Timeout {

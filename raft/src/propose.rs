@@ -3,9 +3,10 @@
 //! A proposal may be sent more than once: its request id lets the rule book answer a repetition from memory. So every
 //! attempt that brings no answer is simply followed by another, until the deadline.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use openraft::error::ClientWriteError;
+use parking_lot::Mutex;
 use rand::{Rng as _, seq::IndexedRandom as _};
 use ringhold_model::{
     FeatureLevel, NodeId,
@@ -33,6 +34,28 @@ const LEVEL_PATIENCE: Duration = Duration::from_secs(2);
 const PAUSE_MS: std::ops::Range<u64> = 15..60;
 /// Proposals of this process's handles that are under way at the same time.
 const RUNNING_MAX: usize = 256;
+
+/// Proposals whose retries are recognised while they wait for their commit.
+const APPENDED_MAX: usize = 256;
+
+/// The latest proposals that this node appended, each with the leadership in which it did.
+///
+/// On slow disks a commit takes longer than one attempt. A retry then waits for the entry that is in the log, instead of appending one
+/// that would take as long again.
+#[derive(Default)]
+pub(crate) struct Appended(Mutex<VecDeque<(Lead, RequestId)>>);
+
+impl Appended {
+    fn insert(&self, lead: Lead, request: RequestId) {
+        let mut appended = self.0.lock();
+        appended.push_front((lead, request));
+        appended.truncate(APPENDED_MAX);
+    }
+
+    fn contains(&self, lead: Lead, request: RequestId) -> bool {
+        self.0.lock().contains(&(lead, request))
+    }
+}
 
 /// Index and outcome, or why there is none.
 pub(crate) type Answer = Result<(u64, Outcome), Fault>;
@@ -151,13 +174,34 @@ async fn attempt(shared: &Shared, proposal: &Proposal, deadline: Deadline, hops:
 }
 
 async fn write(shared: &Shared, raft: &Raft, proposal: &Proposal, deadline: Deadline) -> Option<Answer> {
+    let lead = Lead::now(shared).filter(|_| !proposal.request.is_anonymous());
+    if lead.is_some_and(|lead| shared.appended.contains(lead, proposal.request)) {
+        return applied(shared, proposal.request, deadline).await;
+    }
     if !all_can_read(shared, proposal.command.level(), deadline).await {
         return Some(Ok((shared.view.state().applied, Err(Rejection::NeedsUpgrade))));
     }
     match begin_removal(shared, proposal, deadline).await {
-        Ok(held) => append(shared, raft, proposal, held, deadline).await,
+        Ok(held) => {
+            lead.into_iter().for_each(|lead| shared.appended.insert(lead, proposal.request));
+            append(shared, raft, proposal, held, deadline).await
+        }
         Err(Hindrance::NotNow) => None,
         Err(Hindrance::Refused(rejection)) => Some(Ok((shared.view.state().applied, Err(rejection)))),
+    }
+}
+
+/// Waits for the outcome of a proposal that is in the log. `None`: the leader changed, so the entry may be lost, or the deadline passed.
+async fn applied(shared: &Shared, request: RequestId, deadline: Deadline) -> Option<Answer> {
+    let mut states = shared.view.watch_own();
+    let outcome = async {
+        let state = states.wait_for(|state| state.answer_to(request).is_some()).await.ok()?;
+        Some(Ok((state.applied, state.answer_to(request)?.clone())))
+    };
+    tokio::select! {
+        biased;
+        outcome = timeout_at(deadline.instant(), outcome) => outcome.ok()?,
+        () = shared.another_leader(shared.me().node) => None,
     }
 }
 

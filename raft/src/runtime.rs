@@ -1,15 +1,17 @@
 //! The runtime that openraft runs on: tokio's, with more patience for calls.
 //!
 //! openraft 0.9 cuts its own calls to peers by settings that are its clocks at the same time: an append after a heartbeat, a vote
-//! after the shortest election timeout. A peer 150 ms away would never answer in time. So here every call may take
-//! [`CALL_MAX`]; how long a node waits for a leader is decided in [`election`](crate::election).
+//! after the shortest election timeout. A peer 150 ms away would never answer in time. So here openraft waits longer than any
+//! call takes by the deadline that the [`network`](crate::network) gives it; how long a node waits for a leader is decided in [`election`](crate::election).
 
 use std::{future::Future, time::Duration};
 
 use openraft::{AsyncRuntime, TokioRuntime};
 
-/// What a peer has to answer a message of Raft: a round trip of 600 ms, and what it takes to make entries durable.
+/// The timeout of a Raft message: a round trip of 600 ms, and an fsync on a healthy disk.
 pub(crate) const CALL_MAX: Duration = Duration::from_secs(1);
+/// openraft's own timeout for a call. It is longer than a call to a peer with the slowest disk that is allowed for.
+const OUTER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// See the module.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -44,7 +46,7 @@ impl AsyncRuntime for Runtime {
     }
 
     fn timeout<R, F: Future<Output = R> + Send>(duration: Duration, future: F) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout(duration.max(CALL_MAX), future)
+        TokioRuntime::timeout(duration.max(OUTER_TIMEOUT), future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + Send>(deadline: Self::Instant, future: F) -> Self::Timeout<R, F> {

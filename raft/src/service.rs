@@ -50,7 +50,14 @@ impl Service for Control {
                 let request: AppendEntriesRequest<TypeConfig> = request;
                 shared.leasing.follows(request.vote.leader_id().term);
                 shared.hear(&raft, &request.vote);
-                raft.append_entries(request).await
+                let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
+                let durability = shared.me().durability.clone();
+                let response = raft.append_entries(request).await?;
+                if let (AppendEntriesResponse::Success, Some(last)) = (&response, last) {
+                    // openraft answers when the entries are queued, but the leader counts on them being on disk.
+                    durability.reaches(last.index).await.map_err(|_| Fatal::Stopped)?;
+                }
+                Ok(response)
             }),
             Method::RaftVote => self.raft(call.hello, &body, async move |raft: Raft, request: VoteRequest<u64>| {
                 let LeaderId { term, node_id } = *request.vote.leader_id();

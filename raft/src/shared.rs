@@ -26,7 +26,8 @@ use crate::{
     handle::ProposeError,
     leasing::Leasing,
     options::{Compaction, Formation, Founding, Timings},
-    store::ENTRY_BYTES_MAX,
+    propose::Appended,
+    store::{Durability, ENTRY_BYTES_MAX},
     types::Raft,
     view::View,
 };
@@ -35,6 +36,8 @@ use crate::{
 const ENTRY_OVERHEAD: usize = 128;
 /// A status older than this says that the control thread is stuck.
 const STATUS_AGE_MAX: Duration = Duration::from_secs(2);
+/// Timeouts grow with the time per fsync up to this. A slower disk counts as stalled.
+pub(crate) const SYNC_ALLOWANCE_MAX: Duration = Duration::from_secs(1);
 
 /// The settings that do not change while the node runs.
 #[derive(Clone)]
@@ -63,6 +66,8 @@ pub(crate) struct Me {
     pub(crate) raft: Option<Raft>,
     /// How often this process has started Raft.
     pub(crate) raft_run: u64,
+    /// Tells which entries of the log of `raft` are on disk.
+    pub(crate) durability: Durability,
 }
 
 /// How the node sees the cluster, as of `at`. Written by the status task alone.
@@ -102,6 +107,7 @@ pub(crate) struct Shared {
     pub(crate) consents: mpsc::Sender<ConsentCall>,
     pub(crate) election: Election,
     pub(crate) leasing: Leasing,
+    pub(crate) appended: Appended,
     me: ArcSwap<Me>,
     seen: ArcSwap<Seen>,
     data_plane_index: watch::Sender<u64>,
@@ -136,6 +142,7 @@ impl Shared {
             consents: parts.consents,
             election: Election::new(),
             leasing: parts.leasing,
+            appended: Appended::default(),
             me: ArcSwap::default(),
             seen: ArcSwap::default(),
             data_plane_index: watch::Sender::new(0),
@@ -155,6 +162,11 @@ impl Shared {
 
     pub(crate) fn raft(&self) -> Option<Raft> {
         self.me.load().raft.clone()
+    }
+
+    /// The time to allow for one fsync on any node. A node knows only its own disk, and assumes that the others are alike.
+    pub(crate) fn sync_allowance(&self) -> Duration {
+        self.me.load().durability.sync_time().min(SYNC_ALLOWANCE_MAX)
     }
 
     pub(crate) fn seen(&self) -> Arc<Seen> {

@@ -120,8 +120,7 @@ impl Simulated {
             birth: options.birth,
             boot: options.boot,
             registered: true,
-            raft: None,
-            raft_run: 0,
+            ..Me::default()
         });
         match &options.deciders {
             // The only one that proposals can be brought to.

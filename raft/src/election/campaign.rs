@@ -22,6 +22,11 @@ const REFUSED_PAUSE: Duration = Duration::from_millis(100);
 const DISTANCE_MAX_MS: u64 = 600;
 /// How much nearer to a majority than its leader a node has to be to take its place.
 const NEARER_TIMES: u32 = 3;
+/// A challenger measures its distance this many times, and each result counts. On a busy machine a single one may be short by chance.
+const PROBES: usize = 3;
+/// An election takes this many fsyncs in a row: the candidate's vote, the voters' votes, the winner's record of its win, and one that
+/// was running already.
+const ELECTION_SYNCS: u32 = 4;
 
 struct Campaign {
     shared: Arc<Shared>,
@@ -30,6 +35,8 @@ struct Campaign {
     not_before: Instant,
     /// There was no leader at all when this was last looked at.
     is_vacant: bool,
+    /// The newest term, and when this node first saw it.
+    term: (u64, Instant),
 }
 
 /// Stands for election whenever it is time, until cancelled.
@@ -40,6 +47,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         chance: rand::rng().random(),
         not_before: Instant::now(),
         is_vacant: false,
+        term: (0, Instant::now()),
         shared: Arc::clone(&shared),
     };
     loop {
@@ -50,6 +58,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         }
         let to_beat = to_beat.borrow_and_update().map(Duration::from_millis);
         let Some(seat) = shared.seat().filter(|seat| seat.votes() && !seat.leads) else { continue };
+        if campaign.term.0 != seat.term {
+            campaign.term = (seat.term, Instant::now());
+        }
         let attempt = async {
             match to_beat {
                 Some(leaders) => campaign.challenge(&seat, leaders).await,
@@ -79,12 +90,19 @@ impl Campaign {
         silence.is_none_or(|silence| silence >= self.patience(seat))
             && Instant::now() >= self.not_before
             && !self.has_voted()
+            && !self.is_election_running()
+    }
+
+    /// Whether the election of the newest term may still be waiting for disks.
+    fn is_election_running(&self) -> bool {
+        self.term.1.elapsed() < self.shared.sync_allowance() * ELECTION_SYNCS
     }
 
     /// Silence of a leader that makes this node a candidate.
     fn patience(&self, seat: &Seat) -> Duration {
         let timings = &self.shared.settings.timings;
-        let patience = timings.election_max + timings.heartbeat + self.turn(seat);
+        // A leader sends no heartbeats while it compacts its log, which takes an fsync.
+        let patience = timings.election_max + timings.heartbeat + self.shared.sync_allowance() * 2 + self.turn(seat);
         if self.shared.all_ask_before_votes() {
             // They answer when they miss the leader, too: so they are asked a way there and back earlier.
             patience - self.distance().min(timings.election_max * 2 / 3)
@@ -98,7 +116,9 @@ impl Campaign {
     fn turn(&self, seat: &Seat) -> Duration {
         let (leader, distance) = (self.shared.leader(), self.distance());
         let before = seat.others().into_iter().filter(|id| *id < seat.me && Some(*id) != leader).count() as u32;
-        self.shared.settings.timings.election_min.saturating_sub(distance).mul_f64(self.chance) + distance * before
+        // A candidate syncs its own vote before it asks for others, and they sync theirs.
+        let delay = distance + self.shared.sync_allowance() * 2;
+        self.shared.settings.timings.election_min.saturating_sub(delay).mul_f64(self.chance) + delay * before
     }
 
     /// How far a majority is, there and back, the former leader not counted on.
@@ -106,14 +126,19 @@ impl Campaign {
         Duration::from_millis(self.shared.distance_ms().unwrap_or(0).min(DISTANCE_MAX_MS))
     }
 
-    /// The leader asks for somebody who is nearer to a majority than it: `leaders` there and back.
+    /// The leader asks for a successor that commits much faster than it does. `leaders` is its round trip to a majority, or the time for
+    /// which its disk has stalled.
     async fn challenge(&mut self, seat: &Seat, leaders: Duration) {
         self.shared.election.to_beat.send_replace(None);
         tokio::time::sleep(up_to(REFUSED_PAUSE)).await;
-        let asked = Instant::now();
-        if self.shared.is_open() && self.is_welcome(seat).await && asked.elapsed() * NEARER_TIMES <= leaders {
-            self.elect(seat, "the leader is far away").await;
+        for _ in 0..PROBES {
+            let asked = Instant::now();
+            let is_welcome = self.shared.is_open() && self.is_welcome(seat).await;
+            if !is_welcome || (asked.elapsed() + self.shared.sync_allowance()) * NEARER_TIMES > leaders {
+                return;
+            }
         }
+        self.elect(seat, "the leader is far away, or its disk has stalled").await;
     }
 
     /// No leader is heard.
@@ -128,8 +153,9 @@ impl Campaign {
 
     async fn elect(&mut self, seat: &Seat, why: &str) {
         let Some(raft) = self.shared.raft() else { return };
-        // There may be a leader by now.
-        if !self.shared.is_open() || self.has_voted() {
+        // There may be a leader by now, or another election.
+        let is_same_term = self.shared.seat().is_some_and(|now| now.term == seat.term);
+        if !is_same_term || !self.shared.is_open() || self.has_voted() {
             return;
         }
         tracing::info!(term = seat.term + 1, "{why}; this node becomes a candidate");
@@ -146,7 +172,7 @@ impl Campaign {
     /// Whether this node voted for another a moment ago, whose first message as a leader may be on its way: to stand now would be in a
     /// later term, and end that leadership when it begins.
     fn has_voted(&self) -> bool {
-        let patience = self.shared.settings.timings.election_min + self.distance();
+        let patience = self.shared.settings.timings.election_min + self.distance() + self.shared.sync_allowance() * 2;
         self.shared.election.voted_for(patience).is_some()
     }
 

@@ -1,11 +1,12 @@
 //! Who leads: when a node becomes a candidate, and when a leader makes way.
 //!
 //! openraft 0.9 counts the votes; when to ask for them is decided here, because it knows no question before the vote, no leader
-//! that finds that nobody answers it, and no other leader than the one that was first. All of it goes when openraft 0.10 is used.
+//! that finds that nobody answers it, and no other leader than the one that was first. openraft 0.10 has a pre-vote and a quorum check, but it does not choose a near leader, and its
+//! messages differ, so a rolling upgrade to it is not possible.
 //!
 //! ```text
 //! messages of Raft ──→ Heard      is there a leader?          ──→ campaign   asks the others first; then openraft's election
-//! answers of peers ──→ Contacts   whom do I reach, how far?   ──→ tenure     a leader without a majority, or far from it, steps down
+//! answers of peers ──→ Contacts   whom do I reach, how far?   ──→ tenure     a leader without a majority, far from it, or with a stalled disk makes way
 //! ```
 //!
 //! None of this is needed for safety: terms and votes are openraft's, leases have their own rules ([`lease`](crate::lease)).
@@ -150,6 +151,8 @@ struct Seat {
     /// Two sets while both hold.
     voters: Vec<BTreeSet<NodeId>>,
     leads: bool,
+    /// The log has entries that are not applied yet.
+    is_committing: bool,
 }
 
 impl Seat {
@@ -160,6 +163,7 @@ impl Seat {
             term: metrics.current_term,
             voters: configs.iter().map(|set| set.iter().copied().map(NodeId).collect()).collect(),
             leads: metrics.state == ServerState::Leader,
+            is_committing: metrics.last_log_index > metrics.last_applied.map(|id| id.index),
         }
     }
 
@@ -185,6 +189,11 @@ fn was_led(term: u64, accepted: &Vote, heard: Option<(u64, NodeId)>) -> bool {
 impl Shared {
     fn seat(&self) -> Option<Seat> {
         self.raft().map(|raft| Seat::of(&raft.metrics().borrow()))
+    }
+
+    /// Whether this node is the only voter, so that nobody else can become the leader.
+    pub(crate) fn is_sole_voter(&self) -> bool {
+        self.seat().is_some_and(|seat| seat.votes() && seat.others().is_empty())
     }
 
     /// Who leads, as far as this node knows: by openraft, or by a newer leader's messages that openraft has not taken in yet, for

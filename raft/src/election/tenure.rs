@@ -1,4 +1,5 @@
-//! A leader looks whether it should lead on: a majority answers it, and no other voter is much nearer to one.
+//! A leader checks whether it should go on leading: a majority answers it, its disk works, and no other voter is much nearer to a
+//! majority. Slowness that all nodes share is no reason for a change.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,7 +11,11 @@ use ringhold_rpc::Deadline;
 use tokio::task::JoinSet;
 
 use super::Seat;
-use crate::{leasing::now_ms, runtime::CALL_MAX, shared::Shared};
+use crate::{
+    leasing::now_ms,
+    runtime::CALL_MAX,
+    shared::{SYNC_ALLOWANCE_MAX, Shared},
+};
 
 /// Between looks.
 const LOOK: Duration = Duration::from_millis(50);
@@ -21,7 +26,9 @@ const STOOD_STILL_MS: u64 = 500;
 const UNANSWERED_MAX_MS: u64 = 800;
 /// A leader that is farther from a majority than this, there and back, looks for a better one.
 const FAR_MS: u64 = 100;
-/// Between two such searches.
+/// It must have been that far for this long, so that a burst of load does not move the leadership.
+const FAR_FOR_MS: u64 = 500;
+/// The least time between two searches for a better leader.
 const SEARCH_EVERY_MS: u64 = 500;
 /// For so long a leader that stepped down says nothing, so that the others elect another. After that it leads on if they did not.
 const RESIGNED_MS: u64 = 2_000;
@@ -34,6 +41,23 @@ struct Tenure {
     looked_ms: u64,
     /// When a nearer leader was last looked for.
     searched_ms: u64,
+    /// While a majority is far: since when, and its shortest distance since then.
+    far: Option<(u64, u64)>,
+    /// When the last extra heartbeat was sent.
+    heartbeat_ms: u64,
+}
+
+impl Tenure {
+    /// Takes in the present distance to a majority. Returns the shortest one of a period in which it was always far.
+    fn lasting_distance(&mut self, now: u64, distance: Option<u64>) -> Option<u64> {
+        let (since, shortest) = self.far.take().unwrap_or((now, u64::MAX));
+        let shortest = shortest.min(distance.filter(|distance| *distance >= FAR_MS)?);
+        if now >= since + FAR_FOR_MS {
+            return Some(shortest);
+        }
+        self.far = Some((since, shortest));
+        None
+    }
 }
 
 /// Looks after this node's leaderships, until cancelled.
@@ -53,7 +77,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             continue;
         };
         let known = tenure.take().filter(|tenure| tenure.term == seat.term);
-        let begun = Tenure { term: seat.term, since_ms: now, looked_ms: now, searched_ms: 0 };
+        let begun =
+            Tenure { term: seat.term, since_ms: now, looked_ms: now, searched_ms: 0, far: None, heartbeat_ms: 0 };
         let tenure = tenure.insert(known.unwrap_or(begun));
         if now > tenure.looked_ms + STOOD_STILL_MS || shared.election.comes_back(now) {
             tenure.since_ms = now;
@@ -67,18 +92,23 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             (contacts.reached_ms(seat.me, &seat.voters), contacts.distance_ms(seat.me, &seat.voters, None))
         };
         let unanswered_ms = now.saturating_sub(reached.unwrap_or(0).max(tenure.since_ms));
-        if unanswered_ms >= UNANSWERED_MAX_MS && !FailPoint::LeadUnanswered.is_set() {
+        let heartbeat_ms = shared.settings.timings.heartbeat.as_millis() as u64;
+        if seat.is_committing && unanswered_ms >= heartbeat_ms && now >= tenure.heartbeat_ms + heartbeat_ms {
+            tenure.heartbeat_ms = now;
+            shared.send_heartbeat(&mut words);
+        }
+        let stalled = Some(shared.me().durability.running_sync()).filter(|running| *running >= SYNC_ALLOWANCE_MAX);
+        let delay_ms = stalled.map(|stalled| stalled.as_millis() as u64).max(tenure.lasting_distance(now, distance));
+        // Followers sync the new leader's vote before they answer anything else.
+        let unanswered_max_ms = UNANSWERED_MAX_MS + shared.sync_allowance().as_millis() as u64;
+        if unanswered_ms >= unanswered_max_ms && !FailPoint::LeadUnanswered.is_set() {
             tracing::warn!(term = seat.term, unanswered_ms, "no majority answers this leader; it steps down");
             *shared.election.resigned.lock() = Some((seat.term, now + RESIGNED_MS));
             shared.make_way(&seat, None, &mut words);
-        } else if let Some(far) = distance.filter(|far| *far >= FAR_MS && now >= tenure.searched_ms + SEARCH_EVERY_MS) {
-            tracing::debug!(
-                term = seat.term,
-                far,
-                "a majority is far from this leader; a nearer one may take its place"
-            );
+        } else if delay_ms.is_some() && now >= tenure.searched_ms + SEARCH_EVERY_MS {
+            tracing::debug!(term = seat.term, delay_ms, "this leader commits slowly; a faster one may take its place");
             tenure.searched_ms = now;
-            shared.make_way(&seat, distance, &mut words);
+            shared.make_way(&seat, delay_ms, &mut words);
         }
     }
 }
@@ -96,6 +126,13 @@ impl super::Election {
 }
 
 impl Shared {
+    /// Sends a heartbeat to all voters. openraft sends none to a peer while entries for it wait for either disk.
+    fn send_heartbeat(&self, calls: &mut JoinSet<()>) {
+        let Some(raft) = self.raft() else { return };
+        // The network notes each answer; the result as a whole is not needed.
+        calls.spawn(async move { drop(tokio::time::timeout(CALL_MAX, raft.ensure_linearizable()).await) });
+    }
+
     /// Tells the other voters that somebody else should lead, so that they need not wait for silence.
     fn make_way(&self, seat: &Seat, unless_within_ms: Option<u64>, words: &mut JoinSet<()>) {
         if !self.all_ask_before_votes() {
@@ -109,6 +146,28 @@ impl Shared {
                 // Whom it does not reach finds out by the silence.
                 drop(caller.call_typed::<_, ()>(Method::StepDown, &request, Deadline::after(CALL_MAX)).await);
             });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_is_far_only_after_half_a_second_and_by_its_best_round_trip() {
+        let mut tenure = Tenure { term: 1, since_ms: 0, looked_ms: 0, searched_ms: 0, far: None, heartbeat_ms: 0 };
+        for (now, distance, expected) in [
+            (0, 400, None),
+            (400, 400, None),
+            (450, 20, None),
+            (500, 400, None),
+            (700, 150, None),
+            (1_000, 900, Some(150)),
+            (1_050, 900, None),
+            (1_550, 900, Some(900)),
+        ] {
+            assert_eq!(tenure.lasting_distance(now, Some(distance)), expected, "at {now} ms");
         }
     }
 }

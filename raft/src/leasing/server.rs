@@ -132,9 +132,12 @@ impl LeaseServer {
         let began_ms = now_ms();
         // This node is part of the majority.
         self.shared.leasing.follows(lead.term);
+        // A sole voter is a majority by itself. Its Raft would answer late, because it waits for the disk at every commit.
+        let is_alone = self.shared.is_sole_voter();
         self.rounds.spawn(async move {
-            let confirmed = tokio::time::timeout(patience, raft.ensure_linearizable()).await;
-            Round { lead, began_ms, waiting, is_confirmed: matches!(confirmed, Ok(Ok(_))) }
+            let is_confirmed =
+                is_alone || matches!(tokio::time::timeout(patience, raft.ensure_linearizable()).await, Ok(Ok(_)));
+            Round { lead, began_ms, waiting, is_confirmed }
         });
     }
 

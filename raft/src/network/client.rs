@@ -25,10 +25,7 @@ use tokio::{
 };
 
 use super::{Failure, Link};
-use crate::{
-    runtime::CALL_MAX,
-    types::{Entry, LogId, TypeConfig, Vote},
-};
+use crate::types::{Entry, LogId, TypeConfig, Vote};
 
 /// Pause of openraft's replication after a peer could not be reached.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(150);
@@ -219,7 +216,8 @@ impl<L: RaftLogReader<TypeConfig>> RaftNetwork<TypeConfig> for Client<L> {
         request: VoteRequest<u64>,
         _: RPCOption,
     ) -> Result<VoteResponse<u64>, Failure<RaftError<u64>>> {
-        let reply: VoteResponse<u64> = self.link.call((Method::RaftVote, RPCTypes::Vote), &request, CALL_MAX).await?;
+        let timeout = self.link.write_timeout();
+        let reply: VoteResponse<u64> = self.link.call((Method::RaftVote, RPCTypes::Vote), &request, timeout).await?;
         if let Some(end) = common_end(request.last_log_id, reply.last_log_id).filter(|_| reply.vote_granted) {
             self.link.shared.election.note_log(NodeId(self.link.target), request.vote.leader_id().term, end);
         }

@@ -9,10 +9,15 @@ use openraft::{
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
-use crate::types::{Entry, LogId, StorageError, TypeConfig, Vote};
+use crate::{
+    store::Durability,
+    types::{Entry, LogId, StorageError, TypeConfig, Vote},
+};
 
 /// What a sync takes at least; so often is it looked whether the disk still stalls.
 const SYNC: Duration = Duration::from_millis(2);
+
+const NEVER_FAILS: &str = "a simulated disk does not fail";
 
 /// What outlives the processes of one node. Clones are the same disk.
 #[derive(Clone, Debug, Default)]
@@ -26,6 +31,11 @@ struct State {
     synced: Records,
     unsynced: Vec<Change>,
     is_stalled: bool,
+    sync_time: Duration,
+    /// Of the running process.
+    durability: Durability,
+    /// Held during a sync: the disk does one at a time.
+    turn: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -46,6 +56,11 @@ enum Change {
 }
 
 impl Disk {
+    /// An empty disk on which every sync takes this long.
+    pub fn with_sync_time(sync_time: Duration) -> Self {
+        Self(Arc::new(Mutex::new(State { sync_time, ..State::default() })))
+    }
+
     /// No sync ends while it stalls.
     pub fn set_stalled(&self, is_stalled: bool) {
         self.0.lock().is_stalled = is_stalled;
@@ -61,6 +76,19 @@ impl Disk {
         let mut state = self.0.lock();
         state.unsynced.clear();
         state.written = state.synced.clone();
+        (state.durability, state.turn) = Default::default();
+    }
+
+    /// Tells which entries of the running process are durable.
+    pub(super) fn durability(&self) -> Durability {
+        self.0.lock().durability.clone()
+    }
+
+    /// Syncs appended entries in the background, as the sync thread of a real node does.
+    pub(super) async fn keep_syncing(self) {
+        while self.durability().needs_sync().await.is_ok() {
+            self.sync().await;
+        }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -75,15 +103,20 @@ impl Disk {
 
     /// Ends when everything written before is durable.
     async fn sync(&self) {
-        let count = self.0.lock().unsynced.len();
-        sleep(SYNC).await;
+        let durability = self.durability();
+        let turn = Arc::clone(&self.0.lock().turn);
+        let _turn = turn.lock().await;
+        let (count, appends) = (self.0.lock().unsynced.len(), durability.unsynced());
+        durability.begin_sync();
+        let sync_time = self.0.lock().sync_time;
+        sleep(sync_time.max(SYNC)).await;
         while self.is_stalled() {
             sleep(SYNC).await;
         }
         let mut state = self.0.lock();
         let State { synced, unsynced, .. } = &mut *state;
-        // Another sync may have been faster.
-        unsynced.drain(..count.min(unsynced.len())).for_each(|change| synced.take(&change));
+        unsynced.drain(..count).for_each(|change| synced.take(&change));
+        durability.end_sync(appends);
     }
 }
 
@@ -109,11 +142,13 @@ impl RaftLogReader<TypeConfig> for Disk {
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, StorageError> {
+        let end = range.end_bound().cloned();
+        self.durability().covers(end).await.expect(NEVER_FAILS);
         Ok(self.0.lock().written.entries.range(range).map(|(_, entry)| entry.clone()).collect())
     }
 }
 
-/// openraft waits for each of these before the next.
+/// Waits for durability at the same steps as the real store.
 impl RaftLogStorage<TypeConfig> for Disk {
     type LogReader = Self;
 
@@ -139,6 +174,9 @@ impl RaftLogStorage<TypeConfig> for Disk {
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
+        if let Some(committed) = committed {
+            self.durability().reaches(committed.index).await.expect(NEVER_FAILS);
+        }
         self.write(Change::Committed(committed));
         Ok(())
     }
@@ -152,8 +190,11 @@ impl RaftLogStorage<TypeConfig> for Disk {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        self.write(Change::Append(entries.into_iter().collect()));
-        self.sync().await;
+        let entries: Vec<Entry> = entries.into_iter().collect();
+        if let Some(first) = entries.first() {
+            self.durability().begin_append(first.log_id.index).await.expect(NEVER_FAILS);
+            self.write(Change::Append(entries));
+        }
         callback.log_io_completed(Ok(()));
         Ok(())
     }

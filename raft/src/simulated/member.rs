@@ -51,6 +51,7 @@ pub struct Member {
 pub(super) async fn run(shared: Arc<Shared>, member: Member, leases: leasing::Inbox) {
     let raft = begin(&shared, &member).await.expect("a log in memory is whole, and there is room for an empty folder");
     let mut tasks = JoinSet::new();
+    tasks.spawn(member.disk.clone().keep_syncing());
     tasks.spawn(status::watch(Arc::clone(&shared)));
     tasks.spawn(announce::keep_announcing(Arc::clone(&shared)));
     tasks.spawn(borrow::run(Arc::clone(&shared)));
@@ -95,7 +96,7 @@ async fn begin(shared: &Arc<Shared>, member: &Member) -> Result<Raft, RunError> 
     let raft = Raft::new(node, Arc::new(config), network, member.disk.clone(), machine)
         .await
         .map_err(|error| RunError::Raft(error.to_string()))?;
-    shared.set_me(Me { raft: Some(raft.clone()), raft_run: 1, ..Me::clone(&me) });
+    shared.set_me(Me { raft: Some(raft.clone()), raft_run: 1, durability: member.disk.durability(), ..Me::clone(&me) });
     Ok(raft)
 }
 

@@ -1,17 +1,23 @@
 //! openraft's log storage over any [`LogDisk`].
 
-use std::{fmt::Debug, ops::RangeBounds, sync::Arc};
+use std::{
+    fmt::Debug,
+    ops::{
+        Bound::{Excluded, Included, Unbounded},
+        RangeBounds,
+    },
+    sync::Arc,
+};
 
 use openraft::{
     AnyError, EntryPayload, LogState, OptionalSend, RaftLogReader, StorageIOError,
     storage::{LogFlushed, RaftLogStorage},
 };
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::sync::oneshot;
 
 use super::{
-    ENTRY_BYTES_MAX, LogDisk, MEMBERSHIP_BYTES_MAX, Meta, OnFatal, Record, StoreError,
-    sync::{SyncThread, Waiter},
+    Durability, ENTRY_BYTES_MAX, LogDisk, MEMBERSHIP_BYTES_MAX, Meta, OnFatal, Record, StoreError,
+    sync::{SyncThread, Write},
 };
 use crate::sealed;
 use crate::types::{Entry, LogId, StorageError, TypeConfig, Vote};
@@ -28,19 +34,26 @@ const CHECK_ENTRIES: usize = 256;
 pub(crate) struct LogStore {
     disk: Arc<dyn LogDisk>,
     sync: Arc<SyncThread>,
+    durability: Durability,
 }
 
 impl LogStore {
     /// Checks the whole log (records whole, indexes without a hole) and starts the sync thread.
     pub(crate) fn open(disk: Arc<dyn LogDisk>, on_fatal: OnFatal) -> Result<Self, StoreError> {
         check(&*disk)?;
-        let sync = Arc::new(SyncThread::start(Arc::clone(&disk), on_fatal)?);
-        Ok(Self { disk, sync })
+        let durability = Durability::default();
+        let sync = Arc::new(SyncThread::start(Arc::clone(&disk), durability.clone(), on_fatal)?);
+        Ok(Self { disk, sync, durability })
+    }
+
+    /// Tells which entries are durable.
+    pub(crate) fn durability(&self) -> Durability {
+        self.durability.clone()
     }
 
     /// True when there was never an entry; a vote may have been given.
     pub(crate) fn is_empty(&self) -> Result<bool, StoreError> {
-        Ok(self.disk.last()?.is_none() && self.disk.meta(Meta::Purged)?.is_none())
+        Ok(self.durability.unsynced() == 0 && self.disk.last()?.is_none() && self.disk.meta(Meta::Purged)?.is_none())
     }
 
     /// Index of the last purged entry.
@@ -58,38 +71,33 @@ impl LogStore {
         self.value(Meta::Vote)
     }
 
-    /// Makes an empty log go on behind `last`, durably. Blocking.
+    /// Makes an empty log go on behind `last`, durably. Blocking; only for a store that no Raft uses.
     pub(crate) fn begin_behind(&self, last: LogId, vote: Vote) -> Result<(), StoreError> {
-        self.put(Meta::Vote, &vote)?;
-        self.put(Meta::Purged, &last)?;
-        self.note(self.disk.sync())
+        self.disk.put_meta(Meta::Vote, seal_value(Meta::Vote, &vote)?)?;
+        self.disk.put_meta(Meta::Purged, seal_value(Meta::Purged, &last)?)?;
+        self.disk.sync()
     }
 
     fn value<T: DeserializeOwned>(&self, meta: Meta) -> Result<Option<T>, StoreError> {
         read_value(&*self.disk, meta)
     }
 
-    fn put<T: Serialize>(&self, meta: Meta, value: &T) -> Result<(), StoreError> {
-        self.sync.check()?;
-        self.note(self.disk.put_meta(meta, sealed::seal(meta_place(meta), value)?))
+    async fn put<T: Serialize>(&self, meta: Meta, value: T) -> Result<(), StoreError> {
+        self.sync.write(Write::Meta(meta, seal_value(meta, &value)?)).await
     }
 
-    /// A write that failed may be half done: poison.
-    fn note<T>(&self, result: Result<T, StoreError>) -> Result<T, StoreError> {
-        result.inspect_err(|error| self.sync.poison(error))
+    async fn queue(&self, entries: Vec<Entry>) -> Result<(), StoreError> {
+        let records = entries.iter().map(record).collect::<Result<Vec<_>, _>>()?;
+        let Some(first) = records.first() else { return Ok(()) };
+        self.durability.begin_append(first.index).await?;
+        self.sync.queue(Write::Append(records)).map(drop)
     }
 
-    /// Waits until everything written is durable.
-    async fn synced(&self) -> Result<(), StoreError> {
-        let (done, waiting) = oneshot::channel();
-        self.sync.submit(Waiter::Call(done));
-        waiting.await.unwrap_or_else(|_| Err(StoreError::Poisoned("the sync thread ended".to_owned())))
-    }
-
-    fn write(&self, entries: impl Iterator<Item = Entry>) -> Result<(), StoreError> {
-        self.sync.check()?;
-        let records = entries.map(|entry| record(&entry)).collect::<Result<Vec<_>, _>>()?;
-        self.note(self.disk.append(records))
+    async fn note_committed(&self, committed: Option<LogId>) -> Result<(), StoreError> {
+        if let Some(committed) = committed {
+            self.durability.reaches(committed.index).await?;
+        }
+        self.sync.queue(Write::Meta(Meta::Committed, seal_value(Meta::Committed, &committed)?)).map(drop)
     }
 
     fn entries(&self, from: u64, to: u64, entries_max: usize, bytes_max: usize) -> Result<Vec<Entry>, StoreError> {
@@ -103,17 +111,10 @@ impl LogStore {
         Ok(LogState { last_purged_log_id: purged, last_log_id: last.max(purged) })
     }
 
-    async fn drop_since(&self, since: u64) -> Result<(), StoreError> {
-        self.sync.check()?;
-        self.note(self.disk.truncate(since))?;
-        self.synced().await
-    }
-
     /// `purged` is durable before the first entry goes, so that a crash between them leaves no unexplained gap.
     async fn drop_up_to(&self, id: LogId) -> Result<(), StoreError> {
-        self.put(Meta::Purged, &id)?;
-        self.synced().await?;
-        self.note(self.disk.purge(id.index))
+        self.put(Meta::Purged, id).await?;
+        self.sync.write(Write::Purge(id.index)).await
     }
 }
 
@@ -129,12 +130,12 @@ fn failed_vote(error: &StoreError) -> StorageError {
     StorageIOError::write_vote(AnyError::new(error)).into()
 }
 
+/// Returns entries only once they are durable, so that a leader sends no others.
 impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, StorageError> {
-        use std::ops::Bound::{Excluded, Included, Unbounded};
         let from = match range.start_bound() {
             Included(at) => *at,
             Excluded(at) => at + 1,
@@ -145,10 +146,12 @@ impl RaftLogReader<TypeConfig> for LogStore {
             Excluded(at) => *at,
             Unbounded => u64::MAX,
         };
+        self.durability.covers(Excluded(to)).await.map_err(|error| failed_read(&error))?;
         self.entries(from, to, usize::MAX, usize::MAX).map_err(|error| failed_read(&error))
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
+        self.durability.covers(Excluded(end)).await.map_err(|error| failed_read(&error))?;
         self.entries(start, end, READ_ENTRIES_MAX, READ_BYTES_MAX).map_err(|error| failed_read(&error))
     }
 }
@@ -157,6 +160,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     type LogReader = Self;
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig>, StorageError> {
+        self.sync.write(Write::Barrier).await.map_err(|error| failed_read(&error))?;
         self.state().map_err(|error| failed_read(&error))
     }
 
@@ -165,36 +169,38 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        self.put(Meta::Vote, vote).map_err(|error| failed_vote(&error))?;
-        self.synced().await.map_err(|error| failed_vote(&error))
+        self.put(Meta::Vote, *vote).await.map_err(|error| failed_vote(&error))
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, StorageError> {
         self.value(Meta::Vote).map_err(|error| StorageIOError::read_vote(AnyError::new(&error)).into())
     }
 
-    /// Not synced: openraft waits for it before every apply, and a lost one only means that entries are applied later.
+    /// openraft calls this before every apply, so waiting for the entries here keeps it from applying any that could still be lost.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), StorageError> {
-        self.put(Meta::Committed, &committed).map_err(|error| failed_write(&error))
+        self.note_committed(committed).await.map_err(|error| failed_write(&error))
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, StorageError> {
+        self.sync.write(Write::Barrier).await.map_err(|error| failed_read(&error))?;
         let value = self.value::<Option<LogId>>(Meta::Committed).map_err(|error| failed_read(&error))?;
         Ok(value.flatten())
     }
 
+    /// Reports the entries as flushed once they are queued. [`Durability`] explains why that is sound.
     async fn append<I>(&mut self, entries: I, callback: LogFlushed<TypeConfig>) -> Result<(), StorageError>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        self.write(entries.into_iter()).map_err(|error| failed_write(&error))?;
-        self.sync.submit(Waiter::Append(callback));
+        let entries = entries.into_iter().collect();
+        self.queue(entries).await.map_err(|error| failed_write(&error))?;
+        callback.log_io_completed(Ok(()));
         Ok(())
     }
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        self.drop_since(log_id.index).await.map_err(|error| failed_write(&error))
+        self.sync.write(Write::Truncate(log_id.index)).await.map_err(|error| failed_write(&error))
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
@@ -224,6 +230,10 @@ fn entry(record: &Record) -> Result<Entry, StoreError> {
 /// Places of the values, apart from all log indexes in use.
 fn meta_place(meta: Meta) -> u64 {
     u64::MAX - meta as u64
+}
+
+fn seal_value<T: Serialize>(meta: Meta, value: &T) -> Result<Vec<u8>, StoreError> {
+    Ok(sealed::seal(meta_place(meta), value)?)
 }
 
 fn read_value<T: DeserializeOwned>(disk: &dyn LogDisk, meta: Meta) -> Result<Option<T>, StoreError> {

@@ -3,15 +3,16 @@
 //! [`LogDisk`] is the small blocking trait that an engine implements; [`LogStore`] is the one openraft adaptor over it.
 //!
 //! ```text
-//! openraft → LogStore ── write ──→ LogDisk (sled | redb)      written and readable, not yet durable
-//!               └─── waiter ──→ SyncThread ── LogDisk::sync ──→ acknowledged
+//! openraft → LogStore ── queue ──→ SyncThread ── write, sync ──→ LogDisk (sled | redb)
+//!                                      └──→ Durability ──→ the entry may be sent, acknowledged and applied
 //! ```
 //!
-//! Invariants: nothing is acknowledged before [`LogDisk::sync`] returned after it was written; a failed sync poisons the
+//! Invariants: nothing leaves the node before [`LogDisk::sync`] returned after it was written; a failed sync poisons the
 //! store for good, because after one the kernel may have dropped the dirty pages; a log with a hole or a damaged record
 //! is refused at start and never repaired or wiped by the program.
 
 mod disk;
+mod durability;
 mod error;
 mod log;
 mod redb;
@@ -23,6 +24,7 @@ mod tests;
 use std::{path::Path, sync::Arc};
 
 pub use disk::{ENTRY_BYTES_MAX, LogDisk, MEMBERSHIP_BYTES_MAX, Meta, Record};
+pub(crate) use durability::Durability;
 pub use error::StoreError;
 pub(crate) use log::{LogStore, READ_ENTRIES_MAX};
 pub use redb::RedbDisk;

@@ -1,95 +1,91 @@
-//! The thread that makes writes durable.
+//! The thread that writes to the log's disk and syncs it, so that the control thread never waits for the disk.
 
 use std::{
-    io,
     sync::{
-        Arc, OnceLock,
+        Arc,
         mpsc::{Receiver, SyncSender, sync_channel},
     },
     thread::{self, JoinHandle},
-    time::{Duration, Instant},
+    time::Duration,
 };
 
-use openraft::storage::LogFlushed;
 use tokio::sync::oneshot;
 
-use super::{LogDisk, StoreError};
-use crate::types::TypeConfig;
+use super::{Durability, LogDisk, Meta, Record, StoreError, durability::UNSYNCED_MAX};
 
 /// Called once, on the sync thread, when the store failed for good: the process must end, since openraft may have
 /// promised what the disk does not hold. The error was logged already.
 pub(crate) type OnFatal = Arc<dyn Fn(&StoreError) + Send + Sync>;
 
-/// openraft waits for each append before the next, so only a handful of waiters exist at a time; when the queue is full
-/// the Raft thread waits for the disk.
-const WAITERS_MAX: usize = 1024;
+/// Room for every unsynced append and the commit markers between them. When the queue is full, the control thread waits for the disk.
+const JOBS_MAX: usize = 4 * UNSYNCED_MAX;
 
-/// While a node waits for its disk, it neither sends heartbeats nor takes any; after some of these the others elect another leader.
+/// A sync that takes this long is logged.
 const SLOW: Duration = Duration::from_millis(300);
 
-/// Who waits for durability.
-pub(super) enum Waiter {
-    /// openraft, for appended entries.
-    Append(LogFlushed<TypeConfig>),
-    /// A call of the adaptor.
-    Call(oneshot::Sender<Result<(), StoreError>>),
+/// One change of the disk.
+pub(super) enum Write {
+    Append(Vec<Record>),
+    Truncate(u64),
+    Purge(u64),
+    Meta(Meta, Vec<u8>),
+    /// Changes nothing; it completes after all writes before it.
+    Barrier,
 }
 
-impl Waiter {
-    fn complete(self, poison: Option<&str>) {
+impl Write {
+    /// A purge that is lost is finished at the next start, and a lost commit marker only means that entries are applied later.
+    const fn needs_sync(&self) -> bool {
+        !matches!(self, Self::Purge(_) | Self::Meta(Meta::Committed, _) | Self::Barrier)
+    }
+
+    fn apply(self, disk: &dyn LogDisk) -> Result<(), StoreError> {
         match self {
-            Self::Append(flushed) => {
-                flushed.log_io_completed(poison.map_or(Ok(()), |why| Err(io::Error::other(why.to_owned()))));
-            }
-            // The caller may have given up waiting.
-            Self::Call(done) => drop(done.send(match poison {
-                None => Ok(()),
-                Some(why) => Err(StoreError::Poisoned(why.to_owned())),
-            })),
+            Self::Append(records) => disk.append(records),
+            Self::Truncate(since) => disk.truncate(since),
+            Self::Purge(upto) => disk.purge(upto),
+            Self::Meta(meta, bytes) => disk.put_meta(meta, bytes),
+            Self::Barrier => Ok(()),
         }
     }
 }
 
-/// Group commit: collects all waiters, syncs once, answers all. Ends (and is joined) when dropped.
+/// A write, and the channel that is closed when it has been done or has failed.
+type Job = (Write, oneshot::Sender<()>);
+
+/// Group commit: takes all queued writes, applies them in order and syncs once. Ends (and is joined) when dropped.
 pub(super) struct SyncThread {
-    queue: Option<SyncSender<Waiter>>,
-    poison: Arc<OnceLock<String>>,
+    queue: Option<SyncSender<Job>>,
+    durability: Durability,
     thread: Option<JoinHandle<()>>,
 }
 
 impl SyncThread {
-    pub(super) fn start(disk: Arc<dyn LogDisk>, on_fatal: OnFatal) -> Result<Self, StoreError> {
-        let (queue, waiters) = sync_channel(WAITERS_MAX);
-        let poison = Arc::new(OnceLock::new());
-        let shared = Arc::clone(&poison);
+    pub(super) fn start(disk: Arc<dyn LogDisk>, durability: Durability, on_fatal: OnFatal) -> Result<Self, StoreError> {
+        let (queue, jobs) = sync_channel(JOBS_MAX);
+        let shared = durability.clone();
         let thread = thread::Builder::new()
             .name("raft-sync".to_owned())
-            .spawn(move || run(&*disk, &waiters, &shared, &*on_fatal))
+            .spawn(move || run(&*disk, &jobs, &shared, &*on_fatal))
             .map_err(StoreError::io("thread raft-sync"))?;
-        Ok(Self { queue: Some(queue), poison, thread: Some(thread) })
+        Ok(Self { queue: Some(queue), durability, thread: Some(thread) })
     }
 
-    /// Completes `waiter` once everything written so far is durable, or with an error.
-    pub(super) fn submit(&self, waiter: Waiter) {
-        match &self.queue {
-            Some(queue) => {
-                if let Err(refused) = queue.send(waiter) {
-                    refused.0.complete(Some("the sync thread ended"));
-                }
-            }
-            None => waiter.complete(Some("the store is closing")),
-        }
+    /// Queues a write. The returned receiver completes when it is done; dropping the receiver does not cancel the write.
+    pub(super) fn queue(&self, write: Write) -> Result<oneshot::Receiver<()>, StoreError> {
+        self.durability.check()?;
+        let (done, waiting) = oneshot::channel();
+        let is_queued = self.queue.as_ref().is_some_and(|queue| queue.send((write, done)).is_ok());
+        if is_queued { Ok(waiting) } else { Err(self.ended()) }
     }
 
-    /// An error once the store failed.
-    pub(super) fn check(&self) -> Result<(), StoreError> {
-        self.poison.get().map_or(Ok(()), |why| Err(StoreError::Poisoned(why.clone())))
+    /// Queues a write and waits until it is done, and durable if it has to be.
+    pub(super) async fn write(&self, write: Write) -> Result<(), StoreError> {
+        self.queue(write)?.await.map_err(|_| self.ended())
     }
 
-    /// Notes a failed write: nothing more is acknowledged.
-    pub(super) fn poison(&self, error: &StoreError) {
-        // The first failure is the one that counts.
-        drop(self.poison.set(error.to_string()));
+    fn ended(&self) -> StoreError {
+        self.durability.check().err().unwrap_or_else(|| StoreError::Poisoned("the sync thread ended".to_owned()))
     }
 }
 
@@ -103,30 +99,33 @@ impl Drop for SyncThread {
     }
 }
 
-fn run(disk: &dyn LogDisk, waiters: &Receiver<Waiter>, poison: &OnceLock<String>, on_fatal: &dyn Fn(&StoreError)) {
-    let mut told = false;
-    while let Ok(first) = waiters.recv() {
-        let group: Vec<_> = std::iter::once(first).chain(waiters.try_iter()).collect();
-        let begun = Instant::now();
-        if poison.get().is_none()
-            && let Err(error) = disk.sync()
-        {
-            drop(poison.set(error.to_string()));
+/// Ends at the first failure: a failed write may be half done, and after a failed sync the kernel may have dropped the dirty pages.
+fn run(disk: &dyn LogDisk, jobs: &Receiver<Job>, durability: &Durability, on_fatal: &dyn Fn(&StoreError)) {
+    while let Ok(first) = jobs.recv() {
+        let (writes, waiting): (Vec<_>, Vec<_>) = std::iter::once(first).chain(jobs.try_iter()).unzip();
+        if let Err(error) = commit(disk, writes, durability) {
+            tracing::error!(%error, "the raft log cannot be made durable; the process must end");
+            on_fatal(&StoreError::Poisoned(error.to_string()));
+            durability.fail(&error);
+            return;
         }
-        let duration_ms = begun.elapsed().as_millis();
-        if duration_ms >= SLOW.as_millis() {
-            tracing::warn!(
-                duration_ms,
-                "the disk took long to make the raft log durable; the cluster may lose its leader by that"
-            );
-        }
-        if let (Some(why), false) = (poison.get(), told) {
-            told = true;
-            tracing::error!(error = %why, "the raft log cannot be made durable; the process must end");
-            on_fatal(&StoreError::Poisoned(why.clone()));
-        }
-        for waiter in group {
-            waiter.complete(poison.get().map(String::as_str));
-        }
+        // Most callers do not wait.
+        waiting.into_iter().for_each(|done| done.send(()).unwrap_or_default());
     }
+}
+
+fn commit(disk: &dyn LogDisk, writes: Vec<Write>, durability: &Durability) -> Result<(), StoreError> {
+    if !writes.iter().any(Write::needs_sync) {
+        return writes.into_iter().try_for_each(|write| write.apply(disk));
+    }
+    let appends = writes.iter().filter(|write| matches!(write, Write::Append(_))).count();
+    durability.begin_sync();
+    writes.into_iter().try_for_each(|write| write.apply(disk))?;
+    disk.sync()?;
+    let duration = durability.end_sync(appends);
+    if duration >= SLOW {
+        let duration_ms = duration.as_millis();
+        tracing::warn!(duration_ms, "the disk took long to make the raft log durable; changes of the cluster are slow");
+    }
+    Ok(())
 }

@@ -104,7 +104,8 @@ impl ClusterState {
         }
     }
 
-    fn answer_to(&self, request: RequestId) -> Option<&Outcome> {
+    /// The outcome of the proposal with this id, if it has been applied and is still remembered.
+    pub fn answer_to(&self, request: RequestId) -> Option<&Outcome> {
         if request.is_anonymous() {
             return None;
         }

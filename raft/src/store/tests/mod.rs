@@ -3,6 +3,7 @@
 mod conformance;
 mod crash;
 mod damage;
+mod deferred;
 mod trace;
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
@@ -36,10 +37,11 @@ fn entry(index: u64, bytes: usize) -> Entry {
     Entry { log_id: log_id(index), payload: EntryPayload::Normal(Proposal { request, command }) }
 }
 
-/// Appends and waits for the acknowledgement.
+/// Appends and waits until the entries may be acknowledged.
 async fn append(store: &mut LogStore, entries: impl IntoIterator<Item = Entry> + Send) -> Result<(), String> {
     let entries: Vec<_> = entries.into_iter().collect();
-    store.blocking_append(entries).await.map_err(|error| error.to_string())
+    store.blocking_append(entries).await.map_err(|error| error.to_string())?;
+    store.durability().reaches(u64::MAX).await.map_err(|error| error.to_string())
 }
 
 fn block_on<T>(future: impl Future<Output = T>) -> T {

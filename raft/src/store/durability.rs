@@ -1,0 +1,125 @@
+//! Tracks which log entries are on disk, and how long the disk takes.
+//!
+//! openraft 0.9 handles nothing else while it waits for an append: no heartbeat, no lease round and no further proposal. On a slow disk
+//! that unseats healthy leaders, and every proposal pays for an fsync of its own. So a store reports an append to openraft as soon as it
+//! is queued, and each step that relies on the entry being durable waits here instead:
+//!
+//! | step | waits in | because |
+//! | --- | --- | --- |
+//! | a leader sends an entry | the store's log reader | a restarted leader keeps its term, and would reuse the id of an entry that it lost |
+//! | a follower acknowledges an entry | the control service | the leader counts the acknowledgement towards a majority |
+//! | a node applies an entry | the store's `save_committed` | a sole voter commits without anybody's acknowledgement |
+//!
+//! A leader counts its own copy towards a majority at once. That is sound, because the rest of that majority only gets entries that the
+//! leader has synced. Votes and truncations are synced, with everything before them, before openraft goes on.
+
+use std::{
+    collections::VecDeque,
+    ops::Bound,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use tokio::sync::watch;
+
+use super::StoreError;
+
+/// Appends that may wait for the disk. Beyond that, openraft waits too.
+pub(super) const UNSYNCED_MAX: usize = 256;
+/// The disk's speed is that of the fastest of this many recent syncs, so that a single stall does not count.
+const SAMPLES: usize = 3;
+
+/// The progress of one log towards its disk. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Durability(Arc<watch::Sender<Progress>>);
+
+#[derive(Debug, Default)]
+struct Progress {
+    /// The first index of each append that is not durable yet, oldest first.
+    unsynced: VecDeque<u64>,
+    /// When the running sync began.
+    syncing_since: Option<Instant>,
+    /// Durations of the latest syncs.
+    recent: VecDeque<Duration>,
+    /// Why the store failed. Nothing becomes durable after that.
+    failure: Option<String>,
+}
+
+impl Durability {
+    /// Registers an append that starts at index `first`, once there is room for it. The caller queues it without awaiting anything else.
+    pub(crate) async fn begin_append(&self, first: u64) -> Result<(), StoreError> {
+        self.wait_for(|progress| progress.unsynced.len() < UNSYNCED_MAX).await?;
+        self.0.send_modify(|progress| progress.unsynced.push_back(first));
+        Ok(())
+    }
+
+    /// Waits until every entry of the log up to and including `index` is durable.
+    pub(crate) async fn reaches(&self, index: u64) -> Result<(), StoreError> {
+        self.wait_for(|progress| progress.unsynced.front().is_none_or(|first| *first > index)).await
+    }
+
+    /// Waits until every entry of the log up to the end of a range is durable.
+    pub(crate) async fn covers(&self, end: Bound<u64>) -> Result<(), StoreError> {
+        match end {
+            Bound::Included(last) => self.reaches(last).await,
+            Bound::Excluded(end) => self.reaches(end.saturating_sub(1)).await,
+            Bound::Unbounded => self.reaches(u64::MAX).await,
+        }
+    }
+
+    /// The number of appends that are not durable yet.
+    pub(crate) fn unsynced(&self) -> usize {
+        self.0.borrow().unsynced.len()
+    }
+
+    /// Waits until there is an append to sync.
+    pub(crate) async fn needs_sync(&self) -> Result<(), StoreError> {
+        self.wait_for(|progress| !progress.unsynced.is_empty()).await
+    }
+
+    /// Notes that the disk begins to write and sync.
+    pub(crate) fn begin_sync(&self) {
+        self.0.send_modify(|progress| progress.syncing_since = Some(Instant::now()));
+    }
+
+    /// Notes that the sync made the oldest `appends` durable, and returns how long it took.
+    pub(crate) fn end_sync(&self, appends: usize) -> Duration {
+        let duration = self.running_sync();
+        self.0.send_modify(|progress| {
+            progress.unsynced.drain(..appends);
+            progress.syncing_since = None;
+            progress.recent.push_front(duration);
+            progress.recent.truncate(SAMPLES);
+        });
+        duration
+    }
+
+    /// The age of the running sync; zero if there is none.
+    pub(crate) fn running_sync(&self) -> Duration {
+        self.0.borrow().syncing_since.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+
+    /// The time that a sync is expected to take now.
+    pub(crate) fn sync_time(&self) -> Duration {
+        let usual = self.0.borrow().recent.iter().min().copied().unwrap_or_default();
+        usual.max(self.running_sync())
+    }
+
+    /// Fails every present and future wait. The first failure is the one that is reported.
+    pub(super) fn fail(&self, error: &StoreError) {
+        self.0.send_modify(|progress| {
+            progress.failure.get_or_insert_with(|| error.to_string());
+        });
+    }
+
+    /// Returns an error once the store has failed.
+    pub(super) fn check(&self) -> Result<(), StoreError> {
+        self.0.borrow().failure.clone().map_or(Ok(()), |why| Err(StoreError::Poisoned(why)))
+    }
+
+    async fn wait_for(&self, is_reached: impl Fn(&Progress) -> bool) -> Result<(), StoreError> {
+        // The wait cannot fail: `self` holds the sender.
+        drop(self.0.subscribe().wait_for(|progress| progress.failure.is_some() || is_reached(progress)).await);
+        self.check()
+    }
+}
