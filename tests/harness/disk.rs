@@ -19,6 +19,8 @@ static int is_there(const char *variable) {
 }
 
 static void wait_while_stalled(void) {
+    const char *sync_ms = getenv("SYNC_MS");
+    if (sync_ms) usleep(atoi(sync_ms) * 1000);
     while (is_there("STALL_WHILE_EXISTS")) usleep(5000);
 }
 
@@ -58,6 +60,11 @@ impl Disk {
         let variables =
             [("LD_PRELOAD", &self.library), ("STALL_WHILE_EXISTS", &self.stalled), ("FULL_WHILE_EXISTS", &self.full)];
         variables.map(|(name, path)| (name.to_owned(), text(path))).into()
+    }
+
+    /// The environment of a process whose every fsync takes this many milliseconds more.
+    pub fn throttled_environment(&self, sync_ms: u64) -> Vec<(String, String)> {
+        [self.environment(), vec![("SYNC_MS".to_owned(), sync_ms.to_string())]].concat()
     }
 
     /// Nothing becomes durable from now on; or it does again.

@@ -21,6 +21,7 @@ pub(crate) mod behind;
 mod breaker;
 mod cleaner;
 pub mod database;
+mod deferred_ledger;
 pub mod driver;
 pub mod error;
 pub mod file;

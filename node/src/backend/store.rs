@@ -20,6 +20,7 @@ use tokio::sync::Notify;
 
 use super::{
     breaker::Breaker,
+    deferred_ledger::DeferredLedger,
     driver::{Driver, Put, Reply, ScanPage},
     error::Error,
     form::Forms,
@@ -40,6 +41,7 @@ pub(crate) struct Store {
     answer_max: Duration,
     state: Mutex<State>,
     figures: Figures,
+    ledger: DeferredLedger,
     /// See [`Store::removals`].
     removals: [Notify; Backend::ALL.len()],
     /// Rung when rows were removed.
@@ -88,8 +90,8 @@ pub(crate) struct StoreFigures {
 
 impl Store {
     pub(crate) fn new(backend: Backend, driver: Box<dyn Driver>, forms: Arc<Forms>, answer_max: Duration) -> Self {
-        let (state, figures, removals) = (Mutex::default(), Figures::default(), Default::default());
-        Self { backend, driver, forms, answer_max, state, figures, removals, removed: Notify::new() }
+        let (state, figures, ledger, removals) = Default::default();
+        Self { backend, driver, forms, answer_max, state, figures, ledger, removals, removed: Notify::new() }
     }
 
     pub(crate) fn backend(&self) -> Backend {
@@ -129,6 +131,28 @@ impl Store {
     }
 
     pub(crate) async fn put(&self, rows: &[Row], deadline: Deadline) -> Result<Vec<Put>, Error> {
+        if !self.is_shared() {
+            self.begin_use(deadline).await?;
+        }
+        self.put_now(rows, deadline).await
+    }
+
+    /// Notes that this disk holds rows, or is about to, so that its ledger must be current from now on.
+    pub(crate) async fn begin_use(&self, deadline: Deadline) -> Result<(), Error> {
+        self.ledger.settle(|rows| async move { self.put_now(&rows, deadline).await }).await
+    }
+
+    /// Writes the ledger of this disk. With `may_defer`, a disk without rows gets it just before its first row.
+    pub(crate) async fn put_ledger(&self, rows: &[Row], may_defer: bool, until: Deadline) -> Result<Vec<Put>, Error> {
+        if !may_defer {
+            self.ledger.discard().await;
+        } else if self.ledger.defer(rows).await {
+            return Ok(Vec::new());
+        }
+        self.put_now(rows, until).await
+    }
+
+    async fn put_now(&self, rows: &[Row], deadline: Deadline) -> Result<Vec<Put>, Error> {
         let (rows, refused) = self.forms.outward(self.backend, rows);
         if rows.is_empty() {
             return Ok(refused.into_iter().map(|(_, error)| Put::Refused(error)).collect());

@@ -5,6 +5,10 @@ use std::time::Duration;
 use serde_json::json;
 
 use super::{Grey, INTERRUPTED, LOOK_EVERY, PLAN, bound};
+use crate::{
+    ground::{Ground, Plan, options},
+    harness::disk::Disk,
+};
 
 /// How long nothing becomes durable.
 const STALLED: Duration = Duration::from_secs(10);
@@ -30,6 +34,39 @@ async fn a_disk_that_stalls_keeps_no_node_from_a_new_state() {
         grey.expect(unanswered == 0, || format!("{what}: {unanswered} requests were not answered"));
     }
     grey.finish().await;
+}
+
+#[tokio::test]
+async fn a_cluster_on_equally_slow_disks_forms_and_keeps_its_leader_through_a_drain() {
+    let plan = Plan { nodes: 3, routers: 1, copies: 2, proxies: false };
+    let ground = Ground::start_prepared(plan, &["--cache-max-items", "0"], |fleet| {
+        let disks = Disk::several(fleet.folder(), plan.nodes);
+        for (member, disk) in fleet.members.iter_mut().zip(&disks) {
+            member.environment = disk.throttled_environment(500);
+        }
+    });
+    let ground = ground.await;
+    let mut load = ground.load(options()).await;
+    load.start();
+    let term = async || ground.cluster().await.expect("an answer")["term"].as_u64().expect("a term");
+    let (before, follower) = (term().await, (ground.leader().await + 1) % plan.nodes);
+    let drain = format!("/api/cluster/nodes/{}/drain", ground.id_in(&ground.state().await, follower).0);
+    for cancel in [false, true] {
+        ground.fleet.api().post(&drain, &json!({"cancel": cancel})).await.ok();
+        ground.wait_settled().await;
+    }
+    load.stop().await;
+    load.read_back().await;
+    println!("500 ms per fsync on every node:\n{}", load.report());
+    assert_eq!(term().await, before, "the leader was replaced");
+    for node in 0..plan.nodes {
+        assert!(
+            !ground.fleet.process(node).logged().contains("was not reached"),
+            "a node's ranges waited for its disk"
+        );
+    }
+    load.report().assert_right();
+    load.report().assert_all_answered();
 }
 
 /// After how long every node, the one with the stalled disk too, had applied a change that was asked for when the fault began; `None`:

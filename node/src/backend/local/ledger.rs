@@ -130,9 +130,11 @@ impl Disks {
         let body = to_raw_value(ledger).and_then(|value| envelope(stamp, &value).to_body());
         let Ok(body) = body else { return };
         let rows = keys().map(|key| Row { key, stamp, ttl_ms: None, body: body.clone() });
+        // The first write of a run shows whether the disk works, and so does each one after a failure.
+        let may_defer = self.writes > 1 && self.is_written;
         let mut is_written = true;
         for store in node.stores.disks() {
-            let why = match store.put(&rows, Deadline::after(WAIT)).await {
+            let why = match store.put_ledger(&rows, may_defer, Deadline::after(WAIT)).await {
                 Ok(puts) => puts.into_iter().find(|put| *put != Put::Stored).map(|put| match put {
                     Put::Refused(error) => error.to_string(),
                     other => format!("{other:?}"),

@@ -100,6 +100,9 @@ impl LeftoverRows {
                 rows.extend(bodies.into_iter().filter_map(|body| LeftoverRow::of(&space, tier, body)));
             }
         }
+        if !rows.is_empty() {
+            store.begin_use(Deadline::after(WAIT)).await?;
+        }
         Ok(Some(Self { ledger, rows }))
     }
 
