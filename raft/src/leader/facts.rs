@@ -55,15 +55,31 @@ impl<'a> Facts<'a> {
     }
 
     /// Whether the node surely holds no lease and stays a member of its ranges all the same (rule L9). Not for longer than
-    /// ranges without a living member wait, nor than copies are to be missing; and not where others cannot reach it: it would
-    /// get no lease while it shares ranges with them.
+    /// ranges without a living member wait, nor than copies are to be missing.
+    ///
+    /// A node that others cannot reach gets no lease while it shares ranges with them. If it holds the last living replica of some range,
+    /// it leaves the shared ranges at once, so that it can serve that range again.
     pub(super) fn is_away(&self, node: NodeId) -> bool {
         let settings = &self.state.settings;
         let patience_ms = u64::from(settings.reset_after_s.min(settings.rehome_after_s)) * 1_000;
         let is_left_out = self.state.plan.as_ref().is_some_and(|plan| plan.absent.contains(&node));
-        let is_cut_off = self.leases.nodes.get(&node).is_some_and(|standing| standing.is_cut_off);
         let is_expected = self.leases.down_ms(node).is_some_and(|down_ms| down_ms < patience_ms);
-        self.state.keeps_members() && is_expected && !is_left_out && !is_cut_off
+        self.state.keeps_members() && is_expected && !is_left_out && !self.is_cut_off_but_needed(node)
+    }
+
+    fn is_cut_off_but_needed(&self, node: NodeId) -> bool {
+        if !self.leases.nodes.get(&node).is_some_and(|standing| standing.is_cut_off) {
+            return false;
+        }
+        // Those that it leaves its ranges to must have been heard since it became needed: they may have died with the other replicas.
+        let holders = self.leases.nodes.values().filter(|standing| standing.holds);
+        let unheard_ms = holders.map(|standing| standing.since_ms).max().unwrap_or_default();
+        let is_lost = |other: NodeId| self.leases.down_ms(other).is_some_and(|down_ms| down_ms >= unheard_ms);
+        let needs_it = |record: &RangeRecord| {
+            let mut members = record.in_sync.iter().map(|member| member.node);
+            members.clone().any(|member| member == node) && members.all(|member| member == node || is_lost(member))
+        };
+        self.state.ranges.iter().any(needs_it)
     }
 
     /// In-sync copies whose nodes are alive.

@@ -20,6 +20,8 @@ pub(super) struct Account {
     pub(super) is_stopping: bool,
     /// Whom it says it cannot reach.
     pub(super) unreachable: BTreeSet<NodeId>,
+    /// When that report last arrived.
+    pub(super) reported_ms: u64,
     /// Members that its ranges wait for.
     pub(super) waits_for: Vec<Change>,
     /// It is turned away until then.
@@ -39,6 +41,7 @@ impl Account {
             renewed_ms: None,
             is_stopping: false,
             unreachable: BTreeSet::new(),
+            reported_ms: 0,
             waits_for: Vec::new(),
             refused_until_ms: 0,
             has_asked: false,

@@ -123,7 +123,7 @@ impl LeaseBook {
         self.takings.retain(|_, (_, index)| index.is_none_or(|index| index > log_applied));
         self.note_applied(now_ms, state.applied);
         self.follow(now_ms, state);
-        self.arbiter.judge(&self.accounts, state, now_ms, self.lease_ms / 4);
+        self.arbiter.judge(&self.accounts, state, now_ms, self.lease_ms);
     }
 
     /// Takes in what a request tells besides asking; to be called before [`admit`](Self::admit). What the node gave up since the last one has
@@ -160,6 +160,7 @@ impl LeaseBook {
         if let Some(account) = self.accounts.get_mut(&request.node) {
             account.is_stopping = request.is_stopping;
             account.unreachable = request.unreachable.iter().copied().collect();
+            account.reported_ms = now_ms;
         }
         self.check_stays(request.node, now_ms)?;
         let is_checked = self.is_caught_up();
@@ -249,7 +250,7 @@ impl LeaseBook {
                 unreachable: account.unreachable.clone(),
                 waits_for: account.waits_for.clone(),
                 has_asked: account.has_asked,
-                is_cut_off: self.arbiter.victim() == Some(*id),
+                is_cut_off: self.arbiter.is_victim(*id),
             };
             (*id, standing)
         };
@@ -311,7 +312,7 @@ impl LeaseBook {
     fn check_stays(&self, node: NodeId, now_ms: u64) -> Result<(), LeaseRefusal> {
         let is_refused = self.accounts.get(&node).is_some_and(|account| now_ms < account.refused_until_ms);
         let is_taken_from = self.takings.values().any(|(nodes, _)| nodes.contains(&node));
-        let goes = is_refused || is_taken_from || self.arbiter.victim() == Some(node);
+        let goes = is_refused || is_taken_from || self.arbiter.is_victim(node);
         if goes { Err(LeaseRefusal::Leaving) } else { Ok(()) }
     }
 

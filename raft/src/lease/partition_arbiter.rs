@@ -1,4 +1,6 @@
-//! Nodes that cannot reach each other although both reach the leader: one of them has to go, or their writes stand still.
+//! Arbitrates between nodes that both reach the leader but not each other: one of them loses its lease, or their writes would stall.
+//!
+//! The loser keeps its replicas, like any node without a lease (rule L9). A range drops it only when a write needs that.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,57 +8,78 @@ use ringhold_model::{NodeId, cluster::ClusterState};
 
 use super::account::Accounts;
 
-/// Which other nodes with a lease each node with a lease cannot reach.
+/// For each node, the nodes that it cannot reach and shares a range with.
 type Reports = BTreeMap<NodeId, BTreeSet<NodeId>>;
 
-/// Who has to go.
+/// Decides which nodes get no lease.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PartitionArbiter {
-    /// Who would have to, and since when that has been so.
-    suspect: Option<(NodeId, u64)>,
-    victim: Option<NodeId>,
+    /// The nodes that would lose by the present reports.
+    suspects: BTreeSet<NodeId>,
+    /// Since when the suspects have been the same.
+    since_ms: u64,
+    victims: BTreeSet<NodeId>,
 }
 
 impl PartitionArbiter {
-    /// Whose lease shall end.
-    pub(super) const fn victim(&self) -> Option<NodeId> {
-        self.victim
+    /// Whether the node gets no lease.
+    pub(super) fn is_victim(&self, node: NodeId) -> bool {
+        self.victims.contains(&node)
     }
 
-    /// Decides anew. Only among nodes that share a range: nobody waits for others. Everyone has a report window of `report_window_ms` to say
-    /// whom it cannot reach. Whoever has lost what it shared may come back.
-    pub(super) fn judge(&mut self, accounts: &Accounts, state: &ClusterState, now_ms: u64, report_window_ms: u64) {
-        let reports = self.reports(accounts, state, now_ms);
-        let is_cut_off = |id: NodeId| {
-            reports.values().any(|of| of.contains(&id)) || reports.get(&id).is_some_and(|of| !of.is_empty())
-        };
-        let holds = |id: NodeId| accounts.get(&id).is_some_and(|account| account.holds(now_ms));
-        if self.victim.is_some_and(|victim| !holds(victim) && is_cut_off(victim)) {
+    /// Decides anew. Suspects become victims after a quarter of a lease, in which every node can say whom it cannot reach, and only by
+    /// reports that were repeated in that time: the last report of a node that has crashed stands until its lease ends. A victim is
+    /// released as soon as no report involves it.
+    pub(super) fn judge(&mut self, accounts: &Accounts, state: &ClusterState, now_ms: u64, lease_ms: u64) {
+        let mut reports = self.reports(accounts, state, now_ms);
+        // A victim has no lease that would end with it.
+        reports.retain(|by, _| accounts.get(by).is_some_and(|account| now_ms < account.reported_ms + lease_ms));
+        self.victims.retain(|id| reports.iter().any(|(by, of)| of.contains(id) || (by == id && !of.is_empty())));
+        let suspects = self.choose(&reports);
+        if suspects != self.suspects {
+            (self.suspects, self.since_ms) = (suspects, now_ms);
+        }
+        reports.retain(|by, _| accounts.get(by).is_some_and(|account| account.reported_ms > self.since_ms));
+        if now_ms < self.since_ms + lease_ms / 4 || self.choose(&reports) != self.suspects {
             return;
         }
-        let suspect = loser(&reports);
-        if suspect != self.suspect.map(|(id, _)| id) {
-            self.suspect = suspect.map(|id| (id, now_ms));
-        }
-        let victim = self.suspect.filter(|(_, since)| now_ms >= since + report_window_ms).map(|(id, _)| id);
-        if let (Some(victim), true) = (victim, victim != self.victim) {
+        for victim in self.suspects.difference(&self.victims) {
             tracing::warn!(node.id = victim.0, ?reports, "nodes cannot reach each other; this one loses its lease");
         }
-        self.victim = victim;
+        self.victims.clone_from(&self.suspects);
     }
 
+    /// The present victims stay, unless fewer would do: a node that is cut off from all others may report them one by one.
+    fn choose(&self, reports: &Reports) -> BTreeSet<NodeId> {
+        let (kept, anew) = (losers(reports, self.victims.clone()), losers(reports, BTreeSet::new()));
+        if anew.len() < kept.len() { anew } else { kept }
+    }
+
+    /// Only nodes with a lease count, and those that have none because they are victims.
     fn reports(&self, accounts: &Accounts, state: &ClusterState, now_ms: u64) -> Reports {
         let holds = |id: NodeId| accounts.get(&id).is_some_and(|account| account.holds(now_ms));
-        let counts = |id: NodeId| holds(id) || self.victim == Some(id);
+        let counts = |id: NodeId| holds(id) || self.is_victim(id);
         let shared = |by: NodeId, of: &BTreeSet<NodeId>| -> BTreeSet<NodeId> {
-            of.iter().filter(|of| counts(**of) && share_a_range(state, by, **of)).copied().collect()
+            let is_in_conflict = |of: &NodeId| counts(*of) && (holds(by) || holds(*of));
+            of.iter().copied().filter(is_in_conflict).filter(|of| share_a_range(state, by, *of)).collect()
         };
         let reporting = accounts.iter().filter(|(id, account)| counts(**id) && !account.unreachable.is_empty());
         reporting.map(|(id, account)| (*id, shared(*id, &account.unreachable))).collect()
     }
 }
 
-/// Whose lease shall end, if anyone's: one at a time, the most reported first.
+/// Adds to `losers` until no report is left between the other nodes.
+fn losers(reports: &Reports, mut losers: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+    loop {
+        let left = reports.iter().filter(|(by, _)| !losers.contains(by)).map(|(by, of)| (*by, of - &losers));
+        match loser(&left.collect()) {
+            Some(next) => losers.insert(next),
+            None => return losers,
+        };
+    }
+}
+
+/// The first node whose lease must end, if any: the most reported one.
 ///
 /// `reports` holds, of nodes with a lease, which others with a lease each of them cannot reach. Of a node that reports and
 /// one that is reported the latter goes if at least as many report it as the former reports; else the reporter seems to be
@@ -107,7 +130,7 @@ mod tests {
             ("it cannot be reached and does not notice", "1:3 2:3", Some(3)),
             ("it reaches nobody, and nobody notices", "1:23", Some(1)),
             ("whatever the ids", "1:23 2:1 3:1", Some(1)),
-            ("two pairs: one after the other", "1:2 2:1 3:4 4:3", Some(4)),
+            ("two pairs: the higher id first", "1:2 2:1 3:4 4:3", Some(4)),
             ("the most reported first", "1:45 2:4 3:4 4:1 5:", Some(4)),
         ];
         for (name, text, expected) in table {

@@ -101,6 +101,7 @@ impl Leasing {
 
     pub(crate) fn set_unreachable(&self, nodes: BTreeSet<NodeId>) {
         *self.unreachable.lock() = nodes;
+        self.renew_now.notify_one();
     }
 
     pub(crate) fn set_waits_for(&self, members: Vec<Change>) {

@@ -245,22 +245,22 @@ fn who_is_about_to_stop_is_relieved_of_its_primaries() {
 }
 
 #[test]
-fn of_two_nodes_that_cannot_reach_each_other_one_leaves_what_they_share_and_lives_on() {
+fn of_two_nodes_that_cannot_reach_each_other_one_loses_its_lease_and_keeps_its_replicas() {
     let cluster = Cluster::started(3);
-    let handles = cluster.handles();
-    let ids: Vec<NodeId> = handles.iter().filter_map(Handle::node_id).collect();
-    let share = |state: &ClusterState| {
-        state.ranges.iter().any(|range| {
-            let has = |id: NodeId| range.in_sync.iter().any(|member| member.node == id);
-            has(ids[0]) && has(ids[1])
-        })
+    let mut handles = cluster.handles();
+    handles.sort_by_key(Handle::node_id);
+    let (low, high) = (handles[0].node_id().unwrap(), handles[1].node_id().unwrap());
+    let replicas = || {
+        let state = handles[2].state();
+        state.ranges.iter().filter(|range| range.in_sync.iter().any(|member| member.node == high)).count()
     };
-    assert!(share(&handles[0].state()));
-    handles[0].set_unreachable(BTreeSet::from([ids[1]]));
-    handles[1].set_unreachable(BTreeSet::from([ids[0]]));
-    wait_for("one of them to go", || !share(&handles[2].state()));
-    let (low, high) = if ids[0] < ids[1] { (ids[0], ids[1]) } else { (ids[1], ids[0]) };
-    assert!(holds(&handles[2].state(), low) && !holds(&handles[2].state(), high));
+    let before = replicas();
+    handles[0].set_unreachable(BTreeSet::from([high]));
+    handles[1].set_unreachable(BTreeSet::from([low]));
+    wait_for("the higher id to lose its primaries", || handles[2].state().primaries_of(high).count() == 0);
+    assert!(handles[0].lease().holds_now() && !handles[1].lease().holds_now());
+    assert!(before > 0 && replicas() == before, "nobody wrote, so no range has to go on without it");
+    handles[..2].iter().for_each(|handle| handle.set_unreachable(BTreeSet::new()));
     wait_for("leases for all", || handles.iter().all(|handle| handle.lease().holds_now()));
 }
 

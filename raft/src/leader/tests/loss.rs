@@ -89,7 +89,7 @@ fn who_is_away_stays_a_member_for_as_long_as_lost_ranges_wait() {
                 world.dies(2, 0);
                 world.standing(2).is_cut_off = true;
             },
-            &[2],
+            &[],
         ),
         (
             "not all nodes can read how it would be excluded",
@@ -106,6 +106,20 @@ fn who_is_away_stays_a_member_for_as_long_as_lost_ranges_wait() {
         change(&mut world);
         assert_eq!(down(&world).iter().map(|(id, _)| *id).collect::<Vec<_>>(), expected, "{name}");
     }
+}
+
+#[test]
+fn a_cut_off_node_with_the_last_living_replica_of_a_range_leaves_the_others_to_get_its_lease_back() {
+    let mut world = World::of(3, "12>12 23>23");
+    world.keeps_members();
+    world.dies(2, 0);
+    world.standing(2).is_cut_off = true;
+    assert!(down(&world).is_empty());
+    world.dies(3, 100);
+    world.standing(1).since_ms = 1_200;
+    assert!(down(&world).is_empty(), "node 1 holds a lease, but may have died soon after node 3");
+    world.standing(1).since_ms = 50;
+    assert_eq!(down(&world).iter().map(|(id, _)| *id).collect::<Vec<_>>(), [2]);
 }
 
 #[test]

@@ -12,10 +12,55 @@ fn cut() -> World {
     let mut world = World::settled();
     world.range(&[2, 3]);
     world.pass_with(LEASE, &[1, 2, 3]);
-    world.renew_reporting(2, &[3]).unwrap();
-    world.renew_reporting(3, &[2]).unwrap();
-    world.pass(HEARING);
+    insist(&mut world, &[(2, &[3]), (3, &[2])]);
     world
+}
+
+/// Each node reports whom it cannot reach, and repeats that within the report window.
+fn insist(world: &mut World, reports: &[(u64, &[u64])]) {
+    for _ in 0..2 {
+        for (by, unreachable) in reports {
+            world.renew_reporting(*by, unreachable).unwrap();
+        }
+        world.pass(HEARING / 2);
+    }
+}
+
+#[test]
+fn the_last_report_of_a_crashed_node_costs_nobody_a_lease() {
+    let mut world = World::settled();
+    world.range(&[2, 3]);
+    world.renew_reporting(2, &[3]).unwrap();
+    world.pass(100);
+    // Node 2 has crashed, and its lease still runs. Node 3 returns from a pause, and cannot reach it either.
+    for _ in 0..15 {
+        assert_eq!(world.renew_reporting(3, &[2]), Ok(()));
+        world.pass(100);
+    }
+}
+
+#[test]
+fn the_last_report_of_a_dead_victim_expires() {
+    let mut world = World::settled();
+    world.range(&[1, 3]);
+    world.range(&[2, 3]);
+    world.pass_with(LEASE, &[1, 2, 3]);
+    insist(&mut world, &[(3, &[1, 2])]);
+    assert!(world.leases().nodes[&NodeId(3)].is_cut_off);
+    world.pass_with(LEASE, &[1, 2]);
+    assert!(!world.leases().nodes[&NodeId(3)].is_cut_off, "it would stand in the way of later arbitrations");
+}
+
+#[test]
+fn a_wrong_victim_is_released_when_its_reporter_turns_out_to_be_cut_off() {
+    let mut world = World::settled();
+    world.range(&[1, 3]);
+    world.range(&[2, 3]);
+    world.pass_with(LEASE, &[1, 2, 3]);
+    insist(&mut world, &[(3, &[2])]);
+    assert_eq!(world.renew(2), Err(LeaseRefusal::Leaving));
+    insist(&mut world, &[(3, &[1, 2]), (1, &[])]);
+    assert_eq!((world.renew(2), world.renew_reporting(3, &[1, 2])), (Ok(()), Err(LeaseRefusal::Leaving)));
 }
 
 #[test]
@@ -54,7 +99,7 @@ fn reports_about_nodes_that_share_nothing_or_hold_no_lease_do_nothing() {
     world.pass(HEARING);
     assert_eq!(world.renew_reporting(2, &[3]), Ok(()), "1 and 2 share no range");
     assert_eq!(world.renew(3), Ok(()), "3 held no lease: its removal is on its way anyway");
-    world.pass(HEARING);
+    insist(&mut world, &[(2, &[3])]);
     assert_eq!(world.renew(3), Err(LeaseRefusal::Leaving), "now it does");
 }
 
@@ -83,8 +128,7 @@ fn a_reporter_that_is_cut_off_itself_stays_the_victim_without_a_lease() {
     world.range(&[1, 3]);
     world.range(&[2, 3]);
     world.pass_with(LEASE, &[1, 2, 3]);
-    world.renew_reporting(3, &[1, 2]).unwrap();
-    world.pass(HEARING);
+    insist(&mut world, &[(3, &[1, 2])]);
     for _ in 0..20 {
         assert_eq!(world.renew_reporting(3, &[1, 2]), Err(LeaseRefusal::Leaving));
         world.pass_with(100, &[1, 2]);
