@@ -42,6 +42,8 @@ pub(crate) struct Work {
     pub(crate) trace: Trace,
     pub(crate) values: Arc<AtomicU64>,
     pub(crate) is_over: Arc<AtomicBool>,
+    /// Set while clients only read.
+    pub(crate) is_idle: Arc<AtomicBool>,
     /// Clients that have not ended yet.
     pub(crate) running: Arc<AtomicU64>,
     pub(crate) increments: f64,
@@ -80,6 +82,11 @@ pub(crate) async fn run(router: Arc<Router>, work: Work, id: usize, seed: u64) {
     }
     while !work.is_over.load(Relaxed) {
         sleep(Duration::from_millis(random.random_range(1..80))).await;
+        if work.is_idle.load(Relaxed) {
+            let read = (Some(random.random_range(0..work.keys)), Call::Get { is_strict: random.random_bool(0.3) });
+            ask(&router, &work, id, read, Duration::from_secs(1)).await;
+            continue;
+        }
         // Where there are none, nothing is drawn, so that runs stay what they are.
         if work.commands > 0.0 && random.random_bool(work.commands) {
             places::ask_any(&router, &work, id, &mut random).await;

@@ -29,16 +29,12 @@ use crate::{
     world::World,
 };
 
-/// Nodes whose copies are missed elsewhere after so many seconds.
-const REHOME_AFTER_S: u32 = 3;
-/// Ranges that nobody holds begin again after so many seconds.
-pub(crate) const RESET_AFTER_S: u32 = 2;
 /// Where clients count. To clients of Redis it is their database 1.
 pub(crate) const COUNTERS: &str = "db1";
 /// How long an order is brought to whoever leads.
 const ORDER_MAX: Duration = Duration::from_secs(2);
 /// Nodes that are switched on together have formed a cluster by then.
-const FORMED_MAX_MS: u64 = 10_000;
+const FORMED_MAX_MS: u64 = 20_000;
 /// Between orders that have to be given again until they are seen to be followed.
 pub(crate) const AGAIN_MS: u64 = 500;
 /// States that are remembered.
@@ -169,8 +165,10 @@ impl World {
 
     /// Waits until the nodes have formed a cluster, and sets it up.
     pub(crate) fn form(&mut self) {
+        // No scenario keeps the default fill rate, so it shows that the settings were applied.
+        let fill_rate = self.scenario.fill_rate;
         let is_done = |state: &ClusterState| {
-            state.namespace_id(COUNTERS).is_some() && state.settings.reset_after_s == RESET_AFTER_S
+            state.namespace_id(COUNTERS).is_some() && state.settings.fill_bytes_per_s == fill_rate
         };
         while !is_done(&self.state()) && now_ms() < FORMED_MAX_MS {
             if now_ms().is_multiple_of(AGAIN_MS) && self.state().is_formed() {
@@ -178,6 +176,7 @@ impl World {
             }
             self.step();
         }
+        assert!(is_done(&self.state()), "the cluster did not form within {FORMED_MAX_MS} ms");
     }
 
     /// Takes in what the nodes have applied.
@@ -216,8 +215,8 @@ fn first_orders(scenario: &Scenario) -> [Command; 2] {
     let patch = SettingsPatch {
         replication_factor: Some(scenario.replication_factor),
         fill_bytes_per_s: Some(scenario.fill_rate),
-        rehome_after_s: Some(REHOME_AFTER_S),
-        reset_after_s: Some(RESET_AFTER_S),
+        rehome_after_s: Some(scenario.rehome_after_s),
+        reset_after_s: Some(scenario.reset_after_s),
         ..SettingsPatch::default()
     };
     [Command::PatchSettings { patch }, Command::CreateNamespace { name: COUNTERS.to_owned() }]

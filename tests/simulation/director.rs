@@ -2,6 +2,7 @@
 
 mod isolated;
 mod operator;
+mod overlap;
 mod slow;
 
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
@@ -44,6 +45,8 @@ enum Ending {
     /// A disk; `None`: the authority's.
     Flow(Option<usize>),
     Start(usize),
+    /// The second fault of [`Trouble::Overlap`].
+    Crash(usize),
     Resume(HostId),
     ChangeLeader,
     /// It is followed by others: a node starts anew, and hears nothing of this machine until then.
@@ -145,7 +148,8 @@ impl Director {
                 Ending::Start(at) if world.nodes[at].process.is_none() => world.start_node(at),
                 Ending::Start(_) => {}
                 Ending::Resume(host) => world.hosts.set_paused(host, false),
-                Ending::ChangeLeader | Ending::Restart { .. } if all => {}
+                Ending::ChangeLeader | Ending::Restart { .. } | Ending::Crash(_) if all => {}
+                Ending::Crash(at) => world.crash_node(at, self.random.random_bool(0.5)),
                 Ending::ChangeLeader => self.change_leader(world),
                 Ending::Restart { at, unheard, until_ms } => {
                     self.cut_until(world, &[(unheard, world.nodes[at].host)], until_ms);
@@ -206,6 +210,7 @@ impl Director {
                     self.crash(world, at);
                 }
             }
+            Trouble::Overlap => self.overlap(world),
             Trouble::Strike => self.is_armed = true,
             Trouble::Starve => {
                 let pair = Step::Filling.find(world);

@@ -15,10 +15,12 @@ use crate::{broken, logs, run, scenario::Scenario};
 
 /// Names the run to a process, as `seed` or `seed:rule`.
 const RUN: &str = "RINGHOLD_SIMULATED";
-/// In the place of a rule: [`Scenario::loads`], [`Scenario::regions`] and [`Scenario::deaf`].
+/// In the place of a rule: the [`Scenario`] of the same name.
 pub(crate) const LOADS: &str = "loads";
 pub(crate) const REGIONS: &str = "regions";
 pub(crate) const DEAF: &str = "deaf";
+pub(crate) const IDLE: &str = "idle";
+pub(crate) const THROTTLED: &str = "throttled";
 /// Before what a process has to say in the end.
 const MARK: &str = "outcome of the run: ";
 
@@ -41,6 +43,8 @@ pub(crate) fn one_run() {
         Some(LOADS) => Scenario::loads(seed),
         Some(REGIONS) => Scenario::regions(seed),
         Some(DEAF) => Scenario::deaf(seed),
+        Some(IDLE) => Scenario::idle(seed),
+        Some(THROTTLED) => Scenario::throttled(seed),
         Some(rule) => broken::scenario(seed, rule),
         None => Scenario::of(seed),
     };

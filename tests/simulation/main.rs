@@ -98,6 +98,18 @@ fn one_client_at_a_time_may_store_what_it_loaded() {
     all_serve(fleet::LOADS);
 }
 
+/// A node that was paused or cut off keeps its replicas of ranges that got no writes, whichever node crashes meanwhile.
+#[test]
+fn a_pause_beside_a_crash_loses_no_idle_range() {
+    all_serve(fleet::IDLE);
+}
+
+/// With up to 500 ms per fsync on every node, the cluster forms, keeps its leader and serves while ranges move.
+#[test]
+fn equally_slow_disks_cost_no_leader() {
+    all_serve(fleet::THROTTLED);
+}
+
 /// Runs of one kind; shows for how long a range stood in each.
 fn all_serve(kind: &str) {
     let reports = fleet::reports(0..KIND_SEEDS, Some(kind), |report| {

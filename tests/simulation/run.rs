@@ -23,6 +23,8 @@ use crate::{
 
 /// A cluster that was just switched on is at rest after so long.
 const BEGIN_MAX_MS: u64 = 20_000;
+/// In an idle run, clients write for this long first, and their last writes get as long to complete.
+const SETTLE_MS: u64 = 1_500;
 /// No range of a healed cluster stands for longer.
 const SERVED_MAX_MS: u64 = 8_000;
 /// And one that was healed. Longer than anyone waits for anything.
@@ -91,6 +93,11 @@ impl Run {
         if !self.rests_within("the beginning", BEGIN_MAX_MS, false) {
             return;
         }
+        if self.world.scenario.is_idle {
+            self.step_until(SETTLE_MS, |_| false);
+            self.world.work.is_idle.store(true, Relaxed);
+            self.step_until(SETTLE_MS, |_| false);
+        }
         let stands_max_ms = self.world.scenario.stands_max_ms;
         self.world.serves_since = stands_max_ms.map(|longest_ms| (now_ms(), longest_ms));
         let until_ms = now_ms() + self.world.scenario.chaos_ms;
@@ -105,6 +112,7 @@ impl Run {
         if !self.rests_within("healing", HEAL_MAX_MS, false) {
             return;
         }
+        self.world.work.is_idle.store(false, Relaxed);
         self.outcome.healing_ms = now_ms() - healed_ms;
         self.world.work.is_over.store(true, Relaxed);
         let work = self.world.work.clone();

@@ -14,6 +14,9 @@ const LEASE_MS: u64 = 1_500;
 const STANDS_MAX_MS: u64 = 3_500;
 /// What a dead leader may cost where all nodes are far from each other.
 const BEHEADED_MAX_MS: u64 = 3_000;
+/// Time per fsync of a healthy disk.
+const FAST_SYNC_MS: u64 = 2;
+
 /// What may go wrong. Of each run only some do, so that they meet in all combinations and none hides another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Trouble {
@@ -50,6 +53,8 @@ pub(crate) enum Trouble {
     Behead,
     /// Who leads stands still for longer than ranges are waited for. Only where it is asked for: everyone is refused meanwhile.
     Standstill,
+    /// One node is paused, and another one crashes as the first returns. Only in [`Scenario::idle`].
+    Overlap,
 }
 
 impl Trouble {
@@ -136,12 +141,22 @@ pub(crate) struct Scenario {
     pub(crate) broken: Vec<FailPoint>,
     /// What [`Trouble::Strike`] is.
     pub(crate) strike: (Step, Victim),
+    /// Time per fsync of every node's disk.
+    pub(crate) sync_ms: u64,
+    /// The cluster setting `reset_after_s`. Mostly far below its default, so that short runs reach it.
+    pub(crate) reset_after_s: u32,
+    /// The cluster setting `rehome_after_s`.
+    pub(crate) rehome_after_s: u32,
+    /// Clients only read during the trouble, and no range may lose its data.
+    pub(crate) is_idle: bool,
 }
 
 impl Scenario {
     /// Everything at random. In every other run the nodes decide, and in some of those nobody is dead.
     pub(crate) fn of(seed: u64) -> Self {
         match seed % 6 {
+            1 if seed % 18 == 7 => Self::idle(seed),
+            1 if seed % 18 == 13 => Self::throttled(seed),
             1 => Self::grey(seed),
             3 | 5 => Self::drawn(seed, true),
             _ => Self::drawn(seed, false),
@@ -189,6 +204,10 @@ impl Scenario {
             loads: 0.0,
             broken: Vec::new(),
             strike: (*choose(&mut random, &Step::ALL), *choose(&mut random, &Victim::ALL)),
+            sync_ms: *choose(&mut random, &[FAST_SYNC_MS, FAST_SYNC_MS, 30, 120]),
+            reset_after_s: 2,
+            rehome_after_s: 3,
+            is_idle: false,
         }
     }
 
@@ -209,7 +228,40 @@ impl Scenario {
             clears: 0,
             // A range seems to stand until somebody asks for it.
             commands: 0.0,
+            sync_ms: FAST_SYNC_MS,
             ..drawn
+        }
+    }
+
+    /// A pause overlaps with a crash while nobody writes, under the default timeouts. The paused node still has everything.
+    pub(crate) fn idle(seed: u64) -> Self {
+        Self {
+            nodes: 5,
+            nodes_max: 5,
+            range_bits: 5,
+            replication_factor: 2,
+            fill_rate: 0,
+            troubles: BTreeSet::from([Trouble::Overlap]),
+            stands_max_ms: None,
+            chaos_ms: 30_000,
+            reset_after_s: 30,
+            rehome_after_s: 60,
+            is_idle: true,
+            ..Self::grey(seed)
+        }
+    }
+
+    /// Every disk is equally slow, as throttled cloud volumes are, while ranges move. The leader stays and every range is served.
+    pub(crate) fn throttled(seed: u64) -> Self {
+        let mut random = StdRng::seed_from_u64(seed ^ 5);
+        let nodes = *choose(&mut random, &[2, 3, 5]);
+        Self {
+            nodes,
+            nodes_max: nodes,
+            sync_ms: *choose(&mut random, &[120, 250, 500]),
+            troubles: BTreeSet::from([Trouble::Weights]),
+            keeps_leader: true,
+            ..Self::grey(seed)
         }
     }
 

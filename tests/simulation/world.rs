@@ -57,7 +57,7 @@ impl World {
             id: NodeId(id),
             birth: 100 + id,
             boot: 0,
-            disk: Disk::default(),
+            disk: Disk::with_sync_time(Duration::from_millis(scenario.sync_ms)),
             process: None,
         });
         let work = Work {
@@ -70,6 +70,7 @@ impl World {
             trace: trace.clone(),
             values: Arc::new(AtomicU64::new(1)),
             is_over: Arc::new(AtomicBool::new(false)),
+            is_idle: Arc::default(),
             running: Arc::default(),
             increments: scenario.increments,
             commands: scenario.commands,
@@ -157,7 +158,8 @@ impl World {
 
     /// Switches one more machine on, registered as `id`.
     pub(crate) fn add_node(&mut self, host: HostId, id: NodeId, birth: u64) {
-        self.nodes.push(NodeMachine { host, id, birth, boot: 0, disk: Disk::default(), process: None });
+        let disk = Disk::with_sync_time(Duration::from_millis(self.scenario.sync_ms));
+        self.nodes.push(NodeMachine { host, id, birth, boot: 0, disk, process: None });
         self.start_node(self.nodes.len() - 1);
     }
 

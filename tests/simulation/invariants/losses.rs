@@ -1,5 +1,5 @@
-//! No invariant, but what the others need: when a range lost what it held although nobody did anything wrong, because no process
-//! was left that had it. Seen from outside, by who runs.
+//! Records when a range lost its data because no running process was left among its members. The other invariants excuse such a loss.
+//! In an idle run it is a violation: only one node crashes at a time, and without writes the other replica must stay a member.
 
 use std::collections::BTreeMap;
 
@@ -13,16 +13,20 @@ pub(super) struct Seen {
     ranges: BTreeMap<RangeId, (u32, bool)>,
 }
 
-pub(super) fn look(seen: &mut Seen, world: &mut World) {
-    let state = world.state();
+pub(super) fn look(seen: &mut Seen, world: &mut World) -> Vec<String> {
+    let (state, mut found) = (world.state(), Vec::new());
     for (at, record) in state.ranges.iter().enumerate() {
         let (range, is_held) = (RangeId(at as u16), is_held(world, record));
         let (resets, was_held) = seen.ranges.insert(range, (record.resets, is_held)).unwrap_or((0, is_held));
         if resets != record.resets || (was_held && !is_held) {
             world.losses.add(range, now_ms());
             world.trace.tell(now_ms(), "lost", &range);
+            if world.scenario.is_idle {
+                found.push(format!("{} {range:?} lost its data although a node that held it is alive", now_ms()));
+            }
         }
     }
+    found
 }
 
 /// Whether any member runs in the process in which it became one.

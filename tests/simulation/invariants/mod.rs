@@ -70,10 +70,10 @@ impl Watch {
         if !now_ms().is_multiple_of(LOOK_EVERY_MS) {
             return;
         }
-        losses::look(&mut self.losses, world);
+        let mut found = losses::look(&mut self.losses, world);
         let running = Running::all(world);
         self.shown.look(world, &running);
-        let mut found = self.epochs.look(world, &running);
+        found.extend(self.epochs.look(world, &running));
         found.extend(primaries::look(world, &running));
         found.extend(leases::look(world, &running));
         found.extend(self.limits.look(world));

@@ -8,7 +8,7 @@ use ringhold_model::{
     cluster::{ClusterState, RangeRecord},
 };
 
-use crate::{chance::now_ms, control::RESET_AFTER_S, machines::NodeMachine, world::World};
+use crate::{chance::now_ms, machines::NodeMachine, world::World};
 
 /// Which nodes could have a lease if only whoever leads gave it, and the records as they were.
 #[derive(Default)]
@@ -43,10 +43,11 @@ impl Seen {
         // One entry may take a copy out and the next, in the same moment, the only other one.
         let states = world.states_since(self.applied);
         self.applied = states.last().map_or(self.applied, |state| state.applied);
-        states.iter().flat_map(|state| self.begun_again(state)).collect()
+        let patience_ms = u64::from(world.scenario.reset_after_s) * 1_000;
+        states.iter().flat_map(|state| self.begun_again(state, patience_ms)).collect()
     }
 
-    fn begun_again(&mut self, state: &ClusterState) -> Vec<String> {
+    fn begun_again(&mut self, state: &ClusterState, patience_ms: u64) -> Vec<String> {
         let mut found = Vec::new();
         for (at, record) in state.ranges.iter().enumerate() {
             let range = RangeId(at as u16);
@@ -54,7 +55,6 @@ impl Seen {
             if before.resets == record.resets {
                 continue;
             }
-            let patience_ms = u64::from(RESET_AFTER_S) * 1_000;
             let is_well = |node: &NodeId| self.well_since_ms(node).is_some_and(|since| since + patience_ms < now_ms());
             let well: Vec<NodeId> = before.in_sync.iter().map(|member| member.node).filter(is_well).collect();
             if !well.is_empty() {
