@@ -41,7 +41,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let metrics = raft.metrics().borrow().clone();
         let Some(leases) = leads(&shared, &metrics) else { continue };
         let state = shared.view.state();
-        if let Some(step) = next_step(&state, &members(&metrics, &leases)) {
+        if let Some(step) = next_step(&state, &members(&metrics, &leases, &state)) {
             tracing::debug!(?step, "the leader takes a step");
             tokio::select! {
                 () = shared.cancel.cancelled() => break,
@@ -57,7 +57,7 @@ fn leads(shared: &Shared, metrics: &RaftMetrics<u64, Peer>) -> Option<Leases> {
     leads.then(|| shared.leases()).flatten().map(|(_, leases)| leases)
 }
 
-fn members(metrics: &RaftMetrics<u64, Peer>, leases: &Leases) -> Members {
+fn members(metrics: &RaftMetrics<u64, Peer>, leases: &Leases, state: &ClusterState) -> Members {
     let membership = metrics.membership_config.membership();
     let configs = membership.get_joint_config();
     let voters: BTreeSet<NodeId> = configs.last().into_iter().flatten().copied().map(NodeId).collect();
@@ -67,7 +67,12 @@ fn members(metrics: &RaftMetrics<u64, Peer>, leases: &Leases) -> Members {
     let mut caught_up = caught_up(&matched, metrics.last_log_index.unwrap_or(0), LAG_MAX);
     // One that died just now has nearly all of the log, too.
     caught_up.retain(|id| leases.holds(*id));
+    // A new leader does not know how long a node has been down, but the plan remembers that it was left out.
+    let rehome_after_ms = u64::from(state.settings.rehome_after_s) * 1_000;
+    let is_left_out = |id: &NodeId| state.plan.as_ref().is_some_and(|plan| plan.absent.contains(id));
+    let is_absent = |id: &NodeId| leases.down_ms(*id).is_some_and(|down| down >= rehome_after_ms || is_left_out(id));
     Members {
+        absent: voters.iter().copied().filter(is_absent).collect(),
         learners: all.filter(|id| !voters.contains(id)).collect(),
         voters,
         is_joint: configs.len() > 1,

@@ -18,6 +18,8 @@ pub(super) struct Members {
     pub(super) is_joint: bool,
     /// Learners (and voters) that live and have nearly all of the log.
     pub(super) caught_up: BTreeSet<NodeId>,
+    /// Nodes that have been down for so long that their replicas are restored elsewhere.
+    pub(super) absent: BTreeSet<NodeId>,
     /// Who leads.
     pub(super) leader: NodeId,
 }
@@ -37,7 +39,7 @@ pub(super) enum Step {
 
 /// The next step; `None`: all is as it should be.
 ///
-/// A node that stopped or crashed looks here like any other: only `Gone` nodes leave the membership.
+/// Only `Gone` nodes leave the membership. One that stays down becomes a learner, so that it gets the log when it returns.
 pub(super) fn next_step(state: &ClusterState, members: &Members) -> Option<Step> {
     if !state.is_formed() {
         return Some(Step::Form);
@@ -63,13 +65,19 @@ pub(super) fn next_step(state: &ClusterState, members: &Members) -> Option<Step>
 /// log, in one change; with none to swap it stays listed, except that five shrink to three, and three to one, the leader if it
 /// stays, when no more than two nodes are left. One that is leaving is swapped as well while there are learners, and serves on
 /// otherwise. Two voters never happen: they tolerate less than one.
+///
+/// An absent voter is swapped too. With no learner to swap it for, five voters shrink to three living ones; three stay three.
 fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<NodeId>> {
     let is = |id: &NodeId, wanted: NodeState| state.nodes.get(id).is_some_and(|node| node.state == wanted);
     let active = state.nodes.values().filter(|node| node.state == NodeState::Active).count();
     let kept = members.voters.iter().filter(|id| state.nodes.contains_key(id) && !is(id, NodeState::Gone));
-    let (leaving, staying): (Vec<NodeId>, Vec<NodeId>) = kept.copied().partition(|id| is(id, NodeState::Leaving));
+    let (absent, present): (Vec<NodeId>, Vec<NodeId>) = kept.copied().partition(|id| members.absent.contains(id));
+    let (mut leaving, mut staying): (Vec<NodeId>, Vec<NodeId>) =
+        present.into_iter().partition(|id| is(id, NodeState::Leaving));
+    // When the set shrinks, it keeps the leader, and living voters before those that have just failed.
+    staying.sort_by_key(|id| (*id != members.leader, !members.caught_up.contains(id)));
     let learners = members.learners.iter().filter(|id| members.caught_up.contains(id) && is(id, NodeState::Active));
-    let candidates: Vec<NodeId> = learners.copied().collect();
+    let mut candidates: Vec<NodeId> = learners.copied().collect();
     let now = members.voters.len();
     let wanted = match active {
         0..=2 => 1,
@@ -77,21 +85,30 @@ fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<Nod
         _ => 5,
     };
     let available = staying.len() + leaving.len() + candidates.len();
-    let has_gone = staying.len() + leaving.len() < now;
+    let has_gone = staying.len() + leaving.len() + absent.len() < now;
+    let living = staying.iter().chain(&candidates).filter(|id| members.caught_up.contains(id)).count();
     let size = if wanted > now && available >= wanted {
         wanted
-    } else if (has_gone || !leaving.is_empty()) && available >= now {
+    } else if available >= now {
         now
-    } else if has_gone && now == 5 && available >= 3 {
+    } else if now == 5 && living >= 3 {
+        // The leader stays, and the other two are chosen by zone among the living.
+        let others = staying.extract_if(.., |id| *id != members.leader);
+        candidates.splice(0..0, others.filter(|id| members.caught_up.contains(id)));
+        3
+    } else if now == 5 && has_gone && available + absent.len() >= 3 {
         3
     } else if has_gone && wanted == 1 {
         // Where the leader is the one that is gone, one that lives and has the log: it leads next.
         let heir = staying.iter().find(|id| members.caught_up.contains(id));
         let stays = staying.iter().find(|id| **id == members.leader);
         return stays.or(heir).map(|id| BTreeSet::from([*id]));
+    } else if available + absent.len() >= now {
+        now
     } else {
         return None;
     };
+    leaving.extend(absent);
     Some(choose(state, staying, candidates, leaving, size)).filter(|voters| *voters != members.voters)
 }
 
@@ -168,7 +185,7 @@ mod tests {
         let (voters, learners) = (ids(voters), ids(learners));
         let caught_up = voters.union(&learners).copied().collect();
         let leader = voters.first().copied().unwrap_or_default();
-        Members { voters, learners, is_joint: false, caught_up, leader }
+        Members { voters, learners, is_joint: false, caught_up, absent: BTreeSet::new(), leader }
     }
 
     #[test]
@@ -211,6 +228,26 @@ mod tests {
     }
 
     #[test]
+    fn absent_nodes_lose_their_votes_down_to_three_voters() {
+        // All nodes, voters, learners, absent nodes, nodes that have just failed, and the voters that follow.
+        for (name, [active, voters, learners, absent, failed, expected]) in [
+            ("two of five", ["1 2 3 4 5", "1 2 3 4 5", "", "2 4", "", "1 3 5"]),
+            ("one of five", ["1 2 3 4 5", "1 2 3 4 5", "", "3", "", "1 2 4"]),
+            ("living nodes are kept", ["1 2 3 4 5", "1 2 3 4 5", "", "5", "2", "1 3 4"]),
+            ("a learner takes the vote", ["1 2 3 4 5 6", "1 2 3 4 5", "6", "2", "", "1 3 4 5 6"]),
+            ("one of three is swapped", ["1 2 3 4", "1 2 3", "4", "3", "", "1 2 4"]),
+            ("three stay three", ["1 2 3", "1 2 3", "", "3", "", ""]),
+            ("a short failure changes nothing", ["1 2 3 4 5", "1 2 3 4 5", "", "", "4 5", ""]),
+            ("one return is not enough for five", ["1 2 3 4 5", "1 2 3", "4 5", "5", "", ""]),
+            ("both return", ["1 2 3 4 5", "1 2 3", "4 5", "", "", "1 2 3 4 5"]),
+        ] {
+            let mut members = Members { absent: ids(absent), ..members(voters, learners) };
+            members.caught_up = &(&members.caught_up - &members.absent) - &ids(failed);
+            assert_eq!(better_voters(&state(active, ""), &members).unwrap_or_default(), ids(expected), "{name}");
+        }
+    }
+
+    #[test]
     fn a_learner_that_lags_is_not_promoted() {
         let mut members = members("1", "2 3");
         members.caught_up = ids("1 2");
@@ -233,6 +270,16 @@ mod tests {
             state.nodes.get_mut(&NodeId(id)).unwrap().zone = zone.to_owned();
         }
         assert_eq!(better_voters(&state, &members("1", "2 3 4")), Some(ids("1 3 4")));
+    }
+
+    #[test]
+    fn the_three_voters_that_remain_of_five_are_spread_over_zones() {
+        let mut state = state("1 2 3 4 5", "");
+        for (id, zone) in [(1, "a"), (2, "a"), (3, "b"), (4, "c"), (5, "c")] {
+            state.nodes.get_mut(&NodeId(id)).unwrap().zone = zone.to_owned();
+        }
+        let members = Members { absent: ids("5"), ..members("1 2 3 4 5", "") };
+        assert_eq!(better_voters(&state, &members), Some(ids("1 3 4")));
     }
 
     #[test]

@@ -13,3 +13,4 @@ mod leases;
 mod log;
 mod recovery;
 mod restart;
+mod voters;
