@@ -19,6 +19,7 @@ mod local;
 mod losses;
 mod memcached;
 mod outages;
+mod rebuilds;
 mod redis;
 mod restarts;
 mod sealing;

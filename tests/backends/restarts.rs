@@ -186,7 +186,7 @@ async fn nothing_that_was_overwritten_or_deleted_comes_back_from_a_store_that_wa
 }
 
 /// A cluster whose memory writes through.
-async fn in_tiers(settings: Settings) -> Cluster {
+pub async fn in_tiers(settings: Settings) -> Cluster {
     let cluster = start(3, settings).await;
     configure(&cluster.api(), "memory", json!({})).await;
     cluster

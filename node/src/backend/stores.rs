@@ -53,6 +53,7 @@ pub(crate) struct Stores {
     /// `applied` of the state since which memory may lack items in two tiers; zero: it lacks none. Written before the node acts by
     /// that state.
     lacking_since: AtomicU64,
+    replicas_lacking_since: AtomicU64,
     /// Rung when somebody waits for rows that only a sweep finds.
     pub(super) sweep: Notify,
     /// Whether this node ever had an item of memory that is in a store too; written down before there is one.
@@ -75,6 +76,7 @@ impl Default for Stores {
             operations: OwnOperations::new(RouterId(RandomState::new().build_hasher().finish())),
             names: Mutex::default(),
             lacking_since: AtomicU64::new(0),
+            replicas_lacking_since: AtomicU64::new(0),
             sweep: Notify::new(),
             had_tiers: AtomicBool::new(false),
         }
@@ -210,13 +212,32 @@ impl Stores {
             .iter()
             .any(|((_, backend), record)| *backend == Backend::Memory && record.config.strategy.is_in_tiers());
         let may_have = |record: &RangeRecord| self.had_tiers() || is_configured || record.epoch.0 != run;
+        if !self.get(Backend::Memory).is_some_and(Store::can_rebuild_index) {
+            return;
+        }
         let began_again =
             |record: &RangeRecord| record.epoch.0 > applied_index && record.resets > 0 && may_have(record);
-        if self.get(Backend::Memory).is_some_and(Store::can_rebuild_index)
-            && state.primaries_of(me).any(|(_, record)| began_again(record))
-        {
+        if state.primaries_of(me).any(|(_, record)| began_again(record)) {
             self.lacking_since.store(state.applied, Relaxed);
         }
+        // A new replica may be filled from a primary that has not rebuilt its index yet.
+        let is_new_replica = |record: &RangeRecord| {
+            let own = record.in_sync.iter().chain(&record.pending).find(|member| member.node == me);
+            record.primary != Some(me) && own.is_some_and(|own| record.epoch.0.max(own.membership.0) > applied_index)
+        };
+        if state.ranges.iter().any(|record| record.resets > 0 && is_new_replica(record)) {
+            self.replicas_lacking_since.store(state.applied, Relaxed);
+        }
+    }
+
+    /// The index of the state since which a replica on this node may lack items of memory that a backend has; zero if none may.
+    pub(crate) fn replicas_lacking_since(&self) -> u64 {
+        self.replicas_lacking_since.load(Relaxed)
+    }
+
+    /// Notes that all replicas have their marks, unless a state after `since` has brought new ones.
+    pub(crate) fn replicas_lack_nothing(&self, since: u64) {
+        let _ = self.replicas_lacking_since.compare_exchange(since, 0, Relaxed, Relaxed);
     }
 
     pub(crate) fn had_tiers(&self) -> bool {

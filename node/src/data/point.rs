@@ -43,7 +43,8 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
 
 /// Whether a frame on memory has to do with a backend, too. What the cluster counts for itself never has.
 fn is_outside(node: &Node, engine: &Engine, request: &PointRequest<'_>) -> bool {
-    request.namespace != OWN_NAMESPACE && (node.stores.may_lack_items() || engine.writes_through(request))
+    let may_lack = node.stores.may_lack_items() || node.stores.replicas_lacking_since() != 0;
+    request.namespace != OWN_NAMESPACE && (may_lack || engine.writes_through(request))
 }
 
 /// Whether a backend has to be asked for values that memory let go of.

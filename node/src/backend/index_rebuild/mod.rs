@@ -3,7 +3,8 @@
 //!
 //! A range that began again lacks the records of rows that are there. Until its primary has looked through the backend, each key that
 //! is asked for is looked up there first (`adopt`), and what concerns many keys waits (`whole`). Then the range gets a *mark*: a record
-//! of the cluster's own namespace, which is copied, moved and lost with the range, as its index is.
+//! of the cluster's own namespace, which is copied, moved and lost with the range, as its index is. A replica reports no miss
+//! until it has the mark, which reaches it after all records of the rebuild.
 //!
 //! That takes in nothing old, because a removal is answered after its rows went, and rows say which clear they came after. Where the
 //! server cannot list its rows nothing is taken in: nobody could remove by tag or pattern what no node knows of.
@@ -15,11 +16,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ringhold_model::{
     Epoch, NamespaceId, RangeId,
-    cluster::ClusterState,
+    cluster::{ClusterState, RangeRecord},
     config::Backend,
     key::OWN_NAMESPACE,
     value::Kind,
-    wire::{Action, Fault, NewRecord, PointOp, Ttl},
+    wire::{Action, Fault, NewRecord, PointOp, PointRequest, Ttl},
 };
 use ringhold_rpc::Deadline;
 
@@ -36,7 +37,7 @@ use crate::{
 const WHOLE_MAX: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// Ranges whose index may lack records, with the epochs in which this node leads them.
+/// Ranges whose index may lack records, with their epochs.
 pub(crate) type Open = BTreeMap<RangeId, Epoch>;
 
 /// The index of one backend, at the primaries of its ranges; of memory, that of its items in two tiers.
@@ -60,16 +61,41 @@ impl<'a> Index<'a> {
     /// Which of these ranges this node leads and may lack records of.
     pub(crate) fn open(&self, ranges: impl Iterator<Item = RangeId>) -> Open {
         let me = self.node.control.node_id();
+        self.unmarked(ranges, |record| record.primary == me, false)
+    }
+
+    /// Those of the ranges in which this node is a replica, or is becoming one, and may lack records.
+    pub(crate) fn open_replicas(&self, ranges: impl Iterator<Item = RangeId>) -> Open {
+        let me = self.node.control.node_id();
+        let follows = |record: &RangeRecord| {
+            record.primary != me && record.in_sync.iter().chain(&record.pending).any(|member| Some(member.node) == me)
+        };
+        self.unmarked(ranges, follows, true)
+    }
+
+    /// All ranges of the cluster.
+    fn ranges(&self) -> impl Iterator<Item = RangeId> + use<> {
+        (0..=u16::MAX).map(RangeId).take(self.state.ranges.len())
+    }
+
+    /// Those of the selected ranges that were reset at some time, and whose mark this node cannot read.
+    fn unmarked(
+        &self,
+        ranges: impl Iterator<Item = RangeId>,
+        is_selected: impl Fn(&RangeRecord) -> bool,
+        any_copy: bool,
+    ) -> Open {
         let epoch = |range| {
             let record = self.state.range(range)?;
-            (record.resets > 0 && record.primary == me).then_some((range, record.epoch))
+            (record.resets > 0 && is_selected(record)).then_some((range, record.epoch))
         };
         let mut open: Open = ranges.filter_map(epoch).collect();
         if !open.is_empty() {
             let name = self.mark();
-            let peek = |(range, epoch)| self.mark_op(&name, range, epoch, Action::Peek);
-            let ops = open.iter().map(|(range, epoch)| peek((*range, *epoch))).collect();
-            let marks = self.execute((OWN_NAMESPACE, Backend::Memory), 0, ops).outcomes;
+            let ops = open.iter().map(|(range, epoch)| self.mark_op(&name, *range, *epoch, Action::Peek)).collect();
+            let peek =
+                self.node.stores.operations.request(self.state.applied, (OWN_NAMESPACE, Backend::Memory), 0, ops);
+            let marks = self.engine.execute(&PointRequest { any_copy, ..peek }, self.node.clock.now()).outcomes;
             let mut marks = marks.iter();
             open.retain(|_, _| !matches!(marks.next(), Some(Outcome::Hit(_))));
         }
@@ -126,7 +152,7 @@ pub(crate) async fn whole(node: &Node, backend: Backend, deadline: Deadline) -> 
     }
     let deadline = Deadline::after(WHOLE_MAX).earlier(deadline);
     while let Some(index) = Index::of(node, engine, backend) {
-        if index.open((0..index.state.ranges.len()).map(|range| RangeId(range as u16))).is_empty() {
+        if index.open(index.ranges()).is_empty() {
             break;
         }
         if deadline.has_passed() {

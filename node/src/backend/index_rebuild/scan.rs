@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures_util::{StreamExt as _, stream};
-use ringhold_model::{NamespaceId, RangeId, config::Backend, key::key_hash, wire::Fault};
+use ringhold_model::{NamespaceId, config::Backend, key::key_hash, wire::Fault};
 use ringhold_rpc::Deadline;
 
 use super::{Index, Open, adopt::Key};
@@ -41,11 +41,14 @@ pub(in crate::backend) async fn run(node: &Node, (backend, store): (Backend, &St
         if backend == Backend::Memory && engine.has_tiers() {
             note(node).await;
         }
+        if backend == Backend::Memory {
+            index.check_replicas(applied_index);
+        }
         // What was whole stays so until the state says that a range began again or came here, or a mark was evicted.
         if whole.is_some_and(|(applied, at)| applied == index.state.applied && at.elapsed() < REST) {
             continue;
         }
-        let mut open = index.open((0..index.state.ranges.len()).map(|range| RangeId(range as u16)));
+        let mut open = index.open(index.ranges());
         if backend == Backend::Memory && !open.is_empty() && !node.stores.may_lack_items() {
             // Nothing was ever there. Of ranges that the node does not act by yet that is not known.
             open.retain(|_, epoch| epoch.0 <= applied_index);
@@ -86,6 +89,16 @@ pub(crate) async fn note(node: &Node) -> bool {
 }
 
 impl Index<'_> {
+    /// Returns the node's replicas to the fast path once all have their marks. `applied_index` is the engine's: until it has applied a
+    /// reset, it still shows the marks from before.
+    fn check_replicas(&self, applied_index: u64) {
+        let since = self.node.stores.replicas_lacking_since();
+        let is_current = (1..=applied_index.min(self.state.applied)).contains(&since);
+        if is_current && self.open_replicas(self.ranges()).is_empty() {
+            self.node.stores.replicas_lack_nothing(since);
+        }
+    }
+
     /// Takes in all items of these ranges. Says how many there were.
     async fn look_through(&self, open: &Open) -> Result<u64, Fault> {
         let mut items = 0;

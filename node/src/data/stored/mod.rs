@@ -126,9 +126,10 @@ fn serving<'a>(
 impl Serving<'_> {
     /// In order, but all at once what neighbours of one class do to different keys.
     async fn run(&self) -> Vec<Outcome> {
-        if let Err(fault) = self.adopt_missing().await {
-            return self.request.ops.iter().map(|_| Outcome::Failed(fault.clone())).collect();
-        }
+        let unsure = match self.complete_index().await {
+            Ok(unsure) => unsure,
+            Err(fault) => return self.request.ops.iter().map(|_| Outcome::Failed(fault.clone())).collect(),
+        };
         let mut outcomes: Vec<Outcome> = Vec::with_capacity(self.request.ops.len());
         // Keys with an operation that will be sent again: later ones on them wait for it.
         let mut held = HashSet::new();
@@ -170,6 +171,12 @@ impl Serving<'_> {
             held.extend(part.iter().zip(&done).filter(|(_, outcome)| again(outcome)).map(|(op, _)| op.hash));
             outcomes.extend(done);
             rest = after;
+        }
+        for at in unsure {
+            if matches!(outcomes[at], Outcome::Miss) && self.request.ops[at].action.is_read() {
+                // The router asks the primary, which looks the key up in the backend.
+                outcomes[at] = Outcome::Failed(Fault::NotCommitted);
+            }
         }
         if !late.is_empty() {
             let ops: Vec<PointOp<'_>> = late.iter().map(|at| self.request.ops[*at].clone()).collect();
