@@ -2,7 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::{harness::client::Api, shared, small::keys};
+use crate::{
+    harness::client::{Answer, Api},
+    shared,
+    small::keys,
+};
 
 async fn set_tagged(api: &Api, key: &str, tags: &[&str]) {
     api.post("/api/cache/set", &json!({"key": key, "value": 1, "metadata": {"tags": tags}})).await.ok();
@@ -100,4 +104,17 @@ async fn an_invalidation_needs_tags_or_a_pattern() {
     ] {
         assert_eq!(api.post("/api/cache/invalidate", &body).await.faults(), [fault], "{body}");
     }
+}
+
+#[tokio::test]
+async fn a_body_that_is_refused_as_a_whole_is_echoed() {
+    let api = shared::api();
+    let input = |answer: Answer| answer.refused(422, "validation_error")["detail"][0]["input"].clone();
+    let (no_tags, only_backend) = (json!({"tags": []}), json!({"backend": "memory"}));
+    assert_eq!(input(api.post("/api/cache/invalidate", &no_tags).await), no_tags);
+    assert_eq!(input(api.post("/api/cache/invalidate/preview", &no_tags).await), no_tags);
+    assert_eq!(input(api.patch("/api/cache/config", &only_backend).await), only_backend);
+    assert_eq!(input(api.patch("/api/cluster/settings", &json!({})).await), json!({}));
+    let other = json!({"backend": "memory", "default_ttl": 5});
+    assert_eq!(input(api.patch("/api/cache/config?backend=file", &other).await), "memory");
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::join_all;
 use http::Method;
 use ringhold_model::{config::Backend, key::TAGS_MAX};
 use serde::{Deserialize, Serialize};
@@ -20,7 +21,7 @@ use super::{
 use crate::{
     cache::{Afterwards, Filter, Need, Reach, Removed, Scope},
     docs::{example::COVERAGE, schema},
-    rest::{self, ApiError, CallKind, FieldFault},
+    rest::{self, ApiError, CallKind},
 };
 
 pub(super) fn calls() -> [Call; 2] {
@@ -135,23 +136,31 @@ async fn clear(core: Arc<Core>, ask: Ask<Nothing, Wanted>) -> Result<Covered<Cle
 }
 
 async fn invalidate(core: Arc<Core>, ask: Ask<Outdated>) -> Result<Covered<Invalidated>, ApiError> {
+    named_something(&ask)?;
     let (deadline, Outdated { tags, pattern, backend: named }) = (ask.deadline, ask.body);
     let tags = tags.unwrap_or_default();
-    named_something(&tags, pattern.as_deref())?;
     if let Some(backend) = named {
         is_configured(&core, backend, &["body", "backend"], deadline).await?;
     }
     let namespace = core.namespace(&ask.head.headers, deadline, CallKind::Write).await?;
     let mut all = core.cache.nothing_removed();
     let words: Vec<&str> = tags.iter().map(String::as_str).collect();
-    // Without a backend all of the namespace is meant.
-    for &backend in Backend::ALL.iter().filter(|backend| named.is_none_or(|named| named == **backend)) {
-        let Some(namespace) = namespace else { break };
-        let filter = Filter { namespace, backend, pattern: pattern.as_deref() };
-        let removed = core.cache.remove(filter, &words, deadline).await;
-        let removed = removed.map_err(|failure| core.undone(&failure, all.count))?;
-        all.count += removed.count;
-        all.coverage.join(&removed.coverage);
+    // Without a backend all of the namespace is meant. Each removal waits for a round trip to the slowest replica, so they run together.
+    let backends = Backend::ALL.iter().filter(|backend| named.is_none_or(|named| named == **backend));
+    let filters =
+        backends.filter_map(|&backend| Some(Filter { namespace: namespace?, backend, pattern: pattern.as_deref() }));
+    let mut failure = None;
+    for removed in join_all(filters.map(|filter| core.cache.remove(filter, &words, deadline))).await {
+        match removed {
+            Ok(removed) => {
+                all.count += removed.count;
+                all.coverage.join(&removed.coverage);
+            }
+            Err(failed) => failure = failure.or(Some(failed)),
+        }
+    }
+    if let Some(failure) = failure {
+        return Err(core.undone(&failure, all.count));
     }
     let coverage = complete(&all)?;
     let (message, deleted_count) = match all.count {
@@ -162,9 +171,9 @@ async fn invalidate(core: Arc<Core>, ask: Ask<Outdated>) -> Result<Covered<Inval
 }
 
 /// Refuses what would remove nothing: something was to be named.
-pub(super) fn named_something(tags: &[String], pattern: Option<&str>) -> Result<(), ApiError> {
-    let refusal = || ApiError::invalid(FieldFault::new("value_error", &["body"], "Give `tags`, `pattern` or both"));
-    if tags.is_empty() && pattern.is_none() { Err(refusal()) } else { Ok(()) }
+pub(super) fn named_something(ask: &Ask<Outdated>) -> Result<(), ApiError> {
+    let is_empty = ask.body.tags.as_ref().is_none_or(Vec::is_empty) && ask.body.pattern.is_none();
+    if is_empty { Err(ask.invalid_body("Give `tags`, `pattern` or both")) } else { Ok(()) }
 }
 
 /// Refuses to call done what not every range did.

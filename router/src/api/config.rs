@@ -192,12 +192,13 @@ async fn patch(core: Arc<Core>, ask: Ask<Change, OfBackend>) -> Result<Covered<C
     let (deadline, Change(given)) = (ask.deadline, &ask.body);
     let (patch, default_backend) = (given.patch(), given.default_backend);
     let (in_body, in_query) = (given.backend, ask.query.backend);
-    let refused = |path: &[&str], msg| ApiError::invalid(FieldFault::new("value_error", path, msg));
     if patch.is_empty() && default_backend.is_none() {
-        return Err(refused(&["body"], "Give at least one field to change"));
+        return Err(ask.invalid_body("Give at least one field to change"));
     }
-    if in_body.is_some() && in_query.is_some() && in_body != in_query {
-        return Err(refused(&["body", "backend"], "The body names another backend than the query"));
+    if let Some((in_body, _)) = in_body.zip(in_query).filter(|(in_body, in_query)| in_body != in_query) {
+        let fault =
+            FieldFault::new("value_error", &["body", "backend"], "The body names another backend than the query");
+        return Err(ApiError::invalid(fault.with_text(in_body.as_str())));
     }
     let namespace = namespace_of_now(&core, &ask.head.headers, deadline).await?;
     let backend = core.backend_now(in_body.or(in_query));

@@ -66,9 +66,9 @@ async fn clear(core: Arc<Core>, ask: Ask<Nothing, Wanted>) -> Result<Covered<Pre
 }
 
 async fn invalidate(core: Arc<Core>, ask: Ask<Outdated>) -> Result<Covered<Preview>, ApiError> {
+    named_something(&ask)?;
     let (deadline, Outdated { tags, pattern, backend: named }) = (ask.deadline, ask.body);
     let tags = tags.unwrap_or_default();
-    named_something(&tags, pattern.as_deref())?;
     let tags: Vec<&str> = tags.iter().map(String::as_str).collect();
     let mut found = Found::new(&core);
     if let Some(namespace) = core.namespace(&ask.head.headers, deadline, CallKind::Read).await? {

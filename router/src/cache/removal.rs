@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use futures_util::future::join;
+use futures_util::future::{join, join_all};
 use ringhold_model::{
     NamespaceId, NodeId,
     cluster::{Caller, Command},
@@ -79,13 +79,14 @@ impl Cache {
     ) -> Result<Removed, Failure> {
         let mut all = self.nothing_removed();
         // Cleared first: that frees what it holds everywhere and counts it. What is written meanwhile goes with the namespace.
-        for &backend in Backend::ALL {
-            let filter = Filter { namespace, backend, pattern: None };
-            let removed = self.clear(filter, None, Afterwards::StaySilent, deadline).await?;
-            all.count += removed.count;
-            if !removed.is_done {
-                return Ok(Removed { count: all.count, ..removed });
-            }
+        // Each clear takes two commits, so they run together.
+        let clear =
+            |&backend| self.clear(Filter { namespace, backend, pattern: None }, None, Afterwards::StaySilent, deadline);
+        let cleared: Vec<Removed> =
+            join_all(Backend::ALL.iter().map(clear)).await.into_iter().collect::<Result<_, _>>()?;
+        all.count = cleared.iter().map(|removed| removed.count).sum();
+        if let Some(unfinished) = cleared.into_iter().find(|removed| !removed.is_done) {
+            return Ok(Removed { count: all.count, ..unfinished });
         }
         // A node that has not heard of it yet would still acknowledge writes of other routers, and then drop them.
         self.change(command, deadline).await.map(|_| all)

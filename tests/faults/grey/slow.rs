@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Grey, INTERRUPTED, PLAN, Promise, bound, lasting, late};
 use crate::{
@@ -48,6 +48,29 @@ async fn a_leader_that_is_far_away_is_succeeded_in_time() {
         grey.lasts(lasting()).await;
         grey.end(&what, INTERRUPTED).await;
     }
+    grey.finish().await;
+}
+
+/// The removal in each backend waits for the writes that are on their way to the far replica.
+#[tokio::test]
+async fn invalidation_by_tag_works_while_a_follower_is_far_away() {
+    let mut grey = Grey::start().await;
+    let (api, follower) = (grey.ground.fleet.api(), (grey.ground.leader().await + 1) % PLAN.nodes);
+    let items: Vec<Value> =
+        (0..50).map(|n| json!({"key": format!("tagged-{n}"), "value": n, "metadata": {"tags": ["t"]}})).collect();
+    grey.begin();
+    for other in (0..PLAN.nodes).filter(|other| *other != follower) {
+        grey.ground.fleet.network().set(Party::Node(other), Party::Node(follower), late(350));
+        grey.ground.fleet.network().set(Party::Node(follower), Party::Node(other), late(350));
+    }
+    while grey.elapsed() < lasting() {
+        api.post("/api/cache/set-batch", &json!(items)).await.ok();
+        let began = grey.elapsed();
+        let answer = api.post("/api/cache/invalidate", &json!({"tags": ["t"]})).await;
+        let took = grey.elapsed() - began;
+        grey.expect(answer.status == 200 && took <= INTERRUPTED.others, || format!("after {took:?}: {}", answer.text));
+    }
+    grey.end("a follower is 350 ms from the other nodes", INTERRUPTED).await;
     grey.finish().await;
 }
 

@@ -51,8 +51,8 @@ impl<A: IntoResponse, B: Taken> Draft<A, B> {
                 let deadline = core.deadline();
                 let (head, body) = request.into_parts();
                 let query = takes.query(head.uri.query())?;
-                let body = B::read(&takes, &core, &head, body).await?;
-                let answer = handler(core, Ask { head, query, body, deadline, route: path }).await;
+                let (body, text) = B::read(&takes, &core, &head, body).await?;
+                let answer = handler(core, Ask { head, query, body, deadline, route: path, text }).await;
                 answer.map(IntoResponse::into_response)
             })
         };

@@ -8,6 +8,7 @@ mod takes;
 use std::sync::Arc;
 
 use axum::{Router, body::Body, extract::State, response::Response, routing::on};
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{Method, Request, request::Parts};
 use ringhold_model::cluster::Command;
@@ -28,7 +29,7 @@ use super::{asked::ItemCall, core::Core, origin::audited};
 use crate::{
     cache::Need,
     docs::{Documented, schema::AnySchema},
-    rest::ApiError,
+    rest::{ApiError, FieldFault},
 };
 
 pub(crate) struct Call {
@@ -56,9 +57,17 @@ pub(super) struct Ask<B = Nothing, Q = Nothing> {
     pub(super) body: B,
     pub(super) deadline: Deadline,
     route: &'static str,
+    /// The JSON text that `body` was read from.
+    text: Bytes,
 }
 
 impl<B, Q> Ask<B, Q> {
+    /// A validation error about the body as a whole, which echoes the body.
+    pub(super) fn invalid_body(&self, message: &str) -> ApiError {
+        let text = String::from_utf8_lossy(&self.text);
+        ApiError::invalid(FieldFault::new("value_error", &["body"], message).with_raw(text.trim()))
+    }
+
     /// What stands where the route is open, still percent-encoded.
     pub(super) fn segment(&self) -> &str {
         open_part(self.route, self.head.uri.path()).unwrap_or_default()

@@ -26,12 +26,13 @@ pub(in crate::api) struct Takes {
 pub(in crate::api) trait Taken: Sized + Send + 'static {
     fn shape() -> Shape;
 
+    /// Returns the body, and the JSON text that it was read from.
     fn read(
         takes: &Takes,
         core: &Core,
         head: &Parts,
         body: Body,
-    ) -> impl Future<Output = Result<Self, ApiError>> + Send;
+    ) -> impl Future<Output = Result<(Self, Bytes), ApiError>> + Send;
 }
 
 /// No fields and no parameters.
@@ -63,7 +64,7 @@ impl<B: DeserializeOwned + ToSchema + Send + 'static> Taken for B {
         Shape::of::<B>()
     }
 
-    async fn read(takes: &Takes, core: &Core, head: &Parts, mut body: Body) -> Result<Self, ApiError> {
+    async fn read(takes: &Takes, core: &Core, head: &Parts, mut body: Body) -> Result<(Self, Bytes), ApiError> {
         let mut bytes = Bytes::new();
         if !takes.body.is_empty() {
             bytes = core.json_body(&head.headers, &mut body).await?;
@@ -72,7 +73,10 @@ impl<B: DeserializeOwned + ToSchema + Send + 'static> Taken for B {
             takes.names(|names| names.check_no_body(unwanted.as_deref()))?;
         }
         let may_lack = takes.body_may_lack || takes.body.is_empty();
-        takes.json(if bytes.is_empty() && may_lack { b"{}" } else { &bytes })
+        if bytes.is_empty() && may_lack {
+            bytes = Bytes::from_static(b"{}");
+        }
+        Ok((takes.json(&bytes)?, bytes))
     }
 }
 
@@ -81,8 +85,8 @@ impl Taken for Raw {
         Shape::default()
     }
 
-    async fn read(_: &Takes, _: &Core, _: &Parts, body: Body) -> Result<Self, ApiError> {
-        Ok(Self(body))
+    async fn read(_: &Takes, _: &Core, _: &Parts, body: Body) -> Result<(Self, Bytes), ApiError> {
+        Ok((Self(body), Bytes::new()))
     }
 }
 

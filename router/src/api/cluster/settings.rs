@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     cache::ADMIN,
-    rest::{ApiError, CallKind, FieldFault, render::SettingsChangeResponse},
+    rest::{ApiError, CallKind, render::SettingsChangeResponse},
 };
 
 pub(super) fn calls() -> [Call; 1] {
@@ -68,8 +68,7 @@ async fn patch(core: Arc<Core>, ask: Ask<ClusterSettingsPatch>) -> Result<Covere
         reset_after_s: given.reset_after_s,
     };
     if patch == SettingsPatch::default() {
-        let fault = FieldFault::new("value_error", &["body"], "Give at least one setting to change");
-        return Err(ApiError::invalid(fault));
+        return Err(ask.invalid_body("Give at least one setting to change"));
     }
     core.await_view(deadline, CallKind::Write).await?;
     let (index, _) = core.propose(ask.audited(Command::PatchSettings { patch }), deadline).await?;
