@@ -257,3 +257,58 @@ async fn a_leader_that_stands_still_costs_no_read_and_no_acknowledged_write() {
     report.assert_right();
     report.assert_reads_answered();
 }
+
+/// The crashed node's last report, that it cannot reach the paused one, stands until its lease ends.
+#[tokio::test]
+async fn a_pause_that_ends_just_after_a_crash_loses_no_idle_key() {
+    let mut ground = Ground::start(Plan { nodes: 5, routers: 1, copies: 2, proxies: false }).await;
+    let load = ground.load(options()).await;
+    let leader = ground.leader().await;
+    let (paused, killed) = ((leader + 1) % 5, (leader + 2) % 5);
+    let report = format!("\"node.id\":{}", ground.id_in(&ground.state().await, paused).0);
+    ground.fleet.process(paused).stall();
+    wait::until("the second node to report the first", async || {
+        let log = ground.fleet.process(killed).logged();
+        log.lines().any(|line| line.contains("was not reached") && line.contains(&report)).then_some(())
+    })
+    .await;
+    // The report has reached the leader by the time a change is committed.
+    ground.settings(&json!({"rehome_after_s": 61})).await;
+    ground.fleet.kill(&[killed]);
+    ground.fleet.process(paused).signal(Signal::CONT);
+    ground.wait_taken_over(&[killed]).await;
+    ground.restart(killed).await;
+    load.read_back().await;
+    assert_eq!(ground.cluster().await.expect("an answer")["ranges"]["resets"], 0);
+    load.report().assert_right();
+}
+
+#[tokio::test]
+async fn a_router_that_has_not_heard_from_the_cluster_does_not_take_it_for_an_old_release() {
+    let mut ground = Ground::start(Plan { nodes: 3, routers: 1, copies: 2, proxies: false }).await;
+    let stale = |key: &str| json!({"key": key, "value": 1, "ttl": 1, "stale_ttl": 600});
+    let first = ground.fleet.api();
+    let has_expired = async |key: &str| first.value(key).await.is_none().then_some(());
+    first.post("/api/cache/set", &stale("old")).await.ok();
+    wait::until("the item to go stale", async || has_expired("old").await).await;
+    (0..3).for_each(|node| ground.fleet.process(node).stall());
+    let number = ground.fleet.add_router(&[], &[("CACHE_REQUEST_TIMEOUT_MS", "30000")]).await;
+    let (api, item) = (ground.fleet.api_of(number), stale("new"));
+    let resume = async {
+        // The router has one more round trip in which to take the requests that were sent before.
+        api.get("/livez").await.ok();
+        api.get("/livez").await.ok();
+        (0..3).for_each(|node| ground.fleet.process(node).signal(Signal::CONT));
+    };
+    let (leased, read, stored, ()) = tokio::join!(
+        api.get("/api/cache/get/absent?lease=5"),
+        api.get("/api/cache/get/old?stale=true"),
+        api.post("/api/cache/set", &item),
+        resume
+    );
+    assert!(leased.ok()["token"].is_string(), "{}", leased.text);
+    assert_eq!(read.ok()["found"], true);
+    stored.ok();
+    wait::until("the new item to go stale", async || has_expired("new").await).await;
+    assert_eq!(first.get("/api/cache/get/new?stale=true").await.ok()["found"], true, "stale_ttl was dropped");
+}

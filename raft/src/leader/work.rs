@@ -81,7 +81,8 @@ async fn look(shared: &Shared, tenure: &mut Option<Tenure>) {
     // It fails only by a panic, which was reported where it happened; the duties then begin anew.
     let Ok((duties, due)) = decided.await else { return };
     tenure.duties = duties;
-    for command in due.into_iter().chain(level::rise(&state, &shared.leasing.levels())) {
+    // The level comes first: routers take the first plan as a sign that it is known.
+    for command in level::rise(&state, &shared.leasing.levels()).into_iter().chain(due) {
         if !tenure.propose(shared, command).await {
             break;
         }

@@ -41,7 +41,7 @@ pub(super) async fn getset(core: &Core, caller: &Caller, asked: Asked<'_>) -> Re
     let key = path_key(core, caller, asked.path, GETSET_PATH)?;
     let body = core.declared_body(&asked.said.body, asked.body).await?;
     let mut set = rest::set::parse_keyed(&body, key, &core.options().limits)?;
-    core.settle_ttl(&mut set);
+    core.settle_ttl(&mut set).await?;
     let action = Action::Swap { n: 0, record: set.record() };
     let answer = |outcome: Outcome<'_>, backend| {
         let Outcome::Swapped { version, ttl_ms, strategy, copies, previous } = outcome else { return None };

@@ -27,7 +27,9 @@ pub(super) async fn set_batch(core: &Core, caller: &Caller, asked: Asked<'_>) ->
     rest::set::ITEM.check_query(asked.query)?;
     let body = core.declared_body(&asked.said.body, asked.body).await?;
     let mut items = rest::batch::parse_set(&body, &core.options().limits)?;
-    items.iter_mut().flatten().for_each(|set| core.settle_ttl(set));
+    for set in items.iter_mut().flatten() {
+        core.settle_ttl(set).await?;
+    }
     store(core, caller, asked.said.namespace()?, &items).await
 }
 
@@ -58,7 +60,7 @@ pub(super) async fn store(
 /// Reads a list of keys.
 pub(super) async fn get_batch(core: &Core, caller: &Caller, asked: Asked<'_>) -> Result<Reply, ApiError> {
     let deadline = asked.deadline(core);
-    let query = core.read_query(asked.query)?;
+    let query = core.read_query(asked.query).await?;
     let body = core.declared_body(&asked.said.body, asked.body).await?;
     let keys = rest::batch::parse_get(&body, &core.options().limits)?;
     let (mut told, mut place_and_time) = (Told::new(&keys), None);

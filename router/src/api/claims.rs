@@ -12,19 +12,24 @@ use crate::{
 
 impl Core {
     /// The parameters of a read. While some nodes know no stale items, there are none.
-    pub(super) fn read_query(&self, query: Option<&str>) -> Result<ReadQuery, ApiError> {
+    pub(super) async fn read_query(&self, query: Option<&str>) -> Result<ReadQuery, ApiError> {
         let query = rest::query::read(query)?;
-        let takes_stale = query.takes_stale && self.shared.view.load().state.level >= FeatureLevel::V2;
+        let takes_stale = query.takes_stale && self.has_stale_items(CallKind::Read).await?;
         Ok(ReadQuery { takes_stale, ..query })
     }
 
     /// While some nodes know no stale items, an item ends with its time.
-    pub(super) fn settle_ttl(&self, set: &mut SetRequest<'_>) {
+    pub(super) async fn settle_ttl(&self, set: &mut SetRequest<'_>) -> Result<(), ApiError> {
         if let Ttl::ThenStale { ttl_ms, .. } = set.ttl
-            && self.shared.view.load().state.level < FeatureLevel::V2
+            && !self.has_stale_items(CallKind::Write).await?
         {
             set.ttl = ttl_ms.map_or(Ttl::Default, Ttl::Millis);
         }
+        Ok(())
+    }
+
+    async fn has_stale_items(&self, kind: CallKind) -> Result<bool, ApiError> {
+        self.told(self.cache.supports(FeatureLevel::V2, self.deadline()).await, kind)
     }
 
     /// How the items of a request are to be loaded; `None`: by whoever misses them.

@@ -127,6 +127,7 @@ async fn import(core: Arc<Core>, ask: Ask<Raw, Wanted>) -> Result<Covered<Import
     check_coding(headers)?;
     let format = rest::import_format(headers.get(CONTENT_TYPE).map(http::HeaderValue::as_bytes))?;
     let namespace = core.namespace_for_write(headers, ask.deadline).await?;
+    let takes_bytes = core.told(core.cache.supports(FeatureLevel::V2, ask.deadline).await, CallKind::Write)?;
     let view = core.shared.view.load_full();
     let generation = |backend: &Backend| (*backend, view.state.generation(namespace, *backend));
     let mut import = Import {
@@ -134,7 +135,7 @@ async fn import(core: Arc<Core>, ask: Ask<Raw, Wanted>) -> Result<Covered<Import
         namespace,
         generations: Backend::ALL.iter().map(generation).collect(),
         if_absent: ask.query.on_conflict == OnConflict::Skip,
-        terms: Terms { now_ms: wall_ms(), exported_at_ms: None, takes_bytes: view.state.level >= FeatureLevel::V2 },
+        terms: Terms { now_ms: wall_ms(), exported_at_ms: None, takes_bytes },
         is_open: false,
         ahead: 0,
         layout: None,

@@ -42,7 +42,7 @@ pub(super) async fn set(core: &Core, caller: &Caller, asked: Asked<'_>) -> Resul
     let keep = rest::query::keep(asked.query)?;
     let body = core.declared_body(&asked.said.body, asked.body).await?;
     let mut set = rest::set::parse(&body, &core.options().limits)?;
-    core.settle_ttl(&mut set);
+    core.settle_ttl(&mut set).await?;
     match keep.ttl || keep.kind {
         false => store(core, (caller, asked.said, deadline), &set).await,
         // Apart, so that others do not carry what it takes.
@@ -68,7 +68,7 @@ pub(super) async fn store(
 /// Reads one item.
 pub(super) async fn get(core: &Core, caller: &Caller, asked: Asked<'_>) -> Result<Reply, ApiError> {
     let key = path_key(core, caller, asked.path, GET_PATH)?;
-    let query = core.read_query(asked.query)?;
+    let query = core.read_query(asked.query).await?;
     let when = asked.said.conditions()?;
     let namespace = asked.said.namespace()?;
     let op = One { key: &key, backend: query.backend, action: query.action() };

@@ -93,7 +93,7 @@ impl Cache {
         loading: Loading<'_>,
         tell: &mut ClaimSink<'_>,
     ) -> Result<Coverage, Failure> {
-        if self.dispatcher.view.load().state.level < FeatureLevel::V2 {
+        if !self.supports(FeatureLevel::V2, call.deadline).await? {
             let fault = Fault::Unsupported("leases work when all nodes are upgraded".into());
             return Err(Failure::not_applied(Reason::Refused(fault)));
         }

@@ -1,9 +1,14 @@
 //! Records in the order of their keys.
 
-use ringhold_model::wire::Action;
+use ringhold_model::{
+    FeatureLevel,
+    wire::{Action, Fault},
+};
 use ringhold_rpc::Deadline;
 
-use super::{Cache, Coverage, Failure, Filter, Held, Item, One, Outcome, Reads, Tagged, dispatch::FirstKeys, held};
+use super::{
+    Cache, Coverage, Failure, Filter, Held, Item, One, Outcome, Reads, Reason, Tagged, dispatch::FirstKeys, held,
+};
 
 /// Records in key order.
 #[derive(Debug)]
@@ -25,10 +30,14 @@ impl Cache {
         keys_max: usize,
         deadline: Deadline,
     ) -> Result<FirstKeys, Failure> {
-        match tagged.tags {
-            [] => self.dispatcher.first_keys(filter, keys_max, deadline).await,
-            _ => self.dispatcher.tagged_keys(filter, tagged, keys_max, deadline).await,
+        if tagged.tags.is_empty() {
+            return self.dispatcher.first_keys(filter, keys_max, deadline).await;
         }
+        if !self.supports(FeatureLevel::V2, deadline).await? {
+            let fault = Fault::Unsupported("items can be found by tag when all nodes are upgraded".into());
+            return Err(Failure::not_applied(Reason::Refused(fault)));
+        }
+        self.dispatcher.tagged_keys(filter, tagged, keys_max, deadline).await
     }
 
     /// Lists `count` records after the first `skipped` ones; with a tag, of those that carry it. Every node sorts as many keys as both;

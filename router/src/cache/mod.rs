@@ -24,6 +24,7 @@ mod evictions;
 mod failure;
 mod figures;
 mod identify;
+mod level;
 mod listing;
 mod namespace;
 mod operations;

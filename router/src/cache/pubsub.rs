@@ -35,7 +35,7 @@ pub(crate) struct Feed {
 impl Cache {
     /// Gives a message to all who have subscribed, through any router. Answers how many clients that is.
     pub(crate) async fn publish(&self, message: Message<'_>, deadline: Deadline) -> Result<u64, Failure> {
-        self.check_pubsub()?;
+        self.check_pubsub(deadline).await?;
         let ids = self.dispatcher.window.open(1);
         let request = &PubSubRequest::Publish { id: (self.dispatcher.router, ids.first), message };
         let (mut asked, mut receivers, mut has_lease) = (BTreeSet::new(), 0, false);
@@ -79,7 +79,7 @@ impl Cache {
 
     /// Opens a feed without topics at any node that serves.
     pub(crate) async fn open_feed(&self, deadline: Deadline) -> Result<Feed, Failure> {
-        self.check_pubsub()?;
+        self.check_pubsub(deadline).await?;
         let view = self.dispatcher.view.load_full();
         let nodes: Vec<NodeId> = view.active_nodes().collect();
         let start = rand::random_range(0..nodes.len().max(1));
@@ -129,7 +129,7 @@ impl Cache {
 
     /// The topics of a namespace that clients have subscribed to, through any router, each with its number of clients.
     pub(crate) async fn topics(&self, namespace: &str, deadline: Deadline) -> Result<Vec<(Topic, u64)>, Failure> {
-        self.check_pubsub()?;
+        self.check_pubsub(deadline).await?;
         let view = &self.dispatcher.view.load_full();
         let request = &match view.state.level >= FeatureLevel::V3 {
             true => PubSubRequest::SurveyNamespace { namespace: namespace.into() },
@@ -161,11 +161,11 @@ impl Cache {
         is_open.then_some(frame).ok_or_else(over)
     }
 
-    fn check_pubsub(&self) -> Result<(), Failure> {
-        if self.dispatcher.view.load().state.level >= FeatureLevel::V2 {
+    async fn check_pubsub(&self, deadline: Deadline) -> Result<(), Failure> {
+        if self.supports(FeatureLevel::V2, deadline).await? {
             return Ok(());
         }
-        let fault = Fault::Unsupported("publish and subscribe need all nodes to be of this release".into());
+        let fault = Fault::Unsupported("publish and subscribe work when all nodes are upgraded".into());
         Err(Failure::not_applied(Reason::Refused(fault)))
     }
 }

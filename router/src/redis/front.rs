@@ -1,13 +1,9 @@
 //! What the connections of one worker have in common.
 
-use std::{
-    sync::{Arc, OnceLock},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use ringhold_model::FeatureLevel;
 use ringhold_rpc::Deadline;
-use tokio::time::Instant;
 
 use super::{
     clients::Clients,
@@ -36,12 +32,8 @@ pub(crate) struct Redis {
 pub(crate) struct Common {
     pub(super) clients: Clients,
     pub(super) settable: Settable,
-    /// When a client first found the cluster formed, and its nodes not agreed yet.
-    in_sight_since: OnceLock<Instant>,
 }
 
-/// For how long after the first client found a cluster the first ones wait until its nodes have agreed that all can keep any bytes.
-const LEVEL_WAIT: Duration = Duration::from_secs(3);
 /// Longest time for which `PING` waits for a leader. An election is shorter, and must not fail the health checks of clients.
 const LEADER_WAIT: Duration = Duration::from_secs(3);
 /// How often it looks for one meanwhile.
@@ -60,20 +52,10 @@ impl Redis {
         true
     }
 
-    /// Lets the first clients wait for a cluster that has just begun. In one that is being upgraded there is nothing to wait for.
+    /// Lets a new connection wait for a cluster that is still forming, whose nodes would refuse binary values.
     pub(super) async fn await_level(&self) {
-        let has_level = || self.shared.view.load().state.level >= FeatureLevel::V2;
-        let patience = self.shared.options.request_timeout;
-        if has_level() || self.cache.await_view(Deadline::after(patience)).await.is_err() {
-            return;
-        }
-        let end = Deadline::since(*self.common.in_sight_since.get_or_init(Instant::now), LEVEL_WAIT);
-        while !has_level() {
-            let index = self.shared.view.load().index();
-            if !self.shared.view.at_least(index + 1, end).await {
-                return;
-            }
-        }
+        // If there is no cluster by then, each command says so.
+        drop(self.cache.supports(FeatureLevel::V2, Deadline::after(self.shared.options.request_timeout)).await);
     }
 
     /// The front of the worker that has `cache`.

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use ringhold_model::{
-    FeatureLevel, NodeId,
+    NodeId,
     wire::{
-        CountReply, Fault, FirstKeysReply, FirstKeysRequest, Method, RemoveReply, RemoveRequest, ScanContent,
-        ScanReply, ScanRequest, TaggedKeysRequest, decode,
+        CountReply, FirstKeysReply, FirstKeysRequest, Method, RemoveReply, RemoveRequest, ScanContent, ScanReply,
+        ScanRequest, TaggedKeysRequest, decode,
     },
 };
 use ringhold_rpc::{CallError, Deadline};
@@ -15,7 +15,7 @@ use super::{
     dispatcher::Dispatcher,
     fan_out::{Filter, Gathered, Part},
 };
-use crate::cache::{Failure, Item, Reason};
+use crate::cache::{Failure, Item};
 
 /// Most bytes of records that one node returns for one page.
 const PAGE_BYTES_MAX: u32 = 4 * 1024 * 1024;
@@ -131,10 +131,6 @@ impl Dispatcher {
         keys_max: usize,
         deadline: Deadline,
     ) -> Result<FirstKeys, Failure> {
-        if self.view.load().state.level < FeatureLevel::V2 {
-            let fault = Fault::Unsupported("items can be found by tag when all nodes are upgraded".into());
-            return Err(Failure::not_applied(Reason::Refused(fault)));
-        }
         let ask = |selection| TaggedKeysRequest { selection, tags: tags.to_vec(), is_union, keys_max: keys_max as u32 };
         let gathered = self.gather((Method::TaggedKeys, 0), filter, ask, read_keys, deadline).await?;
         Ok(FirstKeys::of(gathered, keys_max))
