@@ -1,13 +1,16 @@
-//! From the last release to this build, one process after the other, under load.
+//! From each earlier release to this build, one process after the other, under load.
+
+mod redis_load;
 
 use std::{path::PathBuf, process::Command, time::Duration};
 
 use ringhold_model::FeatureLevel;
 
+use self::redis_load::RedisLoad;
 use crate::{
     ground::{Ground, Plan, options, sized, while_nothing_happens},
     harness::{
-        fleet,
+        fleet::{self, Router},
         oracle::{load::Load, options::Options},
         process::PRESENT,
         wait,
@@ -16,26 +19,39 @@ use crate::{
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
 
-/// Also routers first: the first of them is new before any node is, the second one is old until all nodes are new.
 #[tokio::test]
-#[ignore = "builds the last release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
-async fn an_upgrade_one_by_one_fails_no_request_and_loses_no_key() {
-    let old = last_release();
+#[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
+async fn an_upgrade_from_1f45d4b_fails_no_request_and_loses_no_key() {
+    upgrade("1f45d4b", FeatureLevel::V2).await;
+}
+
+#[tokio::test]
+#[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
+async fn an_upgrade_from_1168c6a_fails_no_request_and_loses_no_key() {
+    upgrade("1168c6a", FeatureLevel::V1).await;
+}
+
+/// Covers both orders: the first router is new before any node is, and the second one is old until all nodes are new.
+async fn upgrade(commit: &str, level: FeatureLevel) {
+    let old = release(commit);
     let mut ground = Ground::start_prepared(PLAN, &["--cache-max-items", "0"], |fleet| fleet.binary = old).await;
     let mut load = ground.load(Options { rate: sized(150, 1_000), registers: sized(2_000, 50_000), ..options() }).await;
     ground.fleet.binary = PRESENT.into();
     load.start();
+    // The Redis port came with level 2.
+    let mut redis =
+        (level >= FeatureLevel::V2).then(|| RedisLoad::start(ground.fleet.routers().iter().map(Router::redis)));
     load.requests_of(while_nothing_happens()).await;
 
-    replace_router(&mut ground, &load, 0).await;
+    replace_router(&mut ground, &load, redis.as_mut(), 0).await;
     looked_at(&ground, &load, "a new router in front of old nodes").await;
-    assert_eq!(releases_told(&ground).await, 0);
+    assert_eq!(new_nodes(&ground, level).await, 0);
     for number in 0..PLAN.nodes {
-        assert_eq!(ground.state().await.level, FeatureLevel::V1, "an old node is there");
+        assert_eq!(ground.state().await.level, level, "an old node is there");
         assert_eq!(ground.fleet.terminate(number).code(), Some(0));
         ground.restart(number).await;
         looked_at(&ground, &load, &format!("{} new nodes", number + 1)).await;
-        assert_eq!(releases_told(&ground).await, number + 1);
+        assert_eq!(new_nodes(&ground, level).await, number + 1);
     }
     wait::until("the cluster's level to rise", async || {
         (ground.state().await.level == FeatureLevel::CURRENT).then_some(())
@@ -43,27 +59,34 @@ async fn an_upgrade_one_by_one_fails_no_request_and_loses_no_key() {
     .await;
     looked_at(&ground, &load, "an old router in front of new nodes").await;
     browse(&ground).await;
-    replace_router(&mut ground, &load, 1).await;
+    replace_router(&mut ground, &load, redis.as_mut(), 1).await;
     load.requests_of(while_nothing_happens()).await;
     load.stop().await;
+    if let Some(redis) = redis {
+        redis.finish().await;
+    }
     looked_at(&ground, &load, "everything new").await;
     load.report().assert_all_answered();
     assert_eq!(ground.fleet.errors(), [""; 0]);
 }
 
-/// What `tests/upgrade/build` builds.
-fn last_release() -> PathBuf {
+/// Builds the binary of a release, or finds it in the cache.
+fn release(commit: &str) -> PathBuf {
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/upgrade/build");
-    let built = Command::new(script).output().expect("the script can be run");
+    let built = Command::new(script).arg(commit).output().expect("the script can be run");
     assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
     PathBuf::from(String::from_utf8_lossy(&built.stdout).trim())
 }
 
 /// Another router takes the place of one that ends, as behind a balancer.
-async fn replace_router(ground: &mut Ground, load: &Load, number: usize) {
-    let mut old = ground.fleet.replace_router(number, &["--cache-access-log-enabled", "false", "--workers", "1"]).await;
+async fn replace_router(ground: &mut Ground, load: &Load, redis: Option<&mut RedisLoad>, number: usize) {
+    let flags = ["--cache-access-log-enabled", "false", "--workers", "1", "--redis-port", "0"];
+    let mut old = ground.fleet.replace_router(number, &flags).await;
     fleet::wait_healthy(&ground.fleet.api_of(number)).await;
     load.route_to(&ground.routers());
+    if let Some(redis) = redis {
+        redis.route(number, ground.fleet.routers()[number].redis()).await;
+    }
     // What was sent to it before is answered.
     load.requests_of(Duration::from_millis(500)).await;
     assert_eq!(old.process.terminate().code(), Some(0));
@@ -85,19 +108,21 @@ async fn looked_at(ground: &Ground, load: &Load, what: &str) {
     }
 }
 
-/// How many nodes tell the new router what only this build knows: their release, and how the last hour was.
-async fn releases_told(ground: &Ground) -> usize {
+/// Counts the nodes that report this release to the new router. Nodes below level 2 report no release, and no history either.
+async fn new_nodes(ground: &Ground, old_level: FeatureLevel) -> usize {
     let api = ground.fleet.api_of(0);
     let patterns = api.get("/api/cache/analytics/access-patterns").await;
     let (coverage, now) =
         (patterns.header("x-cache-coverage").map(str::to_owned), patterns.ok()["minutes"][59].clone());
     let nodes = api.get("/api/cluster").await.ok()["nodes"].clone();
-    let told = nodes.as_array().expect("a list").iter().filter(|node| node["release"].is_string()).count();
-    assert_eq!((coverage.as_deref(), now["total_items"].is_u64()), (Some("3/3"), told > 0), "{now}");
+    let told =
+        nodes.as_array().expect("a list").iter().filter(|node| node["release"] == env!("CARGO_PKG_VERSION")).count();
+    let has_history = told > 0 || old_level >= FeatureLevel::V2;
+    assert_eq!((coverage.as_deref(), now["total_items"].is_u64()), (Some("3/3"), has_history), "{now}");
     told
 }
 
-/// Somebody uses the console while every second request comes to the old router, which has none.
+/// Somebody uses the console while every second request goes to the old router, which has another console or none.
 async fn browse(ground: &Ground) {
     let urls: Vec<_> = ground.fleet.routers().iter().map(|router| router.url.clone()).collect();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/console/checks.py");
