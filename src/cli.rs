@@ -12,6 +12,8 @@ mod examples;
 mod flags;
 mod help;
 mod parse;
+#[cfg(test)]
+mod reference;
 
 use std::path::PathBuf;
 
@@ -35,7 +37,7 @@ pub(crate) use self::{
 };
 use crate::build_info::VERSION;
 
-/// A clustered cache with a REST front.
+/// A distributed cache with a REST API and the Redis protocol.
 ///
 /// Without arguments it runs `ringhold dev`: a cluster of three nodes and a router on http://localhost:8000.
 #[derive(Debug, Parser)]
@@ -52,37 +54,37 @@ pub(crate) struct Cli {
 /// Options that may stand before or after the command.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Global {
-    /// Where the router's API is.
+    /// URL of the router's REST API.
     #[arg(
         long, global = true, env = "RINGHOLD_URL", default_value = "http://localhost:8000",
         value_parser = parse::url, help_heading = CLIENT
     )]
     pub(crate) url: String,
-    /// API key or token, where the router asks for one.
+    /// API key or token, if authentication is on.
     #[arg(
         long, global = true, env = "CACHE_API_KEY", hide_env_values = true, value_name = "KEY", value_parser = parse::secret,
         help_heading = CLIENT
     )]
     pub(crate) api_key: Option<Secret>,
-    /// Authorities that the router's certificate may come from, PEM; none: those of this system.
+    /// PEM file with the CAs that may have issued the router's certificate [default: the system's].
     #[arg(long, global = true, env = "RINGHOLD_CA_FILE", value_name = "FILE", help_heading = CLIENT)]
     pub(crate) ca_file: Option<PathBuf>,
-    /// Certificate to show to the router and its private key, in one PEM file.
+    /// PEM file with a client certificate and its private key.
     #[arg(long, global = true, env = "RINGHOLD_CLIENT_CERT_FILE", value_name = "FILE", help_heading = CLIENT)]
     pub(crate) client_cert_file: Option<PathBuf>,
-    /// Namespace to work in; none: `default`.
+    /// Namespace to work in [default: `default`].
     #[arg(short, long, global = true, env = "RINGHOLD_NAMESPACE", value_parser = parse::namespace, help_heading = CLIENT)]
     pub(crate) namespace: Option<String>,
-    /// How to print answers.
+    /// Output format.
     #[arg(short, long, global = true, value_enum, default_value_t = Output::Table, help_heading = CLIENT)]
     pub(crate) output: Output,
-    /// Seconds to wait for an answer; for export and import, between two pieces of it.
+    /// Seconds to wait for a response; for export and import, for each part of it.
     #[arg(
         long, global = true, default_value_t = 30, value_name = "SECONDS",
         value_parser = clap::value_parser!(u64).range(1..=86_400), help_heading = CLIENT
     )]
     pub(crate) timeout: u64,
-    /// File of settings instead of `.env` in the working folder; it must exist.
+    /// Settings file to read instead of `.env` in the working folder; it must exist.
     #[arg(long, global = true, env = "RINGHOLD_ENV_FILE", value_name = "FILE")]
     pub(crate) env_file: Option<PathBuf>,
 }
@@ -97,55 +99,55 @@ pub(crate) fn word(value: &impl ValueEnum) -> String {
 /// How answers are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Output {
-    /// For people.
+    /// Formatted for people.
     Table,
-    /// JSON as the API gave it.
+    /// The API's JSON response.
     Json,
 }
 
 /// What can be done.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run a whole cluster in this process: nodes, and a router with the API
+    /// Run a whole cluster, nodes and a router, in this process
     Dev(SettingFlags<ForDev>),
     /// Run one node of a cluster
     Node(SettingFlags<ForNode>),
-    /// Run one router: the API in front of a cluster
+    /// Run one router, which serves the REST API and the Redis port of a cluster
     Router(SettingFlags<ForRouter>),
     /// Show every setting, its value and where it comes from
     Settings(SettingFlags<ForShow>),
-    /// Ask a node or router whether it is ready, for health checks of containers
+    /// Check whether a node or router is ready, for container health checks
     Health(HealthArgs),
-    /// Look at everything that runs, and say what to change: settings, clocks, certificates, versions, room
+    /// Check the settings, clocks, certificates, versions and capacity of a running cluster, and suggest fixes
     Doctor(DoctorArgs),
-    /// Show how many operations a second the cluster does, and how long they take
+    /// Measure the throughput and latency of the cluster
     Bench(BenchArgs),
-    /// Look at the cluster, change it and its configuration
+    /// Inspect, scale and configure the cluster
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Make, list, rotate and revoke the API keys of a cluster
+    /// Create, list, rotate and revoke API keys
     #[command(name = "apikeys", subcommand)]
     ApiKeys(AccessCommand),
-    /// Show what this API key or token opens, and until when
+    /// Show what this API key or token grants access to, and when it expires
     #[command(name = "whoami")]
     WhoAmI,
-    /// Show what administrators did: changes of configuration, quotas, keys and the cluster
+    /// Show the audit log: changes to the configuration, quotas, API keys and the cluster
     Audit(AuditArgs),
-    /// Look after what is written behind: items that backends do not have yet, or refuse
+    /// Inspect pending write-behind items, and handle those that a backend rejected
     #[command(subcommand)]
     WriteBehind(BehindCommand),
-    /// Make the certificates with which nodes and routers know each other
+    /// Create the TLS certificates with which nodes and routers authenticate each other
     #[command(subcommand)]
     Certs(CertsCommand),
     /// Print the value of a key
     Get(GetArgs),
     /// Store a value
     Set(SetArgs),
-    /// Add to a whole number, in one step with reading it
+    /// Atomically add to an integer
     Incr(IncrArgs),
     /// Store a value and print the one that it replaces
     Getset(SetArgs),
-    /// Give an item a new time to live
+    /// Give an item a new TTL
     Touch(TouchArgs),
     /// Remove keys
     Delete(DeleteArgs),
@@ -153,11 +155,11 @@ pub(crate) enum Command {
     Keys(KeysArgs),
     /// Show hits, misses, sizes and latencies, of the cluster and of each node
     Stats(StatsArgs),
-    /// Show hot keys, access patterns, or the distribution of memory and of times to live
+    /// Show hot keys, access patterns, or the distribution of memory and of TTLs
     Analytics(AnalyticsArgs),
     /// Write all items to a file or to standard output
     Export(ExportArgs),
-    /// Load what `export` wrote, or other JSON with items or with keys and values
+    /// Load an export, or other JSON that holds items or keys and values
     Import(ImportArgs),
     /// Remove all items, or those whose key matches a pattern
     Clear(ClearArgs),

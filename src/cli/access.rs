@@ -7,21 +7,21 @@ use super::parse;
 /// What can be done with API keys.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum AccessCommand {
-    /// Make a key and print its text, which is not shown again
+    /// Create an API key and print its secret, which is not shown again
     Create(CreateKeyArgs),
-    /// List the keys, without their texts
+    /// List the API keys, without their secrets
     List,
-    /// Give a key a new text and print it; the old one stays good for a while
+    /// Give an API key a new secret and print it; the old secret stays valid for a grace period
     Rotate {
-        /// Id of the key
+        /// Id of the API key
         id: String,
-        /// How long the old text stays good: seconds, or a time such as 10m or 1h30m; none: an hour
+        /// How long the old secret stays valid, as seconds or a duration such as 10m or 1h30m [default: 1h]
         #[arg(long, value_name = "TIME", value_parser = parse::ttl)]
         overlap: Option<u64>,
     },
-    /// End a key on all routers
+    /// Revoke an API key on all routers
     Revoke {
-        /// Id of the key
+        /// Id of the API key
         id: String,
     },
 }
@@ -29,21 +29,21 @@ pub(crate) enum AccessCommand {
 /// `apikeys create`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct CreateKeyArgs {
-    /// What people call it
+    /// A name for the API key
     pub(crate) name: String,
-    /// What it may be used for; may be repeated
+    /// A scope to grant; may be repeated
     #[arg(short, long = "scope", value_enum, required = true, value_name = "SCOPE")]
     pub(crate) scopes: Vec<ScopeWord>,
-    /// A namespace that it opens; may be repeated; none: all
+    /// A namespace to grant access to; may be repeated [default: all]
     #[arg(long = "allow-namespace", value_name = "NAME", value_parser = parse::namespace)]
     pub(crate) namespaces: Vec<String>,
-    /// A pattern of the keys that it opens; may be repeated; none: all
+    /// A pattern of the cache keys to grant access to; may be repeated [default: all]
     #[arg(long = "allow-keys", value_name = "PATTERN")]
     pub(crate) patterns: Vec<String>,
-    /// How long it lives: seconds, or a time such as 12h or 90d; none: for ever
+    /// Time until it expires, as seconds or a duration such as 12h or 90d [default: never]
     #[arg(long, value_name = "TIME", value_parser = parse::ttl)]
     pub(crate) expires_in: Option<u64>,
-    /// Requests a minute that it is good for; 0: no limit, none: as RATE_LIMIT_PER_MINUTE says
+    /// Requests per minute; 0 means no limit [default: RATE_LIMIT_PER_MINUTE]
     #[arg(long, value_name = "REQUESTS")]
     pub(crate) rate_limit: Option<u32>,
 }
@@ -51,10 +51,10 @@ pub(crate) struct CreateKeyArgs {
 /// `audit`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct AuditArgs {
-    /// Most entries, 1 to 1000
+    /// Maximum number of entries, 1 to 1000
     #[arg(short, long, value_name = "COUNT")]
     pub(crate) limit: Option<u32>,
-    /// Where to go on: next_cursor of the answer before (see -o json)
+    /// The next_cursor of the previous page (see -o json)
     #[arg(long)]
     pub(crate) cursor: Option<String>,
 }
@@ -62,10 +62,10 @@ pub(crate) struct AuditArgs {
 /// What a key may be used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ScopeWord {
-    /// Looking at items and figures.
+    /// Read items and statistics.
     Read,
-    /// Changing items.
+    /// Write and delete items.
     Write,
-    /// Everything.
+    /// Everything, including administration.
     Admin,
 }

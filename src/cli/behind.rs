@@ -5,25 +5,25 @@ use clap::Subcommand;
 /// What can be done about what backends do not have yet.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum BehindCommand {
-    /// Show how many items each backend is still to be given, and for how long they have been waiting
+    /// Show how many writes are pending for each backend, and for how long
     Status,
-    /// List the items that backends refuse
+    /// List the dead letters: items that a backend rejected
     Letters {
-        /// Most items, 1 to 1000
+        /// Maximum number of items, 1 to 1000
         #[arg(short, long, value_name = "COUNT")]
         limit: Option<u32>,
     },
-    /// Give refused items to their backends once more
+    /// Send rejected items to their backends again
     Replay {
-        /// Only this one; none: all of the namespace
+        /// The key to retry [default: all of the namespace]
         key: Option<String>,
     },
-    /// Remove refused items, from memory and from their backends
+    /// Delete rejected items from memory and from their backends
     Drop {
         /// The key
         #[arg(required_unless_present = "all")]
         key: Option<String>,
-        /// All of the namespace
+        /// Delete all rejected items of the namespace
         #[arg(long, conflicts_with = "key")]
         all: bool,
     },

@@ -18,14 +18,14 @@ pub(crate) struct Target {
 pub(crate) struct GetArgs {
     /// The key
     pub(crate) key: String,
-    /// Print the whole item: value, ttl, times, counts, metadata
+    /// Print the whole item: value, TTL, timestamps, access count and metadata
     #[arg(long, conflicts_with = "or_run")]
     pub(crate) full: bool,
-    /// If the key is missing, run this in a shell, store what it prints, and print that. Only one caller runs it, on whichever machine;
+    /// On a miss, run this in a shell, then store and print its output. Only one caller in the cluster runs it;
     /// the others wait for the value
     #[arg(long, value_name = "COMMAND")]
     pub(crate) or_run: Option<String>,
-    /// How long the stored value lives: seconds, or a time such as 10m or 1h30m; 0: for ever; none: the configured default
+    /// TTL of the stored value, as seconds or a duration such as 10m or 1h30m; 0 means no expiry [default: the configured TTL]
     #[arg(short, long, value_name = "TIME", value_parser = parse::ttl, requires = "or_run")]
     pub(crate) ttl: Option<u64>,
     /// How long the command may take before another caller runs it
@@ -38,10 +38,10 @@ pub(crate) struct GetArgs {
 /// `health`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct HealthArgs {
-    /// Where to ask, the first that listens; none: a node on port 7480 of this machine, then --url
+    /// URLs to check; the first that accepts a connection is used [default: a node on port 7480 of this machine, then --url]
     #[arg(value_name = "URL", value_parser = parse::url)]
     pub(crate) places: Vec<String>,
-    /// Only whether the process serves, not whether it is ready for requests
+    /// Check only that the process is alive, not that it is ready for requests
     #[arg(long)]
     pub(crate) live: bool,
 }
@@ -49,7 +49,7 @@ pub(crate) struct HealthArgs {
 /// `doctor`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct DoctorArgs {
-    /// More routers to look at than the one at --url, which knows the nodes; or nodes, by their health address
+    /// Further routers to check besides the one at --url, or nodes by their health address
     #[arg(value_name = "URL", value_parser = parse::url)]
     pub(crate) places: Vec<String>,
 }
@@ -57,19 +57,19 @@ pub(crate) struct DoctorArgs {
 /// `bench`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct BenchArgs {
-    /// How long each kind of request is made
+    /// How long to run each kind of request
     #[arg(short, long, value_name = "SECONDS", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     pub(crate) seconds: u64,
-    /// Requests under way at once
+    /// Number of concurrent requests
     #[arg(short, long, default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub(crate) callers: u32,
-    /// Different keys; more items than the cache may hold push out others
+    /// Number of distinct keys; if they do not fit, they evict other items
     #[arg(short, long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     pub(crate) keys: u32,
-    /// Bytes of each value
+    /// Size of each value in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=64 << 20))]
     pub(crate) value_size: u32,
-    /// Items in one batch
+    /// Number of items per batch
     #[arg(long, value_name = "ITEMS", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub(crate) batch: u32,
     #[command(flatten)]
@@ -81,17 +81,17 @@ pub(crate) struct BenchArgs {
 pub(crate) struct SetArgs {
     /// The key
     pub(crate) key: String,
-    /// The value: JSON if it reads as JSON, else a string; `-`: from standard input; put `--` before one
+    /// The value: JSON if it parses as JSON, otherwise a string; `-` reads standard input; put `--` before a value
     /// that begins with a dash
     #[arg(required_unless_present = "file", conflicts_with = "file", allow_negative_numbers = true)]
     pub(crate) value: Option<String>,
-    /// Take the value from a file; `-`: from standard input
+    /// Read the value from a file; `-` reads standard input
     #[arg(short, long, value_name = "FILE")]
     pub(crate) file: Option<PathBuf>,
-    /// Store the value as a string even if it reads as JSON
+    /// Store the value as a string even if it parses as JSON
     #[arg(short, long)]
     pub(crate) string: bool,
-    /// How long it lives: seconds, or a time such as 10m or 1h30m; 0: for ever; none: the configured default
+    /// TTL, as seconds or a duration such as 10m or 1h30m; 0 means no expiry [default: the configured TTL]
     #[arg(short, long, value_name = "TIME", value_parser = parse::ttl)]
     pub(crate) ttl: Option<u64>,
     /// A tag to invalidate it by; may be repeated
@@ -104,7 +104,7 @@ pub(crate) struct SetArgs {
     pub(crate) data_type: Option<String>,
     #[arg(long, value_name = "NAME", help = help::strategies())]
     pub(crate) strategy: Option<String>,
-    /// Store only if the key is not there
+    /// Store only if the key does not exist
     #[arg(long)]
     pub(crate) if_absent: bool,
     /// Store only if the item has this version, as `get --full` shows it
@@ -119,14 +119,14 @@ pub(crate) struct SetArgs {
 pub(crate) struct IncrArgs {
     /// The key
     pub(crate) key: String,
-    /// What to add; may be negative
+    /// The amount to add; may be negative
     #[arg(default_value_t = 1, allow_negative_numbers = true)]
     pub(crate) by: i64,
-    /// What to add it to if the key is not there
+    /// The starting value if the key does not exist
     #[arg(long, default_value_t = 0, value_name = "NUMBER", allow_negative_numbers = true)]
     pub(crate) initial: i64,
-    /// How long a new item lives: seconds, or a time such as 10m or 1h30m; 0: for ever; none: the configured default. One that is
-    /// there keeps its time
+    /// TTL of a new item; an existing one keeps its own. Given as seconds or a duration such as 10m or 1h30m; 0 means no expiry
+    /// [default: the configured TTL]
     #[arg(short, long, value_name = "TIME", value_parser = parse::ttl)]
     pub(crate) ttl: Option<u64>,
     #[command(flatten)]
@@ -138,7 +138,7 @@ pub(crate) struct IncrArgs {
 pub(crate) struct TouchArgs {
     /// The key
     pub(crate) key: String,
-    /// How long it lives from now on: seconds, or a time such as 10m or 1h30m; 0: for ever; none: the configured default
+    /// The new TTL, as seconds or a duration such as 10m or 1h30m; 0 means no expiry [default: the configured TTL]
     #[arg(short, long, value_name = "TIME", value_parser = parse::ttl)]
     pub(crate) ttl: Option<u64>,
     #[command(flatten)]
@@ -158,15 +158,15 @@ pub(crate) struct DeleteArgs {
 /// `keys`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct KeysArgs {
-    /// Only keys that match: `*` any text, `?` any character, `[abc]` one of them
+    /// Only keys that match: `*` is any text, `?` any character, and `[abc]` one of these characters
     pub(crate) pattern: Option<String>,
-    /// Keys in a page (1 to 1000)
+    /// Number of keys per page, 1 to 1000
     #[arg(short, long, default_value_t = 100)]
     pub(crate) limit: u32,
-    /// Keys to pass over, in key order (up to 100000)
+    /// Number of keys to skip, in key order, up to 100000
     #[arg(long, default_value_t = 0)]
     pub(crate) offset: u32,
-    /// List all of them, page by page in no order: one key a line, or one JSON object a line
+    /// List all keys in no particular order, one key or JSON object per line
     #[arg(short, long, conflicts_with = "offset")]
     pub(crate) all: bool,
     #[command(flatten)]
@@ -183,25 +183,25 @@ pub(crate) struct StatsArgs {
 /// What `analytics` shows, by the last part of the path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Topic {
-    /// Keys used most.
+    /// The most used keys.
     HotKeys,
-    /// Use by prefix and by minute, causes of evictions.
+    /// Usage by prefix and by minute, and causes of evictions.
     AccessPatterns,
     /// Memory by type and prefix.
     Memory,
-    /// Remaining times to live.
+    /// Remaining TTLs.
     Ttl,
-    /// Work and speed of the backends.
+    /// Load and latency of the backends.
     Backends,
 }
 
 /// `analytics`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct AnalyticsArgs {
-    /// What to show
+    /// The report to show
     #[arg(value_enum)]
     pub(crate) topic: Topic,
-    /// Most hot keys or prefixes
+    /// Maximum number of hot keys or prefixes
     #[arg(short, long)]
     pub(crate) limit: Option<u32>,
     #[command(flatten)]
@@ -211,26 +211,26 @@ pub(crate) struct AnalyticsArgs {
 /// Format of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum ExportFormat {
-    /// One item a line.
+    /// One item per line.
     Ndjson,
-    /// One document.
+    /// One JSON document.
     Json,
 }
 
 /// `export`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ExportArgs {
-    /// File to write; `-`: standard output; a folder: a file in it that is named by the time. It appears under its name only once it
+    /// File to write, `-` for standard output, or a folder for a file named by the time. The file gets its name only once it
     /// is complete
     #[arg(default_value = "-")]
     pub(crate) file: PathBuf,
-    /// Keep so many exports in the folder: after each one the oldest go
+    /// Number of exports to keep in the folder; the oldest are deleted
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) keep: Option<u32>,
-    /// Go on, with an export after every so long, such as 30m, 6h or 1d; until it is told to stop
+    /// Keep running and export at this interval, such as 30m, 6h or 1d
     #[arg(long, value_name = "TIME", value_parser = parse::period)]
     pub(crate) every: Option<Duration>,
-    /// How items are written
+    /// File format
     #[arg(short, long, value_enum, default_value_t = ExportFormat::Ndjson)]
     pub(crate) format: ExportFormat,
     /// Only items whose key matches
@@ -243,19 +243,19 @@ pub(crate) struct ExportArgs {
 /// What happens to a key that exists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Conflict {
-    /// The imported item wins.
+    /// Overwrite the existing item.
     Replace,
-    /// The present item stays.
+    /// Keep the existing item.
     Skip,
 }
 
 /// `import`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ImportArgs {
-    /// File to read: what `export` wrote in either format, items as a list or one a line, or an object {key: value}; `-`: standard
-    /// input; a folder: the newest export in it
+    /// File to read: an export, items as a list or one per line, or an object {key: value}. `-` reads standard
+    /// input, and a folder stands for the newest export in it
     pub(crate) file: PathBuf,
-    /// What happens to keys that exist
+    /// How to handle keys that already exist
     #[arg(long, value_enum, default_value_t = Conflict::Replace)]
     pub(crate) on_conflict: Conflict,
 }
@@ -289,22 +289,22 @@ pub(crate) struct InvalidateArgs {
 /// `warm`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct WarmArgs {
-    /// File with a JSON object {key: value}; `-`: standard input
+    /// File with a JSON object {key: value}; `-` reads standard input
     #[arg(required_unless_present = "from")]
     pub(crate) file: Option<PathBuf>,
-    /// Copy the items of this backend instead; those that are there already stay
+    /// Copy the items of this backend instead; existing items are kept
     #[arg(long, value_name = "BACKEND", conflicts_with = "file")]
     pub(crate) from: Option<String>,
     /// Only keys that match
     #[arg(short, long, requires = "from")]
     pub(crate) pattern: Option<String>,
-    /// Most items a second
+    /// Maximum number of items per second
     #[arg(long, value_name = "ITEMS", requires = "from")]
     pub(crate) per_second: Option<u32>,
-    /// How long the values of the file live: seconds, or a time such as 10m or 1h30m; 0: for ever; none: the configured default
+    /// TTL of the values in the file, as seconds or a duration such as 10m or 1h30m; 0 means no expiry [default: the configured TTL]
     #[arg(short, long, value_name = "TIME", value_parser = parse::ttl, conflicts_with = "from")]
     pub(crate) ttl: Option<u64>,
-    /// Backend to store them in; left out: the default one
+    /// Backend to store them in [default: the cluster's default backend]
     #[arg(short, long)]
     pub(crate) backend: Option<String>,
 }

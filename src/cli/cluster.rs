@@ -11,46 +11,46 @@ use super::{client::Target, help, parse};
 /// What can be done with a cluster.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum ClusterCommand {
-    /// Show nodes, ranges, settings and what moves
+    /// Show nodes, ranges, settings and running moves
     Status(StatusArgs),
-    /// Show the nodes alone
+    /// Show only the nodes
     Nodes,
-    /// Tell what a change would move; changes nothing. Without options: what is left to do now
+    /// Preview how much data a change would move; without options, show what is left to move
     Plan(ChangeArgs),
-    /// Make a change. Without options: resume what was paused
+    /// Apply a change; without options, resume paused moves
     Apply(ApplyArgs),
-    /// Keep copies where they are; lost ones are still restored
+    /// Pause moving replicas; lost replicas are still rebuilt
     Pause,
-    /// Let copies move again
+    /// Resume moving replicas
     Resume,
-    /// Give up what is being moved: the present layout becomes the plan
+    /// Cancel running moves, and make the present layout the plan
     Cancel,
-    /// Have a node hand over all it holds
+    /// Move all data off a node
     Drain(DrainArgs),
     /// Remove a node that will never return
     Remove(RemoveArgs),
     /// Set a node's share of the ranges
     Weight(WeightArgs),
-    /// Tell whether a node may be stopped now
+    /// Check whether a node is safe to stop
     SafeToStop {
         /// Id of the node
         node: u64,
     },
-    /// Show or change the settings of the copies
+    /// Show or change the replication settings
     Settings(SettingsArgs),
     /// Show or change the configuration of a namespace and backend
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Save what the cluster agreed on: configuration, namespaces and API keys, no cached values
+    /// Save the configuration, namespaces and API keys, without cached values
     Backup {
         /// File to write
         file: PathBuf,
     },
-    /// Begin a cluster with a backup, in an empty data folder
+    /// Start a new cluster from a backup, in an empty data folder
     Restore(RestoreArgs),
-    /// Go on with one node after the majority of the voters was lost for good
+    /// Continue with one node after a majority of the voters is permanently lost
     Recover(RecoverArgs),
-    /// Set what a namespace may spend; without options: as much as it likes
+    /// Set a namespace's quota and reservation; limits that are not given are removed
     Quota(QuotaArgs),
     /// List the namespaces, or remove one
     Namespaces(NamespacesArgs),
@@ -59,10 +59,10 @@ pub(crate) enum ClusterCommand {
 /// `cluster status`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct StatusArgs {
-    /// Show it again and again, until Ctrl-C
+    /// Refresh until Ctrl-C
     #[arg(short, long)]
     pub(crate) watch: bool,
-    /// Seconds between two looks
+    /// Seconds between refreshes
     #[arg(long, value_name = "SECONDS", default_value = "2", value_parser = parse::interval, requires = "watch")]
     pub(crate) every: Duration,
 }
@@ -70,16 +70,16 @@ pub(crate) struct StatusArgs {
 /// What `cluster plan` looks at and `cluster apply` does.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct ChangeArgs {
-    /// Copies that a range should have, 1 to 5
+    /// Number of replicas of each range, 1 to 5
     #[arg(long, value_name = "COPIES")]
     pub(crate) replication_factor: Option<u8>,
     /// A node's share of the ranges, such as 4=200, or 4=default; may be repeated
     #[arg(long = "weight", value_name = "NODE=WEIGHT", value_parser = parse::node_weight)]
     pub(crate) weights: Vec<(u64, Option<u32>)>,
-    /// A node that is to hand over all it holds; may be repeated
+    /// A node to drain; may be repeated
     #[arg(long, value_name = "NODE")]
     pub(crate) drain: Vec<u64>,
-    /// A node that will never return; may be repeated. Refused where it holds a last copy
+    /// A node that will never return; may be repeated. Rejected if it holds the last replica of a range
     #[arg(long, value_name = "NODE")]
     pub(crate) remove: Vec<u64>,
 }
@@ -89,7 +89,7 @@ pub(crate) struct ChangeArgs {
 pub(crate) struct ApplyArgs {
     #[command(flatten)]
     pub(crate) change: ChangeArgs,
-    /// Wait until all copies are where they should be, and show how it goes
+    /// Wait until all replicas have moved, and show progress
     #[arg(long)]
     pub(crate) wait: bool,
 }
@@ -99,10 +99,10 @@ pub(crate) struct ApplyArgs {
 pub(crate) struct DrainArgs {
     /// Id of the node
     pub(crate) node: u64,
-    /// Wait until it holds nothing, and show how it goes
+    /// Wait until the node is empty, and show progress
     #[arg(long, conflicts_with = "cancel")]
     pub(crate) wait: bool,
-    /// Take it back: the node keeps what it holds and takes its share again
+    /// Cancel the drain: the node takes its share of the ranges again
     #[arg(long)]
     pub(crate) cancel: bool,
 }
@@ -112,7 +112,7 @@ pub(crate) struct DrainArgs {
 pub(crate) struct RemoveArgs {
     /// Id of the node
     pub(crate) node: u64,
-    /// Also when it holds last copies: those ranges begin again, empty
+    /// Remove it even if it holds the last replica of some ranges, which are then reset to empty
     #[arg(long)]
     pub(crate) force: bool,
 }
@@ -122,7 +122,7 @@ pub(crate) struct RemoveArgs {
 pub(crate) struct WeightArgs {
     /// Id of the node
     pub(crate) node: u64,
-    /// 100 is plain, 0: no ranges; `default`: what the node was started with
+    /// 100 is a normal share and 0 is none; `default` is the weight that the node was started with
     #[arg(value_parser = parse::weight, value_name = "WEIGHT")]
     pub(crate) weight: Weight,
 }
@@ -134,19 +134,19 @@ pub(crate) struct Weight(pub(crate) Option<u32>);
 /// `cluster settings`; none given: they are shown.
 #[derive(Args, Clone, Debug, Serialize)]
 pub(crate) struct SettingsArgs {
-    /// Copies that a range should have, 1 to 5
+    /// Number of replicas of each range, 1 to 5
     #[arg(long, value_name = "COPIES")]
     pub(crate) replication_factor: Option<u8>,
-    /// Fewest copies in sync with which a range takes writes, 1 to 5
+    /// Minimum number of in-sync replicas with which a range accepts writes, 1 to 5
     #[arg(long, value_name = "COPIES")]
     pub(crate) min_in_sync: Option<u8>,
-    /// Most bytes a second that one node sends to fill copies; 0: no bound
+    /// Bytes per second that one node may send to fill new replicas; 0 means no limit
     #[arg(long, value_name = "BYTES")]
     pub(crate) fill_bytes_per_s: Option<u64>,
-    /// Seconds until copies of a node that is down are restored elsewhere
+    /// Seconds that a node may be down before its replicas are rebuilt elsewhere and it loses its vote
     #[arg(long, value_name = "SECONDS")]
     pub(crate) rehome_after_s: Option<u32>,
-    /// Seconds until a range without any serving member begins again, empty
+    /// Seconds until a range without any live replica is reset to empty
     #[arg(long, value_name = "SECONDS")]
     pub(crate) reset_after_s: Option<u32>,
 }
@@ -154,14 +154,14 @@ pub(crate) struct SettingsArgs {
 /// What can be done with the configuration.
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Show it, or one field of it
+    /// Show the configuration, or one field of it
     Get {
-        /// The field alone, such as max_items
+        /// Show only this field, such as max_items
         field: Option<String>,
         #[command(flatten)]
         target: Target,
     },
-    /// Change fields; the others stay
+    /// Change some fields and keep the others
     Set {
         #[arg(required = true, help = help::fields(), value_name = "FIELD=VALUE", value_parser = parse::pair)]
         fields: Vec<(String, String)>,
@@ -175,10 +175,10 @@ pub(crate) enum ConfigCommand {
 pub(crate) struct RestoreArgs {
     /// File that `backup` wrote
     pub(crate) file: PathBuf,
-    /// Data folder of the node that will begin the cluster; empty or not there yet
+    /// Data folder of the new cluster's first node; it must be empty or not exist yet
     #[arg(long, value_name = "FOLDER", env = "RINGHOLD_DATA")]
     pub(crate) data: PathBuf,
-    /// Store of its Raft log, as the node will be started with
+    /// Engine of its Raft log; the node must be started with the same one
     #[arg(long, value_name = "STORE", env = "RINGHOLD_STORE", default_value = "sled", value_parser = parse::store)]
     pub(crate) store: StoreKind,
 }
@@ -186,13 +186,13 @@ pub(crate) struct RestoreArgs {
 /// `cluster recover`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RecoverArgs {
-    /// Data folder of a node that is left and does not run
+    /// Data folder of a surviving node, which must be stopped
     #[arg(long, value_name = "FOLDER", env = "RINGHOLD_DATA")]
     pub(crate) data: PathBuf,
-    /// Do it; without this it is only told what would be done
+    /// Carry out the recovery; without this flag, only show what would be done
     #[arg(long)]
     pub(crate) yes: bool,
-    /// Also while other nodes of the old cluster answer
+    /// Recover even though other nodes of the old cluster respond
     #[arg(long, requires = "yes")]
     pub(crate) force: bool,
 }
@@ -204,16 +204,16 @@ pub(crate) struct QuotaArgs {
     #[arg(value_parser = parse::namespace)]
     #[serde(skip)]
     pub(crate) namespace: String,
-    /// Bytes that its items may take, copies not counted
+    /// Maximum bytes of its items, replicas not counted
     #[arg(long, value_name = "BYTES")]
     pub(crate) max_memory: Option<u64>,
-    /// Items that it may hold
+    /// Maximum number of its items
     #[arg(long, value_name = "ITEMS")]
     pub(crate) max_items: Option<u64>,
-    /// Reads and writes of single keys a second
+    /// Maximum reads and writes of single keys per second
     #[arg(long, value_name = "OPERATIONS")]
     pub(crate) max_operations_per_second: Option<u64>,
-    /// Bytes of its largest value
+    /// Maximum size of a value in bytes
     #[arg(long, value_name = "BYTES")]
     pub(crate) max_value_size: Option<u64>,
     /// Bytes that other namespaces cannot evict, replicas not counted; 0: none [default: unchanged]

@@ -5,27 +5,27 @@ use ringhold_model::config::{Backend, DataType, Strategy};
 /// Of `--strategy`.
 pub(super) fn strategies() -> String {
     let words = any_of(Strategy::ALL.iter().map(|word| word.as_str()));
-    format!("Strategy of this item: {words}; none: the configured one")
+    format!("Strategy of this item: {words} [default: the configured one]")
 }
 
 /// Of what `cluster config set` takes.
 pub(super) fn fields() -> String {
     let strategies = any_of(Strategy::ALL.iter().map(|word| word.as_str()));
     format!(
-        "What to change: strategy ({strategies}), max_memory, max_items, default_ttl, cleanup_interval, compression_enabled, \
+        "Fields to change: strategy ({strategies}), max_memory, max_items, default_ttl, cleanup_interval, compression_enabled, \
          encryption_enabled, lfu_aging (none or dynamic), default_backend"
     )
 }
 
 /// Of `--type`.
 pub(super) fn types() -> String {
-    format!("Data type to insist on: {}", any_of(DataType::ALL.iter().map(|word| word.as_str())))
+    format!("Required data type: {}", any_of(DataType::ALL.iter().map(|word| word.as_str())))
 }
 
 /// Of `--backend`.
 pub(super) fn backends() -> String {
     let words = any_of(Backend::ALL.iter().map(|word| word.as_str()));
-    format!("Backend to work on: {words}; none: the cluster's default")
+    format!("Backend to work on: {words} [default: the cluster's]")
 }
 
 fn any_of(words: impl Iterator<Item = &'static str>) -> String {

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: ringhold
-description: A clustered cache with a REST front that survives losing a machine
+description: A distributed cache with a REST API and the Redis protocol that survives losing a machine
 type: application
 version: 0.2.0
 appVersion: "0.2.0"

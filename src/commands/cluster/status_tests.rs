@@ -13,7 +13,7 @@ fn a_moving_cluster_is_shown_with_what_is_left() {
     assert_eq!(
         lines,
         [
-            "cluster 5d1f0c3a9b7e4286  leader 1  term 3  version 42  feature level 2",
+            "cluster 5d1f0c3a9b7e4286  leader 1  term 3  version 42  feature level 3",
             "copies  2 wanted, 1 needed for a write",
             "ranges  8 in all, 7 with all copies; 1 lack a copy; 1 being filled; 2 begun again, empty, so far",
             "down    node 2; start it again, or `ringhold cluster remove 2` if it will never return",
