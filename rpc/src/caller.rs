@@ -46,7 +46,8 @@ impl CallerOptions {
         Self {
             address: address.into(),
             hello,
-            connect_timeout: Duration::from_secs(1),
+            // Three round trips (TCP, TLS, hello) to a peer that is 350 ms away.
+            connect_timeout: Duration::from_millis(2_500),
             queue_calls_max: 16 * 1024,
             queue_bytes_max: 64 << 20,
             shed_calls_min: 256,
