@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Request lines: one that the fast path serves, and one that only hyper does.
-const LINES: [&str; 2] = ["GET /api/cache/get/k HTTP/1.1", "GET /api/cache/keys HTTP/1.1"];
+const LINES: [&str; 2] = ["GET /api/cache/get/k HTTP/1.1", "GET /api/cache/stats HTTP/1.1"];
 
 /// Sends a request, shuts down the sending side, and returns everything that arrives.
 async fn half_closed(request: &str) -> String {

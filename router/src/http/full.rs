@@ -39,7 +39,7 @@ pub(super) async fn serve<S>(io: TimedIo<S>, api: &Api, peer: &Peer) -> Option<T
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let activity = io.activity.clone();
+    let (activity, is_scan) = (io.activity.clone(), is_scan(&io.inbox));
     // Whether hyper surely stands before another request once the answer is out.
     let is_between = AtomicBool::new(false);
     let service = service_fn(|request: Request<Incoming>| {
@@ -55,8 +55,9 @@ where
         .timer(TokioTimer::new())
         // The socket keeps the deadlines. This one only has it looked at after each answer, and comes after them.
         .header_read_timeout(io.patience())
-        // Like the fast path, answer a client that has shut down its sending side (RFC 9112, section 9.6).
-        .half_close(true)
+        // Like the fast path, answer a client that has shut down its sending side (RFC 9112, section 9.6). That looks just like a
+        // client that has gone, whose scan must be cancelled.
+        .half_close(!is_scan)
         .max_headers(HEADERS_MAX)
         .max_header_size(HEAD_BYTES_MAX)
         .max_buf_size(BUFFER_BYTES)
@@ -78,6 +79,15 @@ where
         Some(Ok(())) => {}
     }
     None
+}
+
+/// Whether the request that begins with these bytes makes the nodes walk their keys.
+fn is_scan(head: &[u8]) -> bool {
+    let target = head.split(|byte| *byte == b' ').nth(1).unwrap_or_default();
+    let Some(call) = target.strip_prefix(b"/api/cache/") else { return false };
+    ["keys", "export", "analytics/", "clear", "invalidate", "warm/"]
+        .iter()
+        .any(|scan| call.starts_with(scan.as_bytes()))
 }
 
 /// Whether nothing in a request's head speaks of where it or the connection ends but perhaps a length.
