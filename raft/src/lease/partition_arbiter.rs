@@ -27,7 +27,7 @@ impl PartitionArbiter {
         self.victims.contains(&node)
     }
 
-    /// Decides anew. Suspects become victims after a quarter of a lease, in which every node can say whom it cannot reach, and only by
+    /// Decides anew. Suspects become victims after a sixth of a lease, in which every node can say whom it cannot reach, and only by
     /// reports that were repeated in that time: the last report of a node that has crashed stands until its lease ends. A victim is
     /// released as soon as no report involves it.
     pub(super) fn judge(&mut self, accounts: &Accounts, state: &ClusterState, now_ms: u64, lease_ms: u64) {
@@ -40,7 +40,7 @@ impl PartitionArbiter {
             (self.suspects, self.since_ms) = (suspects, now_ms);
         }
         reports.retain(|by, _| accounts.get(by).is_some_and(|account| account.reported_ms > self.since_ms));
-        if now_ms < self.since_ms + lease_ms / 4 || self.choose(&reports) != self.suspects {
+        if now_ms < self.since_ms + lease_ms / 6 || self.choose(&reports) != self.suspects {
             return;
         }
         for victim in self.suspects.difference(&self.victims) {

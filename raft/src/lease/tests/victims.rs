@@ -5,7 +5,7 @@ use ringhold_model::{NodeId, wire::LeaseRefusal};
 use super::world::{LEASE, World};
 
 /// For so long a node has to be the one to go before it does, and a look for the leader to notice.
-const HEARING: u64 = LEASE / 4 + 50;
+const HEARING: u64 = LEASE / 6 + 50;
 
 /// Nodes 2 and 3 share a range and cannot reach each other; all hold leases.
 fn cut() -> World {
