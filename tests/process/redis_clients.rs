@@ -8,7 +8,7 @@ use std::{
 };
 
 use crate::{
-    harness::{fleet::Fleet, process::free_address},
+    harness::{fleet::Fleet, process::free_address, wait},
     outside::Killed,
 };
 
@@ -37,6 +37,19 @@ fn python(program: &str, arguments: &[String], output: Stdio) -> Child {
     command.spawn().expect("Python is installed")
 }
 
+/// Waits until a restarted node has its replicas again. The cluster is healthy earlier, when the next crash would still lose data.
+async fn wait_refilled(fleet: &Fleet, number: usize) {
+    fleet.wait_ready(number).await;
+    let started = fleet.ask_node(number, "/health").await.expect("the node runs").json()["applied"].as_u64();
+    wait::until("all replicas of all ranges", async || {
+        let answer = fleet.api().get("/api/cluster").await;
+        let cluster = (answer.status == 200).then(|| answer.json())?;
+        (cluster["version"].as_u64() >= started && cluster["ranges"]["full"] == cluster["ranges"]["total"])
+            .then_some(())
+    })
+    .await;
+}
+
 #[tokio::test]
 #[ignore = "needs Python packages: see .ci/run"]
 async fn redis_frameworks_work_as_with_redis() {
@@ -61,7 +74,7 @@ async fn redis_clients_lose_nothing_when_nodes_die() {
         let leader = fleet.leader().await;
         fleet.kill(&[leader]);
         fleet.start_nodes(&[leader]);
-        fleet.wait_healthy().await;
+        wait_refilled(&fleet, leader).await;
     }
     told.for_each(|line| println!("{line}"));
     let status = clients.0.wait().expect("the clients end");
