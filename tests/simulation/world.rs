@@ -39,6 +39,8 @@ pub(crate) struct World {
     pub(crate) losses: Losses,
     /// Since when no range may stand for long, and for how long.
     pub(crate) serves_since: Option<(u64, u64)>,
+    /// When nodes crashed, in order.
+    pub(crate) crashes_ms: Vec<u64>,
     watch: Watch,
 }
 
@@ -89,6 +91,7 @@ impl World {
             work,
             losses: Losses::default(),
             serves_since: None,
+            crashes_ms: Vec::new(),
             watch: Watch::default(),
         };
         (0..world.nodes.len()).for_each(|at| world.start_node(at));
@@ -152,6 +155,7 @@ impl World {
         let machine = &mut self.nodes[at];
         self.trace.tell(now_ms(), "crashes", &(machine.id, says_so));
         machine.process = None;
+        self.crashes_ms.push(now_ms());
         self.net.ends(machine.host, says_so);
         self.hosts.crash(machine.host);
     }

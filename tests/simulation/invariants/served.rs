@@ -9,6 +9,7 @@ use super::writes::{Story, range_of};
 use crate::{
     chance::now_ms,
     history::{Call, Event},
+    world::World,
 };
 
 /// A range that did not work for a while.
@@ -42,10 +43,18 @@ pub(super) fn worst(story: &Story<'_>) -> Option<Gap> {
             let is_later = |other: &&&Event| other.began_ms >= event.began_ms || other.ended_ms > event.ended_ms;
             let served = events.iter().filter(is_later).filter(|other| is_good(&other.answer));
             let ended_ms = served.map(|other| other.ended_ms).min().unwrap_or_else(now_ms);
-            Gap { longest_ms: ended_ms - event.began_ms, from_ms: event.began_ms, range: *range }
+            let from_ms = stands_from(story.world, event.began_ms).min(ended_ms);
+            Gap { longest_ms: ended_ms - from_ms, from_ms, range: *range }
         })
     });
     gaps.max_by_key(|gap| gap.longest_ms)
+}
+
+/// Between regions a write takes up to two round trips even when nothing is wrong. If a node crashes within that time, the range stands
+/// from the crash on.
+fn stands_from(world: &World, began_ms: u64) -> u64 {
+    let usual_ms = began_ms..began_ms + 4 * world.scenario.apart_ms.unwrap_or(0);
+    world.crashes_ms.iter().copied().find(|at_ms| usual_ms.contains(at_ms)).unwrap_or(began_ms)
 }
 
 const fn needs_primary(call: &Call) -> bool {
