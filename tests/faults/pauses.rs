@@ -312,3 +312,16 @@ async fn a_router_that_has_not_heard_from_the_cluster_does_not_take_it_for_an_ol
     wait::until("the new item to go stale", async || has_expired("new").await).await;
     assert_eq!(first.get("/api/cache/get/new?stale=true").await.ok()["found"], true, "stale_ttl was dropped");
 }
+
+/// The paused node stays a replica of the ranges that get no writes, so a removal must not wait for its unused disk backends.
+#[tokio::test]
+async fn invalidation_by_tag_works_while_a_node_is_paused() {
+    let ground = Ground::start(Plan { nodes: 3, routers: 1, copies: 2, proxies: false }).await;
+    let (api, paused) = (ground.fleet.api(), (ground.leader().await + 1) % 3);
+    api.post("/api/cache/set", &json!({"key": "k", "value": 1, "metadata": {"tags": ["t"]}})).await.ok();
+    ground.fleet.process(paused).stall();
+    ground.wait_taken_over(&[paused]).await;
+    let answer = api.post("/api/cache/invalidate", &json!({"tags": ["t"]})).await;
+    ground.fleet.process(paused).signal(Signal::CONT);
+    assert_eq!(answer.ok()["deleted_count"], 1);
+}

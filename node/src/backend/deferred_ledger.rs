@@ -10,7 +10,7 @@ use super::{driver::Put, error::Error, row::Row};
 
 /// Whether a store holds rows, and until then the ledger that it has yet to be given.
 #[derive(Debug, Default)]
-pub(super) struct DeferredLedger(Mutex<State>);
+pub(crate) struct DeferredLedger(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -19,6 +19,11 @@ struct State {
 }
 
 impl DeferredLedger {
+    /// Whether the store had rows when the node started, or has been given any since.
+    pub(crate) async fn has_rows(&self) -> bool {
+        self.0.lock().await.has_rows
+    }
+
     /// Keeps the rows of a ledger in place of any earlier one. Returns false if the store holds rows, so that it must be written now.
     pub(super) async fn defer(&self, ledger: &[Row]) -> bool {
         let mut state = self.0.lock().await;

@@ -41,7 +41,7 @@ pub(crate) struct Store {
     answer_max: Duration,
     state: Mutex<State>,
     figures: Figures,
-    ledger: DeferredLedger,
+    pub(crate) ledger: DeferredLedger,
     /// See [`Store::removals`].
     removals: [Notify; Backend::ALL.len()],
     /// Rung when rows were removed.

@@ -118,7 +118,11 @@ async fn answer(
                 rows_gone(node, backend, deadline).await?;
                 let has_journal = node.engine().is_some_and(Engine::has_behind);
                 let has_rows = backend != Backend::Memory || node.engine().is_some_and(Engine::has_tiers);
-                let is_local = node.stores.get(backend).is_some_and(|store| !store.is_shared());
+                // A primary whose own disk never had a row has none on its replicas' disks to wait for, and one of them may be down.
+                let is_local = match node.stores.get(backend) {
+                    Some(store) if !store.is_shared() => store.ledger.has_rows().await,
+                    _ => false,
+                };
                 if has_journal || (has_rows && is_local) {
                     local::settled(node, backend, &[], true, deadline).await?;
                 }
