@@ -9,7 +9,7 @@
 //!             └── not done ──► Resting / Behind ──┘
 //! ```
 //!
-//! What a refusal means is decided in `verdict`, where an operation goes in `pending`, and the order on one key in `plan`.
+//! `verdict` interprets refusals, `pending` chooses the node for each operation, and `plan` keeps the operations on one key in order.
 //! While the owner of a range changes, operations wait for the view and send nothing; that costs nobody anything and needs
 //! no budget.
 

@@ -1,4 +1,4 @@
-//! Who pays when replicas ask for room: expired items first, and never a namespace within its reservation.
+//! Eviction when replicas ask for room: it takes expired items first, and never items of a namespace within its reservation.
 
 use ringhold_model::{
     NamespaceId, NodeId, RouterId,
