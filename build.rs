@@ -39,6 +39,12 @@ fn main() {
             println!("cargo::rustc-cfg={cfg}");
         }
     }
+    // The differential test compares replies byte for byte, and each version of Redis words some of them differently.
+    println!("cargo::rustc-check-cfg=cfg(has_redis_7_0)");
+    let version = Command::new("redis-server").arg("--version").output();
+    if are_required || version.is_ok_and(|output| String::from_utf8_lossy(&output.stdout).contains(" v=7.0.")) {
+        println!("cargo::rustc-cfg=has_redis_7_0");
+    }
 }
 
 /// Adds the commit to the version, unless the sources are a part of some other repository, or of none.

@@ -5,6 +5,7 @@
 #   docker compose -f docker-compose.cluster.yml up -d --build --wait          # docker-compose (v1): without --wait
 #   docker compose -f docker-compose.cluster.yml up -d --scale node=2          # two more nodes, which join by themselves
 #   docker compose -f docker-compose.cluster.yml --profile watch up -d prometheus grafana       # on 9090 and 3000
+#   docker compose -f docker-compose.cluster.yml --profile backup up -d backup                  # a backup every day
 #
 # While there are added nodes, every `up -d` needs the same --scale; otherwise they are stopped without being drained.
 #
@@ -12,7 +13,7 @@
 #
 # Every setting in `.env` or the environment reaches the containers, except the addresses, zones and data folder, which this file and
 # the image fix. Compose itself reads RINGHOLD_PORT, RINGHOLD_REDIS_BIND, RINGHOLD_IMAGE, RINGHOLD_BASE, RINGHOLD_TARGET, HAPROXY_IMAGE,
-# PROMETHEUS_IMAGE, GRAFANA_IMAGE and GRAFANA_PASSWORD.
+# PROMETHEUS_IMAGE, GRAFANA_IMAGE, GRAFANA_PASSWORD, BACKUP_EVERY and BACKUP_KEEP.
 
 x-ringhold: &ringhold
   image: ${RINGHOLD_IMAGE:-ringhold:local}
@@ -82,8 +83,11 @@ x-router-settings: &router-settings
   CACHE_MAX_VALUE_SIZE: ${CACHE_MAX_VALUE_SIZE:-}
   CACHE_MAX_BATCH_SIZE: ${CACHE_MAX_BATCH_SIZE:-}
   CACHE_MAX_BODY_SIZE: ${CACHE_MAX_BODY_SIZE:-}
+  CACHE_SCRIPTS_ENABLED: ${CACHE_SCRIPTS_ENABLED:-}
+  RINGHOLD_REDIS_VERSION: ${RINGHOLD_REDIS_VERSION:-}
   CACHE_CONSOLE_ENABLED: ${CACHE_CONSOLE_ENABLED:-}
   CACHE_ACCESS_LOG_ENABLED: ${CACHE_ACCESS_LOG_ENABLED:-}
+  CACHE_ACCESS_LOG_SLOW_MS: ${CACHE_ACCESS_LOG_SLOW_MS:-}
   RINGHOLD_REDIS_PORT: ${RINGHOLD_REDIS_PORT:-}
   CACHE_AUTH_ENABLED: ${CACHE_AUTH_ENABLED:-}
   CACHE_API_KEY: ${CACHE_API_KEY:-}
@@ -192,6 +196,17 @@ services:
       router-1: {condition: service_healthy}
       router-2: {condition: service_healthy}
 
+  # Scheduled backups, on a volume of their own. docs/runbook.md shows how to restore one.
+  backup:
+    <<: *ringhold
+    profiles: [backup]
+    command: [backup, /var/lib/ringhold, --every, "${BACKUP_EVERY:-1d}", --keep, "${BACKUP_KEEP:-7}"]
+    environment:
+      RINGHOLD_URL: http://balancer:8000
+      CACHE_API_KEY: ${CACHE_API_KEY:-}
+    volumes: ["backup:/var/lib/ringhold"]
+    healthcheck: {disable: true}
+
   prometheus:
     image: ${PROMETHEUS_IMAGE:-prom/prometheus:v2.53.0}
     profiles: [watch]
@@ -223,5 +238,6 @@ volumes:
   node-1: {}
   node-2: {}
   node-3: {}
+  backup: {}
   prometheus: {}
   grafana: {}

@@ -34,6 +34,8 @@ def filter_case(_context, case):
     return True
 
 
+MEMBERS = "/api/cache/members/{key}"
+
 # Keys under which nothing is stored yet.
 FRESH = (f"count:{number}" for number in itertools.count())
 
@@ -41,8 +43,9 @@ FRESH = (f"count:{number}" for number in itertools.count())
 @schemathesis.hook
 def map_case(_context, case):
     """Clears what would answer in place of what a request is about: unmet conditions, and other values under its key."""
-    if case.path == "/api/cache/incr/{key}" and case.meta and case.meta.generation.mode.is_positive:
-        # Most keys hold no number by then, or one at its limit: 409.
+    needs_fresh_key = case.method.upper() == "POST" and case.path in ("/api/cache/incr/{key}", MEMBERS)
+    if needs_fresh_key and case.meta and case.meta.generation.mode.is_positive:
+        # Most keys hold another type by then, or a number at its limit: 409.
         case.path_parameters["key"] = next(FRESH)
     headers = case.headers or {}
     if case.meta is None or case.meta.is_negative_at(ParameterLocation.HEADER):
@@ -91,6 +94,14 @@ def before_call(_context, case, _kwargs):
     # A body that is set anew, though the same, counts as another one.
     if is_valid(ParameterLocation.BODY) and (body := in_memory(case.body)) != case.body:
         case.body = body
+    if case.path == "/api/cache/transaction" and isinstance(case.body, list) and is_valid(ParameterLocation.BODY):
+        # Transactions are refused where a backend keeps an item, and the rest of the run stores such items in other namespaces.
+        case.headers = {**(case.headers or {}), "X-Cache-Namespace": "isolated"} if is_valid(ParameterLocation.HEADER) else case.headers
+        if (body := [without_tiers(operation) for operation in case.body]) != case.body:
+            case.body = body
+    if case.path == MEMBERS and is_valid(ParameterLocation.HEADER):
+        # Structures are refused there too.
+        case.headers = {**(case.headers or {}), "X-Cache-Namespace": "isolated"}
     scopes = case.body.get("scopes") if case.path == "/api/keys" and isinstance(case.body, dict) else None
     if isinstance(scopes, list) and "admin" in scopes:
         # A key for everything is bound to nothing, as no schema says.
@@ -146,17 +157,25 @@ def in_memory(body):
     return body
 
 
+def without_tiers(operation):
+    """The operation of a transaction, with a strategy that keeps its item in memory alone."""
+    return {**operation, "strategy": "lru"} if operation.get("strategy") in ("write_through", "write_behind") else operation
+
+
 def limited(case):
     """Every text of a request that has a limit in bytes, with the limit."""
-    body = case.body if isinstance(case.body, dict) else {}
-    places = [body, case.query or {}, case.path_parameters or {}]
+    # One invalid operation fails a whole transaction, unlike an item of a batch.
+    is_transaction = case.path == "/api/cache/transaction" and isinstance(case.body, list)
+    bodies = [body for body in (case.body if is_transaction else [case.body]) if isinstance(body, dict)]
+    places = [*bodies, case.query or {}, case.path_parameters or {}]
     for place in places:
         for name, limit in (("key", 250), ("pattern", 1024)):
             yield place.get(name), limit
-    metadata = body.get("metadata") if isinstance(body.get("metadata"), dict) else {}
-    for tags in (body.get("tags"), metadata.get("tags")):
-        for tag in tags if isinstance(tags, list) else []:
-            yield tag, 128
+    for body in bodies:
+        metadata = body.get("metadata") if isinstance(body.get("metadata"), dict) else {}
+        for tags in (body.get("tags"), metadata.get("tags")):
+            for tag in tags if isinstance(tags, list) else []:
+                yield tag, 128
 
 
 def size_of(text):

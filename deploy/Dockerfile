@@ -18,6 +18,7 @@ ARG BUILDER=rust:1-slim-bookworm
 
 FROM ${BASE} AS runtime
 COPY --chown=10001:10001 deploy/data /var/lib/ringhold
+COPY LICENSE deploy/THIRD-PARTY-NOTICES /usr/share/doc/ringhold/
 # IPv6 and IPv4, or IPv4 alone where there is no IPv6.
 ENV HOST=:: \
     RINGHOLD_LISTEN=[::]:7400 \
@@ -44,7 +45,7 @@ FROM host AS packaged
 COPY ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 
 FROM ${BUILDER} AS build
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates gcc libc6-dev
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates g++ gcc libc6-dev
 WORKDIR /src
 COPY . .
 # What `ringhold --version` says, such as 0.2.0+3f2a1bc4d.

@@ -4,16 +4,21 @@
 //! until all layers are gathered, so that every wrong one is named at once.
 
 mod access;
+mod backup;
 mod behind;
 mod certs;
 mod client;
 mod cluster;
+mod completions;
 mod examples;
 mod flags;
 mod help;
+mod key_template;
+mod migrate;
 mod parse;
 #[cfg(test)]
 mod reference;
+mod watch;
 
 use std::path::PathBuf;
 
@@ -22,18 +27,23 @@ use ringhold_router::Secret;
 
 pub(crate) use self::{
     access::{AccessCommand, AuditArgs, CreateKeyArgs},
+    backup::{BackupArgs, RestoreBackupArgs},
     behind::BehindCommand,
     certs::{CertsCommand, CertsOptions},
     client::{
-        AnalyticsArgs, BenchArgs, ClearArgs, DeleteArgs, DoctorArgs, ExportArgs, ExportFormat, GetArgs, HealthArgs,
-        ImportArgs, IncrArgs, InvalidateArgs, KeysArgs, SetArgs, StatsArgs, TouchArgs, WarmArgs,
+        AnalyticsArgs, BenchArgs, ClearArgs, Conflict, DeleteArgs, DoctorArgs, ExportArgs, ExportFormat, GetArgs,
+        HealthArgs, ImportArgs, IncrArgs, InvalidateArgs, KeysArgs, SetArgs, StatsArgs, TouchArgs, WarmArgs,
     },
     cluster::{
         ApplyArgs, ChangeArgs, ClusterCommand, ConfigCommand, DrainArgs, NamespacesArgs, QuotaArgs, RecoverArgs,
         RemoveArgs, RestoreArgs, SettingsArgs, StatusArgs, WeightArgs,
     },
+    completions::CompletionsArgs,
     flags::{ForDev, ForNode, ForRouter, ForShow, SettingFlags},
+    key_template::KeyTemplate,
+    migrate::MigrateArgs,
     parse::parse,
+    watch::WatchArgs,
 };
 use crate::build_info::VERSION;
 
@@ -78,10 +88,10 @@ pub(crate) struct Global {
     /// Output format.
     #[arg(short, long, global = true, value_enum, default_value_t = Output::Table, help_heading = CLIENT)]
     pub(crate) output: Output,
-    /// Seconds to wait for a response; for export and import, for each part of it.
+    /// How long to wait for a response, as seconds or a duration such as 2m; for export and import, for each part of it.
     #[arg(
-        long, global = true, default_value_t = 30, value_name = "SECONDS",
-        value_parser = clap::value_parser!(u64).range(1..=86_400), help_heading = CLIENT
+        long, global = true, default_value_t = 30, value_name = "TIME",
+        value_parser = parse::seconds_up_to::<86_400>, help_heading = CLIENT
     )]
     pub(crate) timeout: u64,
     /// Settings file to read instead of `.env` in the working folder; it must exist.
@@ -139,6 +149,9 @@ pub(crate) enum Command {
     /// Create the TLS certificates with which nodes and routers authenticate each other
     #[command(subcommand)]
     Certs(CertsCommand),
+    /// Print the script that lets bash, zsh or fish complete commands and options
+    #[command(alias = "completion")]
+    Completions(CompletionsArgs),
     /// Print the value of a key
     Get(GetArgs),
     /// Store a value
@@ -153,13 +166,21 @@ pub(crate) enum Command {
     Delete(DeleteArgs),
     /// List keys
     Keys(KeysArgs),
+    /// Print the changes of items as they happen.
+    Watch(WatchArgs),
     /// Show hits, misses, sizes and latencies, of the cluster and of each node
     Stats(StatsArgs),
     /// Show hot keys, access patterns, or the distribution of memory and of TTLs
     Analytics(AnalyticsArgs),
-    /// Write all items to a file or to standard output
+    /// Save the configuration, namespaces, quotas, API keys and all items to a file
+    Backup(BackupArgs),
+    /// Load a backup into a running cluster
+    Restore(RestoreBackupArgs),
+    /// Copy the keys of a running Redis or Valkey, with their TTLs
+    Migrate(MigrateArgs),
+    /// Write the items of one namespace and backend to a file or to standard output; `backup` saves everything
     Export(ExportArgs),
-    /// Load an export, or other JSON that holds items or keys and values
+    /// Load an export, other JSON that holds items or keys and values, or the rows of a table in CSV or JSON
     Import(ImportArgs),
     /// Remove all items, or those whose key matches a pattern
     Clear(ClearArgs),

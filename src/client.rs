@@ -2,9 +2,10 @@
 
 mod answer;
 mod explain;
+mod retry;
 mod tls;
 
-use std::{pin::pin, time::Duration};
+use std::{net::SocketAddr, pin::pin, time::Duration};
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reqwest::{
@@ -17,7 +18,8 @@ use serde_json::{Value, json};
 pub(crate) use self::{
     answer::{Answer, gap},
     explain::{reason, root_cause, shown},
-    tls::http_client,
+    retry::{Retrying, Setback},
+    tls::{handshake_failure, http_client},
 };
 use crate::{
     cli::{Global, Output},
@@ -51,6 +53,20 @@ impl Client {
         let api_key = global.api_key.as_ref().filter(|key| !key.0.is_empty()).map(header).transpose()?;
         let (base, namespace, output) = (global.url.clone(), global.namespace.clone(), global.output);
         Ok(Self { http, base, namespace, api_key, timeout, output })
+    }
+
+    /// A client of a router that this process runs, without TLS.
+    pub(crate) fn of_own_router(address: SocketAddr, api_key: Secret) -> Result<Self, Failure> {
+        Self::new(&Global {
+            url: format!("http://{address}"),
+            api_key: Some(api_key),
+            ca_file: None,
+            client_cert_file: None,
+            namespace: None,
+            output: Output::Table,
+            timeout: 30,
+            env_file: None,
+        })
     }
 
     /// Prints an answer: as it came, or what `text` makes of it for people.
@@ -151,7 +167,7 @@ impl Client {
             request = request.header("X-API-Key", key);
         }
         match &self.namespace {
-            Some(namespace) => request.header("X-Cache-Namespace", namespace),
+            Some(namespace) => request.header("X-Cache-Namespace", namespace.as_bytes()),
             None => request,
         }
     }
@@ -179,8 +195,8 @@ pub(crate) fn given(mut body: Value) -> String {
 }
 
 fn header(key: &Secret) -> Result<HeaderValue, Failure> {
-    let mut value = HeaderValue::from_str(&key.0)
-        .map_err(|_| Failure::usage("the API key (--api-key, CACHE_API_KEY) holds characters that no key has"))?;
+    let mut value = HeaderValue::from_bytes(key.0.as_bytes())
+        .map_err(|_| Failure::usage("the API key (--api-key, CACHE_API_KEY) contains invalid characters"))?;
     value.set_sensitive(true);
     Ok(value)
 }
@@ -200,6 +216,11 @@ impl Path {
         self.0.push('/');
         self.0.extend(utf8_percent_encode(segment, PLAIN));
         self
+    }
+
+    /// With the name of a namespace. URLs cannot hold the segments `.` and `..`, so the API takes them with a tilde in front.
+    pub(crate) fn namespace(self, name: &str) -> Self {
+        if matches!(name, "." | "..") { self.segment(&format!("~{name}")) } else { self.segment(name) }
     }
 
     /// With a query value, if there is one.

@@ -2,6 +2,7 @@
 
 mod access;
 mod atomic;
+pub(crate) mod backup;
 mod behind;
 mod bench;
 mod certs;
@@ -14,13 +15,17 @@ mod figures;
 mod health;
 mod import;
 mod keys;
+mod left_out;
 mod load;
+mod migrate;
 mod point;
 mod progress;
 mod remove;
+mod schedule;
 mod set;
 mod settings;
 mod warm;
+mod watch;
 
 use anyhow::Context;
 use reqwest::Method;
@@ -40,7 +45,7 @@ pub(crate) fn run(command: Command, global: &Global) -> Result<(), Failure> {
         _ => tokio::runtime::Builder::new_current_thread(),
     };
     let runtime = builder.enable_all().build();
-    let runtime = runtime.context("the system gives no event queue to wait on")?;
+    let runtime = runtime.context("the async runtime cannot be started")?;
     runtime.block_on(dispatch(command, &Client::new(global)?, global))
 }
 
@@ -59,8 +64,12 @@ async fn dispatch(command: Command, client: &Client, global: &Global) -> Result<
         Command::Getset(arguments) => atomic::getset(&arguments, client).await,
         Command::Touch(arguments) => atomic::touch(&arguments, client).await,
         Command::Keys(arguments) => keys::keys(&arguments, client).await,
+        Command::Watch(arguments) => watch::watch(&arguments, client).await,
         Command::Stats(arguments) => figures::stats(&arguments, client).await,
         Command::Analytics(arguments) => figures::analytics(&arguments, client).await,
+        Command::Backup(arguments) => backup::backup(&arguments, client, global.namespace.as_deref()).await,
+        Command::Restore(arguments) => backup::restore(&arguments, client, global.namespace.as_deref()).await,
+        Command::Migrate(arguments) => migrate::migrate(&arguments, client, global.namespace.as_deref()).await,
         Command::Export(arguments) => export::export(&arguments, client, global.namespace.as_deref()).await,
         Command::Import(arguments) => import::import(&arguments, client, global.namespace.as_deref()).await,
         Command::Clear(arguments) => remove::clear(&arguments, client).await,
@@ -71,9 +80,12 @@ async fn dispatch(command: Command, client: &Client, global: &Global) -> Result<
         Command::Audit(arguments) => access::audit(&arguments, client).await,
         Command::WriteBehind(command) => behind::run(command, client).await,
         Command::Cluster(command) => cluster::run(command, client).await,
-        Command::Dev(_) | Command::Node(_) | Command::Router(_) | Command::Settings(_) | Command::Certs(_) => {
-            Err(Failure::failed("this command needs no router"))
-        }
+        Command::Dev(_)
+        | Command::Node(_)
+        | Command::Router(_)
+        | Command::Settings(_)
+        | Command::Certs(_)
+        | Command::Completions(_) => Err(Failure::failed("this command needs no router")),
     }
 }
 

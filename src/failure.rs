@@ -1,6 +1,6 @@
 //! How a command ends, and the exit code that says so.
 
-use std::{io, process::ExitCode};
+use std::{fmt::Display, io, process::ExitCode};
 
 use crate::terminal::print_note;
 
@@ -43,6 +43,17 @@ impl Failure {
             Self::Usage(error) | Self::Failed(error) => with_causes(error),
             Self::NotFound(what) | Self::No(what) => what.clone(),
             Self::ReaderGone => String::new(),
+        }
+    }
+
+    /// Puts `subject` in front of the message.
+    pub(crate) fn about(self, subject: impl Display) -> Self {
+        match self {
+            Self::Usage(error) => Self::Usage(error.context(subject.to_string())),
+            Self::Failed(error) => Self::Failed(error.context(subject.to_string())),
+            Self::NotFound(what) => Self::NotFound(format!("{subject}: {what}")),
+            Self::No(what) => Self::No(format!("{subject}: {what}")),
+            Self::ReaderGone => self,
         }
     }
 

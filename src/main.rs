@@ -5,6 +5,9 @@
 //!
 //! Reading order: `cli` → `settings` → `roles` → `commands` → `client`.
 
+// These macros panic on a closed pipe. `output::print` and `terminal::print_note` do not.
+#![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
+
 mod build_info;
 mod cli;
 mod client;
@@ -20,6 +23,7 @@ mod signals;
 mod telemetry;
 mod terminal;
 mod traces;
+mod units;
 
 use std::{collections::BTreeMap, process::ExitCode};
 
@@ -55,6 +59,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         }
         Some(Command::Settings(flags)) => commands::show_settings(&gather(&flags.given)?, global.output),
         Some(Command::Certs(command)) => commands::certs(command),
+        Some(Command::Completions(arguments)) => output::print(&arguments.script()),
         Some(command) => commands::run(command, &global),
     }
 }

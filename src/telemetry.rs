@@ -16,6 +16,8 @@ pub(crate) fn init(settings: &LogSettings, role: Role) -> anyhow::Result<()> {
     let filter = EnvFilter::builder().parse(quieted(settings, role)).context("RUST_LOG cannot be read")?;
     let is_terminal = io::stderr().is_terminal();
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(is_terminal);
+    // A failed write would be reported with `eprintln!`, which panics if standard error is a closed pipe.
+    let builder = builder.log_internal_errors(false);
     let opened = match resolved(settings.format, role, is_terminal) {
         LogFormat::Json => builder.json().flatten_event(true).with_current_span(false).try_init(),
         LogFormat::Auto | LogFormat::Text => builder.compact().try_init(),

@@ -2,15 +2,13 @@
 
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 
-use crate::state::State;
-
 /// A state's hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fingerprint(u64);
 
 impl Fingerprint {
     /// The state's fingerprint; the same in every run.
-    pub fn of(state: &State) -> Self {
+    pub fn of(state: &impl Hash) -> Self {
         let mut words = Words::default();
         state.hash(&mut words);
         Self(words.finish())
@@ -110,7 +108,7 @@ impl Hasher for Words {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scenario;
+    use crate::{scenario, state::State};
 
     #[test]
     fn states_that_differ_in_one_byte_have_different_fingerprints() {

@@ -22,9 +22,12 @@
 //!
 //! Reading order: `model` → `state` (`range`, `node`, `primary`, `message`, `leader`) → `steps` → `observe` →
 //! `explore`.
+//!
+//! Transactions on several keys have a model of their own in [`holds`], which shares only the search with this one.
 
 pub mod explore;
 pub mod fingerprint;
+pub mod holds;
 pub mod ids;
 pub mod leader;
 pub mod list;
@@ -39,6 +42,7 @@ pub mod range;
 pub mod record;
 pub mod report;
 pub mod scenario;
+mod search;
 pub mod state;
 pub mod step;
 pub mod steps;

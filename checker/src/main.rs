@@ -4,6 +4,7 @@ use std::{process::ExitCode, thread, time::Instant};
 
 use ringhold_checker::{
     explore::Verdict,
+    holds,
     mutation::Mutation,
     report::{self, Job},
     scenario,
@@ -21,7 +22,9 @@ const USAGE: &str = "usage: ringhold-checker COMMAND
   harmless          every change that breaks nothing, in a scenario that would show it
   trace MUTATION    the counterexample, step by step
   matrix MUTATION   the mutation in every scenario of moderate size
-  markdown          the table of checker/README.md";
+  markdown          the table of checker/README.md
+  holds             the model of holds: every scenario, and the table of mutations in checker/README.md
+  holds MUTATION    the counterexample for one mutation of that model, step by step";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -43,6 +46,8 @@ fn main() -> ExitCode {
             print!("{}", report::markdown(&report::run(&jobs, threads(), STATES_MAX, |_, _| ())));
             ExitCode::SUCCESS
         }
+        ["holds"] => all_holds(),
+        ["holds", name] => holds::Mutation::named(name).map_or_else(usage, trace_holds),
         _ => usage(),
     }
 }
@@ -98,4 +103,25 @@ fn matrix(mutation: Mutation) -> ExitCode {
         println!("{}", job.row(&job.explore(STATES_MAX)));
     }
     ExitCode::SUCCESS
+}
+
+fn all_holds() -> ExitCode {
+    let mut is_expected = true;
+    for scenario in holds::SCENARIOS {
+        let exploration = holds::explore(scenario, None, STATES_MAX);
+        println!("{:36} {exploration}", scenario.name);
+        is_expected &= exploration.verdict == holds::Verdict::Correct;
+    }
+    for mutation in holds::Mutation::ALL {
+        let row = holds::explore(mutation.scenario(), Some(*mutation), STATES_MAX).markdown_row(*mutation);
+        is_expected &= row.is_some();
+        println!("{}", row.unwrap_or_else(|| format!("{mutation:?} IS NOT CAUGHT")));
+    }
+    if is_expected { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+fn trace_holds(mutation: holds::Mutation) -> ExitCode {
+    let exploration = holds::explore(mutation.scenario(), Some(mutation), STATES_MAX);
+    println!("{mutation:?}: {}\n{exploration}", mutation.description());
+    if matches!(exploration.verdict, holds::Verdict::Violated { .. }) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -13,6 +13,9 @@ use ringhold_checker::{
     scenario,
 };
 
+#[path = "suite/holds.rs"]
+mod holds;
+
 /// More than any scenario of moderate size has.
 const STATES_MAX: usize = 2_000_000;
 

@@ -52,6 +52,8 @@ fail_points! {
     "S5" OverwriteUnseen "A router that has looked at an item writes what it made of it, whatever is there by now."
     "S5" PrimaryShowsUncommitted "A primary shows what is not committed."
     "S5" CopyShowsUncommitted "A copy answers with an uncommitted effect."
+    "S6" ReadHeldKeys "A read does not wait for a transaction that holds its key."
+    "S6" ReadBeforeTransactionCommits "A read does not wait for the replicas to acknowledge a transaction's commit."
     "C1" PromoteUnfilledCopy "A copy becomes in sync before all of it was filled and found equal."
     "C1" CommitWithoutFilledCopy "A copy that is complete need not acknowledge before it is in sync."
     "C1" SkipWipe "What a node held of a range that it lost stays, and its next copy builds on it."
@@ -68,6 +70,11 @@ fail_points! {
     "slow" LeadUnanswered "A leader that no majority answers leads on."
     "slow" StandUnasked "Who hears no leader stands for election without asking whether the others hear one."
     "C1" SkipDigests "A copy that differs is not found out. It does no harm alone: digests are a net under other rules."
+    "S6" HandOverOpenHolds "The leader hands a range over without waiting for its holds."
+    "S6" KeepHoldsForever "A hold whose router is gone never ends."
+    "F1" ReportBeforeCommit "A change is reported before it is committed."
+    "F2" MergeWithoutStamps "A router passes on the events of a new primary without waiting for those of the former one."
+    "F3" SkipFeedReset "A router that may have missed events carries on without telling its listeners."
 }
 
 thread_local! {

@@ -3,18 +3,24 @@
 //! Everything here is plain data and plain functions: no runtime, no IO, no clock, no randomness. `now` and seeds come in
 //! as arguments, so that server, simulation and model checker share one truth. Deliberately absent: tokio, openraft, HTTP.
 //!
-//! Reading order: `ids` → `key` → `pattern` → `config` → `members` → `value` → `ring` → `cluster` → `stats` → `wire`; `text` stands alone.
+//! Reading order: `ids` → `key` → `pattern` → `config` → `members` → `value` → `structure` → `ring` → `cluster` → `stats` → `wire`; `text`,
+//! `json_text`, `events`, `metadata` and `limits` stand alone.
 
 pub mod cluster;
 pub mod config;
+pub mod events;
 #[doc(hidden)]
 pub mod fail_point;
 pub mod ids;
+pub mod json_text;
 pub mod key;
+pub mod limits;
 pub mod members;
+pub mod metadata;
 pub mod pattern;
 pub mod ring;
 pub mod stats;
+pub mod structure;
 pub mod text;
 pub mod value;
 pub mod wire;

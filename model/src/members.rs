@@ -1,4 +1,4 @@
-//! Members of structures: hashes, sets and sorted sets.
+//! Members of structures: hashes, sets, sorted sets and lists.
 //!
 //! A member is a name and a value, both any bytes: a set's have no value, a sorted set's have a [`Score`] in its place. All members of one
 //! structure, in any order, are its value wherever it stands as a whole: in answers, exports and on the way to other nodes.
@@ -15,7 +15,7 @@ pub struct Member<'a> {
     /// What it is found by.
     #[serde(serialize_with = "bytes")]
     pub name: &'a [u8],
-    /// A hash's value, a sorted set's [`Score::to_bytes`], nothing in a set.
+    /// A hash's value, a list's element, a sorted set's [`Score::to_bytes`], nothing in a set.
     #[serde(serialize_with = "bytes")]
     pub value: &'a [u8],
 }

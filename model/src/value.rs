@@ -9,12 +9,16 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    FeatureLevel,
     config::DataType,
     ids::Version,
     members::{Member, Score},
+    structure::Position,
 };
 
 mod structure;
+
+pub use structure::StructureFault;
 
 /// What a value is. Its number stands in records and messages, its name in rows of backends: new ones go to the end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -43,11 +47,13 @@ pub enum Kind {
     Set,
     /// Members with scores, in their order.
     SortedSet,
+    /// A Redis list: its elements are the values of members that are named by their [`Position`]. Since level 3.
+    Sequence,
 }
 
 impl Kind {
     /// Each at the place that is its number.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::String,
         Self::Json,
         Self::Binary,
@@ -60,6 +66,7 @@ impl Kind {
         Self::Hash,
         Self::Set,
         Self::SortedSet,
+        Self::Sequence,
     ];
 
     /// Bytes as they came, as a value. No value is empty: no bytes are an empty JSON string.
@@ -81,12 +88,22 @@ impl Kind {
         self.structure().is_some()
     }
 
+    /// The feature level from which nodes and routers can decode this kind. Older programs get its values as JSON.
+    pub const fn level(self) -> FeatureLevel {
+        match self {
+            Self::Sequence => FeatureLevel::V3,
+            _ if self.is_json() => FeatureLevel::V0,
+            _ => FeatureLevel::V2,
+        }
+    }
+
     /// The name of a structure's kind; `None`: it is none.
     pub const fn structure(self) -> Option<&'static str> {
         match self {
             Self::Hash => Some("hash"),
             Self::Set => Some("set"),
             Self::SortedSet => Some("sorted_set"),
+            Self::Sequence => Some("list"),
             _ => None,
         }
     }
@@ -97,6 +114,7 @@ impl Kind {
             Self::Hash => true,
             Self::Set => member.value.is_empty(),
             Self::SortedSet => Score::from_bytes(member.value).is_some(),
+            Self::Sequence => Position::from_name(member.name).is_some(),
             _ => false,
         }
     }
@@ -109,7 +127,7 @@ impl Kind {
             Self::Json => DataType::Json,
             Self::Number => DataType::Number,
             Self::Boolean => DataType::Boolean,
-            Self::List | Self::Set => DataType::List,
+            Self::List | Self::Set | Self::Sequence => DataType::List,
             Self::Dictionary | Self::Hash | Self::SortedSet => DataType::Dictionary,
         }
     }
@@ -137,10 +155,15 @@ impl Kind {
             return Some(json.into());
         }
         if self.is_structure() {
-            return structure::from_json(self, json).map(Cow::Owned);
+            return self.members_from_json(json).ok().map(Cow::Owned);
         }
         let text: String = serde_json::from_slice(json).ok()?;
         Some(if self == Self::Text { text.into_bytes() } else { STANDARD.decode(text).ok()? }.into())
+    }
+
+    /// The value of the structure of this kind that has this JSON text.
+    pub fn members_from_json(self, json: &[u8]) -> Result<Vec<u8>, StructureFault> {
+        structure::from_json(self, json)
     }
 }
 

@@ -1,32 +1,82 @@
-//! The node's clocks: one that runs steadily for deadlines, one for what people read.
+//! The node's clocks: a monotonic one for deadlines, and the wall clock for the times that clients see.
 
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::{
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
+use ringhold_engine::Now;
 use tokio::time::Instant;
 
-use crate::engine::Now;
+/// A measurement of the offset that takes longer than this was interrupted, and is discarded.
+const MEASUREMENT_MAX: Duration = Duration::from_micros(500);
 
-/// Reads both.
-#[derive(Clone, Copy, Debug)]
+/// Reads both clocks. The wall time is the monotonic time plus an offset in whole milliseconds, which changes only when the system's clock
+/// is set. An expiry that a client gave as a Unix time is therefore reported back exactly.
+#[derive(Debug)]
 pub(crate) struct Clock {
     origin: Instant,
+    offset_ms: AtomicU64,
 }
 
 impl Clock {
     pub(crate) fn new() -> Self {
-        Self { origin: Instant::now() }
+        Self { origin: Instant::now(), offset_ms: AtomicU64::new(0) }
     }
 
-    /// This moment.
+    /// The current time.
     pub(crate) fn now(&self) -> Now {
         self.at(Instant::now())
     }
 
-    /// The same for who has just looked at the steady one. The other is so far ahead of it, in whole milliseconds, until it is set: a time of day
-    /// that was a deadline comes back as the same.
+    /// The time at an instant that the caller has just read.
     pub(crate) fn at(&self, now: Instant) -> Now {
-        let (steady, wall) = (now - self.origin, SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
-        let mono_ms = steady.as_millis() as u64;
-        Now { mono_ms, wall_ms: mono_ms + wall.saturating_sub(steady).as_millis() as u64 }
+        self.with_wall_clock(now, || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+    }
+
+    fn with_wall_clock(&self, now: Instant, wall_clock: impl Fn() -> Duration) -> Now {
+        let offset_at = |instant: Instant| wall_clock().saturating_sub(instant - self.origin).as_millis() as u64;
+        let mut offset_ms = self.offset_ms.load(Relaxed);
+        // A difference of 1 ms is rounding. With a larger one, either the clock was set or this thread was preempted since `now`.
+        if offset_at(now).abs_diff(offset_ms) > 1 {
+            let measured_ms = loop {
+                let start = Instant::now();
+                let measured_ms = offset_at(start);
+                if start.elapsed() <= MEASUREMENT_MAX {
+                    break measured_ms;
+                }
+            };
+            if measured_ms.abs_diff(offset_ms) > 1 {
+                offset_ms = measured_ms;
+                self.offset_ms.store(offset_ms, Relaxed);
+            }
+        }
+        let mono_ms = (now - self.origin).as_millis() as u64;
+        Now { mono_ms, wall_ms: mono_ms + offset_ms }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    /// The offset that the clock reports at `now`, if the wall clock is this many microseconds ahead of the monotonic one.
+    fn offset_ms(clock: &Clock, now: Instant, ahead_us: u64) -> u64 {
+        let now = clock.with_wall_clock(now, || clock.origin.elapsed() + Duration::from_micros(ahead_us));
+        now.wall_ms - now.mono_ms
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_offset_changes_only_when_the_wall_clock_is_set() {
+        let (clock, start) = (Clock::new(), Instant::now());
+        assert_eq!(offset_ms(&clock, start, 5_000_999), 5_000);
+        assert_eq!(offset_ms(&clock, start, 5_001_001), 5_000, "jitter across a whole millisecond");
+        advance(Duration::from_millis(40)).await;
+        assert_eq!(offset_ms(&clock, start, 5_000_999), 5_000, "the thread was preempted between the two clocks");
+        assert_eq!(offset_ms(&clock, Instant::now(), 9_000_999), 9_000);
+        assert_eq!(offset_ms(&clock, Instant::now(), 9_001_001), 9_000);
+        assert_eq!(offset_ms(&clock, Instant::now(), 2_000_000), 2_000);
     }
 }

@@ -8,6 +8,7 @@
 //! | `GET /metrics` | Prometheus text |
 
 mod encrypted;
+mod warnings;
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -19,14 +20,14 @@ use axum::{
     routing::get,
 };
 use futures_util::future::BoxFuture;
-use ringhold_model::{config::Backend, key::DEFAULT_NAMESPACE};
-use ringhold_rpc::tls::{Tls, certificate_warnings};
+use ringhold_rpc::tls::Tls;
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use self::encrypted::Encrypted;
-use crate::{data::Node, filled, metrics, options::MachineWarnings};
+pub(crate) use self::warnings::Warnings;
+use crate::{filled, metrics, rpc::Node};
 
 /// Time that requests in flight get at shutdown.
 const GRACE: Duration = Duration::from_secs(2);
@@ -34,7 +35,7 @@ const GRACE: Duration = Duration::from_secs(2);
 pub(crate) async fn serve(
     listener: TcpListener,
     tls: Option<Arc<Tls>>,
-    (node, machine_warnings): (Arc<Node>, MachineWarnings),
+    (node, warnings): (Arc<Node>, Warnings),
     cancel: CancellationToken,
 ) -> io::Result<()> {
     let app = Router::new()
@@ -42,8 +43,8 @@ pub(crate) async fn serve(
         .route("/readyz", get(ready))
         .route("/health", get(health))
         .route("/metrics", get(metrics_text))
-        .layer(Extension(machine_warnings))
-        .with_state(node);
+        .layer(Extension(warnings.clone()))
+        .with_state(node.clone());
     let stop = cancel.clone();
     let stopped = async move { stop.cancelled().await };
     let serving: BoxFuture<'_, io::Result<()>> = match tls {
@@ -52,8 +53,13 @@ pub(crate) async fn serve(
             Box::pin(axum::serve(Encrypted::new(listener, tls), app).with_graceful_shutdown(stopped).into_future())
         }
     };
+    let logging = async {
+        warnings.log_ignored_settings(&node.control).await;
+        std::future::pending().await
+    };
     tokio::select! {
         ended = serving => ended,
+        never = logging => never,
         () = async { cancel.cancelled().await; tokio::time::sleep(GRACE).await } => Ok(()),
     }
 }
@@ -99,14 +105,14 @@ struct Health {
     warnings: Vec<String>,
 }
 
-async fn health(State(node): State<Arc<Node>>, Extension(of_machine): Extension<MachineWarnings>) -> Json<Health> {
+async fn health(State(node): State<Arc<Node>>, Extension(warnings): Extension<Warnings>) -> Json<Health> {
     let checks = checks(&node);
     let status = node.control.status();
     let stats = node.stats(None);
     let progress = node.progress().unwrap_or_default();
     Json(Health {
         status: if checks.iter().all(|check| check.ok) { "healthy" } else { "unhealthy" },
-        version: env!("CARGO_PKG_VERSION"),
+        version: node.release,
         node: status.node.map(|node| node.0),
         leader: status.leader.map(|leader| leader.0),
         term: status.term,
@@ -117,15 +123,8 @@ async fn health(State(node): State<Arc<Node>>, Extension(of_machine): Extension<
         items: stats.as_ref().map_or(0, |stats| stats.total_records),
         bytes: stats.as_ref().map_or(0, |stats| stats.total_bytes),
         checks,
-        warnings: [of_machine(max_memory(&node)), certificate_warnings()].concat(),
+        warnings: warnings.current(&node.control),
     })
-}
-
-/// Bytes of items that the node may hold; 0: no limit.
-fn max_memory(node: &Node) -> u64 {
-    let state = node.control.state();
-    let default = state.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default();
-    state.config_of(default, Backend::Memory).0.max_memory
 }
 
 fn checks(node: &Node) -> Vec<Check> {
@@ -134,10 +133,11 @@ fn checks(node: &Node) -> Vec<Check> {
         Some(leader) => format!("node {leader} leads in term {}", status.term),
         None => "no leader is known; is a majority of the voters running?".into(),
     };
-    let member = match (status.node, node.control.incarnation()) {
-        (Some(id), Some(_)) => format!("node {id} has started"),
-        (Some(id), None) => format!("node {id} waits for its start to be committed"),
-        (None, _) => "not a member yet; waiting for the seeds".into(),
+    let member = match (node.control.join_obstacle(), status.node, node.control.incarnation()) {
+        (Some(obstacle), ..) => format!("not a member yet: {obstacle}"),
+        (None, Some(id), Some(_)) => format!("node {id} has started"),
+        (None, Some(id), None) => format!("node {id} waits for its start to be committed"),
+        (None, None, _) => "not a member yet; waiting for the seeds".into(),
     };
     vec![
         Check { name: "leader", ok: status.leader.is_some() && node.control.is_ready(), detail: leader },
@@ -159,16 +159,18 @@ fn filled(node: &Node) -> Check {
     let ok = node.is_filled();
     let missing = node.control.node_id().map_or(0, |id| filled::missing(&node.control.state(), id));
     let detail = match (ok, missing) {
-        (true, 0) => "every copy that is wanted here is in sync".into(),
-        (true, missing) => format!("{missing} copies are to come; what was wanted at the start is here"),
-        (false, 0) => "waits for a plan that counts on this node".into(),
-        (false, missing) => format!("{missing} copies are still to be filled"),
+        (true, 0) => "all replicas of this node are in sync".into(),
+        (true, missing) => {
+            format!("{missing} more replicas are planned; those that were planned at its start are in sync")
+        }
+        (false, 0) => "waiting for the leader to assign ranges to this node".into(),
+        (false, missing) => format!("{missing} replicas still have to be filled"),
     };
     Check { name: "filled", ok, detail }
 }
 
 fn staying(node: &Node) -> &'static str {
-    if node.is_leaving() { "was told to stop, hands over what it holds" } else { "was not told to stop" }
+    if node.is_leaving() { "shutting down, and handing over its ranges" } else { "not shutting down" }
 }
 
 async fn metrics_text(State(node): State<Arc<Node>>) -> Response {

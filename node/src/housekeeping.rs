@@ -8,15 +8,15 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ringhold_engine::{Engine, free_spare_blocks};
 use ringhold_model::{cluster::ClusterState, stats::Room};
 use tokio::{runtime, time::timeout};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    backend::{clean, local::Disks},
-    data::{Node, blocking},
-    engine::{Engine, free_spare_blocks},
     filled, proposals,
+    rpc::{Node, blocking},
+    tiering::{clean, local::Disks},
 };
 
 /// How often due items are looked for. What has expired is invisible at once; this only frees its memory.
@@ -40,7 +40,17 @@ pub(crate) fn run(node: &Arc<Node>, cancel: &CancellationToken) -> io::Result<()
 /// The same, on the runtime that polls it. What is under way at the end is dropped wherever it waits: for a disk, or for copies whose
 /// links are gone by then. After a crash it would be no different.
 pub(crate) async fn keep(node: &Arc<Node>, cancel: &CancellationToken) {
-    let keeping = async { tokio::join!(follow(node), sweep(node), switch(node), proposals::fulfil(node), clean(node)) };
+    let keeping = async {
+        tokio::join!(
+            follow(node),
+            sweep(node),
+            switch(node),
+            proposals::fulfil(node),
+            clean(node),
+            close(node),
+            node.pace.watch()
+        )
+    };
     cancel.run_until_cancelled(keeping).await;
 }
 
@@ -50,6 +60,7 @@ async fn follow(node: &Arc<Node>) {
     let mut disks = Disks::new(std::mem::take(&mut *node.leftovers.lock()));
     loop {
         let state = states.borrow_and_update().clone();
+        node.pace.note_activity();
         act(node, &state, &mut disks).await;
         // A quiet cluster has no other state for long.
         let changed = loop {
@@ -87,10 +98,16 @@ async fn act(node: &Node, state: &Arc<ClusterState>, disks: &mut Disks) {
     }
 }
 
+/// Closes ranges to new holds when the leader is about to hand them over.
+async fn close(node: &Node) {
+    let close = |ranges: &[_]| node.engine().is_none_or(|engine| engine.close_to_holds(ranges, node.clock.now()));
+    node.control.serve_handovers(close).await;
+}
+
 /// Moves records to the lists of a new config, on a thread of its own: the others of this one would wait for seconds.
 async fn switch(node: &Arc<Node>) {
     loop {
-        node.ticks.next(SWEEP_EVERY).await;
+        node.pace.next(SWEEP_EVERY).await;
         if node.engine().is_some_and(Engine::is_switching) {
             let moving = node.clone();
             let work = move || Ok(moving.engine().map(Engine::finish_switches));
@@ -104,7 +121,7 @@ async fn sweep(node: &Arc<Node>) {
     let mut forget_at = Instant::now();
     let mut is_told = false;
     loop {
-        node.ticks.next(SWEEP_EVERY).await;
+        node.pace.next(SWEEP_EVERY).await;
         let Some(engine) = node.engine() else { continue };
         while engine.step(node.clock.now()) {
             tokio::task::yield_now().await;

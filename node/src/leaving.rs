@@ -12,7 +12,7 @@ use ringhold_model::{
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::{backend::behind::drain, data::Node, proposals};
+use crate::{proposals, rpc::Node, tiering::behind::drain};
 
 /// Longest time for all of it.
 const LEAVE_MAX: Duration = Duration::from_secs(60);
@@ -71,8 +71,27 @@ pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
     let retired = tokio::time::timeout(STALL_MAX, retire(node));
     match end.run_until_cancelled(retired).await {
         Some(Ok(0)) | None => {}
-        Some(Ok(copies)) => tracing::info!(copies, "took this node's copies out"),
-        Some(Err(_)) => tracing::warn!("could not take this node's copies out in time; the others will notice"),
+        Some(Ok(copies)) => tracing::info!(copies, "retired this node's replicas"),
+        Some(Err(_)) => {
+            tracing::warn!("could not retire this node's replicas in time; the other nodes will detect its absence")
+        }
+    }
+    let released = tokio::time::timeout(STALL_MAX, release_listeners(node));
+    if let Some(Err(_)) = end.run_until_cancelled(released).await {
+        tracing::warn!(
+            "routers still listen to this node; their listeners will be reset and their subscribers disconnected"
+        );
+    }
+}
+
+/// Waits until the routers have read the node's last changes and have moved their pub/sub feeds. A node that is still a primary has nobody
+/// to take over from it, so that waiting would not help.
+async fn release_listeners(node: &Node) {
+    let (Some(engine), Some(me)) = (node.engine(), node.control.node_id()) else { return };
+    while node.control.state().primaries_of(me).next().is_none()
+        && (!engine.are_changes_drained() || node.pubsub.has_movable_feeds())
+    {
+        tokio::time::sleep(LOOK_EVERY).await;
     }
 }
 
@@ -93,7 +112,7 @@ async fn relieve(node: &Arc<Node>) {
             tracing::info!("before this node stops: {burden}");
         }
         if began.elapsed() >= LEAVE_MAX || moved_at.elapsed() >= STALL_MAX {
-            tracing::warn!("this node stops although it goes on no longer: {burden}");
+            tracing::warn!("the handover has stalled or timed out, so this node stops anyway: {burden}");
             return;
         }
         tokio::select! {
@@ -102,7 +121,7 @@ async fn relieve(node: &Arc<Node>) {
         }
     }
     if before.is_some() {
-        tracing::info!(elapsed_ms = began.elapsed().as_millis() as u64, "all ranges are in other hands");
+        tracing::info!(elapsed_ms = began.elapsed().as_millis() as u64, "all ranges were handed over to other nodes");
     }
 }
 

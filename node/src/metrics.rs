@@ -22,7 +22,7 @@ use ringhold_model::{
 use ringhold_rpc::tls::certificate_ends;
 
 use self::operations::Durations;
-use crate::data::Node;
+use crate::rpc::Node;
 
 mod backends;
 mod cluster;
@@ -44,7 +44,7 @@ const COUNTERS: &[Column<SpaceStats>] = &[
     ("ringhold_node_sets", "Records written", |space| space.sets),
     ("ringhold_node_deletes", "Live records removed by request", |space| space.deletes),
     ("ringhold_node_evictions", "Records removed to make room", |space| space.evictions),
-    ("ringhold_node_expired", "Records removed because their time was over", |space| space.expired),
+    ("ringhold_node_expired", "Records removed because they expired", |space| space.expired),
     ("ringhold_node_invalidated", "Records removed by clear, tag or pattern", |space| space.invalidated),
     ("ringhold_node_uncompressed_bytes", "Bytes of the values that were written while compression was on", |space| {
         space.uncompressed_bytes
@@ -54,13 +54,13 @@ const COUNTERS: &[Column<SpaceStats>] = &[
 
 const GAUGES: &[Column<SpaceStats>] = &[
     ("ringhold_node_items", "Live items of ranges whose primary the node is", |space| space.items),
-    ("ringhold_node_copy_items", "Live items held as copies", |space| space.copy_items),
+    ("ringhold_node_copy_items", "Live items held as replicas of other primaries", |space| space.copy_items),
     ("ringhold_node_max_items", "Limit of items in force; 0: none", |space| space.max_items),
 ];
 
 const BYTES: &[Column<SpaceStats>] = &[
     ("ringhold_node_items_size", "Bytes charged to the items of primaries", |space| space.bytes),
-    ("ringhold_node_copy_items_size", "Bytes charged to copies", |space| space.copy_bytes),
+    ("ringhold_node_copy_items_size", "Bytes charged to the items held as replicas", |space| space.copy_bytes),
     ("ringhold_node_max_memory", "Limit of bytes in force; 0: none", |space| space.max_memory),
 ];
 
@@ -69,17 +69,19 @@ const RANGES: &[Column<ProgressReply>] = &[
     ("ringhold_node_taking_over_ranges", "Ranges that the node is to serve but is still taking over", |progress| {
         progress.taking_over.into()
     }),
-    ("ringhold_node_copy_ranges", "Ranges of which the node is an in-sync copy", |progress| progress.copies.into()),
+    ("ringhold_node_copy_ranges", "Ranges of which the node is an in-sync replica", |progress| progress.copies.into()),
     ("ringhold_node_pending_ranges", "Ranges that the node is being filled with", |progress| progress.pending.into()),
-    ("ringhold_node_fills", "Copies that the node is filling now", |progress| progress.fills.len() as u64),
+    ("ringhold_node_fills", "Replicas that the node is filling now", |progress| progress.fills.len() as u64),
 ];
 
 const COPIED: &[Column<ProgressReply>] = &[
-    ("ringhold_node_filled_copies", "Copies that the node has filled", |progress| progress.filled.ranges),
-    ("ringhold_node_filled_records", "Records sent to copies to fill them", |progress| progress.filled.records),
-    ("ringhold_node_single_copy_writes", "Writes acknowledged by a single copy although more are wanted", |progress| {
-        progress.single_copy_writes
-    }),
+    ("ringhold_node_filled_copies", "Replicas that the node has filled", |progress| progress.filled.ranges),
+    ("ringhold_node_filled_records", "Records sent to fill new replicas", |progress| progress.filled.records),
+    (
+        "ringhold_node_single_copy_writes",
+        "Writes acknowledged by a single replica although more are configured",
+        |progress| progress.single_copy_writes,
+    ),
 ];
 
 /// How long copies take to answer: from 100 microseconds to about 3 seconds, beyond which they count as lost.
@@ -105,6 +107,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     // Its own start is among what it has applied by then, and so is all that was decided before.
     let is_current = node.control.incarnation().is_some();
     cluster::register(&mut registry, (&node.control.state(), holders), &status, is_current);
+    cluster::register_release(&mut registry, node.release);
     copies(&mut registry, node);
     backends::register(&mut registry, node);
     let unreadable = Counter::<u64>::default();
@@ -130,6 +133,9 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
             .set(stats.rss_bytes as i64);
         per_space(&mut registry, node, &stats.spaces);
     }
+    let (logs, log_bytes) = node.engine().map_or((0, 0), |engine| engine.change_log_sizes());
+    gauge(&mut registry, "ringhold_node_change_logs", "Namespaces whose changes are logged for listeners", logs as u64);
+    bytes_gauge(&mut registry, "ringhold_node_change_logs_size", "Memory of the logs of changes").set(log_bytes as i64);
     let help = "Time from a call's arrival to its encoded answer, by operation";
     let durations = Durations(node.times.all());
     registry.register_with_unit("ringhold_node_operation_duration", help, Unit::Seconds, durations);
@@ -146,12 +152,12 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
 
 /// What the node is to ranges, and what it tells its copies.
 fn copies(registry: &mut Registry, node: &Node) {
-    let help = "Time from a message to a copy until its answer";
+    let help = "Round-trip time of replication messages";
     registry.register_with_unit("ringhold_node_replication_duration", help, Unit::Seconds, node.replication.clone());
     let Some(progress) = node.progress() else { return };
     let remaining = Gauge::<f64, AtomicU64>::default();
     remaining.set(node.control.lease().remaining_ms() as f64 / 1_000.0);
-    let help = "Time for which the node may still serve without another word of the leader";
+    let help = "Remaining time of the node's lease";
     registry.register_with_unit("ringhold_node_lease_remaining", help, Unit::Seconds, remaining);
     for (name, help, read) in RANGES {
         gauge(registry, name, help, read(&progress));
@@ -163,7 +169,7 @@ fn copies(registry: &mut Registry, node: &Node) {
     }
     let filled = Counter::<u64>::default();
     filled.inc_by(progress.filled.bytes);
-    registry.register_with_unit("ringhold_node_filled_size", "Bytes sent to copies to fill them", Unit::Bytes, filled);
+    registry.register_with_unit("ringhold_node_filled_size", "Bytes sent to fill new replicas", Unit::Bytes, filled);
 }
 
 fn gauge(registry: &mut Registry, name: &str, help: &str, value: u64) {

@@ -2,12 +2,18 @@
 
 use std::{net::TcpListener, path::PathBuf, sync::Arc, time::Duration};
 
-use crate::{backend, seal};
+use ringhold_engine::seal;
+use ringhold_model::{NodeId, cluster::ClusterState};
 use ringhold_raft::{Formation, Founding, Listen, StoreKind, Timings};
 use ringhold_rpc::tls::Tls;
 
+use crate::backend;
+
 /// See [`Options::machine_warnings`].
 pub type MachineWarnings = Arc<dyn Fn(u64) -> Vec<String> + Send + Sync>;
+
+/// See [`Options::ignored_settings`].
+pub type IgnoredSettings = Arc<dyn Fn(&ClusterState, NodeId) -> Vec<String> + Send + Sync>;
 
 /// Settings of one node.
 pub struct Options {
@@ -49,6 +55,9 @@ pub struct Options {
     pub sealing: seal::Settings,
     /// What a person should see to on the machine, where a node may hold so many bytes of items (0: no limit). Asked by `/health`.
     pub machine_warnings: MachineWarnings,
+    /// Returns a warning for each setting of this node that the cluster's state overrides. The warnings are logged when the node has
+    /// joined, and `/health` shows the current ones.
+    pub ignored_settings: IgnoredSettings,
     /// Time that connections get to drain at shutdown.
     pub grace: Duration,
     /// The certificate of all internal connections; `None`: they are in the clear, and whoever connects is trusted.
@@ -80,6 +89,7 @@ impl Options {
             row_format: backend::Format::default(),
             sealing: seal::Settings::default(),
             machine_warnings: Arc::new(|_| Vec::new()),
+            ignored_settings: Arc::new(|_, _| Vec::new()),
             grace: Duration::from_secs(5),
             tls: None,
             encrypts_health: false,

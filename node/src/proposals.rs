@@ -3,15 +3,12 @@
 
 use std::{sync::Arc, time::Duration};
 
+use ringhold_engine::{MembershipProposal, Silences};
 use ringhold_model::cluster::{Change, Command};
 use ringhold_raft::ProposeError;
 use ringhold_rpc::Deadline;
 
-use crate::{
-    backend::local,
-    data::Node,
-    engine::{Silences, Wish},
-};
+use crate::{rpc::Node, tiering::local};
 
 /// Most changes in one entry of the log, or in a renewal; far below the bounds on their bytes.
 const CHANGES_MAX: usize = 500;
@@ -29,11 +26,11 @@ pub(crate) async fn fulfil(node: &Arc<Node>) {
 
 /// Copies that are complete, and that serve no longer: one batch after the other.
 async fn go_on_with(node: &Arc<Node>) {
-    let mut tick = node.ticks.next(LOOK_EVERY);
+    let mut tick = node.pace.next(LOOK_EVERY);
     loop {
         tick.await;
         // Set before the work: after one that takes longer, the next begins at once.
-        tick = node.ticks.next(LOOK_EVERY);
+        tick = node.pace.next(LOOK_EVERY);
         let Some(engine) = node.engine() else { continue };
         let (promoted, removed) = sorted(engine.wishes(CHANGES_MAX));
         let promoted = local::ready(node, promoted).await;
@@ -50,7 +47,7 @@ async fn go_on_with(node: &Arc<Node>) {
 async fn go_on_without(node: &Arc<Node>) {
     let mut silences = Silences::new();
     loop {
-        node.ticks.next(LOOK_EVERY).await;
+        node.pace.next(LOOK_EVERY).await;
         if let Some(engine) = node.engine().filter(|_| node.control.state().keeps_members()) {
             let mut members = engine.exclusions(&mut silences);
             members.truncate(CHANGES_MAX);
@@ -81,7 +78,7 @@ async fn propose(node: &Arc<Node>, command: Command) -> bool {
             Err(ProposeError::NoLeader | ProposeError::Overloaded) => {}
             Err(ProposeError::ShuttingDown) => return false,
             Err(error @ (ProposeError::Rejected(_) | ProposeError::TooLarge { .. })) => {
-                tracing::error!(%error, "a change of copies was refused; this is a bug");
+                tracing::error!(%error, "a change of replicas was refused; this is a bug");
                 tokio::time::sleep(PROPOSE_WAIT).await;
                 return false;
             }
@@ -90,12 +87,12 @@ async fn propose(node: &Arc<Node>, command: Command) -> bool {
     }
 }
 
-fn sorted(wishes: Vec<Wish>) -> (Vec<Change>, Vec<Change>) {
+fn sorted(wishes: Vec<MembershipProposal>) -> (Vec<Change>, Vec<Change>) {
     let (mut promoted, mut removed) = (Vec::new(), Vec::new());
     for wish in wishes {
         match wish {
-            Wish::Promote(change) => promoted.push(change),
-            Wish::Removed(change) => removed.push(change),
+            MembershipProposal::Promote(change) => promoted.push(change),
+            MembershipProposal::Removed(change) => removed.push(change),
         }
     }
     (promoted, removed)

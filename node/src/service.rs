@@ -2,6 +2,7 @@
 
 use std::{io, net::SocketAddr, sync::Arc, thread, time::Duration};
 
+use ringhold_engine::seal::Sealer;
 use ringhold_raft::{Handle, Options as RaftOptions};
 use ringhold_rpc::{ServeLimits, tls::Tls};
 use thiserror::Error;
@@ -10,12 +11,11 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     Options,
-    backend::{Forms, Stores, local::LeftoverRows},
-    data::{self, DataService, spawn_workers},
-    health, housekeeping, leaving,
-    links::Links,
-    options::MachineWarnings,
-    seal::Sealer,
+    health::{self, Warnings},
+    housekeeping, leaving,
+    replication::Links,
+    rpc::{self, DataService, spawn_workers},
+    tiering::{Forms, Stores, local::LeftoverRows},
 };
 
 /// Accepted data connections that may wait for a worker.
@@ -55,7 +55,7 @@ pub struct Node {
     sealer: Arc<Sealer>,
     tls: Option<Arc<Tls>>,
     encrypts_health: bool,
-    machine_warnings: MachineWarnings,
+    warnings: Warnings,
 }
 
 impl Node {
@@ -78,12 +78,12 @@ impl Node {
         raft.tls.clone_from(&options.tls);
         let sealer = Sealer::new(&options.sealing).map_err(|_| io::Error::other("the system has no random numbers"))?;
         let sealer = Arc::new(sealer);
-        let stores = Stores::open(&options.backends, Forms::new(options.row_format, sealer.clone()))?;
+        // This locks the data folder, which must come first: by default the backends keep their files in it.
         let control = ringhold_raft::Node::build(raft)?;
+        let stores = Stores::open(&options.backends, Forms::new(options.row_format, sealer.clone()))?;
         let handle = control.handle();
-        let Options {
-            health, workers, grace, metrics, tracking, release, tls, encrypts_health, machine_warnings, ..
-        } = options;
+        let warnings = Warnings { machine: options.machine_warnings, settings: options.ignored_settings };
+        let Options { health, workers, grace, metrics, tracking, release, tls, encrypts_health, .. } = options;
         Ok(Self {
             control,
             handle,
@@ -99,7 +99,7 @@ impl Node {
             sealer,
             tls,
             encrypts_health,
-            machine_warnings,
+            warnings,
         })
     }
 
@@ -125,7 +125,7 @@ impl Node {
     /// The order of the end: handing over, then data connections drain, then the health port closes, then Raft stops; so the
     /// node says that it is there for as long as it answers.
     pub fn run_until(self, leave: CancellationToken, end: CancellationToken) -> Result<(), Error> {
-        let mut node = data::Node::new(self.handle.clone(), self.stores, self.sealer, self.tracking, self.metrics);
+        let mut node = rpc::Node::new(self.handle.clone(), self.stores, self.sealer, self.tracking, self.metrics);
         node.release = self.release;
         let node = Arc::new(node);
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
@@ -134,8 +134,7 @@ impl Node {
             let _inside = runtime.enter();
             let (listener, tls) =
                 (TcpListener::from_std(self.health)?, self.tls.clone().filter(|_| self.encrypts_health));
-            let state = (node.clone(), self.machine_warnings);
-            runtime.spawn(health::serve(listener, tls, state, health_cancel.clone()))
+            runtime.spawn(health::serve(listener, tls, (node.clone(), self.warnings), health_cancel.clone()))
         };
         // Before the cluster hears of this run: looking through a disk may take longer than a range waits for its last member.
         let reading = runtime.block_on(async {
@@ -196,7 +195,7 @@ async fn follow(tls: Option<&Tls>) {
 }
 
 /// Returns when the node is to serve no longer.
-async fn until_drained(node: &Arc<data::Node>, leave: &CancellationToken, end: &CancellationToken) {
+async fn until_drained(node: &Arc<rpc::Node>, leave: &CancellationToken, end: &CancellationToken) {
     tokio::select! {
         () = end.cancelled() => {}
         () = node.control.ending() => {}

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use ringhold_engine::{Engine, Outcome};
 use ringhold_model::{
     Epoch, NamespaceId, RouterId, Version,
     config::Backend,
@@ -14,22 +15,21 @@ use tokio::runtime;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    backend::Stores,
-    data::{self, DataService},
-    engine::{Engine, Outcome},
-    housekeeping, leaving, links,
+    housekeeping, leaving, replication,
+    rpc::{self, DataService},
+    tiering::Stores,
 };
 
 /// One process of a node.
 #[derive(Clone, Debug)]
 pub struct Simulated {
-    node: Arc<data::Node>,
+    node: Arc<rpc::Node>,
 }
 
 impl Simulated {
     /// A node that does nothing yet. `chunk_bytes`: how much a copy is sent at once while it is being filled.
     pub fn new(control: Handle, chunk_bytes: usize) -> Self {
-        let mut node = data::Node::new(control, Stores::default(), Arc::default(), false, false);
+        let mut node = rpc::Node::new(control, Stores::default(), Arc::default(), false, false);
         (node.is_single_threaded, node.chunk_bytes) = (true, chunk_bytes);
         Self { node: Arc::new(node) }
     }
@@ -69,10 +69,15 @@ impl Simulated {
         }
     }
 
+    /// Returns the transaction attempt that holds a key with this hash here: its router, and that router's number for it.
+    pub fn holder(&self, hash: u64) -> Option<(RouterId, u64)> {
+        self.node.engine()?.holder(hash, self.node.clock.now())
+    }
+
     /// Links and housekeeping, until `cancel`.
     pub async fn run(&self, connector: Arc<dyn Connector>, cancel: &CancellationToken) {
         let here = [runtime::Handle::current()];
-        let speaking = links::speak(self.node.clone(), connector, &here, cancel);
+        let speaking = replication::speak(self.node.clone(), connector, &here, cancel);
         tokio::join!(housekeeping::keep(&self.node, cancel), speaking);
     }
 

@@ -29,16 +29,20 @@ pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
             () = tokio::time::sleep(pause) => {}
         }
         if shared.card().is_some() {
+            let mut foreign = Vec::new();
             for (address, reply) in ask(&shared, &peers(&shared)).await {
-                let is_stranger =
-                    reply.is_some_and(|reply| ![ClusterId(0), shared.me().cluster].contains(&reply.cluster));
-                if is_stranger && strangers.insert(address.clone()) {
+                if reply.is_none_or(|reply| [ClusterId(0), shared.me().cluster].contains(&reply.cluster)) {
+                    continue;
+                }
+                if strangers.insert(address.clone()) {
                     tracing::warn!(
                         address,
                         "a peer belongs to another cluster; a node changes clusters only with an empty data folder"
                     );
                 }
+                foreign.extend(given(&shared).contains(&address).then_some(address));
             }
+            *shared.diagnosis.foreign_peers.lock() = foreign;
         }
     }
 }
@@ -89,13 +93,17 @@ pub(crate) fn answer(shared: &Shared, request: AnnounceRequest) -> AnnounceReply
     AnnounceReply { cluster: me.cluster, node: me.node, leader: shared.seen().status.leader, book }
 }
 
+/// The seeds or the addresses to join.
+fn given(shared: &Shared) -> &[String] {
+    match &shared.settings.formation {
+        Formation::Alone => &[],
+        Formation::Seeds(addresses) | Formation::Join(addresses) => addresses,
+    }
+}
+
 /// Everyone who may know something: the book, and the addresses given at the start.
 fn peers(shared: &Shared) -> Vec<String> {
-    let given = match &shared.settings.formation {
-        Formation::Alone => &[][..],
-        Formation::Seeds(addresses) | Formation::Join(addresses) => addresses,
-    };
     let known = shared.book.list().into_iter().map(|known| known.addresses.rpc);
-    let all: BTreeSet<String> = known.chain(given.iter().cloned()).collect();
+    let all: BTreeSet<String> = known.chain(given(shared).iter().cloned()).collect();
     all.into_iter().filter(|address| !address.is_empty() && *address != shared.addresses.rpc).collect()
 }

@@ -62,7 +62,10 @@ async fn ask(shared: &Shared) {
     }
     while let Some(answer) = asked.join_next().await {
         if let Ok(Ok(WatchReply { state: Some(newer), .. })) = answer {
-            tracing::debug!(applied = newer.applied, "raft stands still here; another node's state is taken");
+            tracing::debug!(
+                applied = newer.applied,
+                "Raft is stalled on this node; using the cluster state of another node"
+            );
             shared.view.publish(Arc::new(*newer));
             return;
         }

@@ -17,7 +17,7 @@ use std::{
 
 use ringhold_model::ClusterId;
 
-use crate::{identity::IdentityError, lock::Lock, store::StoreKind};
+use crate::{Lock, identity::IdentityError, store::StoreKind};
 
 /// A data folder that this process has for itself.
 pub(crate) struct Folder {

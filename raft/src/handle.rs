@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use ringhold_model::{
-    ClusterId, Incarnation, NodeId,
+    ClusterId, FeatureLevel, Incarnation, NodeId, RangeId,
     cluster::{Addresses, Change, ClusterState, Command, Proposal, Rejection, Reply},
     wire::NodeStatus,
 };
@@ -11,7 +11,7 @@ use ringhold_rpc::Deadline;
 use thiserror::Error;
 use tokio::sync::watch;
 
-use crate::{leasing::Lease, shared::Shared};
+use crate::{closing, leasing::Lease, shared::Shared};
 
 /// Reads and changes the cluster's state; cheap to clone, usable from any thread and runtime, also after the node ended.
 #[derive(Clone)]
@@ -62,6 +62,13 @@ impl Handle {
         self.shared.view.state()
     }
 
+    /// Keeps this node, while it leads, from raising the cluster's feature level above `level`. Tests call it on every node before it
+    /// runs, to get a cluster that behaves as in the middle of a rolling upgrade.
+    #[doc(hidden)]
+    pub fn limit_level(&self, level: FeatureLevel) {
+        *self.shared.leasing.level_max.lock() = level;
+    }
+
     /// Tells of every newer state.
     pub fn watch(&self) -> watch::Receiver<Arc<ClusterState>> {
         self.shared.view.watch()
@@ -86,6 +93,16 @@ impl Handle {
     /// How this node sees the cluster.
     pub fn status(&self) -> NodeStatus {
         self.shared.seen().status.clone()
+    }
+
+    /// The reason why this node is in no cluster yet, such as a seed that does not respond. `None` once it is a member.
+    pub fn join_obstacle(&self) -> Option<String> {
+        self.shared.join_obstacle()
+    }
+
+    /// The seeds or addresses to join that belong to another cluster than this node, and that it therefore ignores.
+    pub fn foreign_peers(&self) -> Vec<String> {
+        self.shared.diagnosis.foreign_peers.lock().clone()
     }
 
     /// The cluster; zero until this node belongs to one.
@@ -130,6 +147,12 @@ impl Handle {
     /// once.
     pub fn set_stopping(&self) {
         self.shared.leasing.set_stopping();
+    }
+
+    /// Serves the leader's requests before planned handovers, for as long as it is polled. `close` must close the ranges to new holds and
+    /// return whether they are free of open ones. It is called repeatedly, on the thread that polls this future.
+    pub async fn serve_handovers(&self, close: impl FnMut(&[RangeId]) -> bool) {
+        closing::serve(&self.shared, close).await;
     }
 
     /// True while a leader is known and was heard from (a leader: while it reaches a majority), this process's own start is

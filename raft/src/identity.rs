@@ -84,7 +84,10 @@ pub enum IdentityError {
         source: io::Error,
     },
     /// Another process uses the folder.
-    #[error("{0} is in use by another process; every node needs a data folder of its own")]
+    #[error(
+        "the data folder {0} is in use by another process, probably a Ringhold that is already running; stop that one, or choose \
+         another folder with --data (RINGHOLD_DATA)"
+    )]
     Locked(PathBuf),
     /// The identity file is damaged.
     #[error(

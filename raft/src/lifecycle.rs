@@ -17,6 +17,7 @@ use tokio::{sync::mpsc, task::JoinSet};
 use crate::{
     announce,
     bootstrap::{self, ConsentCall, Step, Verdict, Wait, on_consent},
+    diagnosis,
     error::RunError,
     folder::Folder,
     identity::{Identity, Standing},
@@ -125,6 +126,7 @@ impl Lifecycle {
             Step::Register { cluster, through } => self.register(cluster, &through).await,
             Step::AskConsents { seeds } => self.form(&seeds).await,
             Step::Wait(wait) => {
+                *self.shared.diagnosis.obstacle.lock() = Some(diagnosis::describe(&wait, &answers));
                 self.remind(wait);
                 Ok(())
             }
@@ -168,6 +170,7 @@ impl Lifecycle {
         if self.identity.standing.node().is_some() && !self.give_up(Standing::Pristine).await? {
             return Ok(());
         }
+        *self.shared.diagnosis.obstacle.lock() = None;
         let settings = &self.shared.settings;
         let proposal = self.shared.name(Command::Register {
             birth: self.identity.birth,
@@ -328,7 +331,7 @@ async fn collect(shared: &Arc<Shared>, request: &ConsentRequest, me: &str) -> Op
         });
     }
     let mut granted = BTreeMap::new();
-    let mut all = true;
+    let (mut all, mut obstacle) = (true, None);
     while let Some(Ok((seed, reply))) = calls.join_next().await {
         match reply {
             Ok(ConsentReply::Granted { birth, addresses }) => {
@@ -341,11 +344,13 @@ async fn collect(shared: &Arc<Shared>, request: &ConsentRequest, me: &str) -> Op
             Ok(ConsentReply::OtherSeeds { seeds }) => {
                 let own = &request.seeds;
                 tracing::error!(%seed, theirs = ?seeds, ?own, "a seed was started with another list of seeds");
+                obstacle = Some(diagnosis::describe_mismatch(&seed, &seeds, own));
             }
             Err(error) => tracing::warn!(%seed, %error, "a seed did not consent yet"),
         }
         all = false;
     }
+    *shared.diagnosis.obstacle.lock() = obstacle;
     (all && granted.len() + 1 == request.seeds.len()).then_some(granted)
 }
 

@@ -214,7 +214,7 @@ fn advertised(given: Option<String>, bound: SocketAddr) -> Result<String, BuildE
     match given {
         Some(address) => Ok(address),
         None if bound.ip().is_unspecified() => Err(BuildError::Settings(format!(
-            "the node listens on {bound}, which the others cannot call; say under which address they reach it"
+            "the node listens on {bound}, which other nodes cannot connect to; set its address with --advertise"
         ))),
         None => Ok(bound.to_string()),
     }

@@ -25,6 +25,7 @@ use tokio::{sync::oneshot, time::timeout_at};
 use crate::{
     announce,
     bootstrap::ConsentCall,
+    closing::prepare_handover,
     leasing::is_leaders_alone,
     propose::propose,
     shared::{Me, Shared, check_size},
@@ -87,6 +88,9 @@ impl Service for Control {
                 }
                 Err(_) => Handled::Failed(Fault::Malformed),
             },
+            Method::PrepareHandover if is_meant(call.hello, &self.shared.me()) => {
+                later(&body, async move |request| prepare_handover(&shared, request).await)
+            }
             Method::Announce => match wire::decode::<AnnounceRequest>(&body) {
                 Ok(request) => match call.reply.write(&announce::answer(&shared, request)) {
                     Ok(()) => Handled::Replied,
@@ -115,6 +119,7 @@ impl Service for Control {
             Method::Leases => Handled::later(async move { encode(&leases(&shared).await?) }),
             Method::Barrier => later(&body, async move |request| barrier(&shared, request, deadline).await),
             Method::Audit => later(&body, async move |request| audit(&shared, request, deadline).await),
+            Method::JoinObstacle => Handled::later(async move { encode(&shared.join_obstacle()) }),
             _ => Handled::Failed(Fault::Malformed),
         }
     }

@@ -13,15 +13,17 @@ use ringhold_model::{
     ClusterId, Incarnation, NodeId,
     cluster::{Addresses, ClusterState, Command, Proposal, Reply, RequestId, ValueKey},
     fail_point::FailPoint,
-    wire::{self, KnownNode, NodeStatus},
+    wire::{self, Channel, KnownNode, NodeStatus},
 };
-use ringhold_rpc::{Callers, Deadline, Ticks};
+use ringhold_rpc::{Caller, Callers, Deadline, Ticks};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     book::Book,
     bootstrap::ConsentCall,
+    closing::Closings,
+    diagnosis::Diagnosis,
     election::Election,
     handle::ProposeError,
     leasing::Leasing,
@@ -108,6 +110,8 @@ pub(crate) struct Shared {
     pub(crate) election: Election,
     pub(crate) leasing: Leasing,
     pub(crate) appended: Appended,
+    pub(crate) closings: Closings,
+    pub(crate) diagnosis: Diagnosis,
     me: ArcSwap<Me>,
     seen: ArcSwap<Seen>,
     data_plane_index: watch::Sender<u64>,
@@ -143,6 +147,8 @@ impl Shared {
             election: Election::new(),
             leasing: parts.leasing,
             appended: Appended::default(),
+            closings: Closings::default(),
+            diagnosis: Diagnosis::default(),
             me: ArcSwap::default(),
             seen: ArcSwap::default(),
             data_plane_index: watch::Sender::new(0),
@@ -164,6 +170,11 @@ impl Shared {
         self.me.load().raft.clone()
     }
 
+    /// Returns the control channel to a node, if its address is known.
+    pub(crate) fn control_channel(&self, node: NodeId) -> Option<Caller> {
+        Some(self.peers.to(&self.book.rpc_address(node)?, Channel::Control, Some(node)))
+    }
+
     /// The time to allow for one fsync on any node. A node knows only its own disk, and assumes that the others are alike.
     pub(crate) fn sync_allowance(&self) -> Duration {
         self.me.load().durability.sync_time().min(SYNC_ALLOWANCE_MAX)
@@ -182,6 +193,11 @@ impl Shared {
         let me = self.me.load();
         let has_log = || me.raft.as_ref().is_some_and(|raft| raft.metrics().borrow().last_log_index.is_some());
         me.node.is_some() && (me.registered || has_log())
+    }
+
+    /// The reason why this node is in no cluster yet, if there is one.
+    pub(crate) fn join_obstacle(&self) -> Option<String> {
+        self.diagnosis.obstacle.lock().clone().filter(|_| !self.is_member())
     }
 
     /// Takes news of where nodes are, and lets go of connections to where nobody is any more.

@@ -81,7 +81,7 @@ async fn tell_keys(shared: &Shared, node: NodeId) -> bool {
     let keys = ValueKeys { boot: me.boot, keys: shared.settings.value_keys.clone() };
     let said = propose_own(shared, Command::NoteValueKeys { node, birth: me.birth, keys }, ATTEMPT_MAX).await;
     if let Err(error) = &said {
-        tracing::debug!(%error, "the keys of this node are not known to the cluster yet");
+        tracing::debug!(%error, "the cluster does not know this node's encryption keys yet");
     }
     said.is_ok()
 }

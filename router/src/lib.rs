@@ -1,31 +1,31 @@
-//! Ringhold's router tier: the cache as clients see it, and the fronts before it: the REST API, and the protocol of Redis.
+//! Ringhold's router: it starts the workers and puts the REST and Redis front ends on their ports.
 //!
 //! A router is stateless: it knows the cluster by following the replicated state, owns no data, and any number of them serve
 //! the same cluster. What it promises is partial failure that shows: an answer never hides that a part of the cluster did
 //! not contribute. It knows nothing of Raft's insides or of how nodes store things.
 //!
-//! Reading order: `service` → `connections` → `http` (requests) → `api` (calls) → `rest` and `json` (bytes and types) → `redis` (all of that for
-//! its clients) → `cache` (operations, callers, nodes).
+//! The front ends are the crates `ringhold-rest` and `ringhold-resp`. Both reach the nodes through `ringhold-router-core`.
 
-#[doc(hidden)]
-pub mod any_bytes;
-mod api;
-mod cache;
-mod connections;
-mod console;
-mod docs;
-mod http;
-pub mod json;
-mod metrics;
-mod options;
-mod redis;
-pub mod rest;
 mod service;
 #[doc(hidden)]
 pub mod simulated;
 
-pub use cache::{Authentication, Secret};
-pub use connections::{TlsFault, TlsFiles};
-pub use options::{Options, Patience};
-pub use rest::Limits;
+/// The parsers of both front ends, for tests with arbitrary bytes.
+#[doc(hidden)]
+pub mod any_bytes {
+    pub use ringhold_resp::any_bytes::commands;
+    pub use ringhold_rest::any_bytes::refusals;
+}
+
+pub use ringhold_model::limits::Limits;
+pub use ringhold_resp::has_command as has_redis_command;
+pub use ringhold_rest::{json, rest};
+pub use ringhold_router_core::{
+    ClientTimeouts, Options,
+    cache::{Authentication, Secret},
+    connections::{TlsFault, TlsFiles},
+};
 pub use service::{BuildError, Router};
+
+/// Another name for [`ClientTimeouts`].
+pub type Patience = ClientTimeouts;

@@ -4,6 +4,14 @@ use std::{io, net::SocketAddr, sync::Arc, thread, time::Duration};
 
 use futures_util::future::join_all;
 use ringhold_model::RouterId;
+use ringhold_resp::Redis;
+use ringhold_rest::Api;
+use ringhold_router_core::{
+    Options, Shared,
+    cache::{self, Cache, ViewCell},
+    connections::{AccessLog, ConnectionLimiter, ServeOptions, Tls, TlsFault, listen, listen_beside, serve},
+    metrics::Metrics,
+};
 use ringhold_rpc::{
     Callers, CallersOptions,
     tls::{self, connector},
@@ -11,14 +19,6 @@ use ringhold_rpc::{
 use thiserror::Error;
 use tokio::{net::TcpListener, runtime};
 use tokio_util::sync::CancellationToken;
-
-use crate::{
-    Options,
-    api::{Api, Shared},
-    cache::{self, Cache, ViewCell},
-    connections::{AccessLog, ConnectionLimiter, ServeOptions, Tls, TlsFault, listen, listen_beside, serve},
-    redis::{self, Common, Redis},
-};
 
 /// Why a router could not be built.
 #[derive(Debug, Error)]
@@ -50,6 +50,14 @@ const FOR_EVER: Duration = Duration::from_secs(10 * 365 * 86_400);
 struct Listeners {
     rest: Vec<std::net::TcpListener>,
     redis: Vec<std::net::TcpListener>,
+}
+
+/// The state that all workers share.
+#[derive(Clone, Debug)]
+struct Common {
+    shared: Arc<Shared>,
+    rest: Arc<ringhold_rest::Common>,
+    redis: Arc<ringhold_resp::Common>,
 }
 
 /// A router that listens but does not answer yet.
@@ -101,8 +109,10 @@ impl Router {
     pub fn run(self, cancel: CancellationToken) -> Result<(), BuildError> {
         let Self { options, listeners, view, tls, .. } = self;
         let (access, writer) = options.access_log.then(AccessLog::start).transpose()?.unzip();
-        let commands = if options.redis.is_some() { redis::command_names() } else { Vec::new() };
-        let shared = Arc::new(Shared::new(options, view.clone(), access, cancel.clone(), &commands));
+        let access = access.map(|access| access.only_failed_or_slower_than(options.access_log_slow_after));
+        let commands = if options.redis.is_some() { ringhold_resp::command_names() } else { Vec::new() };
+        let metrics = Metrics::new(ringhold_rest::route_labels(), &commands).with_release(options.release);
+        let shared = Arc::new(Shared::new(options, view.clone(), metrics, access, cancel.clone()));
         for warning in shared.options.warnings() {
             tracing::warn!("{warning}");
         }
@@ -115,16 +125,19 @@ impl Router {
         let limiter =
             ConnectionLimiter::new(shared.options.connections_max, shared.options.connections_per_address_max)
                 .with_tenants(shared.admission.is_on);
-        let redis_common = Arc::new(Common::default());
+        let common = Common {
+            rest: Arc::new(ringhold_rest::Common::new(&shared)),
+            redis: Arc::default(),
+            shared: shared.clone(),
+        };
         let control = runtime::Builder::new_current_thread().enable_all().build()?;
         let watch_cancel = CancellationToken::new();
         let ran = thread::scope(|scope| {
             let spawn = |(at, listeners)| {
-                let (shared, tls, cancel) = (shared.clone(), tls.clone(), cancel.clone());
-                let (limiter, redis_common) = (limiter.clone(), redis_common.clone());
+                let (common, tls, limiter, cancel) = (common.clone(), tls.clone(), limiter.clone(), cancel.clone());
                 let worker = thread::Builder::new().name(format!("router-{at}"));
                 worker.spawn_scoped(scope, move || {
-                    run_worker((shared, redis_common), (at == 0, listeners), tls, (serving, limiter), cancel)
+                    run_worker(common, (at == 0, listeners), tls, (serving, limiter), cancel)
                 })
             };
             let workers = listeners.into_iter().enumerate().map(spawn).collect::<io::Result<Vec<_>>>();
@@ -153,7 +166,7 @@ impl Router {
             outcome.map_err(BuildError::Threads)
         });
         // The writer ends with its last sender, after the lines of the last requests.
-        drop(shared);
+        drop((common, shared));
         if let Some(writer) = writer {
             let _ = writer.join();
         }
@@ -163,12 +176,13 @@ impl Router {
 
 /// One worker: a runtime, listeners, connections to the nodes and operation ids of its own.
 fn run_worker(
-    (shared, redis_common): (Arc<Shared>, Arc<Common>),
+    common: Common,
     (is_first, listeners): (bool, Listeners),
     tls: Option<Arc<Tls>>,
     (serving, limiter): (ServeOptions, ConnectionLimiter),
     cancel: CancellationToken,
 ) -> io::Result<()> {
+    let shared = common.shared;
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let [rest, redis] = [listeners.rest, listeners.redis]
@@ -183,8 +197,8 @@ fn run_worker(
             tokio::time::sleep(delay).await;
             stop.cancel();
         };
-        let redis_front = Arc::new(Redis::new(shared.clone(), cache.clone(), redis_common));
-        let api = Arc::new(Api::new(shared, cache, router));
+        let redis_front = Arc::new(Redis::new(shared.clone(), cache.clone(), common.redis));
+        let api = Arc::new(Api::new(shared, cache, common.rest, router));
         let serve_rest = |listener| serve(listener, api.clone(), tls.clone(), serving, limiter.clone(), stop.clone());
         // Pools of clients and subscribers keep their connections for as long as they live, and Redis lets them.
         let patient = ServeOptions { idle_timeout: FOR_EVER, ..serving };
@@ -197,6 +211,7 @@ fn run_worker(
                 _ = async { tokio::join!(join_all(rest), join_all(redis), stopping) } => {}
                 () = bringing => {}
             }
+            api.finish_transactions().await;
         };
         if !is_first {
             serving.await;

@@ -2,7 +2,6 @@
 //! calls come as values, and those of Redis' clients as text.
 
 use std::{
-    net::SocketAddr,
     sync::{Arc, OnceLock},
     time::Duration,
 };
@@ -15,20 +14,17 @@ use ringhold_model::{
     value::Kind,
     wire::{Action, Condition, Conflict, Edit, NewRecord, ScanContent, Ttl},
 };
-use ringhold_rpc::{Callers, CallersOptions, Connector, Deadline};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
-use tokio_util::sync::CancellationToken;
-
-use crate::{
-    Options,
-    api::Shared,
-    cache::{
-        self, Admission, Afterwards, Applied, Cache, Counters, Coverage, Failure, Filter, One, Outcome, PageRequest,
-        Reads, ViewCell,
-    },
-    connections::{Activity, Front, ServeOptions, TimedIo},
-    redis::{Common, Redis},
+use ringhold_resp::{
+    Redis,
+    simulated::{exchange, redis_front},
 };
+use ringhold_router_core::cache::{
+    self, Admission, Afterwards, Applied, Cache, Counters, Coverage, Failure, Filter, One, Outcome, PageRequest, Reads,
+    ViewCell,
+};
+pub use ringhold_router_core::cache::{Listener, Notice, Position};
+use ringhold_rpc::{Callers, CallersOptions, Connector, Deadline};
+use tokio_util::sync::CancellationToken;
 
 /// What a call came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -208,6 +204,11 @@ impl Client {
         stats.into_iter().map(|(_, stats)| Some(stats?.spaces.iter().map(|space| space.items).sum::<u64>())).sum()
     }
 
+    /// Listens to the change feed of a namespace.
+    pub fn changes(&self, namespace: &str, position: Option<Position>) -> Listener {
+        self.cache.changes(namespace, position)
+    }
+
     /// Changes the replicated state.
     pub async fn propose(&self, command: Command, deadline: Deadline) -> Result<(u64, Reply), String> {
         self.cache.propose(command, deadline).await.map_err(|failure| format!("{failure:?}"))
@@ -233,32 +234,10 @@ impl Client {
     ) -> Answer {
         let op = One { key, backend: Some(self.backend), action };
         let mut told = None;
-        let mut tell = |_: usize, outcome: Outcome<'_>| told = Some(answer(outcome));
-        self.cache.run_in(namespace, (reads, deadline), &std::slice::from_ref(&op), &mut tell).await;
+        let mut on_outcome = |_: usize, outcome: Outcome<'_>| told = Some(answer(outcome));
+        self.cache.run_in(namespace, (reads, deadline), &std::slice::from_ref(&op), &mut on_outcome).await;
         told.expect("each operation has an outcome")
     }
-}
-
-/// The front for clients of Redis as a router has it.
-pub(crate) fn redis_front(view: &ViewCell, cache: &Cache) -> Redis {
-    let shared = Shared::new(Options::default(), view.clone(), None, CancellationToken::new(), &[]);
-    Redis::new(Arc::new(shared), cache.clone(), Arc::new(Common::default()))
-}
-
-/// Has a client say something, all at once, and hears all that comes back.
-pub(crate) async fn exchange(front: &Redis, said: &str) -> String {
-    const MINUTE: Duration = Duration::from_secs(60);
-    let (mut client, server) = duplex(1 << 20);
-    let serving = ServeOptions { head_timeout: MINUTE, idle_timeout: MINUTE, write_stall: MINUTE, grace: MINUTE };
-    let io = TimedIo::new(server, Activity::begin(CancellationToken::new()), serving);
-    let heard = async {
-        client.write_all(said.as_bytes()).await?;
-        client.shutdown().await?;
-        let mut heard = String::new();
-        client.read_to_string(&mut heard).await.map(|_| heard)
-    };
-    let ((), heard) = tokio::join!(front.serve(io, SocketAddr::from(([127, 0, 0, 1], 1))), heard);
-    heard.expect("both ends are in this process")
 }
 
 fn answer(outcome: Outcome<'_>) -> Answer {
@@ -282,6 +261,7 @@ fn answer(outcome: Outcome<'_>) -> Answer {
         Outcome::Edited { version, .. } => Answer::Stored(version),
         Outcome::Claimed { token, is_own } => Answer::Claimed(is_own.then_some(token)),
         Outcome::Failed(failure) => failed(&failure),
+        Outcome::Ran { .. } | Outcome::Committed { .. } => Answer::Unknown("programs go through the Redis port".into()),
     }
 }
 

@@ -33,6 +33,8 @@ const METHOD_AT: usize = LENGTH_BYTES + 8;
 const TIMEOUT_AT: usize = METHOD_AT + 1;
 /// A long frame's buffer grows with what has arrived, not with what was announced.
 const GROWTH_BYTES_MIN: usize = 64 << 10;
+/// It grows by this multiple of what has arrived. Each step copies the buffer, so there should be few.
+const GROWTH_FACTOR: usize = 16;
 
 /// The peer breaks the protocol; the connection cannot be used any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -99,7 +101,7 @@ pub(crate) fn peek_requests(mut inbox: &[u8]) -> impl Iterator<Item = (Method, &
 /// How much room to make in `inbox` before reading on; its front is an incomplete frame.
 pub(crate) fn room_wanted(inbox: &BytesMut) -> usize {
     let whole = announced(inbox).map_or(0, |length| LENGTH_BYTES + length.min(FRAME_BYTES_MAX));
-    whole.saturating_sub(inbox.len()).min(inbox.len().max(GROWTH_BYTES_MIN))
+    whole.saturating_sub(inbox.len()).min((inbox.len() * GROWTH_FACTOR).max(GROWTH_BYTES_MIN))
 }
 
 fn announced(inbox: &[u8]) -> Option<usize> {
@@ -210,7 +212,7 @@ mod tests {
         let mut payloads = Vec::new();
         for piece in bytes.chunks(step) {
             let room = room_wanted(&inbox);
-            assert!(room <= inbox.len().max(GROWTH_BYTES_MIN), "room grows only with what arrived");
+            assert!(room <= (inbox.len() * GROWTH_FACTOR).max(GROWTH_BYTES_MIN), "room grows only with what arrived");
             inbox.extend_from_slice(piece);
             while let Some(payload) = next_payload(&mut inbox)? {
                 payloads.push(payload);

@@ -76,7 +76,7 @@ pub enum Refusal {
     WrongChannel,
     /// The caller's certificate is not that of the node it says it is.
     #[error(
-        "the certificate is not that of the node that it is shown for; a node's is good for the host it is reached at"
+        "the certificate does not belong to this node; a node's certificate must name the host at which it is reached"
     )]
     WrongCertificate,
 }

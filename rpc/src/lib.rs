@@ -19,6 +19,7 @@ mod backoff;
 mod caller;
 mod calls;
 mod connection;
+mod cpu_time;
 mod deadline;
 mod error;
 mod frame;
@@ -26,6 +27,7 @@ mod hello;
 mod later;
 mod link;
 mod listen;
+mod lock;
 pub mod memory;
 mod pipe;
 mod pool;
@@ -39,12 +41,14 @@ mod transport;
 
 pub use backoff::Backoff;
 pub use caller::{Caller, CallerOptions};
+pub use cpu_time::thread_cpu_time;
 pub use deadline::Deadline;
 pub use error::CallError;
 pub use frame::FRAME_BYTES_MAX;
 pub use hello::{Hello, Refusal, Welcome, accept_hello};
 pub use link::{PendingCall, Progress};
 pub use listen::{Listener, ServeOptions, serve_listener};
+pub use lock::Lock;
 pub use pool::{Callers, CallersOptions};
 pub use serve::{
     Call, Handled, LaterReply, ReplyBuffer, ServeLimits, Service, for_role, not_for_routers, serve_connection,

@@ -6,10 +6,11 @@ use std::{
     io, mem,
     pin::{Pin, pin},
     task::{Context, Poll, ready},
+    time::Duration,
 };
 
 use bytes::{Bytes, BytesMut};
-use tokio::io::AsyncReadExt as _;
+use tokio::{io::AsyncReadExt as _, time::Instant};
 
 use crate::{
     frame::{self, FrameError},
@@ -20,8 +21,13 @@ use crate::{
 const READ_BYTES: usize = 64 << 10;
 /// Below this much room, more is made.
 const READ_BYTES_MIN: usize = 8 << 10;
-/// Buffers that grew beyond this for a large frame are given back once they are empty.
-const KEEP_BYTES_MAX: usize = 1 << 20;
+/// An empty buffer of up to this size is always kept.
+pub(crate) const KEEP_BYTES_MAX: usize = 1 << 20;
+/// A larger one is kept up to this size, for [`LARGE_KEPT`] after the last large frame. Growing it again for each such frame would copy
+/// it several times, and fault its pages in.
+const LARGE_BYTES_MAX: usize = 16 << 20;
+const LARGE_KEPT: Duration = Duration::from_secs(1);
+const LARGE_FRAME_BYTES: usize = 256 << 10;
 
 pub(crate) struct Pipe<S> {
     stream: S,
@@ -31,6 +37,8 @@ pub(crate) struct Pipe<S> {
     written: usize,
     /// The stream holds bytes back that the socket did not take: an encrypted one does.
     is_held_back: bool,
+    /// When the last large frame came or left.
+    large_at: Option<Instant>,
 }
 
 /// What moved.
@@ -44,12 +52,14 @@ pub(crate) enum Moved {
 
 impl<S: Stream> Pipe<S> {
     pub(crate) fn new(stream: S) -> Self {
-        Self { stream, inbox: BytesMut::new(), outbox: Vec::new(), written: 0, is_held_back: false }
+        Self { stream, inbox: BytesMut::new(), outbox: Vec::new(), written: 0, is_held_back: false, large_at: None }
     }
 
     /// The next complete payload that has arrived.
     pub(crate) fn next_payload(&mut self) -> Result<Option<Bytes>, FrameError> {
-        frame::next_payload(&mut self.inbox)
+        let payload = frame::next_payload(&mut self.inbox)?;
+        self.note_size(payload.as_ref().map_or(0, Bytes::len));
+        Ok(payload)
     }
 
     /// What has arrived and was not taken yet.
@@ -110,11 +120,23 @@ impl<S: Stream> Pipe<S> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
     }
 
+    fn note_size(&mut self, bytes: usize) {
+        if bytes >= LARGE_FRAME_BYTES {
+            self.large_at = Some(Instant::now());
+        }
+    }
+
+    /// Whether an empty buffer is kept. Both ends of a connection poll it at least once per second, so a large one is freed in time.
+    fn keeps(&self, capacity: usize) -> bool {
+        capacity <= KEEP_BYTES_MAX
+            || (capacity <= LARGE_BYTES_MAX && self.large_at.is_some_and(|at| at.elapsed() < LARGE_KEPT))
+    }
+
     fn make_room(&mut self) {
         if self.inbox.is_empty() {
             // From its beginning again, which is still near the processor.
             let _ = self.inbox.try_reclaim(self.inbox.capacity() + 1);
-            if self.inbox.capacity() > KEEP_BYTES_MAX {
+            if !self.keeps(self.inbox.capacity()) {
                 self.inbox = BytesMut::new();
             }
         }
@@ -126,20 +148,40 @@ impl<S: Stream> Pipe<S> {
             && !self.inbox.try_reclaim(wanted.max(READ_BYTES_MIN))
             && room < wanted.max(1)
         {
-            self.inbox.reserve(wanted.max(READ_BYTES));
+            self.inbox.reserve(wanted + READ_BYTES);
         }
     }
 
     fn tidy_outbox(&mut self) {
         if self.written == self.outbox.len() {
+            self.note_size(self.written);
             self.written = 0;
             self.outbox.clear();
-            if self.outbox.capacity() > KEEP_BYTES_MAX {
+            if !self.keeps(self.outbox.capacity()) {
                 self.outbox = Vec::new();
             }
         } else if self.written > READ_BYTES && self.written > self.outbox.len() / 2 {
             self.outbox.drain(..self.written);
             self.written = 0;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::poll_fn;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_large_buffer_is_kept_for_a_second() {
+        let (near, _far) = tokio::io::duplex(4 * KEEP_BYTES_MAX);
+        let mut pipe = Pipe::new(near);
+        pipe.outbox().resize(2 * KEEP_BYTES_MAX, 0);
+        for (pause, is_kept) in [(Duration::ZERO, true), (LARGE_KEPT / 2, true), (LARGE_KEPT / 2, false)] {
+            tokio::time::advance(pause).await;
+            poll_fn(|cx| Poll::Ready(pipe.poll_write(cx))).await.unwrap();
+            assert_eq!((pipe.unsent(), pipe.outbox().capacity() > 0), (0, is_kept));
         }
     }
 }

@@ -151,7 +151,8 @@ impl Extend<u8> for ReplyBuffer {
 /// What one connection may take.
 #[derive(Clone, Copy, Debug)]
 pub struct ServeLimits {
-    /// Most calls of a connection that are answered later at the same time; above it they fail with `Overloaded`.
+    /// Most calls of a connection that are answered later at the same time; above it they fail with `Overloaded`, or with `Unknown` if they
+    /// [may have written](Method::writes_at_once).
     pub in_flight_max: usize,
     /// While more bytes of replies wait for the peer to read them, no request of it is read.
     pub reply_bytes_max: usize,

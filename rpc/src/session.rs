@@ -204,7 +204,9 @@ impl<S: Stream> Session<S> {
         match handled {
             Handled::Replied => finished.or_else(|error| self.fail(id, &error.as_fault())),
             Handled::Failed(fault) => self.fail(id, &fault),
-            Handled::Later(_) if self.later.len() >= self.limits.in_flight_max => self.fail(id, &Fault::Overloaded),
+            Handled::Later(_) if self.later.len() >= self.limits.in_flight_max => {
+                self.fail(id, if method.writes_at_once() { &Fault::Unknown } else { &Fault::Overloaded })
+            }
             Handled::Later(reply) => {
                 self.later.add(id, deadline, reply, method.may_take_long());
                 Ok(())

@@ -56,6 +56,6 @@ pub(crate) struct CertsOptions {
     #[arg(long, value_name = "FOLDER", default_value = "certs")]
     pub(crate) dir: PathBuf,
     /// Days for which the certificates are valid; the CA is valid for ten years
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3_650))]
+    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = parse::days)]
     pub(crate) days: u32,
 }

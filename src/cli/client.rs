@@ -9,7 +9,7 @@ use super::{help, parse};
 /// The backend that a command works on.
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct Target {
-    #[arg(short, long, value_name = "NAME", help = help::backends())]
+    #[arg(short, long, value_name = "NAME", value_parser = parse::name, help = help::backends())]
     pub(crate) backend: Option<String>,
 }
 
@@ -57,8 +57,8 @@ pub(crate) struct DoctorArgs {
 /// `bench`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct BenchArgs {
-    /// How long to run each kind of request
-    #[arg(short, long, value_name = "SECONDS", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=3_600))]
+    /// How long to run each kind of request, as seconds or a duration such as 1m
+    #[arg(short, long, value_name = "TIME", default_value_t = 3, value_parser = parse::seconds_up_to::<3_600>)]
     pub(crate) seconds: u64,
     /// Number of concurrent requests
     #[arg(short, long, default_value_t = 32, value_parser = clap::value_parser!(u32).range(1..=10_000))]
@@ -66,8 +66,8 @@ pub(crate) struct BenchArgs {
     /// Number of distinct keys; if they do not fit, they evict other items
     #[arg(short, long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..=10_000_000))]
     pub(crate) keys: u32,
-    /// Size of each value in bytes
-    #[arg(long, value_name = "BYTES", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=64 << 20))]
+    /// Size of each value, as bytes or with a unit such as 4kb
+    #[arg(long, value_name = "SIZE", default_value_t = 100, value_parser = parse::value_size)]
     pub(crate) value_size: u32,
     /// Number of items per batch
     #[arg(long, value_name = "ITEMS", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=100_000))]
@@ -100,9 +100,9 @@ pub(crate) struct SetArgs {
     /// Metadata, a JSON object
     #[arg(short, long, value_name = "JSON")]
     pub(crate) metadata: Option<String>,
-    #[arg(long = "type", value_name = "TYPE", help = help::types())]
+    #[arg(long = "type", value_name = "TYPE", value_parser = parse::name, help = help::types())]
     pub(crate) data_type: Option<String>,
-    #[arg(long, value_name = "NAME", help = help::strategies())]
+    #[arg(long, value_name = "NAME", value_parser = parse::name, help = help::strategies())]
     pub(crate) strategy: Option<String>,
     /// Store only if the key does not exist
     #[arg(long)]
@@ -252,9 +252,19 @@ pub(crate) enum Conflict {
 /// `import`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct ImportArgs {
-    /// File to read: an export, items as a list or one per line, or an object {key: value}. `-` reads standard
+    /// File to read: an export, items as a list or one per line, an object {key: value}, or with --key a table. `-` reads standard
     /// input, and a folder stands for the newest export in it
     pub(crate) file: PathBuf,
+    /// Read the file as a table (CSV with a header row, or JSON objects), and store each row under this key, with the names of columns
+    /// in braces, such as 'user:{id}'
+    #[arg(long, value_name = "TEMPLATE", value_parser = super::KeyTemplate::parse)]
+    pub(crate) key: Option<super::KeyTemplate>,
+    /// TTL of the rows, as seconds or a duration such as 10m or 1h30m; 0 means no expiry [default: the configured TTL]
+    #[arg(short, long, value_name = "TIME", value_parser = parse::ttl, requires = "key")]
+    pub(crate) ttl: Option<u64>,
+    /// Character between the columns of a CSV file [default: the comma, semicolon, tab or bar that the header has]
+    #[arg(long, value_name = "CHARACTER", value_parser = parse::separator, requires = "key")]
+    pub(crate) separator: Option<u8>,
     /// How to handle keys that already exist
     #[arg(long, value_enum, default_value_t = Conflict::Replace)]
     pub(crate) on_conflict: Conflict,
@@ -293,7 +303,7 @@ pub(crate) struct WarmArgs {
     #[arg(required_unless_present = "from")]
     pub(crate) file: Option<PathBuf>,
     /// Copy the items of this backend instead; existing items are kept
-    #[arg(long, value_name = "BACKEND", conflicts_with = "file")]
+    #[arg(long, value_name = "BACKEND", value_parser = parse::name, conflicts_with = "file")]
     pub(crate) from: Option<String>,
     /// Only keys that match
     #[arg(short, long, requires = "from")]
@@ -305,6 +315,6 @@ pub(crate) struct WarmArgs {
     #[arg(short, long, value_name = "TIME", value_parser = parse::ttl, conflicts_with = "from")]
     pub(crate) ttl: Option<u64>,
     /// Backend to store them in [default: the cluster's default backend]
-    #[arg(short, long)]
+    #[arg(short, long, value_parser = parse::name)]
     pub(crate) backend: Option<String>,
 }

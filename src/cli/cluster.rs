@@ -41,12 +41,12 @@ pub(crate) enum ClusterCommand {
     /// Show or change the configuration of a namespace and backend
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Save the configuration, namespaces and API keys, without cached values
+    /// Save the configuration, namespaces and API keys, without items; `ringhold backup` saves both
     Backup {
         /// File to write
         file: PathBuf,
     },
-    /// Start a new cluster from a backup, in an empty data folder
+    /// Start a new cluster without items from the file of `cluster backup`, in an empty data folder
     Restore(RestoreArgs),
     /// Continue with one node after a majority of the voters is permanently lost
     Recover(RecoverArgs),
@@ -62,8 +62,8 @@ pub(crate) struct StatusArgs {
     /// Refresh until Ctrl-C
     #[arg(short, long)]
     pub(crate) watch: bool,
-    /// Seconds between refreshes
-    #[arg(long, value_name = "SECONDS", default_value = "2", value_parser = parse::interval, requires = "watch")]
+    /// Time between refreshes, as seconds or a duration such as 500ms
+    #[arg(long, value_name = "TIME", default_value = "2", value_parser = parse::interval, requires = "watch")]
     pub(crate) every: Duration,
 }
 
@@ -71,7 +71,7 @@ pub(crate) struct StatusArgs {
 #[derive(Args, Clone, Debug, Default)]
 pub(crate) struct ChangeArgs {
     /// Number of replicas of each range, 1 to 5
-    #[arg(long, value_name = "COPIES")]
+    #[arg(long, value_name = "REPLICAS")]
     pub(crate) replication_factor: Option<u8>,
     /// A node's share of the ranges, such as 4=200, or 4=default; may be repeated
     #[arg(long = "weight", value_name = "NODE=WEIGHT", value_parser = parse::node_weight)]
@@ -135,19 +135,19 @@ pub(crate) struct Weight(pub(crate) Option<u32>);
 #[derive(Args, Clone, Debug, Serialize)]
 pub(crate) struct SettingsArgs {
     /// Number of replicas of each range, 1 to 5
-    #[arg(long, value_name = "COPIES")]
+    #[arg(long, value_name = "REPLICAS")]
     pub(crate) replication_factor: Option<u8>,
     /// Minimum number of in-sync replicas with which a range accepts writes, 1 to 5
-    #[arg(long, value_name = "COPIES")]
+    #[arg(long, value_name = "REPLICAS")]
     pub(crate) min_in_sync: Option<u8>,
-    /// Bytes per second that one node may send to fill new replicas; 0 means no limit
-    #[arg(long, value_name = "BYTES")]
+    /// Bytes per second that one node may send to fill new replicas, such as 64mb; 0 means no limit
+    #[arg(long, value_name = "SIZE", value_parser = parse::size)]
     pub(crate) fill_bytes_per_s: Option<u64>,
-    /// Seconds that a node may be down before its replicas are rebuilt elsewhere and it loses its vote
-    #[arg(long, value_name = "SECONDS")]
+    /// How long a node may be down before its replicas are rebuilt elsewhere and it loses its vote, as seconds or a duration such as 5m
+    #[arg(long, value_name = "TIME", value_parser = parse::seconds)]
     pub(crate) rehome_after_s: Option<u32>,
-    /// Seconds until a range without any live replica is reset to empty
-    #[arg(long, value_name = "SECONDS")]
+    /// Time until a range without any live replica is reset to empty, as seconds or a duration such as 1m
+    #[arg(long, value_name = "TIME", value_parser = parse::seconds)]
     pub(crate) reset_after_s: Option<u32>,
 }
 
@@ -173,7 +173,7 @@ pub(crate) enum ConfigCommand {
 /// `cluster restore`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RestoreArgs {
-    /// File that `backup` wrote
+    /// File that `cluster backup` wrote
     pub(crate) file: PathBuf,
     /// Data folder of the new cluster's first node; it must be empty or not exist yet
     #[arg(long, value_name = "FOLDER", env = "RINGHOLD_DATA")]
@@ -204,8 +204,8 @@ pub(crate) struct QuotaArgs {
     #[arg(value_parser = parse::namespace)]
     #[serde(skip)]
     pub(crate) namespace: String,
-    /// Maximum bytes of its items, replicas not counted
-    #[arg(long, value_name = "BYTES")]
+    /// Maximum size of all its items, as bytes or with a unit such as 1gb, replicas not counted
+    #[arg(long, value_name = "SIZE", value_parser = parse::size)]
     pub(crate) max_memory: Option<u64>,
     /// Maximum number of its items
     #[arg(long, value_name = "ITEMS")]
@@ -213,11 +213,11 @@ pub(crate) struct QuotaArgs {
     /// Maximum reads and writes of single keys per second
     #[arg(long, value_name = "OPERATIONS")]
     pub(crate) max_operations_per_second: Option<u64>,
-    /// Maximum size of a value in bytes
-    #[arg(long, value_name = "BYTES")]
+    /// Maximum size of a value, such as 64kb
+    #[arg(long, value_name = "SIZE", value_parser = parse::size)]
     pub(crate) max_value_size: Option<u64>,
-    /// Bytes that other namespaces cannot evict, replicas not counted; 0: none [default: unchanged]
-    #[arg(long, value_name = "BYTES")]
+    /// Memory that other namespaces cannot evict, such as 100mb, replicas not counted; 0: none [default: unchanged]
+    #[arg(long, value_name = "SIZE", value_parser = parse::size)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reserved_memory: Option<u64>,
     /// Items that other namespaces cannot evict, replicas not counted; 0: none [default: unchanged]

@@ -8,9 +8,27 @@ use ringhold_raft::StoreKind;
 use ringhold_router::Secret;
 
 use super::{Cli, cluster::Weight, examples::with_examples};
+use crate::units;
+
+const SECONDS_PER_DAY: u64 = 86_400;
 
 /// Parses the arguments of a process, its name first. Flags without a command are those of `dev`.
 pub(crate) fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
+    // An error quotes the argument that caused it, so it is made from arguments without passwords.
+    read_or_dev(arguments).map_err(|error| {
+        let masked: Vec<_> = arguments.iter().map(mask_login).collect();
+        read_or_dev(&masked).err().unwrap_or(error)
+    })
+}
+
+/// Replaces the user name and password of a URL.
+fn mask_login(argument: &OsString) -> OsString {
+    let text = argument.to_string_lossy();
+    let parts = text.split_once("://").and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?.1)));
+    parts.map_or_else(|| argument.clone(), |(scheme, host)| format!("{scheme}://****@{host}").into())
+}
+
+fn read_or_dev(arguments: &[OsString]) -> Result<Cli, clap::Error> {
     let error = match read(arguments) {
         Ok(cli) => return Ok(cli),
         Err(error) => error,
@@ -69,7 +87,7 @@ pub(super) fn namespace(text: &str) -> Result<String, String> {
 
 /// The store of a Raft log.
 pub(super) fn store(text: &str) -> Result<StoreKind, String> {
-    StoreKind::named(text).ok_or_else(|| "give sled or redb".to_owned())
+    StoreKind::named(&text.to_ascii_lowercase()).ok_or_else(|| "give sled or redb".to_owned())
 }
 
 /// A cluster's name as it stands in certificates.
@@ -90,6 +108,15 @@ pub(super) fn pair(text: &str) -> Result<(String, String), String> {
     }
 }
 
+/// The separator of a CSV file.
+pub(super) fn separator(text: &str) -> Result<u8, String> {
+    match text.as_bytes() {
+        b"\\t" | b"tab" => Ok(b'\t'),
+        [byte] if !b"\"\r\n".contains(byte) && !byte.is_ascii_alphanumeric() => Ok(*byte),
+        _ => Err("give one ASCII character that is not a letter, digit or quote, such as ':', or tab".to_owned()),
+    }
+}
+
 /// A weight, or `default`.
 pub(super) fn weight(text: &str) -> Result<Weight, String> {
     match (text, text.parse()) {
@@ -107,47 +134,61 @@ pub(super) fn node_weight(text: &str) -> Result<(u64, Option<u32>), String> {
     weight(given).map(|Weight(weight)| (node, weight)).map_err(|_| hint())
 }
 
-/// A time such as `30m` or `1h30m`.
+/// A duration with units, such as `30m` or `1h30m`.
 pub(super) fn period(text: &str) -> Result<Duration, String> {
-    let hint = || "give a time from 1s to 365d, such as 90s, 30m, 6h or 1d".to_owned();
-    let seconds = with_units(text).filter(|seconds| (1..=365 * 86_400).contains(seconds));
-    seconds.map(Duration::from_secs).ok_or_else(hint)
+    let allowed = Duration::from_secs(1)..=Duration::from_secs(365 * SECONDS_PER_DAY);
+    let period = units::parse_duration(text).filter(|period| allowed.contains(period));
+    period.ok_or_else(|| "give a time from 1s to 365d, such as 90s, 30m, 6h or 1d".to_owned())
 }
 
-/// A time to live in seconds: a number of them, or a time such as `10m` or `1h30m`.
+/// Whole seconds: a number of them, or a duration such as `10m` or `1h30m`.
 pub(super) fn ttl(text: &str) -> Result<u64, String> {
     let hint = || "give seconds, such as 600, or a time such as 90s, 10m, 1h30m or 7d".to_owned();
-    text.parse().ok().or_else(|| with_units(text)).ok_or_else(hint)
+    text.parse().ok().or_else(|| units::parse_seconds(text)).ok_or_else(hint)
 }
 
-/// The seconds in `1h30m`, `1 hour 30 min` and so on: every number has its unit, and no unit comes twice.
-fn with_units(text: &str) -> Option<u64> {
-    let (mut rest, mut total, mut last) = (text.trim(), 0_u64, u64::MAX);
-    while !rest.is_empty() {
-        let (number, after) = rest.split_at(rest.find(|letter: char| !letter.is_ascii_digit())?);
-        let after = after.trim_start();
-        let (unit, after) = after.split_at(after.find(|letter: char| !letter.is_alphabetic()).unwrap_or(after.len()));
-        let unit = match unit {
-            "s" | "sec" | "secs" | "second" | "seconds" => 1,
-            "m" | "min" | "mins" | "minute" | "minutes" => 60,
-            "h" | "hr" | "hrs" | "hour" | "hours" => 3_600,
-            "d" | "day" | "days" => 86_400,
-            "w" | "week" | "weeks" => 7 * 86_400,
-            _ => return None,
-        };
-        if unit >= last {
-            return None;
-        }
-        total = total.checked_add(number.parse::<u64>().ok()?.checked_mul(unit)?)?;
-        (rest, last) = (after.trim_start(), unit);
-    }
-    (last < u64::MAX).then_some(total)
+/// Like [`ttl`], for the fields that the API limits to 32 bits.
+pub(super) fn seconds(text: &str) -> Result<u32, String> {
+    u32::try_from(ttl(text)?).map_err(|_| format!("give at most {} seconds", u32::MAX))
 }
 
-/// Seconds between two looks.
+/// Like [`ttl`], from one second to `MAX` seconds.
+pub(super) fn seconds_up_to<const MAX: u64>(text: &str) -> Result<u64, String> {
+    Some(ttl(text)?).filter(|seconds| (1..=MAX).contains(seconds)).ok_or_else(|| format!("give 1 to {MAX} seconds"))
+}
+
+/// The time between two refreshes: seconds, or a duration such as `500ms`.
 pub(super) fn interval(text: &str) -> Result<Duration, String> {
-    match text.parse() {
-        Ok(seconds) if (0.1..=3_600.0).contains(&seconds) => Ok(Duration::from_secs_f64(seconds)),
-        _ => Err("give seconds from 0.1 to 3600".to_owned()),
+    match text.parse().ok().or_else(|| units::parse_duration(text).map(|time| time.as_secs_f64())) {
+        Some(seconds) if (0.1..=3_600.0).contains(&seconds) => Ok(Duration::from_secs_f64(seconds)),
+        _ => Err("give seconds from 0.1 to 3600, or a time such as 500ms or 1m".to_owned()),
     }
+}
+
+/// The lifetime of a certificate: a number of days, or whole days such as `90d` or `52w`.
+pub(super) fn days(text: &str) -> Result<u32, String> {
+    let with_unit = || {
+        let seconds = units::parse_seconds(text).filter(|seconds| seconds.is_multiple_of(SECONDS_PER_DAY))?;
+        u32::try_from(seconds / SECONDS_PER_DAY).ok()
+    };
+    let days = text.parse().ok().or_else(with_unit).filter(|days| (1..=3_650).contains(days));
+    days.ok_or_else(|| "give 1 to 3650 days, such as 365, 90d or 52w".to_owned())
+}
+
+/// A number of bytes, or a size such as `512mb`.
+pub(super) fn size(text: &str) -> Result<u64, String> {
+    let hint = || "give bytes, such as 1048576, or a size such as 64kb, 512mb or 1GiB".to_owned();
+    text.parse().ok().or_else(|| units::parse_size(text)).ok_or_else(hint)
+}
+
+/// Like [`size`], within the bounds of one value.
+pub(super) fn value_size(text: &str) -> Result<u32, String> {
+    let bytes = u32::try_from(size(text)?).ok().filter(|bytes| (1..=64 << 20).contains(bytes));
+    bytes.ok_or_else(|| "give a size from 1 byte to 64MiB".to_owned())
+}
+
+/// The name of a strategy, backend or data type, in the lower case that the API expects. The API checks it.
+#[expect(clippy::unnecessary_wraps, reason = "clap asks for a result")]
+pub(super) fn name(text: &str) -> Result<String, String> {
+    Ok(text.to_ascii_lowercase())
 }

@@ -199,6 +199,35 @@ fn a_time_to_live_is_seconds_or_a_time_with_units() {
 }
 
 #[test]
+fn every_option_for_a_size_or_time_takes_units_and_plain_numbers_alike() {
+    for (plain, with_units) in [
+        (
+            "cluster quota a --max-memory 1073741824 --max-value-size 65536",
+            "cluster quota a --max-memory 1GB --max-value-size 64KiB",
+        ),
+        ("cluster quota a --reserved-memory 1000", "cluster quota a --reserved-memory 1k"),
+        ("cluster settings --fill-bytes-per-s 1048576", "cluster settings --fill-bytes-per-s 1mb"),
+        (
+            "cluster settings --rehome-after-s 300 --reset-after-s 60",
+            "cluster settings --rehome-after-s 5m --reset-after-s 1m",
+        ),
+        ("cluster status --watch --every 0.5", "cluster status --watch --every 500ms"),
+        ("bench --seconds 60 --value-size 4096", "bench --seconds 1m --value-size 4kb"),
+        ("--timeout 120 stats --backend file", "--timeout 2m stats --backend File"),
+        ("certs renew --days 14", "certs renew --days 2w"),
+        ("set K V --strategy lfu", "set K V --strategy LFU"),
+    ] {
+        let meaning = |line| format!("{:?}", parsed(&format!("ringhold {line}")));
+        assert_eq!(meaning(plain), meaning(with_units));
+    }
+    for line in
+        ["--timeout 2d stats", "bench --value-size 65mb", "certs renew --days 36h", "cluster quota a --max-memory 1h"]
+    {
+        assert_eq!(try_parsed(&format!("ringhold {line}")).unwrap_err().exit_code(), 2, "{line}");
+    }
+}
+
+#[test]
 fn the_times_of_an_api_key_are_given_in_the_same_way() {
     let Some(Command::ApiKeys(AccessCommand::Create(key))) =
         parsed("ringhold apikeys create shop --scope read --expires-in 90d").command

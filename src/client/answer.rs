@@ -2,7 +2,7 @@
 
 use serde_json::value::RawValue;
 
-use crate::{failure::Failure, fields::Fields};
+use crate::{failure::Failure, fields::Fields, terminal::print_note};
 
 /// The text of an answer, which is a JSON object.
 #[derive(Clone, Debug)]
@@ -14,7 +14,7 @@ impl Answer {
     /// Checks that `text` is a JSON object, as everything else comes from another server than a router.
     pub(super) fn new(text: String) -> Result<Self, Failure> {
         if serde_json::from_str::<Fields<'_>>(&text).is_err() {
-            return Err(Failure::failed("the answer is no JSON object; does --url name a ringhold router?"));
+            return Err(Failure::failed("the response is not a JSON object; does --url name a ringhold router?"));
         }
         Ok(Self { text })
     }
@@ -64,7 +64,7 @@ impl Answer {
     /// Says on standard error that a part of the cluster did not contribute, if so.
     pub(crate) fn warn_of_gap(&self) {
         if let Some(coverage) = gap(&self.fields()) {
-            eprintln!("warning: incomplete, only {coverage} answered; see `ringhold cluster status`");
+            print_note(&format!("warning: incomplete, only {coverage} answered; see `ringhold cluster status`"));
         }
     }
 }
@@ -89,7 +89,7 @@ fn extent(coverage: &RawValue) -> String {
 }
 
 fn missing(name: &str) -> Failure {
-    Failure::failed(format!("the answer has no {name:?}; are router and `ringhold` of the same version?"))
+    Failure::failed(format!("the response has no {name:?}; are the router and `ringhold` of the same version?"))
 }
 
 #[cfg(test)]

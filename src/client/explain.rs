@@ -4,6 +4,7 @@ use anyhow::anyhow;
 use reqwest::{StatusCode, Url};
 use serde_json::value::RawValue;
 
+use super::tls::handshake_failure;
 use crate::{failure::Failure, fields::Fields, output::cell};
 
 /// Longest part of an answer that is not ours to show, in characters.
@@ -12,7 +13,9 @@ const FOREIGN_CHARS_MAX: usize = 200;
 /// The call did not get through.
 pub(super) fn transport(error: &reqwest::Error, base: &str) -> Failure {
     let (cause, base) = (root_cause(error), shown(base));
-    Failure::Failed(if error.is_connect() && !error.is_timeout() {
+    Failure::Failed(if let Some(cause) = handshake_failure(error) {
+        anyhow!("the TLS connection to {base} failed: {cause}")
+    } else if error.is_connect() && !error.is_timeout() {
         anyhow!(
             "cannot reach {base} ({cause}); is a router running? start one with `ringhold`, or name another with --url"
         )
@@ -108,7 +111,7 @@ fn hint(status: StatusCode, outcome: Option<&str>) -> &'static str {
         (503 | 504, Some(_)) => "; it may have been applied; `ringhold cluster status` says what is missing",
         (503 | 504, None) => "; try again; `ringhold cluster status` says what is missing",
         (401, _) => "; give one with --api-key or CACHE_API_KEY",
-        (403, _) => "; `ringhold apikeys list` shows what each key opens",
+        (403, _) => "; `ringhold whoami` shows what this API key grants access to",
         (404, _) => "; this router has no such endpoint: is it of the same version?",
         (413, _) => "; the limits are CACHE_MAX_VALUE_SIZE, CACHE_MAX_BATCH_SIZE and CACHE_MAX_BODY_SIZE of the router",
         _ => "",

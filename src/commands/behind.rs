@@ -47,7 +47,9 @@ async fn change(
     let answer = client.call(method, &letters.query("key", key)).await?;
     let count = answer.fields().number(count).unwrap_or_default();
     let missing = key.filter(|_| count == 0).map(|key| {
-        Failure::NotFound(format!("{key:?} is not among the refused items; `ringhold write-behind letters` lists them"))
+        Failure::NotFound(format!(
+            "{key:?} is not among the rejected items; `ringhold write-behind letters` lists them"
+        ))
     });
     client.show_or(&answer, missing, || Ok(count.to_string()))
 }

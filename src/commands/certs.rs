@@ -44,8 +44,10 @@ fn init(nodes: &[String], cluster: &str, options: &CertsOptions) -> anyhow::Resu
     let pair = Pair::of_authority(&options.dir);
     pair.create(&made)?;
     let (certificate, key) = (pair.certificate.display(), pair.key.display());
-    print_line(&format!("{certificate}: the authority, for everybody; keep {key} where no node and no router runs"))
-        .map_err(shown)?;
+    print_line(&format!(
+        "{certificate}: the CA certificate, which every node and router needs; keep {key} away from their machines"
+    ))
+    .map_err(shown)?;
     let authority = open(&options.dir)?;
     issue(&authority, Role::Router, ROUTER, &[], options)?;
     for node in nodes {
@@ -55,9 +57,8 @@ fn init(nodes: &[String], cluster: &str, options: &CertsOptions) -> anyhow::Resu
 }
 
 fn open(folder: &Path) -> anyhow::Result<Authority> {
-    let (certificate, key) = Pair::of_authority(folder)
-        .read()
-        .context("there is no authority to sign with; `ringhold certs init` makes one")?;
+    let (certificate, key) =
+        Pair::of_authority(folder).read().context("there is no CA to sign with; `ringhold certs init` creates one")?;
     Authority::open(&certificate, &key)
 }
 
@@ -83,7 +84,7 @@ fn renew(options: &CertsOptions) -> anyhow::Result<()> {
         let (certificate, _) = pair.read()?;
         let names = names_of(&certificate).with_context(|| pair.certificate.display().to_string())?;
         pair.replace(&authority.issue_again(names, options.days)?)?;
-        print_line(&format!("{}: good for {} days from now on", pair.certificate.display(), options.days))
+        print_line(&format!("{}: valid for {} days from now", pair.certificate.display(), options.days))
             .map_err(shown)?;
     }
     Ok(())

@@ -9,7 +9,6 @@ mod recovery;
 pub(super) mod samples;
 pub(super) mod shapes;
 pub(super) mod status;
-mod units;
 mod wait;
 
 use reqwest::Method;
@@ -26,6 +25,7 @@ use crate::{
     client::{Client, Path, given},
     failure::Failure,
     output::{cell, describe, list, print_line},
+    units::{parse_seconds, parse_size},
 };
 
 /// Fields that a PATCH takes.
@@ -132,10 +132,7 @@ fn patch(fields: &[(String, String)]) -> Result<String, Failure> {
     }
     let mut body = std::collections::BTreeMap::new();
     for (name, text) in fields {
-        let value = match serde_json::from_str::<&RawValue>(text) {
-            Ok(raw) => raw.to_owned(),
-            Err(_) => to_raw_value(text).map_err(|error| Failure::Failed(error.into()))?,
-        };
+        let value = field_value(name, text)?;
         if body.insert(name, value).is_some() {
             return Err(Failure::usage(format!("{name} is given twice")));
         }
@@ -143,8 +140,25 @@ fn patch(fields: &[(String, String)]) -> Result<String, Failure> {
     serde_json::to_string(&body).map_err(|error| Failure::Failed(error.into()))
 }
 
+/// The JSON of one field. The API takes only plain numbers and lower-case names, so units and letter case are resolved here.
+fn field_value(name: &str, text: &str) -> Result<Box<RawValue>, Failure> {
+    let lower_case = text.to_ascii_lowercase();
+    if let Ok(raw) = serde_json::from_str::<&RawValue>(&lower_case) {
+        return Ok(raw.to_owned());
+    }
+    let invalid = |expected| Failure::usage(format!("{name} cannot be {text:?}; give {expected}"));
+    let value = match name {
+        "max_memory" => json!(parse_size(text).ok_or_else(|| invalid("bytes, or a size such as 512mb or 1GiB"))?),
+        "default_ttl" | "cleanup_interval" => {
+            json!(parse_seconds(text).ok_or_else(|| invalid("seconds, or a time such as 90s, 10m or 1h30m"))?)
+        }
+        _ => json!(lower_case),
+    };
+    to_raw_value(&value).map_err(|error| Failure::Failed(error.into()))
+}
+
 async fn quota(arguments: &QuotaArgs, client: &Client) -> Result<(), Failure> {
-    let path = Path::new("/api/namespaces").segment(&arguments.namespace).segment("quota");
+    let path = Path::new("/api/namespaces").namespace(&arguments.namespace).segment("quota");
     client.show_all(&client.call_with(Method::PUT, &path, json!(arguments).to_string()).await?)
 }
 
@@ -154,7 +168,7 @@ async fn namespaces(arguments: &NamespacesArgs, client: &Client) -> Result<(), F
         let answer = client.call(Method::GET, &path).await?;
         return client.show(&answer, || Ok(list(&answer.list("namespaces")?, &[])));
     };
-    let answer = client.call(Method::DELETE, &path.segment(name)).await?;
+    let answer = client.call(Method::DELETE, &path.namespace(name)).await?;
     let missing =
         || Failure::NotFound(format!("there is no namespace {name}; `ringhold cluster namespaces` lists them"));
     client.show_or(&answer, (!answer.is_found()?).then(missing), || Ok(answer.message()))
@@ -187,6 +201,17 @@ mod tests {
     fn a_patch_keeps_json_values_and_quotes_words() {
         let body = patch(&pairs(&[("max_items", "5"), ("strategy", "lru"), ("compression_enabled", "false")])).unwrap();
         assert_eq!(body, r#"{"compression_enabled":false,"max_items":5,"strategy":"lru"}"#);
+    }
+
+    #[test]
+    fn a_patch_resolves_units_and_letter_case() {
+        let typed = [("max_memory", "1GiB"), ("default_ttl", "10m"), ("cleanup_interval", "90"), ("strategy", "LFU")];
+        let body = patch(&pairs(&typed)).unwrap();
+        assert_eq!(body, r#"{"cleanup_interval":90,"default_ttl":600,"max_memory":1073741824,"strategy":"lfu"}"#);
+        for (name, text, hint) in [("max_memory", "10 minutes", "512mb"), ("default_ttl", "1gb", "10m")] {
+            let refused = patch(&pairs(&[(name, text)])).unwrap_err();
+            assert!(refused.code() == 2 && refused.text().contains(hint), "{refused:?}");
+        }
     }
 
     #[test]

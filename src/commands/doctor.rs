@@ -2,7 +2,9 @@
 //!
 //! What a process knows of itself and its machine is in its `/health`. Here is what shows only from outside.
 
-use std::{collections::BTreeSet, path::Path, time::Duration};
+mod settings_file;
+
+use std::{collections::BTreeSet, net::SocketAddr, path::Path, time::Duration};
 
 use futures_util::future::join_all;
 use reqwest::{Method, Response, header::DATE};
@@ -16,10 +18,10 @@ use super::cluster::{
 };
 use crate::{
     cli::{DoctorArgs, Global, Output},
-    client::{Client, http_client, root_cause, shown},
+    client::{Client, handshake_failure, http_client, root_cause, shown},
     failure::Failure,
     output::{escaped, print_line},
-    settings::{ENV_FILE, Given, build},
+    settings::ENV_FILE,
 };
 
 /// Longest wait for one process.
@@ -35,6 +37,9 @@ struct Place {
     version: Option<String>,
     /// What has to change there.
     changes: Vec<String>,
+    /// Whether it responded, and does not lack the state of a cluster.
+    #[serde(skip)]
+    knows_cluster: bool,
 }
 
 /// What routers and nodes say of themselves.
@@ -62,24 +67,36 @@ pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Glo
     let http = http_client(global, global.ca_file.is_some() || urls.iter().any(|url| url.starts_with("https:")))?;
     let look = async |url: &&String| Place::new(shown(url), ask(&http, url).await);
     let mut places = join_all(urls.iter().map(look)).await;
-    // Without the first router there is nobody to ask for the nodes, which it says already.
-    if places[0].version.is_some() {
-        let cluster = client.call(Method::GET, &status::path()).await.and_then(|answer| shapes::read(&answer));
-        if let Ok(Status { nodes, .. }) = &cluster {
-            let living = nodes.iter().filter(|node| node.is_alive);
+    let mut ranges = None;
+    // If the first router does not respond or knows no cluster, it says so already, and there is nobody to ask for the nodes.
+    if places[0].knows_cluster {
+        let cluster: Result<Status, _> =
+            client.call(Method::GET, &status::path()).await.and_then(|answer| shapes::read(&answer));
+        if let Ok(status) = &cluster {
+            ranges = Some(status.ranges.total);
+            let living = status.nodes.iter().filter(|node| node.is_alive);
             places.extend(join_all(living.map(|node| look_at_node(&http, node))).await);
         }
         places.push(whole(cluster, &places));
     }
     // Not the environment: there, a key is also what commands show.
     let file = global.env_file.as_deref().or_else(|| Some(Path::new(ENV_FILE)).filter(|file| file.is_file()));
-    places.extend(file.map(settings));
+    if let Some(file) = file {
+        let mut changes = settings_file::check(file, ranges, global).await;
+        // A node that was started with this file has reported the same.
+        changes.retain(|change| !places.iter().any(|place| place.changes.contains(change)));
+        places.push(Place { name: format!("settings in {}", file.display()), changes, ..Place::default() });
+    }
     let count = places.iter().filter(|place| !place.changes.is_empty()).count();
     print_line(&match client.output {
         Output::Json => json!({"ok": count == 0, "places": places}).to_string(),
         Output::Table => places.iter().map(Place::text).collect::<Vec<_>>().join("\n"),
     })?;
-    if count == 0 { Ok(()) } else { Err(Failure::No(format!("{count} of {} to change", places.len()))) }
+    if count == 0 {
+        Ok(())
+    } else {
+        Err(Failure::No(format!("{count} of {} checked items need a change", places.len())))
+    }
 }
 
 /// Asks a node at its health port, which speaks TLS if it was told to.
@@ -95,9 +112,22 @@ async fn look_at_node(http: &reqwest::Client, node: &Node) -> Place {
         place.changes.push(format!("this address leads to node {other}"));
     }
     if other.is_some() || place.version.is_none() {
-        place.changes.push("RINGHOLD_HEALTH_LISTEN must be an address that other machines reach".to_owned());
+        place.changes.push(why_unreachable(address, other.is_some()).to_owned());
     }
     place
+}
+
+/// Explains why the health `address` of a node that is up did not lead to it.
+fn why_unreachable(address: &str, is_other_node: bool) -> &'static str {
+    let is_loopback = address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback());
+    if is_loopback || address.starts_with("localhost:") {
+        "it serves its health only on its own machine; set RINGHOLD_HEALTH_LISTEN to an address that other machines reach"
+    } else if is_other_node {
+        "each node needs a health address of its own; check RINGHOLD_ADVERTISE_HEALTH"
+    } else {
+        "the router reaches this node, but it could not be checked from here. If the nodes are in a private network, run doctor inside \
+         it, with `docker compose exec` or `kubectl exec`. Otherwise check the firewall and RINGHOLD_ADVERTISE_HEALTH"
+    }
 }
 
 /// The cluster as its router shows it, and what all `places` together tell.
@@ -117,25 +147,17 @@ fn whole(cluster: Result<Status, Failure>, places: &[Place]) -> Place {
         let versions = versions.into_iter().collect::<Vec<_>>().join(", ");
         changes.push(format!("versions differ: {versions}; upgrade the older ones"));
     }
-    Place { name: "the cluster".to_owned(), version: None, changes }
-}
-
-/// The settings that a node or router takes from `file`.
-fn settings(file: &Path) -> Place {
-    let mut given = Given::default();
-    let built = given.add_file(file).and_then(|()| build(&given));
-    let changes = match built {
-        Ok(settings) => settings.warnings,
-        Err(faults) => faults.0.iter().map(ToString::to_string).collect(),
-    };
-    Place { name: format!("settings in {}", file.display()), version: None, changes }
+    Place { name: "the cluster".to_owned(), changes, ..Place::default() }
 }
 
 /// What a process says of itself, and how many seconds its clock is ahead of this one; else why it does not.
 async fn ask(http: &reqwest::Client, url: &str) -> Result<(Health, f64), String> {
     let begin = OffsetDateTime::now_utc();
     let answer = http.get(format!("{url}/health")).timeout(WAIT_MAX).send().await;
-    let answer = answer.map_err(|error| format!("cannot be reached from here: {}", root_cause(&error)))?;
+    let answer = answer.map_err(|error| match handshake_failure(&error) {
+        Some(cause) => format!("the TLS connection failed: {cause}"),
+        None => format!("cannot be reached from here: {}", root_cause(&error)),
+    })?;
     let ahead = ahead(&answer, begin).unwrap_or_default();
     let health = answer.json().await.map_err(|_| "does not answer like a router or node".to_owned())?;
     Ok((health, ahead))
@@ -152,16 +174,18 @@ impl Place {
     fn new(name: String, asked: Result<(Health, f64), String>) -> Self {
         let (health, ahead) = match asked {
             Ok(told) => told,
-            Err(why) => return Self { name, version: None, changes: vec![why] },
+            Err(why) => return Self { name, changes: vec![why], ..Self::default() },
         };
-        let failed = health.checks.into_iter().filter(|check| !check.ok);
+        let knows_cluster = health.checks.iter().all(|check| check.ok || check.name != "view");
+        // Without a cluster the other checks fail too, and would only hide the cause.
+        let failed = health.checks.into_iter().filter(|check| !check.ok && (knows_cluster || check.name == "view"));
         let failed = failed.map(|check| format!("{}: {}", check.name, check.detail));
         let clock = (ahead.abs() > APART_MAX).then(|| {
             let side = if ahead > 0.0 { "ahead of" } else { "behind" };
             format!("its clock is {:.0} s {side} the one here; let both follow a time server", ahead.abs())
         });
         let changes = failed.chain(health.warnings).chain(clock).collect();
-        Self { name, version: Some(health.version), changes }
+        Self { name, version: Some(health.version), changes, knows_cluster }
     }
 
     fn text(&self) -> String {

@@ -10,73 +10,38 @@ use std::{
 use anyhow::Context;
 use reqwest::Method;
 use time::OffsetDateTime;
-use tokio::{
-    signal::unix::{SignalKind, signal},
-    time::{Instant, sleep_until},
-};
 
-use super::{export_folder::ExportFolder, progress};
+use super::{export_folder::ExportFolder, left_out, progress, schedule::repeat};
 use crate::{
     cli::{ExportArgs, ExportFormat, word},
     client::{Client, Path, gap},
     failure::Failure,
     fields::Fields,
-    terminal::Escaping,
+    terminal::{Escaping, print_note},
 };
 
-/// After an export that failed the next one of a series begins no later.
-const RETRY_AFTER: Duration = Duration::from_secs(60);
 /// The last line of an export is kept to be judged; it holds the coverage and is short.
 const TAIL_BYTES_MAX: usize = 64 * 1024;
 
 pub(super) async fn export(arguments: &ExportArgs, client: &Client, namespace: Option<&str>) -> Result<(), Failure> {
     let exports = arguments.file.is_dir().then(|| ExportFolder::new(&arguments.file, namespace, arguments.format));
+    let export = async |file: &FilePath| {
+        write(file, arguments, client).await?;
+        left_out::note_export(arguments, client, namespace).await;
+        Ok(())
+    };
+    let onto = async |exports: &ExportFolder| {
+        export(&exports.new_file(OffsetDateTime::now_utc())).await?;
+        exports.keep(arguments.keep)
+    };
     match (exports, arguments.keep, arguments.every) {
-        (Some(exports), keep, None) => onto(&exports, keep, arguments, client).await,
-        (Some(exports), keep, Some(every)) => again_and_again(every, || onto(&exports, keep, arguments, client)).await,
-        (None, None, None) => write(&arguments.file, arguments, client).await,
+        (Some(exports), _, None) => onto(&exports).await,
+        (Some(exports), _, Some(every)) => repeat(Duration::ZERO, every, async || onto(&exports).await).await,
+        (None, None, None) => export(&arguments.file).await,
         (None, ..) => Err(Failure::usage(format!(
             "--keep and --every need a folder that is there, not {}",
             arguments.file.display()
         ))),
-    }
-}
-
-async fn onto(
-    exports: &ExportFolder,
-    keep: Option<u32>,
-    arguments: &ExportArgs,
-    client: &Client,
-) -> Result<(), Failure> {
-    write(&exports.new_file(OffsetDateTime::now_utc()), arguments, client).await?;
-    exports.keep(keep)
-}
-
-/// Repeats until SIGINT or SIGTERM. A failure is said, and tried again sooner.
-async fn again_and_again<F: Future<Output = Result<(), Failure>>>(
-    every: Duration,
-    work: impl Fn() -> F,
-) -> Result<(), Failure> {
-    let failed = |error| Failure::Failed(anyhow::Error::new(error).context("signals cannot be handled"));
-    let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
-    let repeat = async {
-        loop {
-            let begun = Instant::now();
-            let pause = match work().await {
-                Ok(()) => every,
-                Err(failure) => {
-                    failure.report();
-                    every.min(RETRY_AFTER)
-                }
-            };
-            sleep_until(begun + pause).await;
-        }
-    };
-    tokio::select! {
-        () = repeat => Ok(()),
-        _ = terminate.recv() => Ok(()),
-        _ = interrupt.recv() => Ok(()),
     }
 }
 
@@ -137,9 +102,9 @@ impl Target {
                 file.sync_all().map_err(Failure::of_output)?;
                 if is_complete {
                     fs::rename(&partial, &path).with_context(|| format!("{} cannot be written", path.display()))?;
-                    eprintln!("exported to {}", path.display());
+                    print_note(&format!("exported to {}", path.display()));
                 } else {
-                    eprintln!("what was received is in {}", partial.display());
+                    print_note(&format!("what was received is in {}", partial.display()));
                 }
                 Ok(())
             }

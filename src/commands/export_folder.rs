@@ -1,8 +1,9 @@
-//! Exports in a folder: named by namespace and time, so that they sort by age, and the oldest can go.
+//! Exports or backups in a folder: named by a prefix and the time, so that they sort by age, and the oldest can go.
 
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use anyhow::Context;
@@ -19,20 +20,43 @@ const STAMP_BYTES: usize = 16;
 #[derive(Debug)]
 pub(super) struct ExportFolder {
     folder: PathBuf,
-    namespace: String,
+    /// The namespace of exports, or `ringhold` for backups.
+    prefix: String,
     suffix: String,
 }
 
 impl ExportFolder {
     pub(super) fn new(folder: &Path, namespace: Option<&str>, format: ExportFormat) -> Self {
-        let (namespace, suffix) = (namespace.unwrap_or("default").to_owned(), format!(".{}", word(&format)));
-        Self { folder: folder.to_owned(), namespace, suffix }
+        let (prefix, suffix) = (namespace.unwrap_or("default").to_owned(), format!(".{}", word(&format)));
+        Self { folder: folder.to_owned(), prefix, suffix }
+    }
+
+    pub(super) fn of_backups(folder: &Path) -> Self {
+        Self { folder: folder.to_owned(), prefix: "ringhold".to_owned(), suffix: ".backup".to_owned() }
+    }
+
+    /// A new file's name. If another one was written in this second, it takes a later second.
+    pub(super) fn unused_file(&self, mut now: OffsetDateTime) -> PathBuf {
+        while self.new_file(now).exists() {
+            now += Duration::from_secs(1);
+        }
+        self.new_file(now)
+    }
+
+    pub(super) fn newest_backup(&self) -> Result<PathBuf, Failure> {
+        let folder = self.folder.display();
+        let mut files = self.files(&self.suffix).with_context(|| format!("{folder} cannot be read"))?;
+        files.pop().ok_or_else(|| Failure::NotFound(format!("{folder} holds no backup named ringhold-TIME.backup")))
+    }
+
+    pub(super) fn age_of_newest(&self) -> Option<Duration> {
+        fs::metadata(self.files(&self.suffix).ok()?.pop()?).ok()?.modified().ok()?.elapsed().ok()
     }
 
     pub(super) fn new_file(&self, now: OffsetDateTime) -> PathBuf {
         let ((year, month, day), (hour, minute, second)) = (now.to_calendar_date(), now.to_hms());
         let stamp = format!("{year:04}{:02}{day:02}T{hour:02}{minute:02}{second:02}Z", u8::from(month));
-        self.folder.join(format!("{}-{stamp}{}", self.namespace, self.suffix))
+        self.folder.join(format!("{}-{stamp}{}", self.prefix, self.suffix))
     }
 
     /// Removes all but the newest `count`, and what was left of exports that broke off.
@@ -43,7 +67,7 @@ impl ExportFolder {
             let old = self.files(&self.suffix)?.into_iter().rev().skip(count as usize);
             broken.into_iter().chain(old).try_for_each(fs::remove_file)
         };
-        Ok(remove().with_context(|| format!("old exports in {} cannot be removed", self.folder.display()))?)
+        Ok(remove().with_context(|| format!("old files in {} cannot be removed", self.folder.display()))?)
     }
 
     /// Exports by age, the oldest first. Other files are nobody's business here.
@@ -52,7 +76,7 @@ impl ExportFolder {
         for entry in fs::read_dir(&self.folder)? {
             let path = entry?.path();
             let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-            let stamp = name.strip_prefix(&self.namespace).and_then(|rest| rest.strip_prefix('-'));
+            let stamp = name.strip_prefix(&self.prefix).and_then(|rest| rest.strip_prefix('-'));
             if stamp.and_then(|rest| rest.strip_suffix(suffix)).is_some_and(is_stamp) {
                 files.push(path);
             }
@@ -68,7 +92,7 @@ pub(super) fn newest(folder: &Path, namespace: Option<&str>) -> Result<PathBuf, 
     let files = both.iter().map(|exports| exports.files(&exports.suffix)).collect::<io::Result<Vec<_>>>();
     let files = files.with_context(|| format!("{} cannot be read", folder.display()))?;
     files.into_iter().flatten().max().ok_or_else(|| {
-        Failure::NotFound(format!("{} holds no export of the namespace {}", folder.display(), both[0].namespace))
+        Failure::NotFound(format!("{} holds no export of the namespace {}", folder.display(), both[0].prefix))
     })
 }
 

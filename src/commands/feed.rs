@@ -36,6 +36,16 @@ impl Source {
         Ok(Self { reader: Box::new(file), size })
     }
 
+    /// A source of unknown size.
+    pub(super) fn of_stream(reader: impl Read + Send + 'static) -> Self {
+        Self { reader: Box::new(reader), size: None }
+    }
+
+    /// Reads `first` and then the rest.
+    pub(super) fn into_reader(self, first: Vec<u8>) -> impl Read + Send {
+        io::Cursor::new(first).chain(self.reader)
+    }
+
     /// The first piece, shorter than a whole one only at the end.
     pub(super) fn first_piece(&mut self) -> io::Result<Vec<u8>> {
         let mut piece = Vec::with_capacity(PIECE_BYTES);
@@ -98,7 +108,7 @@ pub(super) fn read_text(path: &Path) -> Result<String, Failure> {
     source.reader.read_to_end(&mut bytes).with_context(|| format!("{} cannot be read", path.display()))?;
     let text = text::decode(&bytes).map_err(|error| {
         let shown = path.display();
-        Failure::failed(format!("{shown}: {error}; what is no text can be stored in base64, with --type binary"))
+        Failure::failed(format!("{shown}: {error}; store binary data as base64, with --type binary"))
     });
     text.map(Cow::into_owned)
 }

@@ -6,7 +6,10 @@ use crate::{
     cli::{AnalyticsArgs, Output, StatsArgs, word},
     client::{Client, Path},
     failure::Failure,
+    fields::Fields,
     output::{describe, list, print_line},
+    terminal::print_note,
+    units::bytes,
 };
 
 /// Figures that fit on a line of the table of nodes; `-o json` has all of them.
@@ -27,12 +30,34 @@ pub(super) async fn stats(arguments: &StatsArgs, client: &Client) -> Result<(), 
         return print_line(answer.text());
     }
     print_line(&describe(&answer.object("statistics")?))?;
+    // Routers of earlier releases do not send it.
+    if let Ok(capacity) = answer.object("capacity") {
+        print_line(&format!("\n{}", capacity_text(&capacity)))?;
+    }
     let nodes = answer.list("nodes").unwrap_or_default();
     if !nodes.is_empty() {
         print_line(&format!("\nnodes:\n{}", list(&nodes, NODE_COLUMNS)))?;
     }
+    let warnings =
+        answer.fields().get("warnings").and_then(|list| serde_json::from_str::<Vec<String>>(list.get()).ok());
+    warnings.iter().flatten().for_each(|warning| print_note(&format!("warning: {warning}")));
     answer.warn_of_gap();
     Ok(())
+}
+
+fn capacity_text(capacity: &Fields<'_>) -> String {
+    let amount = match (capacity.number("items"), capacity.number("memory").map(bytes)) {
+        (Some(items), Some(memory)) => format!("about {items} items fit, or {memory} if that is reached first"),
+        (Some(items), None) => format!("about {items} items fit"),
+        (None, Some(memory)) => format!("about {memory} of items fit"),
+        (None, None) => return "capacity: unlimited".to_owned(),
+    };
+    match capacity.number("replicas") {
+        Some(replicas @ 2..) => {
+            format!("capacity: {amount} (each item has {replicas} replicas, which all count against the limits)")
+        }
+        _ => format!("capacity: {amount}"),
+    }
 }
 
 pub(super) async fn analytics(arguments: &AnalyticsArgs, client: &Client) -> Result<(), Failure> {

@@ -6,9 +6,10 @@ use anyhow::anyhow;
 
 use crate::{
     cli::{Global, HealthArgs},
-    client::{http_client, shown},
+    client::{handshake_failure, http_client, root_cause, shown},
     failure::Failure,
     output::print_line,
+    terminal::print_note,
 };
 
 /// Where a node of this machine tells its health.
@@ -21,14 +22,23 @@ pub(super) async fn health(arguments: &HealthArgs, global: &Global) -> Result<()
     let path = if arguments.live { "/livez" } else { "/readyz?verbose" };
     let http = http_client(global, places.iter().any(|place| place.starts_with("https:")))?;
     for place in places {
-        let response =
-            match http.get(format!("{place}{path}")).timeout(Duration::from_secs(global.timeout)).send().await {
-                Err(error) if error.is_connect() => continue,
-                Err(error) => return Err(Failure::Failed(anyhow!("{} does not answer: {error}", shown(place)))),
-                Ok(response) => response,
-            };
+        let request = http.get(format!("{place}{path}")).timeout(Duration::from_secs(global.timeout));
+        let response = match request.send().await.map_err(|error| (handshake_failure(&error), error)) {
+            Err((Some(cause), _)) => {
+                return Err(anyhow!("the TLS connection to {} failed: {cause}", shown(place)).into());
+            }
+            Err((None, error)) if error.is_connect() => continue,
+            Err((None, error)) => {
+                return Err(anyhow!("{} does not respond: {}", shown(place), root_cause(&error)).into());
+            }
+            Ok(response) => response,
+        };
         if *place != places[0] {
-            eprintln!("note: nothing listens at {}; this is the health of {}", shown(&places[0]), shown(place));
+            print_note(&format!(
+                "note: nothing listens at {}; this is the health of {}",
+                shown(&places[0]),
+                shown(place)
+            ));
         }
         let is_good = response.status().is_success();
         let text = response.text().await.unwrap_or_default();

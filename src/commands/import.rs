@@ -1,16 +1,26 @@
-//! `import`: streams a file or standard input to the router.
+//! `import`: streams a file or standard input to the router, which reads items. The rows of a table are turned into items on the way.
+//!
+//! Reading order: `format` → `text` → `items` → `json_rows` → `csv_rows` → `rows`.
+
+mod csv_rows;
+mod format;
+mod items;
+mod json_rows;
+mod rows;
+mod text;
 
 use std::path::Path as FilePath;
 
 use futures_util::TryStreamExt;
 use reqwest::{Body, Method, header::CONTENT_TYPE};
-use ringhold_model::text::{self, Decoder};
+use ringhold_model::text::Decoder;
 use serde_json::value::RawValue;
 
+use self::rows::Conversion;
 use super::{
     export_folder::newest,
     feed::{Source, last_line},
-    progress,
+    left_out, progress,
 };
 use crate::{
     cli::{ImportArgs, word},
@@ -18,30 +28,61 @@ use crate::{
     failure::Failure,
     fields::Fields,
     output::{cell, table},
+    terminal::print_note,
 };
 
 /// The type of items that stand one a line.
 const NDJSON: &str = "application/x-ndjson";
 
 pub(super) async fn import(arguments: &ImportArgs, client: &Client, namespace: Option<&str>) -> Result<(), Failure> {
+    left_out::refuse_backup(&arguments.file)?;
     let newest = arguments.file.is_dir().then(|| newest(&arguments.file, namespace)).transpose()?;
     let file = newest.as_ref().unwrap_or(&arguments.file);
-    let unreadable = |error| anyhow::Error::new(error).context(format!("{} cannot be read", file.display()));
     let mut source = Source::open(file)?;
+    let mut first = source.first_piece().map_err(|error| unreadable(file, error))?;
+    format::check(file, &first, arguments.key.is_some())?;
+    let (answer, converted) = match &arguments.key {
+        None => {
+            let content_type = content_type(&Decoder::default().decode(&first));
+            if let Some(line) = closing_line(file, &first).filter(|_| content_type == NDJSON) {
+                drop(first.splice(0..0, line.into_bytes()));
+            }
+            (upload(arguments, client, (source, first), content_type).await?, Ok(None))
+        }
+        Some(template) => {
+            let (conversion, mut items) = Conversion::start(file, (source, first), template, arguments)?;
+            let first = items.first_piece().map_err(|error| unreadable(file, error))?;
+            if first.is_empty() {
+                return conversion.finish().map(drop).map_err(|failure| failure.about("nothing was imported"));
+            }
+            (upload(arguments, client, (items, first), NDJSON).await?, conversion.finish())
+        }
+    };
+    // A closed standard output must not hide a failure.
+    let printed = client.show(&answer, || Ok(summary(&answer)));
+    answer.warn_of_gap();
+    match converted.map_err(|failure| failure.about("only the rows before this one were imported"))? {
+        Some(note) => print_note(&format!("note: {note}.")),
+        None if arguments.key.is_none() => left_out::note_import(),
+        None => {}
+    }
+    check(&answer, file).and(printed)
+}
+
+fn unreadable(file: &FilePath, error: std::io::Error) -> anyhow::Error {
+    anyhow::Error::new(error).context(format!("{} cannot be read", file.display()))
+}
+
+/// Sends the `first` piece of a source, and then the rest.
+async fn upload(
+    arguments: &ImportArgs,
+    client: &Client,
+    (source, first): (Source, Vec<u8>),
+    content_type: &str,
+) -> Result<Answer, Failure> {
     let bar = progress::bytes("import", source.size);
-    let mut first = source.first_piece().map_err(unreadable)?;
-    if text::is_compressed(&first) {
-        let shown = file.display();
-        return Err(Failure::failed(format!(
-            "{shown} is compressed; unpack it on the way: gunzip -c {shown} | ringhold import -"
-        )));
-    }
-    let content_type = content_type(&Decoder::default().decode(&first));
-    if let Some(line) = closing_line(file, &first).filter(|_| content_type == NDJSON) {
-        drop(first.splice(0..0, line.into_bytes()));
-    }
     let counter = bar.clone();
-    let stream = source.into_stream(first).map_err(unreadable)?;
+    let stream = source.into_stream(first).map_err(|error| unreadable(&arguments.file, error))?;
     let stream = stream.inspect_ok(move |piece| counter.inc(piece.len() as u64));
 
     let path = Path::new("/api/cache/import").query("on_conflict", Some(word(&arguments.on_conflict)));
@@ -49,11 +90,30 @@ pub(super) async fn import(arguments: &ImportArgs, client: &Client, namespace: O
     let call = client.answer(request.body(Body::wrap_stream(stream)));
     let answer = client.patiently(|| bar.position(), call).await;
     bar.finish_and_clear();
-    let answer = answer?;
-    client.show(&answer, || Ok(summary(&answer)))?;
-    answer.warn_of_gap();
-    match answer.fields().number("failed_count") {
+    answer
+}
+
+/// Fails if the file was cut off, or if any of its items was rejected.
+fn check(answer: &Answer, file: &FilePath) -> Result<(), Failure> {
+    let fields = answer.fields();
+    if fields.get("is_cut").is_some_and(|is_cut| is_cut.get() == "true") {
+        let name = format::name(file);
+        return Err(Failure::failed(format!(
+            "{name} is cut off: it lacks the line that closes an export, so items may be missing"
+        )));
+    }
+    let lacks_field =
+        |item: &Fields<'_>| item.get("error").is_some_and(|error| reason(error).contains("Field required"));
+    match fields.number("failed_count") {
         Some(0) | None => Ok(()),
+        Some(count)
+            if fields.number("total_items") == Some(count) && answer.list("errors")?.iter().all(lacks_field) =>
+        {
+            let advice = format::ROWS_ADVICE;
+            Err(Failure::failed(format!(
+                "{count} items could not be imported, because each needs `key` and `value`; {advice}"
+            )))
+        }
         Some(count) => Err(Failure::failed(format!("{count} items could not be imported"))),
     }
 }

@@ -10,6 +10,7 @@ use crate::{
     failure::Failure,
     fields::Fields,
     output::{list, print, print_line},
+    terminal::print_note,
 };
 
 const COLUMNS: &[&str] = &["key", "data_type", "size", "ttl", "access_count", "last_accessed", "created_at"];
@@ -31,7 +32,7 @@ pub(super) async fn keys(arguments: &KeysArgs, client: &Client) -> Result<(), Fa
         print_line(&list(&keys, COLUMNS))?;
     }
     if let Some(total) = answer.fields().number("total_keys") {
-        eprintln!("{} of {total} keys", keys.len());
+        print_note(&format!("{} of {total} keys", keys.len()));
     }
     Ok(())
 }

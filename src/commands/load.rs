@@ -74,7 +74,7 @@ fn printed_by(command: &str) -> Result<String, Failure> {
     if !output.status.success() {
         return Err(Failure::failed(format!("the command failed: {}", output.status)));
     }
-    let mut text = String::from_utf8(output.stdout).context("the command printed something else than text")?;
+    let mut text = String::from_utf8(output.stdout).context("the command's output is not valid UTF-8")?;
     text.truncate(text.trim_end_matches(['\r', '\n']).len());
     Ok(text)
 }

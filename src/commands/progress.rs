@@ -20,3 +20,8 @@ pub(super) fn bytes(verb: &'static str, size: Option<u64>) -> ProgressBar {
     };
     bar(size, template).with_prefix(verb)
 }
+
+/// A bar that counts items, of which about `total` are expected.
+pub(super) fn items(verb: &'static str, total: u64) -> ProgressBar {
+    bar(Some(total), "{prefix} {wide_bar} {human_pos}/{human_len} items, {eta} left").with_prefix(verb)
+}

@@ -7,6 +7,7 @@ use crate::{
     failure::Failure,
     output::{print_line, table},
     settings::{Given, VARIABLES, build},
+    terminal::print_note,
 };
 
 /// Prints every setting, then says what is wrong or without effect.
@@ -15,7 +16,7 @@ pub(crate) fn show(given: &Given, output: Output) -> Result<(), Failure> {
         let (value, origin) = given.get(variable);
         [variable.name.to_owned(), variable.masked(value), origin.to_string(), variable.help.to_owned()]
     });
-    print_line(&match output {
+    let printed = print_line(&match output {
         Output::Json => {
             let row = |[name, value, origin, help]: [String; 4]| json!({"name": name, "value": value, "origin": origin, "help": help});
             json!({"settings": rows.map(row).collect::<Vec<_>>()}).to_string()
@@ -24,10 +25,11 @@ pub(crate) fn show(given: &Given, output: Output) -> Result<(), Failure> {
             let cells = rows.map(|row| row.map(|text| if text.is_empty() { "-".to_owned() } else { text }).to_vec());
             table(&["variable", "value", "origin", "meaning"], cells.collect())
         }
-    })?;
+    });
+    // Invalid settings decide the exit code, even if the reader of the table has gone.
     let settings = build(given).map_err(|faults| Failure::Usage(faults.into()))?;
     for warning in settings.warnings {
-        eprintln!("warning: {warning}");
+        print_note(&format!("warning: {warning}"));
     }
-    Ok(())
+    printed
 }

@@ -5,6 +5,7 @@ use std::{
     io,
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener},
     path::{Path, PathBuf},
+    sync::Arc,
     thread,
 };
 
@@ -16,9 +17,11 @@ use tokio_util::sync::CancellationToken;
 use super::{
     parts::{self, NodeLocation},
     port,
+    snapshot::Snapshot,
 };
 use crate::{
     memory,
+    output::print_line,
     settings::{DevRedisPort, REDIS_PORT, Settings},
 };
 
@@ -35,17 +38,15 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
     let (redis, note) = redis_address(settings)?;
     memory::purge_while_quiet()?;
     let nodes = build_nodes(settings)?;
-    let build = |redis| {
-        Router::build(Options {
-            address,
-            redis,
-            nodes: nodes.iter().map(|(address, _)| address.to_string()).collect(),
-            access_log: settings.dev.access_log_enabled,
-            // Nobody brings as many clients here as a router may have.
-            open_files_max: usize::MAX,
-            ..settings.router.options.clone()
-        })
+    let options = Options {
+        address,
+        nodes: nodes.iter().map(|(address, _)| address.to_string()).collect(),
+        access_log: settings.dev.access_log_enabled,
+        // Nobody brings as many clients here as a router may have.
+        open_files_max: usize::MAX,
+        ..settings.router.options.clone()
     };
+    let build = |redis| Router::build(Options { redis, ..options.clone() });
     let router = match build(redis) {
         // Somebody took the usual port a moment ago.
         Err(BuildError::Listen { address: taken, .. })
@@ -58,27 +59,39 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
     let api = base_url(router.address(), settings.router.options.tls.is_some());
     let redis = router.redis_address().map(|address| redis_url(address, settings.router.options.tls.is_some()));
     let redis = redis.unwrap_or(note);
-    println!("{}", banner((&api, &redis), nodes.len(), &settings.dev.data));
+    let banner = banner((&api, &redis), nodes.len(), &settings.dev.data, settings.dev.persist);
+    let snapshot = Snapshot::new(&settings.dev.data, options);
+    let handles: Vec<_> = nodes.iter().map(|(_, node)| node.handle()).collect();
+    let serve = || {
+        if !snapshot.consume(settings.dev.persist, &handles, cancel)? {
+            return Ok(());
+        }
+        // The cluster runs even if nobody reads the banner.
+        let _ = print_line(&banner);
+        router.run(cancel.clone()).context("the router failed")?;
+        if settings.dev.persist { snapshot.save() } else { Ok(()) }
+    };
     let stop_nodes = CancellationToken::new();
     thread::scope(|scope| {
         let nodes: Vec<_> = nodes
             .into_iter()
-            .map(|(address, node)| {
+            .enumerate()
+            .map(|(number, (address, node))| {
+                let folder = node_folder(settings, number);
                 let (stop, cancel) = (stop_nodes.clone(), cancel.clone());
                 scope.spawn(move || {
                     // All stop together, so there is nobody to hand anything over to.
-                    let ended = node
-                        .run_until(CancellationToken::new(), stop)
-                        .with_context(|| format!("the node at {address} failed"));
+                    let ended = node.run_until(CancellationToken::new(), stop).with_context(|| {
+                        format!("the node at {address} with the data folder {} failed", folder.display())
+                    });
                     // A cluster that lost a node by a failure of its own is not what was asked for: stop all.
                     cancel.cancel();
                     ended
                 })
             })
             .collect();
-        let routed = router.run(cancel.clone());
+        let mut outcome = serve();
         stop_nodes.cancel();
-        let mut outcome = routed.context("the router failed");
         for node in nodes {
             outcome = outcome.and(node.join().unwrap_or_else(|_| Err(anyhow::anyhow!("a node panicked"))));
         }
@@ -86,17 +99,22 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
     })
 }
 
+/// The data folder of a node, whose `number` counts from 0.
+fn node_folder(settings: &Settings, number: usize) -> PathBuf {
+    settings.dev.data.join(format!("node-{}", number + 1))
+}
+
 /// Nodes on loopback, each with a folder of its own and all with the same list of seeds.
 fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
     let mut locations = Vec::new();
     for number in 0..settings.dev.nodes {
-        let folder = settings.dev.data.join(format!("node-{}", number + 1));
+        let folder = node_folder(settings, number);
         let ports = settings.dev.first_port;
         locations.push((folder, bind(ports, number as u16)?, bind(ports, number as u16 + TO_HEALTH)?));
     }
     let seeds =
         locations.iter().map(|(_, listen, _)| Ok(listen.local_addr()?.to_string())).collect::<io::Result<Vec<_>>>()?;
-    let build = |(folder, listen, health): (PathBuf, TcpListener, TcpListener)| {
+    let build = |(number, (folder, listen, health)): (usize, (PathBuf, TcpListener, TcpListener))| {
         let address = listen.local_addr()?;
         let mut node = settings.node.clone();
         if let Some(name) = folder.file_name().and_then(OsStr::to_str) {
@@ -107,9 +125,26 @@ fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
         let mut options = parts::node_options(&node, location);
         // They share the machine's cores with each other and the router.
         options.workers = 1;
+        // They also share their settings, so one of them warns for all.
+        if number > 0 {
+            options.ignored_settings = Arc::new(|_, _| Vec::new());
+        }
         Ok((address, Node::build(options)?))
     };
-    locations.into_iter().map(build).collect()
+    warn_of_unstarted_nodes(&settings.dev.data, settings.dev.nodes);
+    locations.into_iter().enumerate().map(build).collect()
+}
+
+/// A lower `--nodes` does not shrink an existing cluster, which may then wait for a majority for ever.
+fn warn_of_unstarted_nodes(data: &Path, started: usize) {
+    let existing = (1..).take_while(|number| data.join(format!("node-{number}")).is_dir()).count();
+    if existing > started {
+        tracing::warn!(
+            "{} holds a cluster of {existing} nodes, of which --nodes (RINGHOLD_DEV_NODES) starts only {started}. The others count as \
+             down, and nothing is served without a majority. Start it with --nodes {existing}, or choose another folder with --data",
+            data.display()
+        );
+    }
 }
 
 /// A port that was asked for must be free. The usual ones are taken if they are, so that addresses stay the same between runs.
@@ -118,7 +153,7 @@ fn bind(first: Option<u16>, offset: u16) -> anyhow::Result<TcpListener> {
     match first {
         Some(0) => at(0).context("no port can be bound on 127.0.0.1"),
         Some(first) => at(first + offset).with_context(|| {
-            format!("the port {} of a node is taken; name others with --node-port, or none", first + offset)
+            format!("the port {} of a node is in use; choose other ports with --node-port, or leave it out to use free ones", first + offset)
         }),
         None => at(NODE_PORT + offset).or_else(|_| at(0)).context("no port can be bound on 127.0.0.1"),
     }
@@ -140,18 +175,22 @@ fn redis_address(settings: &Settings) -> anyhow::Result<(Option<SocketAddr>, Str
     })
 }
 
-fn banner((api, redis): (&str, &str), nodes: usize, data: &Path) -> String {
+fn banner((api, redis): (&str, &str), nodes: usize, data: &Path, persists: bool) -> String {
+    let items = match persists {
+        true => "The items are saved then, and the next start with --persist loads them.",
+        false => "The items in memory are gone then; start with --persist to keep them.",
+    };
     let plural = if nodes == 1 { "" } else { "s" };
     // The command line asks there by itself.
     let url = if api == "http://localhost:8000" { String::new() } else { format!("export RINGHOLD_URL={api}; ") };
     format!(
-        "Ringhold {} runs {nodes} node{plural} and a router, with their data in {}.\n\n  \
+        "Ringhold {} runs {nodes} node{plural} and a router, with their configuration in {}.\n\n  \
            API   {api}\n  \
            Docs  {api}/docs\n  \
            Redis {redis}\n  \
            Look  {api}/console\n  \
            Try   {url}ringhold set greeting hello && ringhold get greeting && ringhold cluster status\n\n\
-         Ctrl-C stops it. What is in memory is gone then; the configuration stays.\n",
+         Ctrl-C stops it. {items}\n",
         crate::build_info::VERSION,
         data.display()
     )
@@ -184,7 +223,7 @@ mod tests {
 
     #[test]
     fn the_banner_says_where_everything_is_what_to_try_and_how_to_stop() {
-        let text = banner(("http://localhost:9000", "redis://localhost:6379"), 2, Path::new("./ringhold-data"));
+        let text = banner(("http://localhost:9000", "redis://localhost:6379"), 2, Path::new("./ringhold-data"), false);
         for part in [
             " 2 nodes and a router",
             "./ringhold-data",
@@ -193,10 +232,11 @@ mod tests {
             "Redis redis://localhost:6379\n",
             "export RINGHOLD_URL=http://localhost:9000; ringhold set greeting hello",
             "Ctrl-C",
+            "start with --persist",
         ] {
             assert!(text.contains(part), "{part:?} is not in {text}");
         }
-        assert!(!banner(("http://localhost:8000", "off"), 1, Path::new("d")).contains("RINGHOLD_URL"));
+        assert!(!banner(("http://localhost:8000", "off"), 1, Path::new("d"), true).contains("RINGHOLD_URL"));
     }
 
     #[test]

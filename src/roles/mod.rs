@@ -5,6 +5,7 @@ mod node;
 mod parts;
 mod port;
 mod router;
+mod snapshot;
 
 use tokio_util::sync::CancellationToken;
 

@@ -26,7 +26,7 @@ pub(super) fn internal_tls(settings: Option<&InternalTls>, role: Role) -> anyhow
         "{} is for a router; `ringhold certs node` makes one for a node",
         files.certificate.display()
     );
-    tracing::info!(%identity, "nodes and routers know each other by certificates");
+    tracing::info!(%identity, "nodes and routers authenticate each other with certificates");
     if *allows_plain {
         tracing::warn!(
             "RINGHOLD_INTERNAL_ALLOW_PLAIN is true: whoever reaches the internal port is still trusted without a certificate"
@@ -47,7 +47,7 @@ pub(super) struct NodeLocation {
 
 pub(super) fn node_options(settings: &NodeSettings, location: NodeLocation) -> Options {
     let NodeLocation { nodes_here, folder, listen, health, formation } = location;
-    let data = folder.clone();
+    let (data, initial) = (folder.clone(), settings.initial.clone());
     Options {
         formation,
         backends: settings.backends.clone().in_folder(&folder),
@@ -60,6 +60,7 @@ pub(super) fn node_options(settings: &NodeSettings, location: NodeLocation) -> O
         metrics: settings.metrics_enabled,
         tracking: settings.performance_tracking,
         machine_warnings: Arc::new(move |max_memory| Machine::here().warnings(nodes_here, max_memory, &data)),
+        ignored_settings: Arc::new(move |state, node| initial.ignored_in(state, node)),
         release: build_info::VERSION,
         ..Options::new(folder, Listen::Bound(listen), health, settings.founding.clone())
     }

@@ -19,14 +19,14 @@ pub(super) fn tls(reader: &mut Reader<'_>) -> Option<TlsFiles> {
     let client_ca = path("TLS_CLIENT_CA_FILE");
     match (certificate, key) {
         (Some(certificate), Some(key)) => return Some(TlsFiles { certificate, key, client_ca }),
-        (Some(_), None) => reader.refuse("TLS_CERT_FILE", "TLS_KEY_FILE beside it: the certificate's private key"),
-        (None, Some(_)) => reader.refuse("TLS_KEY_FILE", "TLS_CERT_FILE beside it: the key's certificate"),
+        (Some(_), None) => reader.refuse("TLS_CERT_FILE", "TLS_KEY_FILE as well, the certificate's private key"),
+        (None, Some(_)) => reader.refuse("TLS_KEY_FILE", "TLS_CERT_FILE as well, the certificate of this private key"),
         (None, None) => {}
     }
     if client_ca.is_some() {
         reader.refuse(
             "TLS_CLIENT_CA_FILE",
-            "TLS_CERT_FILE and TLS_KEY_FILE beside it: clients show certificates over TLS only",
+            "TLS_CERT_FILE and TLS_KEY_FILE as well, because client certificates need TLS",
         );
     }
     None
@@ -52,7 +52,7 @@ pub(super) fn internal_tls(reader: &mut Reader<'_>) -> Option<InternalTls> {
     if allows_plain && is_set == [false; 3] {
         reader.refuse(
             "RINGHOLD_INTERNAL_ALLOW_PLAIN",
-            "RINGHOLD_INTERNAL_CERT_FILE beside it: without one all is in the clear",
+            "RINGHOLD_INTERNAL_CERT_FILE as well; without a certificate, all internal connections are unencrypted anyway",
         );
     }
     None
@@ -62,7 +62,10 @@ pub(super) fn internal_tls(reader: &mut Reader<'_>) -> Option<InternalTls> {
 pub(super) fn health_tls(reader: &mut Reader<'_>) -> bool {
     let is_on = reader.boolean("RINGHOLD_HEALTH_TLS");
     if is_on && !reader.is_given("RINGHOLD_INTERNAL_CERT_FILE") {
-        reader.refuse("RINGHOLD_HEALTH_TLS", "RINGHOLD_INTERNAL_CERT_FILE beside it: the certificate to show");
+        reader.refuse(
+            "RINGHOLD_HEALTH_TLS",
+            "RINGHOLD_INTERNAL_CERT_FILE as well, the certificate that the health port presents",
+        );
     }
     is_on
 }
@@ -85,15 +88,15 @@ pub(super) fn authentication(reader: &mut Reader<'_>, warnings: &mut Vec<String>
     let jwt_secret = secret("CACHE_JWT_SECRET", JWT_BYTES_FEW);
     if is_on && api_key.is_none() && jwt_secret.is_none() {
         warnings.push(
-            "CACHE_AUTH_ENABLED is true without CACHE_API_KEY and CACHE_JWT_SECRET: only keys that the cluster has already open \
-             anything"
+            "CACHE_AUTH_ENABLED is true without CACHE_API_KEY and CACHE_JWT_SECRET: only API keys that the cluster already has \
+             grant access"
                 .to_owned(),
         );
     }
     let audiences = |text: &str| parse::list(text, parse::plain);
     let jwt_audiences = reader.optional("CACHE_JWT_AUDIENCE", audiences).unwrap_or_default();
     if !jwt_audiences.is_empty() && jwt_secret.is_none() {
-        reader.refuse("CACHE_JWT_AUDIENCE", "CACHE_JWT_SECRET beside it: without one no token is taken");
+        reader.refuse("CACHE_JWT_AUDIENCE", "CACHE_JWT_SECRET as well; without it no JWT is accepted");
     }
     is_on.then_some(Authentication { api_key, jwt_secret, jwt_audiences })
 }

@@ -27,8 +27,9 @@ pub(crate) fn backends(reader: &mut Reader<'_>, default_backend: Backend) -> Set
     if let Some(expected) = missing {
         reader.refuse("CACHE_BACKEND", expected);
     }
-    let write_store =
-        reader.parsed("CACHE_WRITE_STORE", |text| text.parse().ok().filter(|store| *store != Backend::Memory));
+    let write_store = reader.parsed("CACHE_WRITE_STORE", |text| {
+        text.to_ascii_lowercase().parse().ok().filter(|store| *store != Backend::Memory)
+    });
     if write_store == Backend::Redis && redis.is_none() {
         reader.refuse("CACHE_WRITE_STORE", "one that is configured; redis needs REDIS_URL");
     }

@@ -3,7 +3,6 @@
 use std::{
     net::{Ipv6Addr, TcpListener},
     path::PathBuf,
-    time::Duration,
 };
 
 use clap::ValueEnum;
@@ -12,16 +11,17 @@ use ringhold_model::{
     key::{KEY_BYTES_LIMIT, is_namespace},
 };
 use ringhold_node::{Founding, StoreKind, backend::Settings as Backends, seal::Settings as Sealing};
-use ringhold_router::{Limits, Options, Patience};
+use ringhold_router::{ClientTimeouts, Limits, Options};
 use tracing_subscriber::EnvFilter;
 
-use crate::descriptors;
+use crate::{build_info, descriptors};
 
 use super::{
     authentication::{authentication, health_tls, internal_tls, tls},
     backends::backends,
     fault::Faults,
     given::Given,
+    initial::InitialSettings,
     machine::Machine,
     parse,
     read::Reader,
@@ -36,7 +36,9 @@ const VALUE_BYTES_LIMIT: u64 = 64 << 20;
 const TTL_SECONDS_LIMIT: u64 = 315_360_000;
 /// Where clients look for Redis.
 pub(crate) const REDIS_PORT: u16 = 6_379;
-const REACHABLE: &str = "host:port that the others can reach; 0.0.0.0 and [::] stand for no place";
+/// Settings that show that somebody expects `dev` to be a part of a larger cluster.
+const NOT_FOR_DEV: [&str; 3] = ["RINGHOLD_SEEDS", "RINGHOLD_JOIN", "RINGHOLD_INTERNAL_CERT_FILE"];
+const REACHABLE: &str = "a host:port that other nodes and routers can connect to, which 0.0.0.0 and [::] are not";
 
 /// Reads every variable, whichever role asks, so that a fault shows before the role that would stumble on it is started.
 pub(crate) fn build(given: &Given) -> Result<Settings, Faults> {
@@ -57,10 +59,12 @@ pub(crate) fn build(given: &Given) -> Result<Settings, Faults> {
                 .is_given("RINGHOLD_DEV_NODE_PORT")
                 .then(|| reader.integer("RINGHOLD_DEV_NODE_PORT", 0..=65_440) as u16),
             data: path(&mut reader, "RINGHOLD_DATA"),
+            persist: reader.boolean("RINGHOLD_DEV_PERSIST"),
             is_port_given: reader.is_given("PORT"),
             redis: dev_redis_port(&mut reader),
             access_log_enabled: reader.is_given("CACHE_ACCESS_LOG_ENABLED")
                 && reader.boolean("CACHE_ACCESS_LOG_ENABLED"),
+            unused: NOT_FOR_DEV.into_iter().filter(|name| reader.is_given(name)).collect(),
         },
         node: node(&mut reader, machine, founding, (backends, sealing)),
         router: router(&mut reader, machine, limits, &mut warnings),
@@ -74,31 +78,33 @@ pub(crate) fn build(given: &Given) -> Result<Settings, Faults> {
 
 fn limits(reader: &mut Reader<'_>) -> Limits {
     Limits {
-        key_bytes: reader.count("CACHE_MAX_KEY_LENGTH", 1..=KEY_BYTES_LIMIT as u64),
-        value_bytes: reader.count("CACHE_MAX_VALUE_SIZE", 1..=VALUE_BYTES_LIMIT),
+        key_bytes: reader.length("CACHE_MAX_KEY_LENGTH", 1..=KEY_BYTES_LIMIT as u64),
+        value_bytes: reader.length("CACHE_MAX_VALUE_SIZE", 1..=VALUE_BYTES_LIMIT),
         batch_items: reader.count("CACHE_MAX_BATCH_SIZE", 1..=100_000),
-        body_bytes: reader.count("CACHE_MAX_BODY_SIZE", 1_024..=1 << 30),
-        ttl_seconds: reader.integer("CACHE_MAX_TTL", 1..=TTL_SECONDS_LIMIT),
+        body_bytes: reader.length("CACHE_MAX_BODY_SIZE", 1_024..=1 << 30),
+        ttl_seconds: reader.seconds("CACHE_MAX_TTL", 1..=TTL_SECONDS_LIMIT),
     }
 }
 
 fn founding(reader: &mut Reader<'_>, limits: Limits, warnings: &mut Vec<String>) -> Founding {
-    let mut default_ttl = reader.integer("CACHE_DEFAULT_TTL", 0..=u64::MAX);
+    let mut default_ttl = reader.seconds("CACHE_DEFAULT_TTL", 0..=u64::MAX);
     if default_ttl > limits.ttl_seconds {
         if reader.is_given("CACHE_DEFAULT_TTL") {
             reader.refuse("CACHE_DEFAULT_TTL", &format!("at most CACHE_MAX_TTL, which is {}", limits.ttl_seconds));
         } else {
             default_ttl = limits.ttl_seconds;
-            warnings.push(format!("CACHE_DEFAULT_TTL is not set and follows CACHE_MAX_TTL down to {default_ttl}"));
+            warnings.push(format!(
+                "CACHE_DEFAULT_TTL is not set, and its default is lowered to CACHE_MAX_TTL, which is {default_ttl}"
+            ));
         }
     }
     let config = CacheConfig {
         backend: reader.word("CACHE_BACKEND"),
         strategy: reader.word("CACHE_STRATEGY"),
-        max_memory: reader.integer("CACHE_MAX_MEMORY", 0..=u64::MAX),
+        max_memory: reader.size("CACHE_MAX_MEMORY", 0..=u64::MAX),
         max_items: reader.integer("CACHE_MAX_ITEMS", 0..=u64::MAX),
         default_ttl,
-        cleanup_interval: reader.integer("CACHE_CLEANUP_INTERVAL", 1..=86_400),
+        cleanup_interval: reader.seconds("CACHE_CLEANUP_INTERVAL", 1..=86_400),
         compression_enabled: reader.boolean("CACHE_COMPRESSION_ENABLED"),
         encryption_enabled: reader.boolean("CACHE_ENCRYPTION_ENABLED"),
         ..CacheConfig::default()
@@ -122,6 +128,7 @@ fn node(
     let advertise_health = advertise_health(reader, &health_listen, &advertise);
     let seeds = addresses(reader, "RINGHOLD_SEEDS");
     let join = addresses(reader, "RINGHOLD_JOIN");
+    let weight = reader.parsed("RINGHOLD_WEIGHT", |text| small(text).filter(|weight| (1..=10_000).contains(weight)));
     NodeSettings {
         listen,
         advertise,
@@ -131,9 +138,10 @@ fn node(
         seeds,
         join,
         zone: reader.optional("RINGHOLD_ZONE", |text| is_namespace(text).then(|| text.to_owned())).unwrap_or_default(),
-        weight: reader.parsed("RINGHOLD_WEIGHT", |text| small(text).filter(|weight| (1..=10_000).contains(weight))),
-        store: reader.parsed("RINGHOLD_STORE", StoreKind::named),
+        weight,
+        store: reader.parsed("RINGHOLD_STORE", |text| StoreKind::named(&text.to_ascii_lowercase())),
         workers: workers(reader).unwrap_or_else(|| machine.node_workers()),
+        initial: InitialSettings::new(reader, &founding, weight),
         founding,
         backends,
         row_format: reader.word("CACHE_SERIALIZATION_FORMAT"),
@@ -172,18 +180,21 @@ fn router(reader: &mut Reader<'_>, machine: Machine, limits: Limits, warnings: &
         nodes: reader.parsed("RINGHOLD_NODES", some_nodes),
         workers: workers(reader).unwrap_or_else(|| machine.router_workers()),
         limits,
-        request_timeout: Duration::from_millis(reader.integer("CACHE_REQUEST_TIMEOUT_MS", 1..=3_600_000)),
-        shutdown_delay: Duration::from_millis(reader.integer("RINGHOLD_SHUTDOWN_DELAY_MS", 0..=600_000)),
+        request_timeout: reader.millis("CACHE_REQUEST_TIMEOUT_MS", 1..=3_600_000),
+        shutdown_delay: reader.millis("RINGHOLD_SHUTDOWN_DELAY_MS", 0..=600_000),
         allowed_origins: reader.parsed("ALLOWED_ORIGINS", some_origins),
         allowed_hosts: reader.optional("ALLOWED_HOSTS", |text| parse::list(text, host_name)).unwrap_or_default(),
         strict_hosts: reader.boolean("CACHE_STRICT_HOSTS"),
-        patience: Patience {
-            idle: Duration::from_millis(reader.integer("RINGHOLD_IDLE_TIMEOUT_MS", 1_000..=86_400_000)),
-            ..Patience::default()
+        patience: ClientTimeouts {
+            idle: reader.millis("RINGHOLD_IDLE_TIMEOUT_MS", 1_000..=86_400_000),
+            ..ClientTimeouts::default()
         },
         metrics: reader.boolean("CACHE_METRICS_ENABLED"),
         console: reader.boolean("CACHE_CONSOLE_ENABLED"),
+        scripts: reader.boolean("CACHE_SCRIPTS_ENABLED"),
+        redis_version: reader.parsed("RINGHOLD_REDIS_VERSION", parse::version),
         access_log: reader.boolean("CACHE_ACCESS_LOG_ENABLED"),
+        access_log_slow_after: reader.millis("CACHE_ACCESS_LOG_SLOW_MS", 0..=3_600_000),
         tracking: reader.boolean("CACHE_PERFORMANCE_TRACKING"),
         requests_per_minute: reader.integer("RATE_LIMIT_PER_MINUTE", 0..=u64::from(u32::MAX)) as u32,
         connections_max: reader.count("RINGHOLD_MAX_CONNECTIONS", 1..=1_000_000),
@@ -191,11 +202,15 @@ fn router(reader: &mut Reader<'_>, machine: Machine, limits: Limits, warnings: &
         open_files_max: descriptors::limit(),
         authentication: authentication(reader, warnings),
         tls: tls(reader),
+        release: build_info::VERSION,
         ..Options::default()
     };
     let (host, port) = (everywhere(host, has_ipv6), reader.parsed("PORT", port));
     let redis_port = redis_port(reader).flatten();
-    RouterSettings { host, port, redis_port, internal_tls: internal_tls(reader), options }
+    let mistaken_for_nodes = ["RINGHOLD_SEEDS", "RINGHOLD_JOIN"]
+        .into_iter()
+        .find(|name| reader.is_given(name) && !reader.is_given("RINGHOLD_NODES"));
+    RouterSettings { mistaken_for_nodes, host, port, redis_port, internal_tls: internal_tls(reader), options }
 }
 
 fn port(text: &str) -> Option<u16> {
@@ -204,7 +219,9 @@ fn port(text: &str) -> Option<u16> {
 
 /// `None`: nobody said anything.
 fn redis_port(reader: &mut Reader<'_>) -> Option<Option<u16>> {
-    reader.optional("RINGHOLD_REDIS_PORT", |text| if text == "off" { Some(None) } else { port(text).map(Some) })
+    reader.optional("RINGHOLD_REDIS_PORT", |text| {
+        if text.eq_ignore_ascii_case("off") { Some(None) } else { port(text).map(Some) }
+    })
 }
 
 fn dev_redis_port(reader: &mut Reader<'_>) -> DevRedisPort {
@@ -233,7 +250,7 @@ fn log(reader: &mut Reader<'_>) -> LogSettings {
     LogSettings {
         filter: reader.parsed("RUST_LOG", filter),
         is_given: reader.is_given("RUST_LOG"),
-        format: reader.parsed("RINGHOLD_LOG_FORMAT", |text| LogFormat::from_str(text, false).ok()),
+        format: reader.parsed("RINGHOLD_LOG_FORMAT", |text| LogFormat::from_str(text, true).ok()),
     }
 }
 

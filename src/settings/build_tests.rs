@@ -56,8 +56,11 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("CACHE_MAX_BODY_SIZE", "2048", Sets(|s| s.router.options.limits.body_bytes == 2_048)),
     ("CACHE_MAX_TTL", "60", Sets(|s| s.router.options.limits.ttl_seconds == 60 && s.node.founding.config.default_ttl == 60)),
     ("CACHE_METRICS_ENABLED", "false", Sets(|s| !s.node.metrics_enabled && !s.router.options.metrics)),
+    ("CACHE_SCRIPTS_ENABLED", "false", Sets(|s| !s.router.options.scripts)),
+    ("RINGHOLD_REDIS_VERSION", "7.4", Sets(|s| s.router.options.redis_version == "7.4.0")),
     ("CACHE_CONSOLE_ENABLED", "false", Sets(|s| !s.router.options.console)),
     ("CACHE_ACCESS_LOG_ENABLED", "no", Sets(|s| !s.router.options.access_log)),
+    ("CACHE_ACCESS_LOG_SLOW_MS", "50", Sets(|s| s.router.options.access_log_slow_after.as_millis() == 50)),
     ("CACHE_PERFORMANCE_TRACKING", "off", Sets(|s| !s.node.performance_tracking && !s.router.options.tracking)),
     ("HOST", "0.0.0.0", Sets(|s| s.router.host == "0.0.0.0")),
     ("PORT", "0", Sets(|s| s.router.port == 0)),
@@ -74,19 +77,19 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("CACHE_AUTH_ENABLED", "true", Sets(|s| s.router.options.authentication.is_some())),
     ("CACHE_API_KEY", "your_cache_api_key", Warned),
     ("CACHE_JWT_SECRET", "s", Warned),
-    ("CACHE_JWT_AUDIENCE", "cache, api", Asks("CACHE_JWT_SECRET beside it")),
+    ("CACHE_JWT_AUDIENCE", "cache, api", Asks("CACHE_JWT_SECRET as well")),
     ("ALLOWED_ORIGINS", "http://localhost:3000, https://YourDomain.com", Sets(|s| s.router.options.allowed_origins == ["http://localhost:3000", "https://yourdomain.com"])),
     ("ALLOWED_HOSTS", "Cache.test, b", Sets(|s| s.router.options.allowed_hosts == ["cache.test", "b"])),
     ("CACHE_STRICT_HOSTS", "true", Sets(|s| s.router.options.strict_hosts)),
     ("RATE_LIMIT_PER_MINUTE", "60", Sets(|s| s.router.options.requests_per_minute == 60)),
-    ("TLS_CERT_FILE", "cert.pem", Asks("TLS_KEY_FILE beside it")),
-    ("TLS_KEY_FILE", "key.pem", Asks("TLS_CERT_FILE beside it")),
-    ("TLS_CLIENT_CA_FILE", "ca.pem", Asks("TLS_KEY_FILE beside it")),
+    ("TLS_CERT_FILE", "cert.pem", Asks("TLS_KEY_FILE as well")),
+    ("TLS_KEY_FILE", "key.pem", Asks("TLS_CERT_FILE as well")),
+    ("TLS_CLIENT_CA_FILE", "ca.pem", Asks("TLS_KEY_FILE as well")),
     ("RINGHOLD_INTERNAL_CERT_FILE", "n.crt", Asks("_KEY_FILE and _CA_FILE")),
     ("RINGHOLD_INTERNAL_KEY_FILE", "n.key", Asks("all of RINGHOLD_INTERNAL_CERT_FILE")),
     ("RINGHOLD_INTERNAL_CA_FILE", "ca.crt", Asks("all of RINGHOLD_INTERNAL_CERT_FILE")),
-    ("RINGHOLD_INTERNAL_ALLOW_PLAIN", "true", Asks("RINGHOLD_INTERNAL_CERT_FILE beside it")),
-    ("RINGHOLD_HEALTH_TLS", "true", Asks("RINGHOLD_INTERNAL_CERT_FILE beside it")),
+    ("RINGHOLD_INTERNAL_ALLOW_PLAIN", "true", Asks("RINGHOLD_INTERNAL_CERT_FILE as well")),
+    ("RINGHOLD_HEALTH_TLS", "true", Asks("RINGHOLD_INTERNAL_CERT_FILE as well")),
     ("RINGHOLD_MAX_CONNECTIONS", "7", Sets(|s| s.router.options.connections_max == 7)),
     ("RINGHOLD_MAX_CONNECTIONS_PER_ADDRESS", "7", Sets(|s| s.router.options.connections_per_address_max == 7)),
     ("CACHE_REQUEST_TIMEOUT_MS", "250", Sets(|s| s.router.options.request_timeout == Duration::from_millis(250))),
@@ -111,6 +114,7 @@ const EFFECTS: &[(&str, &str, Effect)] = &[
     ("RINGHOLD_STORE", "redb", Sets(|s| s.node.store == StoreKind::Redb)),
     ("RINGHOLD_RANGES", "64", Sets(|s| s.node.founding.range_bits == 6)),
     ("RINGHOLD_DEV_NODES", "5", Sets(|s| s.dev.nodes == 5)),
+    ("RINGHOLD_DEV_PERSIST", "true", Sets(|s| s.dev.persist)),
     ("RINGHOLD_DEV_NODE_PORT", "17400", Sets(|s| s.dev.first_port == Some(17_400))),
     ("RINGHOLD_LISTEN", "10.0.0.1:1", Sets(|s| s.node.listen == "10.0.0.1:1" && s.node.advertise == "10.0.0.1:1")),
     ("RINGHOLD_ADVERTISE", "node-1:7400", Sets(|s| s.node.advertise == "node-1:7400" && s.node.listen == "127.0.0.1:7400")),
@@ -165,6 +169,14 @@ fn nothing_given_means_the_defaults_and_no_warning() {
 }
 
 #[test]
+fn a_router_with_seeds_and_no_nodes_is_warned() {
+    let warns = |pairs: &[_], role| built(pairs).warnings_for(role).concat().contains("in RINGHOLD_NODES");
+    let (seeds, nodes) = (("RINGHOLD_SEEDS", "a:1"), ("RINGHOLD_NODES", "a:1"));
+    assert!(warns(&[seeds], Role::Router) && warns(&[("RINGHOLD_JOIN", "a:1")], Role::Router));
+    assert!(!warns(&[seeds, nodes], Role::Router) && !warns(&[seeds], Role::Node));
+}
+
+#[test]
 fn dev_leaves_the_port_of_redis_to_the_one_that_a_url_names() {
     let port = |pairs: &[_]| built(pairs).dev.redis;
     assert_eq!(port(&[]), DevRedisPort::Usual);
@@ -182,12 +194,13 @@ fn dev_leaves_the_port_of_redis_to_the_one_that_a_url_names() {
 
 #[rustfmt::skip]
 const WRONG: &[(&str, &str)] = &[
-    ("CACHE_BACKEND", "disk"), ("CACHE_STRATEGY", "LRU"), ("CACHE_MAX_MEMORY", "100MB"), ("CACHE_MAX_ITEMS", "-1"),
+    ("CACHE_BACKEND", "disk"), ("CACHE_STRATEGY", "newest"), ("CACHE_MAX_MEMORY", "100 megs"), ("CACHE_MAX_ITEMS", "-1"),
     ("CACHE_DEFAULT_TTL", "1.5"), ("CACHE_CLEANUP_INTERVAL", "0"), ("CACHE_COMPRESSION_ENABLED", "maybe"),
     ("CACHE_ENCRYPTION_ENABLED", "2"), ("CACHE_COMPRESSION_THRESHOLD", "x"), ("CACHE_ENCRYPTION_KEY", "a\tb"),
     ("CACHE_SERIALIZATION_FORMAT", "xml"), ("CACHE_MAX_KEY_LENGTH", "4097"), ("CACHE_MAX_VALUE_SIZE", "0"),
     ("CACHE_MAX_BATCH_SIZE", "0"), ("CACHE_MAX_BODY_SIZE", "10"), ("CACHE_MAX_TTL", "315360001"),
-    ("CACHE_METRICS_ENABLED", "x"), ("CACHE_CONSOLE_ENABLED", "x"),
+    ("CACHE_METRICS_ENABLED", "x"), ("CACHE_CONSOLE_ENABLED", "x"), ("CACHE_SCRIPTS_ENABLED", "x"),
+    ("RINGHOLD_REDIS_VERSION", "7.4.0\r\nrole:slave"),
     ("CACHE_ACCESS_LOG_ENABLED", "x"), ("CACHE_PERFORMANCE_TRACKING", "x"),
     ("HOST", "http://a"), ("PORT", "65536"), ("RINGHOLD_REDIS_PORT", "on"), ("REDIS_URL", "localhost:6379"), ("REDIS_DB", "x"),
     ("REDIS_PASSWORD", "a\tb"), ("REDIS_CA_FILE", "a\tb"), ("MEMCACHED_URL", "redis://a"), ("DATABASE_URL", "oracle://a"),
@@ -235,7 +248,7 @@ fn settings_that_exclude_each_other_are_refused() {
     assert!(faults(&[("RINGHOLD_LISTEN", "0.0.0.0:7400")]).contains("RINGHOLD_ADVERTISE"));
     assert!(faults(&[("CACHE_BACKEND", "redis")]).contains("REDIS_URL"));
     assert!(faults(&[("CACHE_BACKEND", "memcached")]).contains("MEMCACHED_URL"));
-    assert!(faults(&[("CACHE_ENCRYPTION_ENABLED", "true")]).contains("CACHE_ENCRYPTION_KEY beside it"));
+    assert!(faults(&[("CACHE_ENCRYPTION_ENABLED", "true")]).contains("CACHE_ENCRYPTION_KEY as well"));
     assert!(faults(&[("CACHE_MAX_TTL", "60"), ("CACHE_DEFAULT_TTL", "61")]).contains("CACHE_DEFAULT_TTL"));
 }
 
@@ -338,7 +351,7 @@ fn authentication_is_on_only_when_asked_for_and_weak_secrets_are_warned_about() 
     assert!(authentication.api_key.is_some() && authentication.jwt_secret.is_some());
     assert_eq!(on.warnings.iter().filter(|warning| warning.contains("may be guessed")).count(), 2, "{:?}", on.warnings);
     let alone = built(&[("CACHE_AUTH_ENABLED", "true")]);
-    assert!(alone.warnings[0].contains("only keys that the cluster has already"), "{:?}", alone.warnings);
+    assert!(alone.warnings[0].contains("only API keys that the cluster already has"), "{:?}", alone.warnings);
     let long = "x".repeat(32);
     let strong = built(&[("CACHE_AUTH_ENABLED", "true"), ("CACHE_API_KEY", &long), ("CACHE_JWT_SECRET", &long)]);
     assert!(strong.warnings.is_empty(), "{:?}", strong.warnings);

@@ -72,7 +72,7 @@ impl fmt::Display for Faults {
             writeln!(f, "  {fault}")?;
         }
         f.write_str(
-            "Correct them in the `.env` file, the environment or the flags; `ringhold settings` shows what counts.",
+            "Correct them in the `.env` file, the environment or the flags; `ringhold settings` shows each value and its source.",
         )
     }
 }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt, fs, path::Path};
 
 use ringhold_model::text;
-use strsim::levenshtein;
+use strsim::{damerau_levenshtein, levenshtein};
 
 use super::{
     env_file::{Entry, entries},
@@ -111,10 +111,13 @@ impl Given {
             (None, _) if is_ours(&name) => Some(Fault::of_line(&name, &no_such(&name), &origin)),
             // The name is not shown: it may be a part of a value that was broken into lines.
             (None, Err(expected)) => {
-                self.warnings.push(format!("line {line} of {path} is passed over; expected {expected}"));
+                self.warnings.push(format!("line {line} of {path} is ignored; expected {expected}"));
                 None
             }
-            (None, Ok(_)) => None,
+            (None, Ok(_)) => {
+                self.warn_if_misspelt(&name, &origin);
+                None
+            }
         }
     }
 
@@ -127,8 +130,17 @@ impl Given {
                 None if is_ours(&name) => {
                     self.warnings.push(format!("{name} in the environment is {}", no_such(&name)))
                 }
-                None => {}
+                None => self.warn_if_misspelt(&name, &Origin::Environment),
             }
+        }
+    }
+
+    /// Warns about a `RINGHOLD_` variable whose name is nearly that of a setting. Other names with that prefix belong to the client
+    /// commands, to Compose or to Kubernetes.
+    fn warn_if_misspelt(&mut self, name: &str, origin: &Origin) {
+        let is_close = |other: &&str| name.starts_with("RINGHOLD_") && damerau_levenshtein(name, other) == 1;
+        if let Some(other) = VARIABLES.iter().map(|variable| variable.name).find(is_close) {
+            self.warnings.push(format!("{name} ({}) is no setting of ringhold; did you mean {other}?", origin.place()));
         }
     }
 
@@ -220,6 +232,13 @@ mod tests {
         let mut given = Given::default();
         given.add_environment([("CACHE_MAX_ITEM".to_owned(), "1".to_owned())].into_iter());
         assert!(given.warnings[0].contains("did you mean CACHE_MAX_ITEMS?"), "{:?}", given.warnings);
+    }
+
+    #[test]
+    fn a_process_setting_that_is_one_letter_off_is_warned_about() {
+        let given =
+            read(b"RINGHOLD_SEED=a:1\nRINGHOLD_URL=http://a\nRINGHOLD_PORT=tcp://a\nRINGHOLD_IMAGE=a\n").unwrap();
+        assert!(matches!(&given.warnings[..], [only] if only.contains("did you mean RINGHOLD_SEEDS?")), "{given:?}");
     }
 
     fn read(text: &[u8]) -> Result<Given, String> {

@@ -65,8 +65,9 @@ impl Machine {
         let is_too_much = if max_memory == 0 { self.is_confined } else { max_memory > allowed };
         (nodes > 0 && is_too_much).then(|| {
             format!(
-                "max_memory (CACHE_MAX_MEMORY) = {max_memory} is {} the {place} allows: it has {} bytes of memory, of which nodes need three \
-                 tenths for other things than items. Give each at most {allowed}, or it may be killed when it is full",
+                "max_memory (CACHE_MAX_MEMORY) = {max_memory} is {} the {place} allows: it has {} bytes of memory, and nodes \
+                 need 30 % of that for other things than items. Set it to at most {allowed}, or a node may be killed when it is \
+                 full",
                 if max_memory == 0 { "no limit, which is more than" } else { "more than" },
                 self.memory
             )

@@ -1,8 +1,7 @@
 //! Every setting of the processes: where it comes from, what it may be, and what the roles get from it.
 //!
 //! A value is taken from the last of: default, `.env` file, environment, flag. All faults are reported at once.
-//! Settings of the eight variables that describe the cache
-//! seed the replicated config when a cluster is first formed; from then on the replicated config rules.
+//! Some settings only configure a new cluster; `initial` warns when a running cluster has other values.
 //!
 //! Reading order: `variables` (the table) → `env_file` → `given` (the layers) → `parse` → `read` (faults) → `types` →
 //! `build`.
@@ -19,16 +18,21 @@ mod compose;
 mod env_file;
 mod fault;
 mod given;
+mod initial;
 mod machine;
 mod parse;
 mod read;
 mod sealing;
 mod traces;
 mod types;
+#[cfg(test)]
+#[path = "tests/units.rs"]
+mod units;
 mod variables;
 
 pub(crate) use build::{REDIS_PORT, build};
 pub(crate) use given::{ENV_FILE, Given};
+pub(crate) use initial::{DEFAULT_BACKEND, FieldValues, InitialSettings, RANGES};
 pub(crate) use machine::Machine;
 pub(crate) use traces::unsupported as unsupported_of_traces;
 pub(crate) use types::{

@@ -13,6 +13,15 @@ pub(crate) fn integer(text: &str) -> Option<u64> {
     if text.bytes().all(|byte| byte.is_ascii_digit()) { text.parse().ok() } else { None }
 }
 
+/// A version of two or three numbers. The result always has three, as clients expect.
+pub(crate) fn version(text: &str) -> Option<String> {
+    match text.split('.').map(integer).collect::<Option<Vec<_>>>()?[..] {
+        [major, minor] => Some(format!("{major}.{minor}.0")),
+        [major, minor, patch] => Some(format!("{major}.{minor}.{patch}")),
+        _ => None,
+    }
+}
+
 /// A host name or an IP address, as it may stand before a port.
 pub(crate) fn host(text: &str) -> Option<String> {
     let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);

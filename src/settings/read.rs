@@ -1,6 +1,6 @@
 //! Reads typed values and collects what is wrong with them.
 
-use std::{ops::RangeInclusive, str::FromStr};
+use std::{ops::RangeInclusive, str::FromStr, time::Duration};
 
 use super::{
     fault::Fault,
@@ -8,6 +8,7 @@ use super::{
     parse,
     variables::Variable,
 };
+use crate::units;
 
 /// Reads variables of a [`Given`] by name; a fault is kept and the default read in its place.
 pub(crate) struct Reader<'a> {
@@ -49,8 +50,29 @@ impl<'a> Reader<'a> {
         usize::try_from(self.integer(name, range)).unwrap_or(usize::MAX)
     }
 
+    /// Bytes, given as a number or with a unit.
+    pub(crate) fn size(&mut self, name: &'static str, range: RangeInclusive<u64>) -> u64 {
+        self.parsed(name, |text| units::parse_size(text).filter(|bytes| range.contains(bytes)))
+    }
+
+    /// A [`size`](Self::size) of something in memory.
+    pub(crate) fn length(&mut self, name: &'static str, range: RangeInclusive<u64>) -> usize {
+        usize::try_from(self.size(name, range)).unwrap_or(usize::MAX)
+    }
+
+    /// Whole seconds, given as a number or with units.
+    pub(crate) fn seconds(&mut self, name: &'static str, range: RangeInclusive<u64>) -> u64 {
+        self.parsed(name, |text| units::parse_seconds(text).filter(|seconds| range.contains(seconds)))
+    }
+
+    /// A duration, given as a number of milliseconds or with units.
+    pub(crate) fn millis(&mut self, name: &'static str, range: RangeInclusive<u64>) -> Duration {
+        Duration::from_millis(self.parsed(name, |text| units::parse_millis(text).filter(|ms| range.contains(ms))))
+    }
+
+    /// One of a fixed set of names, in any letter case.
     pub(crate) fn word<T: FromStr>(&mut self, name: &'static str) -> T {
-        self.parsed(name, |text| text.parse().ok())
+        self.parsed(name, |text| text.to_ascii_lowercase().parse().ok())
     }
 
     /// Refuses the value of `name`, which is well formed, because of `expected`.

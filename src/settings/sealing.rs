@@ -6,7 +6,7 @@ use super::{parse, read::Reader};
 
 /// Reads what values are compressed and encrypted by. `is_encrypted`: a new cluster is to begin with encryption.
 pub(super) fn sealing(reader: &mut Reader<'_>, is_encrypted: bool) -> Settings {
-    let threshold = reader.count("CACHE_COMPRESSION_THRESHOLD", 0..=u64::MAX);
+    let threshold = reader.length("CACHE_COMPRESSION_THRESHOLD", 0..=u64::MAX);
     let text = reader.optional("CACHE_ENCRYPTION_KEY", parse::plain);
     let keys = text.as_deref().map_or_else(|| Ok(Keys::default()), Keys::parse);
     if let Err(bad) = keys {
@@ -14,7 +14,7 @@ pub(super) fn sealing(reader: &mut Reader<'_>, is_encrypted: bool) -> Settings {
     } else if text.is_none() && is_encrypted {
         reader.refuse(
             "CACHE_ENCRYPTION_ENABLED",
-            "CACHE_ENCRYPTION_KEY beside it: the key to encrypt with, the same on every node",
+            "CACHE_ENCRYPTION_KEY as well, the encryption key, which must be the same on every node",
         );
     }
     Settings { keys: keys.unwrap_or_default(), threshold }

@@ -178,12 +178,12 @@ fn ratio(text: &str) -> Option<f64> {
 }
 
 fn timeout(text: &str) -> Option<Duration> {
-    parse::integer(text).filter(|ms| (1..=TIMEOUT_MS_MAX).contains(ms)).map(Duration::from_millis)
+    crate::units::parse_millis(text).filter(|ms| (1..=TIMEOUT_MS_MAX).contains(ms)).map(Duration::from_millis)
 }
 
 fn headers(text: &str) -> Option<HeaderMap> {
     let header = |(name, value): (String, String)| {
-        let mut value = HeaderValue::try_from(value).ok()?;
+        let mut value = HeaderValue::from_bytes(value.as_bytes()).ok()?;
         value.set_sensitive(true);
         Some((HeaderName::try_from(name).ok()?, value))
     };
@@ -247,7 +247,7 @@ mod tests {
             ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "grpc://collector"),
             ("OTEL_EXPORTER_OTLP_HEADERS", "hush"),
             ("OTEL_EXPORTER_OTLP_HEADERS", "a b=hush"),
-            ("OTEL_EXPORTER_OTLP_TIMEOUT", "10s"),
+            ("OTEL_EXPORTER_OTLP_TIMEOUT", "soon"),
             ("OTEL_RESOURCE_ATTRIBUTES", "a=%ff"),
             ("OTEL_SDK_DISABLED", "1"),
         ] {

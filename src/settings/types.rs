@@ -12,7 +12,7 @@ use ringhold_node::{
 };
 use ringhold_rpc::tls::Files;
 
-use super::{machine::Machine, variables::Role};
+use super::{initial::InitialSettings, machine::Machine, variables::Role};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
@@ -35,7 +35,14 @@ impl Settings {
             Role::Router | Role::Show => 0,
         };
         let memory = self.machine.too_small_for(nodes, self.node.founding.config.max_memory);
-        self.warnings.iter().cloned().chain(memory).collect()
+        let unused = self.dev.unused.iter().filter(|_| role == Role::Dev).map(|name| {
+            format!("{name} has no effect, because `ringhold dev` runs a whole cluster on loopback; use `ringhold node` and `ringhold router`")
+        });
+        let mistaken = self.router.mistaken_for_nodes.filter(|_| role == Role::Router).map(|name| {
+            let nodes = self.router.options.nodes.join(",");
+            format!("{name} has no effect on a router, which connects to {nodes}; name the nodes in RINGHOLD_NODES")
+        });
+        self.warnings.iter().cloned().chain(memory).chain(unused).chain(mistaken).collect()
     }
 }
 
@@ -51,8 +58,12 @@ pub(crate) struct DevSettings {
     pub(crate) is_port_given: bool,
     /// Port for clients of Redis.
     pub(crate) redis: DevRedisPort,
+    /// Whether a clean stop saves the items, and a start loads them.
+    pub(crate) persist: bool,
     /// Whether each request is logged: only if somebody asked for it.
     pub(crate) access_log_enabled: bool,
+    /// The given settings that only separate nodes use.
+    pub(crate) unused: Vec<&'static str>,
 }
 
 /// Where the `dev` role serves clients of Redis.
@@ -90,6 +101,8 @@ pub(crate) struct NodeSettings {
     pub(crate) workers: usize,
     /// What a newly formed cluster begins with; later the replicated config rules.
     pub(crate) founding: Founding,
+    /// The parts of `founding` that somebody gave, for warnings when the cluster has other values.
+    pub(crate) initial: InitialSettings,
     /// Backends outside; the folder of the files is in the data folder unless it is absolute.
     pub(crate) backends: Backends,
     /// Notation of the rows that backends are given.
@@ -117,6 +130,8 @@ pub(crate) struct InternalTls {
 
 #[derive(Clone, Debug)]
 pub(crate) struct RouterSettings {
+    /// A node's setting that names nodes, if it is given and `RINGHOLD_NODES` is not.
+    pub(crate) mistaken_for_nodes: Option<&'static str>,
     /// Address of the API.
     pub(crate) host: String,
     /// Port of the API; 0: any free one.

@@ -10,7 +10,6 @@ use tokio::{
     sync::mpsc::Receiver,
     time::{Instant, timeout_at},
 };
-use tokio_rustls::rustls::crypto::ring::default_provider;
 
 use super::{Ended, Message};
 use crate::settings::TraceSettings;
@@ -35,7 +34,7 @@ impl Collector {
     /// `resource` is what is said of this process.
     pub(super) fn new(url: &str, settings: &TraceSettings, resource: Vec<(String, String)>) -> anyhow::Result<Self> {
         // The second call of a process finds it done.
-        let _ = default_provider().install_default();
+        let _ = ringhold_rpc::tls::crypto_provider().install_default();
         let mut client = Client::builder().no_proxy().default_headers(settings.headers.clone());
         if url.starts_with("http://") {
             // Without TLS no authorities are needed, and a container may have none.
@@ -57,8 +56,10 @@ impl Collector {
                     let timeout = if is_last { self.timeout.min(LAST_MAX) } else { self.timeout };
                     let sent = self.send(&batch, timeout).await;
                     match &sent {
-                        Err(error) if is_heard => tracing::warn!("the collector of traces takes no spans: {error:#}"),
-                        Ok(()) if !is_heard => tracing::info!("the collector of traces takes spans again"),
+                        Err(error) if is_heard => {
+                            tracing::warn!("the trace collector does not accept spans: {error:#}")
+                        }
+                        Ok(()) if !is_heard => tracing::info!("the trace collector accepts spans again"),
                         _ => {}
                     }
                     is_heard = sent.is_ok();

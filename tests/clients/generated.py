@@ -12,7 +12,7 @@ import sys
 import ringhold_client
 from ringhold_client import Client, models
 from ringhold_client.api.access import create_key, revoke_key
-from ringhold_client.api.atomic import getset, incr, touch
+from ringhold_client.api.atomic import getset, incr, touch, transaction
 from ringhold_client.api.batches import delete_batch, get_batch, set_batch, warm
 from ringhold_client.api.cache import delete, get, set_
 from ringhold_client.api.configuration import patch_config, set_config
@@ -55,6 +55,18 @@ def items_are_written_read_and_deleted(client):
     assert isinstance(set_.sync(client=client, body=models.CacheRequest(key="hits", value=1, if_absent=True)), models.Error)
 
 
+def a_transaction_is_applied_or_names_its_failed_operation(client):
+    operations = [
+        models.SetOperation.from_dict({"op": "set", "key": "order", "value": 1, "if_absent": True}),
+        models.IncrOperation.from_dict({"op": "incr", "key": "orders"}),
+        models.GetOperation.from_dict({"op": "get", "key": "order"}),
+        models.DeleteOperation.from_dict({"op": "delete", "key": "cart"}),
+    ]
+    results = [one.result for one in ok(transaction, client=client, body=operations).results]
+    assert [type(one) for one in results] == [models.SetResponse, models.IncrResponse, models.GetHit, models.DeleteResponse], results
+    assert transaction.sync(client=client, body=operations).index == 0
+
+
 def batches_and_transfers_work(client):
     items = [models.CacheRequest(key=f"page:{number}", value=number) for number in range(3)]
     assert ok(set_batch, client=client, body=items).successful_count == 3
@@ -80,7 +92,8 @@ def the_cluster_is_administered(client):
 def every_call_that_needs_no_argument_accepts_its_defaults(client):
     called = 0
     for module in MODULES:
-        if hasattr(module, "sync_detailed"):
+        # The generated client reads a whole response, and the event stream has no end.
+        if hasattr(module, "sync_detailed") and not module.__name__.endswith(".events"):
             parameters = inspect.signature(module.sync_detailed).parameters.values()
             if [one.name for one in parameters if one.default is one.empty] == ["client"]:
                 ok(module, client=client)
@@ -93,6 +106,7 @@ def main(url, key):
         for check in (
             each_enum_is_one_type,
             items_are_written_read_and_deleted,
+            a_transaction_is_applied_or_names_its_failed_operation,
             batches_and_transfers_work,
             the_cluster_is_administered,
             every_call_that_needs_no_argument_accepts_its_defaults,

@@ -103,10 +103,33 @@ class Page:
         self.call("Page.navigate", url=url)
 
     def click(self, text: str, place: str = "body") -> None:
-        """Clicks on the button or link that says this."""
-        find = f"[...document.querySelectorAll({json.dumps(place + ' :is(a, button, summary)')})].find(one => one.innerText.trim() === {json.dumps(text)})"
+        """Clicks on the button or link that has this text or label."""
+        find = f"[...document.querySelectorAll({json.dumps(place + ' :is(a, button, summary)')})].find(one => (one.ariaLabel ?? one.innerText.trim()) === {json.dumps(text)})"
         self.wait(f"{find} && !{find}.disabled", f"a button {text!r}")
         self.run(f"{find}.click()")
+
+    def click_on(self, selector: str) -> None:
+        """Clicks on the first element that a selector finds."""
+        self.wait(f"document.querySelector({json.dumps(selector)})", selector)
+        self.run(f"document.querySelector({json.dumps(selector)}).click()")
+
+    def texts(self, selector: str) -> list[str]:
+        """Returns the text of each element that a selector finds, with all white space as single spaces."""
+        found = self.run(f"[...document.querySelectorAll({json.dumps(selector)})].map((one) => one.innerText ?? one.textContent)")
+        return [" ".join(text.split()) for text in found]
+
+    def wait_texts(self, selector: str, expected: list[str]) -> None:
+        """Waits until `texts` returns exactly these."""
+        end = time.monotonic() + PATIENCE_S
+        while (found := self.texts(selector)) != expected:
+            assert time.monotonic() < end, f"{selector} has {found} instead of {expected}; the page says: {self.texts('body')}"
+            time.sleep(0.02)
+
+    def hover(self, selector: str, across: float = 0.5) -> None:
+        """Moves the pointer over an element, at a share of its width."""
+        element = f"document.querySelector({json.dumps(selector)})"
+        box = self.run(f"({element}.scrollIntoView({{block: 'center'}}), {element}.getBoundingClientRect().toJSON())")
+        self.call("Input.dispatchMouseEvent", type="mouseMoved", x=box["x"] + across * box["width"], y=box["y"] + box["height"] / 2)
 
     def fill(self, selector: str, text: str) -> None:
         """Puts a text into a field, or chooses it."""
@@ -124,7 +147,7 @@ class Page:
     def press(self, key: str) -> None:
         """Presses a key."""
         text = {"text": key} if len(key) == 1 else {"text": "\r"} if key == "Enter" else {}
-        code = {"Enter": 13, "Escape": 27, "ArrowDown": 40, "ArrowUp": 38, "Tab": 9}.get(key, 0)
+        code = {"Enter": 13, "Escape": 27, "ArrowDown": 40, "ArrowUp": 38, "ArrowLeft": 37, "Tab": 9}.get(key, 0)
         self.call("Input.dispatchKeyEvent", type="keyDown", key=key, windowsVirtualKeyCode=code, **text)
         self.call("Input.dispatchKeyEvent", type="keyUp", key=key, windowsVirtualKeyCode=code)
 

@@ -11,6 +11,8 @@ import time
 from collections.abc import Callable
 from typing import Any
 
+import browsing
+import monitoring
 import screens
 from api import Api, quoted
 from balancer import FRONT, Balancer
@@ -84,11 +86,12 @@ def nobody_writes_over_what_they_have_not_seen(page: Page, api: Api) -> None:
     page.click("Save", "dialog")
     page.wait_text("Saved", "#said")
     assert api.item("shared")["value"] == {"by": "my edit"}
+    page.wait("!document.querySelector('dialog')")
     page.click("New item")
     page.fill("dialog input", "shared")
     page.fill("dialog textarea", "1")
     page.click("Save", "dialog")
-    page.wait_text("There is an item with this key already", "dialog")
+    page.wait_text("An item with this key already exists", "dialog")
 
 
 def items_are_found_and_only_those_are_deleted(page: Page, api: Api) -> None:
@@ -132,7 +135,7 @@ def items_are_found_and_only_those_are_deleted(page: Page, api: Api) -> None:
 def bound_keys_open_and_change_their_items(page: Page, api: Api) -> None:
     api.post("cache/set", {"key": "shop:1", "value": "for the shop"})
     api.sign_in(page, "a guess", "keys?key=shop%3A1")
-    page.wait_text("Nobody is known by this")
+    page.wait_text("This API key or token is not valid")
     key = api.key("shop", scopes=["read", "write"], key_patterns=["shop:*"])
     api.sign_in(page, key, "keys?key=shop%3A1")
     page.wait_text("for the shop")
@@ -206,9 +209,8 @@ def an_old_router_beside_a_new_one_is_not_noticed(page: Page, api: Api, old: str
             page.wait_text(value, "#item pre")
             item = api.item("mixed")
             assert item["value"] == int(value) and 4500 < item["ttl"] <= 5000, item
-        for screen, text in screens.SCREENS.items():
-            page.click(screen, "nav")
-            page.wait_text(text, "main")
+        for screen in screens.SCREENS:
+            screens.visit(page, screen)
             assert not page.run("document.querySelector('#said').className"), screen
 
 
@@ -220,6 +222,11 @@ def main(url: str, guarded_url: str, key: str, other: str, pid: str) -> None:
         (an_edit_changes_only_what_was_changed, (api,)),
         (nobody_writes_over_what_they_have_not_seen, (api,)),
         (items_are_found_and_only_those_are_deleted, (api,)),
+        (browsing.keys_are_browsed_by_prefix, (api,)),
+        (browsing.structures_are_edited_in_tables, (api,)),
+        (browsing.a_table_overwrites_nothing_unseen, (api,)),
+        (browsing.structures_are_created_and_paged, (api,)),
+        (browsing.changes_are_shown_live, (guarded, key)),
         (bound_keys_open_and_change_their_items, (guarded,)),
         (the_keyboard_is_enough, (api,)),
         (routers_without_a_console_leave_no_blank_page, (api, other)),
@@ -229,7 +236,9 @@ def main(url: str, guarded_url: str, key: str, other: str, pid: str) -> None:
         (screens.all_items_are_looked_at_only_when_asked_for, (api,)),
         (screens.what_a_backend_refuses_is_tried_again_or_deleted, (api,)),
         (screens.it_can_be_read_and_hit_in_the_dark_and_on_a_telephone, (api,)),
-        (screens.the_loss_of_a_node_is_seen, (api, int(pid))),
+        (monitoring.charts_have_axes_and_show_values, (api,)),
+        (monitoring.the_ring_shows_who_holds_what_and_what_moves, (api,)),
+        (monitoring.the_loss_of_a_node_is_seen, (api, int(pid))),
     ]
     for check, arguments in checks:
         begin = time.monotonic()

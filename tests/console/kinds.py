@@ -35,11 +35,21 @@ def save(page: Page, api: Api, key: str, value: str | None = None, ttl: int | No
         page.fill("dialog textarea", value)
     if ttl is not None:
         page.fill("dialog select", "other")
-        page.fill("dialog input[type=number]", str(ttl))
+        page.fill("dialog input[aria-label=TTL]", str(ttl))
     page.click("Save", "dialog")
     page.wait("!document.querySelector('dialog')")
     assert api.item(key)["version"] != before, key
     wait_shown(page, api, key)
+
+
+def save_every_row(page: Page, api: Api, key: str) -> None:
+    """Opens each row of the open structure in its editor, and saves it as it is."""
+    assert page.texts("#item header .type") == [api.item(key)["structure"].replace("_", " ")], key
+    page.click("Table", "#item .segments")
+    for row in range(len(api.item(key)["value"])):
+        page.click_on(f"table.members tbody tr:nth-child({row + 1}) button")
+        page.click("Save", "table.members")
+        page.wait("document.querySelector('table.members') && !document.querySelector('table.members textarea')")
 
 
 def every_item_opens_in_every_view_and_is_saved(page: Page, api: Api, items: list[dict[str, str]]) -> None:
@@ -47,13 +57,15 @@ def every_item_opens_in_every_view_and_is_saved(page: Page, api: Api, items: lis
         key = item["key"]
         go(page, f"keys?key={quoted(key)}")
         wait_shown(page, api, key)
-        for view in page.run("[...document.querySelectorAll('#item .value option')].map((option) => option.value)") or ["JSON"]:
-            if page.run("Boolean(document.querySelector('#item .value select'))"):
-                page.fill("#item .value select", view)
+        views = page.texts("#item .segments button")
+        for view in views or ["JSON"]:
+            if views:
+                page.click(view, "#item .segments")
             shown = page.run("document.querySelector('#item .value :is(pre, table)').textContent")
             assert view != "JSON" or json.loads(shown) == json.loads(item["json"]), (key, shown)
         if "structure" in api.item(key):
             assert not page.run("Boolean(document.querySelector('#edit'))"), "the editor would turn a structure into JSON"
+            save_every_row(page, api, key)
         else:
             # Binary keys also get a new TTL, which is another call than keeping it.
             save(page, api, key, ttl=4900 if key.startswith("\x10") else None)
@@ -71,19 +83,18 @@ def every_screen_copes_with_them(page: Page, items: list[dict[str, str]], stale:
     go(page, f"keys?key={stale}")
     page.wait_text("There is no such item", "#item")
     page.wait_text(f"of {len(items)} keys", "#found")
-    for screen, text in screens.SCREENS.items():
-        page.click(screen, "nav")
-        page.wait_text(text, "main")
+    for screen in screens.SCREENS:
+        screens.visit(page, screen)
         assert not page.run("document.querySelector('#said').className"), screen
     go(page, "usage")
-    page.click("Look now")
+    page.click("Analyse memory")
     page.wait_text(f"{len(items)} items", "#survey")
     # Every prefix leads to its keys, binary ones included.
     for link in page.run("[...document.querySelectorAll('#survey a')].map((link) => link.hash.slice(2))"):
         go(page, "cluster")
         page.wait("!document.querySelector('#found')")
         go(page, link)
-        page.wait("document.querySelector('#found strong')")
+        page.wait("document.querySelector('#found .summary')")
         assert page.run("document.querySelectorAll('#found tbody tr').length"), link
 
 

@@ -28,6 +28,7 @@ def browse(page: Page, api: Api) -> None:
     """Looks for keys as people do."""
     api.open(page)
     page.wait_text("1–100 of 1,000,000 keys", "#found")
+    page.wait_text("key:", "#tree")
     page.click("Next")
     page.wait_text("101–200 of 1,000,000 keys", "#found")
     page.fill("#search", "key:12345")
@@ -38,13 +39,15 @@ def browse(page: Page, api: Api) -> None:
     page.click("Search")
     page.wait_text("1–100 of 10,000 keys", "#found")
     api.open(page, "keys?offset=5000")
-    page.wait_text("Only the first 5,000 keys are shown in order", "#found")
-    page.click("Go through all, in no order")
+    page.wait_text("Only the first 5,000 keys can be listed in order", "#found")
+    page.wait_text("key:", "#tree")
+    page.click("Scan all keys, unsorted")
     page.wait_text("of 1,000,000 keys", "#found")
     page.click("Next")
     page.wait("location.hash.includes('cursor=') && !location.hash.includes('cursor=first') && document.querySelector('table.keys')")
-    calls = [url for url in page.requests if "cache/keys" in url]
+    calls = [url for url in page.requests if "cache/keys" in url and "limit=1000" not in url]
     assert len(calls) == 7, calls
+    assert len([url for url in page.requests if "analytics/memory" in url]) == 2, "the prefixes are counted once per visit"
     assert page.run("document.querySelectorAll('table.keys tbody tr').length") <= 100
 
 

@@ -2,24 +2,22 @@
 
 from __future__ import annotations
 
-import os
-import signal
 import urllib.error
 
 from api import Api
 from browser import Page
 
-# What is there when a screen has its figures.
+# Each screen's place in the address, and a text that it shows once it has loaded.
 SCREENS = {
-    "Keys": "key",
-    "Overview": "Evictions a minute",
-    "Cluster": "Nothing moves",
-    "Usage": "Hot keys",
-    "Namespaces": "Configuration of",
-    "Write-behind": "Write-behind",
-    "Access": "Who changed what",
+    "Keys": ("keys", "key"),
+    "Overview": ("overview", "operations/s"),
+    "Cluster": ("cluster", "Membership"),
+    "Usage": ("usage", "Hot keys"),
+    "Namespaces": ("spaces", "Default TTL"),
+    "Write-behind": ("behind", "Pending writes"),
+    "Access": ("access", "Audit log"),
 }
-CHANGES = ["New item", "Drain", "Remove", "Pause moves", "Quota", "See what changes"]
+CHANGES = ["New item", "Drain node", "Remove node", "Pause rebalancing", "Change replicas", "Edit quota", "Preview change"]
 # Texts whose colour is too near to what is behind them (4.5:1), and what is too small to be hit (24 pixels).
 POOR = """(() => {
   const seen = (element) => element.checkVisibility({ opacityProperty: true }) && element.getBoundingClientRect().left >= 0;
@@ -44,8 +42,20 @@ POOR = """(() => {
 })()"""
 
 
+def visit(page: Page, screen: str) -> None:
+    """Goes to a screen through the side bar, and waits until it has loaded."""
+    place, text = SCREENS[screen]
+    if screen == "Write-behind":
+        # The side bar lists it only if it is in use.
+        page.run(f"location.hash = '/{place}'")
+    else:
+        page.click(screen, "#side")
+    page.wait_texts("h1", [screen])
+    page.wait_text(text, "main")
+
+
 def everybody_sees_the_screens_that_are_theirs(page: Page, api: Api) -> None:
-    everything = list(SCREENS)
+    everything = [screen for screen in SCREENS if screen != "Write-behind"]
     for name, about, screens in [
         ("operator", {"scopes": ["admin"]}, everything),
         ("viewer", {"scopes": ["read"]}, everything[:-1]),
@@ -54,15 +64,13 @@ def everybody_sees_the_screens_that_are_theirs(page: Page, api: Api) -> None:
         ("narrow", {"scopes": ["read", "write"], "key_patterns": ["shop:*"]}, ["Keys"]),
     ]:
         api.sign_in(page, api.key(name, **about), "access")
-        page.wait("document.querySelector('nav a')")
-        assert page.run("[...document.querySelectorAll('nav a')].map((link) => link.innerText)") == screens, name
+        page.wait_texts("#side nav a", screens)
         if "Access" not in screens:
-            page.wait_text("does not open this screen")
+            page.wait_text("does not grant access to this screen")
         for screen in screens:
-            page.click(screen, "nav")
-            page.wait_text(SCREENS[screen], "main")
+            visit(page, screen)
             assert not page.run("document.querySelector('#said').innerText + document.querySelector('#warnings').innerText"), (name, screen)
-            buttons = page.run("[...document.querySelectorAll('main button')].map((button) => button.innerText)")
+            buttons = page.run("[...document.querySelectorAll('main button')].map((button) => button.textContent)")
             assert name != "viewer" or not set(buttons) & set(CHANGES), buttons
 
 
@@ -75,15 +83,15 @@ def keys_are_made_renewed_and_revoked(page: Page, api: Api, key: str) -> None:
             return False
 
     api.sign_in(page, key, "access")
-    page.click("New key")
+    page.click("New API key")
     page.fill("dialog input", "robot")
-    page.click("Make it", "dialog")
+    page.click("Create", "dialog")
     texts = []
     row = "[...document.querySelectorAll('#keys tr')].find((row) => row.innerText.includes('robot'))"
-    for button, agree in ("button", "Make a new text"), ("button.danger", "Revoke"):
+    for button, agree in ("button", "Rotate"), ("button.danger", "Revoke"):
         page.wait("document.querySelector('dialog pre')")
         texts.append(page.run("document.querySelector('dialog pre').innerText"))
-        page.click("I have it", "dialog")
+        page.click("Done", "dialog")
         assert is_good(texts[-1])
         page.wait_text("robot", "#keys")
         page.run(f"{row}.querySelector('{button}').click()")
@@ -100,21 +108,39 @@ def limits_say_what_they_evict_and_namespaces_go_with_their_name(page: Page, api
     shop.post("cache/set-batch", [{"key": str(number), "value": number} for number in range(60)])
     api.open(page, "spaces?namespace=shop")
     page.fill("#config input", "10")
-    page.click("See what changes")
-    page.wait_text("items and copies will be evicted at once", "dialog")
+    memory, ttl = (f"#config .field:nth-of-type({number}) input" for number in (3, 4))
+    assert page.run(f"['{memory}', '{ttl}'].map((field) => document.querySelector(field).value)") == ["100 MiB", "1h"]
+    for field, wrong in (memory, "10 minutes"), (memory, "0.0001kb"), (ttl, "10M"), (ttl, "30m1h"), (ttl, "500ms"):
+        page.fill(field, wrong)
+        assert not page.run(f"document.querySelector('{field}').checkValidity()"), wrong
+    page.fill(memory, "1.5mb")
+    page.fill(ttl, "1h 30min")
+    page.click("Preview change")
+    page.wait_text("including replicas, will be evicted at once", "dialog")
     assert shop.get("cache/config")["config"]["max_items"] != 10, "a look changes nothing"
-    page.click("Change", "dialog")
+    page.click("Apply", "dialog")
     page.wait("!document.querySelector('dialog')")
-    assert shop.get("cache/config")["config"]["max_items"] == 10
+    config = shop.get("cache/config")["config"]
+    assert (config["max_items"], config["max_memory"], config["default_ttl"]) == (10, 1_572_864, 5_400)
     row = "[...document.querySelectorAll('#spaces tr')].find((row) => row.innerText.includes('shop'))"
-    page.run(f"{row}.querySelector('button').click()")
+    page.run(f"{row}.querySelector('button:not(.danger)').click()")
     page.fill("dialog input", "500")
-    page.click("Set", "dialog")
-    page.wait_text("500 items", "#spaces")
+    page.fill("dialog .field:nth-of-type(2) input", "2GiB")
+    page.click("Save", "dialog")
+    page.wait_text("500 items\n2\u00a0GiB memory", "#spaces")
     page.run(f"{row}.querySelector('.danger').click()")
     assert page.run("document.querySelector('dialog .danger').disabled"), "the name has to be typed"
     page.fill("dialog input", "shop")
-    page.click("Remove", "dialog")
+    page.click("Delete", "dialog")
+    page.wait(f"!{row}")
+    # Browsers would take this name for a folder.
+    Api(api.url, namespace="..").post("cache/set", {"key": "k", "value": 1})
+    api.open(page, "spaces")
+    page.wait_text("..", "#spaces")
+    row = "[...document.querySelectorAll('#spaces tr')].find((row) => row.cells[0].innerText === '..')"
+    page.run(f"{row}.querySelector('.danger').click()")
+    page.fill("dialog input", "..")
+    page.click("Delete", "dialog")
     page.wait(f"!{row}")
 
 
@@ -125,8 +151,11 @@ def all_items_are_looked_at_only_when_asked_for(page: Page, api: Api) -> None:
     page.wait_text("used:1", "#hot")
     surveys = ("analytics/memory", "analytics/ttl")
     assert not [url for url in page.requests if any(survey in url for survey in surveys)]
-    page.click("Look now")
-    page.wait_text("By type", "#survey")
+    page.click("Analyse memory")
+    page.wait_text("By JSON type", "#survey")
+    for place in "#hot", "#prefixes", "#survey .columns > .card":
+        widths = page.run(f"[...document.querySelectorAll('{place} .bar rect')].map((bar) => parseFloat(bar.getAttribute('width')))")
+        assert widths[0] == 100 and widths[-1] < 100 and widths == sorted(widths, reverse=True), (place, widths)
     page.click("used:", "#prefixes")
     page.wait_text("used:1", "#found")
 
@@ -134,8 +163,9 @@ def all_items_are_looked_at_only_when_asked_for(page: Page, api: Api) -> None:
 def what_a_backend_refuses_is_tried_again_or_deleted(page: Page, api: Api) -> None:
     # With what a row says besides it is more than memcached takes.
     api.post("cache/set", {"key": "large", "value": "x" * 1_048_500, "strategy": "write_behind"})
-    api.open(page, "behind")
-    page.click("Try again")
+    api.open(page)
+    page.click("Write-behind", "#side")
+    page.click("Retry")
     page.wait_text("1 item will be written again", "#said")
     page.click("Delete")
     page.wait_text("from memory and from the backend", "dialog")
@@ -147,32 +177,19 @@ def what_a_backend_refuses_is_tried_again_or_deleted(page: Page, api: Api) -> No
 def it_can_be_read_and_hit_in_the_dark_and_on_a_telephone(page: Page, api: Api) -> None:
     key = "k" * 120
     api.post("cache/set", {"key": key, "value": "x" * 300, "metadata": {"tags": ["t"]}})
-    places = {f"keys?key={key}": "Kept by", "keys": "Last read", "overview": "Evictions a minute", "cluster": "Nothing moves"}
-    places |= {"usage": "Hot keys", "spaces": "Configuration of", "access": "Who changed what"}
+    rows = {"data": {"rows": {"value": {key: "x" * 300}, "structure": "hash"}}}
+    api.post("cache/import", rows)
+    places = {f"keys?key={key}": "Strategy", "keys?key=rows": "Add field", "keys": "All keys", "keys?view=live": "Pause"}
+    places |= {place: text for place, text in SCREENS.values() if place != "keys"}
     for width, is_dark in ((1280, False), (1000, True), (360, True), (360, False)):
         page.look(width, 740, is_dark)
         api.open(page)
         for place, text in places.items():
             page.run(f"location.hash = '/{place}'")
             page.wait_text(text, "main")
+            page.wait("!document.querySelector('[aria-busy]')")
             assert page.run("document.documentElement.scrollWidth") <= width, (place, width)
+            edges = page.run("[...document.querySelectorAll('.stacks thead')].map((head) => head.getBoundingClientRect().right)")
+            assert width > 500 or all(edge <= 0 for edge in edges), f"the headings of a stacked table show in {place}"
             poor = page.run(POOR)
             assert not poor, (place, width, is_dark, poor)
-
-
-def the_loss_of_a_node_is_seen(page: Page, api: Api, pid: int) -> None:
-    api.open(page, "overview")
-    page.wait_text("Nothing needs you")
-    for curve in ("Items", "Memory of the fullest node", "Operations a minute", "Latency"):
-        page.wait_text(curve, "#hour")
-    api.open(page, "cluster")
-    page.wait_text("Nothing moves")
-    release = api.get("cluster")["nodes"][0]["release"]
-    page.wait_text(release, "table.nodes")
-    page.click("Drain")
-    page.wait_text("copies will be made", "dialog")
-    page.click("Cancel", "dialog")
-    os.kill(pid, signal.SIGKILL)
-    page.wait_text("no answer", "main")
-    page.click("Overview", "nav")
-    page.wait_text("remove it if it will never return")

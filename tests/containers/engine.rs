@@ -132,7 +132,9 @@ fn build_images() {
     let context = tempfile::TempDir::new().expect("a temporary folder");
     let (data, binary) = (context.path().join("deploy/data"), context.path().join("ringhold"));
     std::fs::create_dir_all(&data).expect("the folder can be made");
-    std::fs::copy(repository().join("deploy/data/README"), data.join("README")).expect("the data folder is there");
+    for file in ["deploy/data/README", "deploy/THIRD-PARTY-NOTICES", "LICENSE"] {
+        std::fs::copy(repository().join(file), context.path().join(file)).expect("the file is in the repository");
+    }
     std::fs::copy(env!("CARGO_BIN_EXE_ringhold"), binary).expect("the binary is there");
     let dockerfile = repository().join("deploy/Dockerfile");
     let (dockerfile, context) = (dockerfile.to_string_lossy(), context.path().to_string_lossy());

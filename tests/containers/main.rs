@@ -14,6 +14,7 @@ mod engine;
 mod gateway;
 mod seen;
 
+mod backup;
 mod faults;
 mod planned;
 mod power;

@@ -6,7 +6,7 @@ use ::redis::{AsyncConnectionConfig, Client, aio::MultiplexedConnection, cmd};
 
 use crate::{
     compose::{Project, free_port},
-    harness::wait::PATIENCE,
+    harness::{events::Events, wait::PATIENCE},
     seen,
 };
 
@@ -35,6 +35,12 @@ async fn compose_passes_settings_on_and_serves_redis_clients_while_either_router
     seen::wait_until(&api, "the cluster to form", seen::is_settled).await;
     assert_eq!(project.published_ports(), ["6379/tcp", "8000/tcp"]);
     assert_eq!(api.get("/api/cache/config").await.ok()["config"]["encryption_enabled"], true);
+
+    // The event stream passes the balancer too.
+    let mut events = Events::ready(&api, "").await;
+    cmd("SET").arg("watched").arg(1).exec_async(&mut connect(address).await).await.expect("the key is stored");
+    assert_eq!(events.summaries(1).await, ["set watched"]);
+    drop(events);
 
     let mut count = 0;
     for router in ["router-1", "router-2"] {

@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use redis::{AsyncConnectionConfig, aio::MultiplexedConnection};
 use ringhold_model::{
     NodeId,
     cluster::{ClusterState, NodeState},
@@ -247,6 +248,14 @@ impl Ground {
 fn is_full(cluster: &Value) -> bool {
     let ranges = &cluster["ranges"];
     ranges["full"] == ranges["total"] && ranges["serving"] == ranges["total"] && ranges["taking_over"] == 0
+}
+
+/// Connects a Redis client that waits as long as the tests do.
+pub(crate) async fn connect_redis(router: SocketAddr) -> MultiplexedConnection {
+    let client = redis::Client::open(format!("redis://{router}")).expect("a URL");
+    let timeout = Some(wait::PATIENCE);
+    let config = AsyncConnectionConfig::new().set_connection_timeout(timeout).set_response_timeout(timeout);
+    client.get_multiplexed_async_connection_with_config(&config).await.expect("the router accepts Redis clients")
 }
 
 /// The load of most tests.

@@ -19,7 +19,8 @@ use crate::{
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
 
-#[tokio::test]
+// The Redis clients go on while this thread waits for a process to exit.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
 async fn an_upgrade_from_1f45d4b_fails_no_request_and_loses_no_key() {
     upgrade("1f45d4b", FeatureLevel::V2).await;

@@ -22,7 +22,7 @@ pub struct Api {
 /// Without authorities: it speaks plain HTTP.
 pub fn builder() -> ClientBuilder {
     // The second call of a process finds it done.
-    let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+    let _ = ringhold_rpc::tls::crypto_provider().install_default();
     Client::builder().tls_certs_only([])
 }
 
@@ -130,7 +130,7 @@ impl Api {
             request = request.header("X-API-Key", key);
         }
         match &self.namespace {
-            Some(name) => request.header("X-Cache-Namespace", name),
+            Some(name) => request.header("X-Cache-Namespace", name.as_bytes()),
             None => request,
         }
     }
@@ -203,6 +203,16 @@ impl Api {
     /// The value of a key, `None` on a miss; must be answered.
     pub async fn value(&self, key: &str) -> Option<Value> {
         let answer = self.get(&format!("/api/cache/get/{key}")).await.ok();
-        (answer["found"] == true).then(|| answer["cache_item"]["value"].clone())
+        found_value(&answer)
     }
+
+    /// Like [`Self::value`], but only the primary is asked. Use it where a test counts reads: a replica may answer an ordinary read
+    /// before the primary has received and counted it.
+    pub async fn strict_value(&self, key: &str) -> Option<Value> {
+        found_value(&self.get(&format!("/api/cache/get/{key}?consistency=strict")).await.ok())
+    }
+}
+
+fn found_value(response: &Value) -> Option<Value> {
+    (response["found"] == true).then(|| response["cache_item"]["value"].clone())
 }

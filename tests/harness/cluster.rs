@@ -11,7 +11,7 @@ use std::{
 };
 
 use ringhold_model::{
-    NodeId,
+    FeatureLevel, NodeId,
     cluster::{ClusterState, Command, Plan, RangeRecord, SettingsPatch},
     config::{Backend, CacheConfig},
 };
@@ -35,6 +35,8 @@ pub struct Options {
     pub range_bits: u8,
     pub config: CacheConfig,
     pub store: StoreKind,
+    /// The cluster stays at this feature level.
+    pub level: FeatureLevel,
     /// Changed before the cluster counts as started.
     pub settings: SettingsPatch,
     /// The folder of the files is in each node's own.
@@ -52,6 +54,7 @@ impl Default for Options {
             range_bits: 6,
             config: CacheConfig::default(),
             store: StoreKind::default(),
+            level: FeatureLevel::CURRENT,
             settings: SettingsPatch::default(),
             backends: Default::default(),
             node: |_| {},
@@ -141,6 +144,7 @@ impl TestNode {
         node.grace = Duration::from_secs(1);
         (options.node)(&mut node);
         let node = Node::build(node).expect("the node can be built");
+        node.handle().limit_level(options.level);
         self.handle = Some(DebugHandle(node.handle()));
         let (cancel, end) = (CancellationToken::new(), CancellationToken::new());
         let (leave, stop) = (cancel.clone(), end.clone());

@@ -40,9 +40,13 @@ pub enum Read {
 
 impl Direct {
     pub fn to(address: SocketAddr) -> Self {
+        Self::at_level(address, FeatureLevel::CURRENT)
+    }
+
+    /// Connects as a router of the release with this feature level would.
+    pub fn at_level(address: SocketAddr, level: FeatureLevel) -> Self {
         let caller = |channel| {
-            let hello =
-                Hello { channel, cluster: Default::default(), from: None, target: None, level: FeatureLevel::CURRENT };
+            let hello = Hello { channel, cluster: Default::default(), from: None, target: None, level };
             let options = CallerOptions {
                 // A node that is stopped for long is still the one that was connected to.
                 silence_max: PATIENCE,
@@ -122,6 +126,14 @@ impl Direct {
         let frame = self.point(&request).await?;
         let reply: PointReply<'_> = decode(&frame)?;
         Ok(answer(&reply.results[0]))
+    }
+
+    /// Makes any call of the data channel.
+    ///
+    /// # Errors
+    /// There was no answer.
+    pub async fn call(&self, method: Method, request: &impl serde::Serialize) -> Result<Bytes, CallError> {
+        self.data.call_encoded(method, request, Deadline::after(PATIENCE)).await
     }
 
     async fn point(&self, request: &PointRequest<'_>) -> Result<Bytes, CallError> {

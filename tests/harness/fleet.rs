@@ -40,7 +40,7 @@ pub struct Member {
     pub listen: SocketAddr,
     pub health: SocketAddr,
     /// `--seeds …` or `--join …`.
-    formation: [String; 2],
+    pub formation: [String; 2],
     pub data: PathBuf,
     /// Of its process, from its next start on.
     pub environment: Vec<(String, String)>,

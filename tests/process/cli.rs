@@ -270,12 +270,12 @@ fn operations(cli: &Cli<'_>) {
     cli.ok(&["cluster", "pause"]);
     assert!(cli.ok(&["cluster", "plan"]).contains("PAUSED"));
     cli.ok(&["cluster", "resume"]);
-    assert!(cli.ok(&["cluster", "apply", "--wait"]).ends_with("all copies are where they should be\n"));
+    assert!(cli.ok(&["cluster", "apply", "--wait"]).ends_with("all replicas are where they should be\n"));
 
-    assert!(cli.ok(&["cluster", "apply", "--replication-factor", "1", "--wait"]).contains("given up"));
+    assert!(cli.ok(&["cluster", "apply", "--replication-factor", "1", "--wait"]).contains("replicas to drop"));
     let said = cli.fails(1, &["cluster", "safe-to-stop", "2"]);
     assert!(said.contains("should not be stopped") && said.contains("would be lost"), "{said}");
-    assert!(cli.fails(1, &["cluster", "remove", "2"]).contains("only copy"));
+    assert!(cli.fails(1, &["cluster", "remove", "2"]).contains("only replica"));
     for missing in [&["cluster", "safe-to-stop", "9"][..], &["cluster", "drain", "9"], &["cluster", "remove", "9"]] {
         assert!(cli.fails(3, missing).contains("no node 9"), "{missing:?}");
     }

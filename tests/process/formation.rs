@@ -40,7 +40,7 @@ async fn a_new_cluster_has_all_features_before_it_serves() {
     fleet.start_nodes(&[0]);
     let (raised, planned) = wait::until("the first plan and the level", async || {
         let log = fleet.process(0).logged();
-        log.find("all nodes can do more").zip(log.find("a new plan of the ranges"))
+        log.find("the feature level is raised").zip(log.find("a new plan of the ranges"))
     })
     .await;
     assert!(raised < planned, "{}", fleet.process(0).logged());

@@ -20,6 +20,7 @@ mod formation;
 mod lists;
 mod manual;
 mod members;
+mod migration;
 mod neighbours;
 mod outside;
 mod recovery;

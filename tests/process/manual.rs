@@ -10,7 +10,10 @@ use std::{
 use reqwest::Method;
 use serde_json::json;
 
-use crate::{dev::Dev, harness::wait};
+use crate::{
+    dev::Dev,
+    harness::{process::PRESENT, wait},
+};
 
 #[tokio::test]
 async fn the_calls_that_the_manual_shows_are_answered() {
@@ -24,6 +27,56 @@ async fn the_calls_that_the_manual_shows_are_answered() {
         let printed = String::from_utf8_lossy(&output.stdout);
         // Every refusal has a code.
         assert!(output.status.success() && !printed.contains(r#""code":"#), "{script}\n{printed}");
+    }
+}
+
+/// The blocks that build, test or start containers are steps of CI. This runs the block for the second terminal, and the commands in the text.
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
+async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
+    let readme = include_str!("../../README.md");
+    let dev = Dev::start(&["--redis-port", "0"]).await;
+    let banner = dev.process.printed();
+    let (_, redis) = banner.split_once("redis://").expect("the banner names the Redis port");
+    let redis = redis.split_whitespace().next().unwrap_or_default().replace("localhost", "127.0.0.1");
+    let release = dev.folder.path().join("target/release");
+    fs::create_dir_all(&release).expect("the folder can be created");
+    std::os::unix::fs::symlink(PRESENT, release.join("ringhold")).expect("the link can be created");
+    let run = |script: &str| {
+        let script =
+            script.replace("localhost:8000", &dev.url).replace("redis-cli", &format!("redis-cli -u redis://{redis}"));
+        let mut bash = Command::new("bash");
+        bash.args(["-euo", "pipefail", "-c", &script]).current_dir(dev.folder.path()).env("RINGHOLD_URL", &dev.url);
+        let output = bash.output().expect("bash is there");
+        assert!(output.status.success(), "{script}\n{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8_lossy(&output.stdout).into_owned()
+    };
+    let blocks = |language: &'static str| readme.split(language).skip(1).filter_map(|rest| rest.split("```").next());
+
+    let session =
+        blocks("```sh\n").find(|block| block.contains("export PATH")).expect("the block for the second terminal");
+    let printed = run(session);
+    assert_eq!(printed.matches("Ann").count(), 3, "the command line, Redis and REST each return the item: {printed}");
+    let response: serde_json::Value =
+        serde_json::from_str(printed.lines().last().unwrap_or_default()).expect("a response");
+    let shown = blocks("```json\n").next().expect("a response is shown").replace(", …", "");
+    let shown: serde_json::Value = serde_json::from_str(&shown).expect("it is JSON");
+    for field in ["/success", "/found", "/cache_item/key", "/cache_item/value"] {
+        assert_eq!(response.pointer(field), Some(shown.pointer(field).expect("it is shown")), "{field}");
+    }
+    for field in shown["cache_item"].as_object().expect("an object").keys() {
+        assert!(!response["cache_item"][field].is_null(), "{field}");
+    }
+
+    let quoted = readme.split("```").step_by(2).flat_map(|text| text.split('`').skip(1).step_by(2));
+    let commands: Vec<_> = quoted.filter(|text| text.starts_with("ringhold ")).collect();
+    assert!(commands.len() >= 4, "{commands:?}");
+    for command in commands {
+        // Commands that take long, start a cluster or need an argument are only parsed.
+        let is_run =
+            ["invalidate", "cluster config"].iter().any(|name| command.starts_with(&format!("ringhold {name} ")));
+        let help = if is_run || command.ends_with("--help") { "" } else { " --help" };
+        run(&format!("target/release/{command}{help}"));
     }
 }
 

@@ -227,7 +227,7 @@ async fn strangers_and_replays_are_refused_and_a_router_is_no_node() {
     for name in ["router", "node-9"] {
         let refused = watch(&caller(&fleet, node, Some(name), Some(*id))).await;
         let reason = refused.expect_err("it is another's name").to_string();
-        assert!(reason.contains("not that of the node"), "{name}: {reason}");
+        assert!(reason.contains("does not belong to this node"), "{name}: {reason}");
     }
     watch(&caller(&fleet, node, Some("127.0.0.1"), Some(*id))).await.expect("the node itself is taken");
     assert_eq!(fleet.api().get("/readyz").await.status, 200);

@@ -34,7 +34,7 @@ impl Identified {
 
     /// A client that trusts nobody else, and shows what it is given.
     fn client(&self, shows: Option<&Identified>) -> Client {
-        let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
+        let _ = ringhold_rpc::tls::crypto_provider().install_default();
         let trusted = Certificate::from_pem(self.certificate.as_bytes()).expect("a certificate");
         let builder = Client::builder().tls_certs_only([trusted]);
         let builder = match shows {

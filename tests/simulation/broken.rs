@@ -6,7 +6,7 @@ use crate::{
     scenario::{
         Scenario,
         Trouble::{
-            self, Break, Crash, Cut, CutOneWay, Deaf, Drain, Isolate, Join, LeaderChange, Leave, Slow, Split,
+            self, Break, Crash, Cut, CutOneWay, Deaf, Drain, Isolate, Join, LeaderChange, Leave, Pause, Slow, Split,
             Standstill, Starve, Strike, Weights,
         },
     },
@@ -15,7 +15,7 @@ use crate::{
 
 /// Those that hardly any seed finds: what has to go wrong beside them is made by a test in this file.
 const ELSEWHERE: [(FailPoint, &str); 2] = [
-    (WriteWithoutLease, "node/src/engine/tests/cluster/leases.rs"),
+    (WriteWithoutLease, "node/engine/src/tests/cluster/leases.rs"),
     (TakeLeaseGivenUp, "raft/src/lease/tests/needed.rs"),
 ];
 
@@ -80,15 +80,36 @@ fn has_trouble_of_its_own(point: FailPoint) -> bool {
 fn of(seed: u64, point: FailPoint) -> Scenario {
     let mut scenario = Scenario::drawn(seed, false);
     scenario.replication_factor = scenario.replication_factor.max(2);
-    // Others are found by who asks for plain keys all the time.
-    scenario.commands = if point == OverwriteUnseen { 0.9 } else { 0.0 };
-    let troubles = match point.about().0 {
+    // Most fail points are found by clients that ask for plain keys all the time.
+    scenario.commands = 0.0;
+    if point == OverwriteUnseen {
+        // `WATCH` on a single key is a conditional write.
+        (scenario.transactions, scenario.max_items) = (0.9, 0);
+    }
+    let troubles: &[Trouble] = match point.about().0 {
         _ if !has_trouble_of_its_own(point) => return scenario,
         "slow" => {
             scenario = Scenario::grey(seed);
             // The leader does not get through to one node, and a majority hears it.
             scenario.keeps_leader = point == StandUnasked;
             if scenario.keeps_leader { &[CutOneWay] } else { &[Deaf] }
+        }
+        "S6" if point == KeepHoldsForever => {
+            scenario = Scenario { lasts_ms: Some((3_500, 5_000)), pairs: (1.0, 0.0), ..Scenario::transactions(seed) };
+            &[Cut, Pause]
+        }
+        "S6" => {
+            scenario = Scenario::planned(seed);
+            &[Drain, Weights]
+        }
+        "F3" => {
+            scenario = Scenario { clears: 0, ..Scenario::mirrors(seed) };
+            &[Crash, Cut]
+        }
+        "F1" | "F2" => {
+            scenario = Scenario { latency_ms: (1, 20), keys: 3, clients: 4, ..Scenario::planned_mirrors(seed) };
+            (scenario.is_faultless, scenario.pairs) = (false, (1.0, 0.0));
+            &[Weights, Slow]
         }
         "C1" => of_filling(point, &mut scenario),
         rule if rule.starts_with('L') => of_leases(point, &mut scenario),

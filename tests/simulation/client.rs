@@ -15,6 +15,7 @@ use ringhold_rpc::Deadline;
 use tokio::time::sleep;
 
 use crate::{
+    bank::{self, Bank},
     chance::now_ms,
     history::{Call, Event, History},
     places::{self, Places},
@@ -39,6 +40,7 @@ pub(crate) struct Work {
     pub(crate) counter_keys: usize,
     pub(crate) history: History,
     pub(crate) places: Places,
+    pub(crate) bank: Bank,
     pub(crate) trace: Trace,
     pub(crate) values: Arc<AtomicU64>,
     pub(crate) is_over: Arc<AtomicBool>,
@@ -54,6 +56,8 @@ pub(crate) struct Work {
     pub(crate) tags: u32,
     /// The share of calls that load what is missing.
     pub(crate) loads: f64,
+    /// The share of calls that use the accounts.
+    pub(crate) transactions: f64,
 }
 
 impl Work {
@@ -90,6 +94,10 @@ pub(crate) async fn run(router: Arc<Router>, work: Work, id: usize, seed: u64) {
         // Where there are none, nothing is drawn, so that runs stay what they are.
         if work.commands > 0.0 && random.random_bool(work.commands) {
             places::ask_any(&router, &work, id, &mut random).await;
+            continue;
+        }
+        if work.transactions > 0.0 && random.random_bool(work.transactions) {
+            bank::ask_any(&router, &work, &mut random).await;
             continue;
         }
         if work.loads > 0.0 && random.random_bool(work.loads) {

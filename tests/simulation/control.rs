@@ -82,7 +82,7 @@ impl Control {
             assert!(!matches!(outcome, Err(_) | Ok(Reply::Moved(_))), "the cluster can be formed: {outcome:?}");
         }
         let host = hosts.add();
-        hosts.start(host, 0, authority.clone().run(net.listen(host, &address(host))));
+        hosts.start(host, 0, authority.clone().run(net.listen(host, &address(host)), net.connector(host)));
         Self::Authority(authority, host)
     }
 

@@ -21,6 +21,10 @@ pub(crate) const REGIONS: &str = "regions";
 pub(crate) const DEAF: &str = "deaf";
 pub(crate) const IDLE: &str = "idle";
 pub(crate) const THROTTLED: &str = "throttled";
+pub(crate) const TRANSACTIONS: &str = "transactions";
+pub(crate) const PLANNED: &str = "planned";
+pub(crate) const MIRRORS: &str = "mirrors";
+pub(crate) const PLANNED_MIRRORS: &str = "planned-mirrors";
 /// Before what a process has to say in the end.
 const MARK: &str = "outcome of the run: ";
 
@@ -45,6 +49,10 @@ pub(crate) fn one_run() {
         Some(DEAF) => Scenario::deaf(seed),
         Some(IDLE) => Scenario::idle(seed),
         Some(THROTTLED) => Scenario::throttled(seed),
+        Some(TRANSACTIONS) => Scenario::transactions(seed),
+        Some(PLANNED) => Scenario::planned(seed),
+        Some(MIRRORS) => Scenario::mirrors(seed),
+        Some(PLANNED_MIRRORS) => Scenario::planned_mirrors(seed),
         Some(rule) => broken::scenario(seed, rule),
         None => Scenario::of(seed),
     };

@@ -78,6 +78,11 @@ impl Losses {
         self.0.get(&range).is_some_and(|all| all.iter().any(|at| (since_ms..=until_ms).contains(at)))
     }
 
+    /// Returns the time of the range's first loss.
+    pub(crate) fn first(&self, range: RangeId) -> Option<u64> {
+        self.0.get(&range)?.first().copied()
+    }
+
     pub(crate) fn count(&self) -> usize {
         self.0.values().map(Vec::len).sum()
     }

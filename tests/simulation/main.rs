@@ -9,11 +9,12 @@
 //! The same seed gives the same run, to the last byte that arrives. Why not turmoil: a machine must be able to stand still while
 //! time goes on, and what a cut held back must arrive afterwards, as TCP sees to. How to run it: docs/testing.md.
 //!
-//! Reading order: `chance` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` → `client`, `places` → `director` → `rest` →
+//! Reading order: `chance` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` → `client`, `places`, `bank`, `mirror` → `director` → `rest` →
 //! `invariants` → `run`.
 #![cfg(target_os = "linux")]
 
 mod authority;
+mod bank;
 mod broken;
 mod chance;
 mod client;
@@ -31,6 +32,7 @@ mod linear {
 }
 mod logs;
 mod machines;
+mod mirror;
 mod net;
 mod places;
 mod rest;
@@ -108,6 +110,30 @@ fn a_pause_beside_a_crash_loses_no_idle_range() {
 #[test]
 fn equally_slow_disks_cost_no_leader() {
     all_serve(fleet::THROTTLED);
+}
+
+/// While ranges are handed over as planned, no client sees a part of a transaction, and none fails.
+#[test]
+fn transactions_are_serializable_through_drains_joins_and_restarts() {
+    all_serve(fleet::PLANNED);
+}
+
+/// Whatever goes wrong, each key is linearizable, a part stays only after "unknown", and no key stays held.
+#[test]
+fn transactions_under_faults_are_applied_once_or_reported_as_unknown() {
+    all_serve(fleet::TRANSACTIONS);
+}
+
+/// Whatever goes wrong, the change feed skips nothing without a reset, and no local copy stays stale.
+#[test]
+fn copies_that_are_kept_by_the_change_feed_never_stay_stale() {
+    all_serve(fleet::MIRRORS);
+}
+
+/// Moves, drains and restarts cause a connected listener no reset.
+#[test]
+fn planned_changes_do_not_reset_the_change_feed() {
+    all_serve(fleet::PLANNED_MIRRORS);
 }
 
 /// Runs of one kind; shows for how long a range stood in each.

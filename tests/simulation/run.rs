@@ -10,6 +10,7 @@ use ringhold_router::simulated::{Answer, Client as Router};
 use ringhold_rpc::Deadline;
 
 use crate::{
+    bank,
     chance::{now_ms, simulate_this_thread},
     client::{self, Work},
     director::Director,
@@ -81,8 +82,13 @@ impl Run {
         self.outcome.violations.extend(self.world.violations().iter().cloned());
         let (violations, stood_ms) = invariants::judge(&self.world);
         self.outcome.violations.extend(violations);
+        for (at, mirror) in self.world.mirrors.iter().enumerate() {
+            // Only the first one stays connected.
+            let allows_resets = at > 0 || !self.world.scenario.is_faultless;
+            self.outcome.violations.extend(mirror.judge(&self.world.work.history.events(), allows_resets));
+        }
         self.outcome.stood_ms = stood_ms;
-        self.outcome.events = self.world.work.history.len();
+        self.outcome.events = self.world.work.history.len() + self.world.work.bank.operations().len();
         self.outcome.losses = self.world.losses.count();
         self.outcome.ended_ms = now_ms();
         self.outcome.trace_hash = trace.hash();
@@ -103,6 +109,11 @@ impl Run {
         let until_ms = now_ms() + self.world.scenario.chaos_ms;
         while now_ms() < until_ms && self.world.violations().is_empty() {
             self.director.act(&mut self.world);
+            self.world.step();
+        }
+        // Healing would crash a node that is still handing its ranges over.
+        while self.world.scenario.is_faultless && self.director.has_leaving_node() {
+            self.director.finish_leaving(&mut self.world);
             self.world.step();
         }
         self.director.heal(&mut self.world);
@@ -157,8 +168,13 @@ impl Run {
             let told = Arc::clone(&complaints);
             *told.lock() = None;
             let host = self.world.routers[at].host;
+            let mirror = self.world.mirrors.get(at).cloned();
             self.world.hosts.spawn(host, async move {
-                let found = read_and_write(&router, &work).await;
+                let mut found = Vec::new();
+                if let Some(mirror) = mirror {
+                    found = mirror.check_at_rest(&router, &work).await;
+                }
+                found.extend(read_and_write(&router, &work).await);
                 *told.lock() = Some(found);
             });
             let answered = self.step_until(ANSWERS_MAX_MS * 10, |_| complaints.lock().is_some());
@@ -214,6 +230,9 @@ async fn read_and_write(router: &Router, work: &Work) -> Vec<String> {
     found.extend(differ);
     if work.commands > 0.0 {
         found.extend(places::read(router, work).await);
+    }
+    if work.transactions > 0.0 {
+        found.extend(bank::read_all(router, work).await);
     }
     found
 }

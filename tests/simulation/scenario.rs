@@ -137,6 +137,12 @@ pub(crate) struct Scenario {
     pub(crate) tags: u32,
     /// The share of calls that load what is missing.
     pub(crate) loads: f64,
+    /// The share of calls that use the accounts, mostly in transactions.
+    pub(crate) transactions: f64,
+    /// Each router has a client that keeps copies by the change feed.
+    pub(crate) has_mirrors: bool,
+    /// Only operators move ranges and nothing fails or stalls, so transactions must be isolated.
+    pub(crate) is_faultless: bool,
     /// Rules that are switched off.
     pub(crate) broken: Vec<FailPoint>,
     /// What [`Trouble::Strike`] is.
@@ -202,6 +208,9 @@ impl Scenario {
             clears: *choose(&mut random, &[0, 0, 2]),
             tags: *choose(&mut random, &[0, 2, 2]),
             loads: 0.0,
+            transactions: 0.0,
+            has_mirrors: false,
+            is_faultless: false,
             broken: Vec::new(),
             strike: (*choose(&mut random, &Step::ALL), *choose(&mut random, &Victim::ALL)),
             sync_ms: *choose(&mut random, &[FAST_SYNC_MS, FAST_SYNC_MS, 30, 120]),
@@ -268,6 +277,43 @@ impl Scenario {
     /// Clients load what is missing, and remove it soon.
     pub(crate) fn loads(seed: u64) -> Self {
         Self { loads: 0.5, clears: 2, tags: 4, max_items: 0, ..Self::of(seed) }
+    }
+
+    /// Clients run transactions, whatever goes wrong.
+    pub(crate) fn transactions(seed: u64) -> Self {
+        let mut drawn = Self::drawn(seed, seed % 2 == 1);
+        // Fewer replicas would lose most accounts early, and leave little to check.
+        drawn.troubles.remove(&Trouble::Settings);
+        let replication_factor = drawn.replication_factor.max(2);
+        Self { transactions: 0.6, commands: 0.0, routers: 2, replication_factor, max_items: 0, ..drawn }
+    }
+
+    /// Clients run transactions while operators add, drain, reweight and restart nodes.
+    pub(crate) fn planned(seed: u64) -> Self {
+        let drawn = Self::transactions(seed);
+        Self {
+            is_faultless: true,
+            troubles: BTreeSet::from([Trouble::Drain, Trouble::Join, Trouble::Leave, Trouble::Weights]),
+            pause_ms: (200, 1_000),
+            latency_ms: (1, drawn.latency_ms.1.min(20)),
+            lease_ms: LEASE_MS,
+            commit_ms: (1, 20),
+            late_ms: drawn.late_ms.min(50),
+            sync_ms: FAST_SYNC_MS,
+            fill_rate: 0,
+            clears: 0,
+            ..drawn
+        }
+    }
+
+    /// Clients keep copies by the change feed, whatever goes wrong.
+    pub(crate) fn mirrors(seed: u64) -> Self {
+        Self { has_mirrors: true, routers: 2, commands: 0.0, ..Self::drawn(seed, seed % 2 == 1) }
+    }
+
+    /// The same while operators add, drain, reweight and restart nodes.
+    pub(crate) fn planned_mirrors(seed: u64) -> Self {
+        Self { has_mirrors: true, transactions: 0.0, clears: (seed % 3) as u32, ..Self::planned(seed) }
     }
 
     /// What a node hears, or says, is lost for some seconds.

@@ -12,6 +12,7 @@ use ringhold_model::{NamespaceId, NodeId};
 use ringhold_raft::{Timings, simulated::Disk};
 
 use crate::{
+    bank::Bank,
     chance::{now_ms, set_now_ms},
     client::{self, Work},
     control::{COUNTERS, Control},
@@ -19,6 +20,7 @@ use crate::{
     hosts::{HostId, Hosts, TURN_MS},
     invariants::Watch,
     machines::{self, NodeMachine, RouterMachine, address},
+    mirror::Mirror,
     net::Net,
     places::Places,
     scenario::Scenario,
@@ -36,6 +38,8 @@ pub(crate) struct World {
     pub(crate) nodes: Vec<NodeMachine>,
     pub(crate) routers: Vec<RouterMachine>,
     pub(crate) work: Work,
+    /// One for each router, if the scenario has them.
+    pub(crate) mirrors: Vec<Mirror>,
     pub(crate) losses: Losses,
     /// Since when no range may stand for long, and for how long.
     pub(crate) serves_since: Option<(u64, u64)>,
@@ -69,6 +73,7 @@ impl World {
             counter_keys: scenario.counters,
             history: History::default(),
             places: Places::default(),
+            bank: Bank::default(),
             trace: trace.clone(),
             values: Arc::new(AtomicU64::new(1)),
             is_over: Arc::new(AtomicBool::new(false)),
@@ -79,6 +84,7 @@ impl World {
             clears: scenario.clears,
             tags: scenario.tags,
             loads: scenario.loads,
+            transactions: scenario.transactions,
         };
         let mut world = Self {
             nodes: nodes.collect(),
@@ -89,6 +95,7 @@ impl World {
             trace,
             control,
             work,
+            mirrors: Vec::new(),
             losses: Losses::default(),
             serves_since: None,
             crashes_ms: Vec::new(),
@@ -177,6 +184,14 @@ impl World {
             self.work.running.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
             let seed = self.scenario.seed.wrapping_mul(31).wrapping_add(id as u64);
             self.hosts.spawn(host, client::run(Arc::clone(&machine.client), self.work.clone(), id, seed));
+        }
+        if self.scenario.has_mirrors {
+            let mirror = Mirror::default();
+            self.hosts.spawn(
+                host,
+                mirror.clone().run(Arc::clone(&machine.client), self.work.clone(), at > 0, self.scenario.seed),
+            );
+            self.mirrors.push(mirror);
         }
         self.routers.push(machine);
     }

@@ -35,17 +35,12 @@ async fn fill(api: &Api) {
     api.post("/api/cache/set-batch", &json!(items.collect::<Vec<_>>())).await.ok();
 }
 
-/// Reads a key at its primary alone: on a busy machine a copy may be asked too, and counts it.
-async fn read(api: &Api, key: &str) {
-    api.get(&format!("/api/cache/get/{key}?consistency=strict")).await.ok();
-}
-
 #[tokio::test]
 async fn a_hot_key_is_found_with_its_count_within_the_bounds() {
     let api = shared::api();
     fill(&api).await;
     for _ in 0..40 {
-        read(&api, "user:6").await;
+        api.strict_value("user:6").await;
     }
     let body = analytics(&api, "hot-keys?limit=3").await;
     let keys = body["hot_keys"].as_array().expect("a list");
@@ -65,8 +60,8 @@ async fn use_is_told_by_prefix_and_over_time() {
     let api = shared::api();
     fill(&api).await;
     for n in 0..20 {
-        read(&api, &format!("user:{}", n * 3)).await;
-        read(&api, &format!("gone:{n}")).await;
+        api.strict_value(&format!("user:{}", n * 3)).await;
+        api.strict_value(&format!("gone:{n}")).await;
     }
     let body = analytics(&api, "access-patterns").await;
     let counts = |prefix: Value| {
@@ -137,7 +132,7 @@ async fn backends_tell_their_work_and_how_long_it_took() {
     let api = shared::api();
     fill(&api).await;
     for n in 0..10 {
-        read(&api, &format!("user:{}", n * 3)).await;
+        api.strict_value(&format!("user:{}", n * 3)).await;
     }
     let body = analytics(&api, "backends").await;
     let memory = row(&body["backends"], "backend", &json!("memory"));
@@ -182,8 +177,8 @@ async fn what_a_dead_node_counted_is_missing_and_the_rest_says_so() {
     // Until a new primary has taken over it counts as a copy does. It answers a write when it has.
     api.post("/api/cache/set", &json!({"key": "user:0", "value": 0})).await.ok();
     for n in 0..30 {
-        read(&api, &format!("user:{}", n * 3)).await;
-        read(&api, "user:0").await;
+        api.strict_value(&format!("user:{}", n * 3)).await;
+        api.strict_value("user:0").await;
     }
     let hot = api.get("/api/cache/analytics/hot-keys?limit=1").await.ok();
     let (key, count) = (&hot["hot_keys"][0]["key"], &hot["hot_keys"][0]["count"]);

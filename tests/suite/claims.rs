@@ -155,14 +155,11 @@ async fn a_batch_has_a_token_for_each_key_that_is_its_to_load() {
 async fn a_router_that_stops_keeps_nobody_waiting() {
     let mut cluster = Cluster::start().await;
     let other = cluster.start_router().await;
-    claimed(&other, "a").await;
-    let api = cluster.api();
+    assert!(get(&other, "a", "lease=60&consistency=strict").await["token"].is_string());
+    let misses = async || other.get("/api/cache/stats").await.ok()["raw_stats"]["misses"].as_u64();
+    let (api, misses_before) = (cluster.api(), misses().await);
     let waits = TaskTracker::new().spawn(async move { get(&api, "a", "lease=60&wait=60000").await });
-    wait::until("the caller to wait", async || {
-        let metrics = other.get("/api/cache/stats").await.ok();
-        (metrics["raw_stats"]["misses"] == 2).then_some(())
-    })
-    .await;
+    wait::until("the caller to wait", async || (misses().await > misses_before).then_some(())).await;
     cluster.stop_router();
     assert_eq!(waits.await.expect("it is answered")["token"], Value::Null);
 }
@@ -189,23 +186,25 @@ async fn only_who_may_write_gets_a_lease() {
 #[tokio::test]
 async fn a_stale_item_is_used_while_one_caller_loads_it_anew() {
     let api = shared::api();
-    let item = json!({"key": "a", "value": "old", "ttl": 1, "stale_ttl": 600});
-    assert_eq!(api.post("/api/cache/set", &item).await.ok()["ttl"], 1);
+    let item = |ttl: u64| json!({"key": "a", "value": "old", "ttl": ttl, "stale_ttl": 600});
+    api.post("/api/cache/set", &item(600)).await.ok();
     assert_eq!(get(&api, "a", "stale=true").await.get("stale"), None, "it is fresh");
-    wait::until("its time to end", async || (get(&api, "a", "").await["found"] == false).then_some(())).await;
-    let loader = get(&api, "a", "stale=true&lease=60&wait=60000").await;
+    assert_eq!(api.post("/api/cache/set", &item(1)).await.ok()["ttl"], 1);
+    wait::until("its time to end", async || api.strict_value("a").await.is_none().then_some(())).await;
+    // At a replica, the TTL ends later by the replication delay.
+    let stale = "stale=true&consistency=strict";
+    let loading = format!("{stale}&lease=60&wait=60000");
+    let loader = get(&api, "a", &loading).await;
     let token = loader["token"].as_str().unwrap_or_else(|| panic!("{loader}"));
-    for answer in
-        [&loader, &get(&api, "a", "stale=true&lease=60&wait=60000").await, &get(&api, "a", "stale=true").await]
-    {
+    for answer in [&loader, &get(&api, "a", &loading).await, &get(&api, "a", stale).await] {
         assert_eq!((&answer["stale"], &answer["cache_item"]["value"]), (&json!(true), &json!("old")));
         assert_eq!(answer["cache_item"]["ttl"], 0);
     }
     assert_eq!(
-        api.get("/api/cache/get/a?stale=true").await.header("cache-status"),
+        api.get(&format!("/api/cache/get/a?{stale}")).await.header("cache-status"),
         Some("Ringhold; hit; ttl=-1; detail=stale")
     );
-    let batch = api.post("/api/cache/get-batch?stale=true", &json!(["a", "b"])).await.ok()["results"].clone();
+    let batch = api.post(&format!("/api/cache/get-batch?{stale}"), &json!(["a", "b"])).await.ok()["results"].clone();
     assert_eq!((&batch[0]["result"]["stale"], &batch[1]["result"]["found"]), (&json!(true), &json!(false)));
     assert_eq!(api.get("/api/cache/keys").await.ok()["total_keys"], 0);
     assert_eq!(set(&api, "a", token).await, 200);

@@ -160,13 +160,13 @@ async fn the_tag_of_a_read_is_weak_and_guards_a_write_all_the_same() {
     let written = version(&api.set("k", json!(1)).await);
     // As long as routers of the last release may be about, it is strong.
     let read = wait::until("the feature level of this release", async || {
-        let read = api.get("/api/cache/get/k").await;
+        let read = api.get("/api/cache/get/k?consistency=strict").await;
         read.header("etag").is_some_and(|tag| tag.starts_with("W/")).then_some(read)
     })
     .await;
     let tag = read.header("etag").expect("it is weak").to_owned();
     assert_eq!(tag, format!("W/\"{written}\""));
-    let again = api.get("/api/cache/get/k").await;
+    let again = api.get("/api/cache/get/k?consistency=strict").await;
     assert_eq!(again.header("etag"), Some(tag.as_str()));
     assert_ne!(again.json()["cache_item"]["access_count"], read.json()["cache_item"]["access_count"]);
     let unchanged = call(&api, Method::GET, "/api/cache/get/k", &[("If-None-Match", &tag)], Value::Null).await;

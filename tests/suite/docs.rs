@@ -31,6 +31,8 @@ async fn the_openapi_document_knows_every_route() {
         ("/api/cache/clear", "post"),
         ("/api/cache/set-batch", "post"),
         ("/api/cache/get-batch", "post"),
+        ("/api/cache/transaction", "post"),
+        ("/api/cache/members/{key}", "get post"),
         ("/api/cache/keys", "get"),
         ("/api/cache/stats", "get"),
         ("/api/cache/config", "get post patch"),

@@ -43,10 +43,10 @@ async fn an_export_is_one_object_with_the_coverage_at_its_end() {
     let api = shared::api();
     api.set("a", json!(1)).await;
     let answer = api.get("/api/cache/export?format=json&backend=memory&pattern=*").await;
-    insta::assert_json_snapshot!(shown_but(&answer.ok(), &["ttl"]));
+    insta::assert_json_snapshot!(shown_but(&answer.ok(), &["ttl", "ttl_ms"]));
     assert_eq!(answer.header("content-type"), Some("application/json"));
     assert!(answer.text.trim_end().ends_with(r#""complete":true}"#), "{}", answer.text);
-    let data = |answer: &Answer| shown_but(&answer.ok()["data"], &["ttl"]);
+    let data = |answer: &Answer| shown_but(&answer.ok()["data"], &["ttl", "ttl_ms"]);
     assert_eq!(data(&api.get("/api/cache/export").await), data(&answer), "json is the default");
 }
 
@@ -78,7 +78,12 @@ async fn an_ndjson_export_has_an_item_a_line_and_a_last_line_about_the_whole() {
         "value",
         "version",
     ];
-    assert!(items.iter().all(|item| names(item) == fields));
+    for item in items {
+        let mut names = names(item);
+        names.retain(|name| name != "ttl_ms");
+        assert_eq!(names, fields);
+        assert_eq!(item["ttl_ms"].as_u64().map(|ms| ms.div_ceil(1_000)), item["ttl"].as_u64(), "{item}");
+    }
 }
 
 #[tokio::test]
@@ -98,7 +103,7 @@ async fn content(api: &Api) -> Vec<Value> {
     let answer = api.get("/api/cache/export?format=ndjson").await;
     let lines = answer.text.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
     let mut items: Vec<Value> =
-        lines.filter(|line| line.get("key").is_some()).map(|item| shown_but(&item, &["ttl"])).collect();
+        lines.filter(|line| line.get("key").is_some()).map(|item| shown_but(&item, &["ttl", "ttl_ms"])).collect();
     items.sort_by_key(|item| item["key"].to_string());
     items
 }

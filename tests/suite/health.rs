@@ -19,7 +19,11 @@ fn nodes() -> Vec<Api> {
 #[tokio::test]
 async fn a_router_of_a_whole_cluster_is_healthy() {
     let api = shared::api();
-    let answer = api.get("/health").await;
+    // The check gives the nodes only a second, and other tests keep them busy.
+    let answer = wait::until("a healthy cluster", async || {
+        Some(api.get("/health").await).filter(|answer| answer.json()["status"] == "healthy")
+    })
+    .await;
     let mut body = answer.ok();
     assert_eq!(answer.header("x-cache-coverage"), Some("3/3"));
     for check in body["checks"].as_array_mut().expect("checks") {
@@ -126,8 +130,9 @@ async fn the_cluster_is_shown_with_its_nodes_and_ranges() {
     let api = shared::api();
     let answer = wait::until("a layout as planned", async || {
         let answer = api.get("/api/cluster").await;
-        let plan = answer.ok()["plan"].clone();
-        (plan["is_current"] == true && plan["is_reached"] == true).then_some(answer)
+        let body = answer.ok();
+        (body["complete"] == true && body["plan"]["is_current"] == true && body["plan"]["is_reached"] == true)
+            .then_some(answer)
     })
     .await;
     let body = answer.ok();
@@ -148,6 +153,8 @@ async fn the_cluster_is_shown_with_its_nodes_and_ranges() {
         "release",
         "single_copy_writes",
         "done",
+        "placement",
+        "usage",
     ];
     let mut shape = shown_but(&body, &volatile);
     shape["nodes"].as_array_mut().expect("a list").iter_mut().for_each(|node| node["ranges"] = json!("[ranges]"));
@@ -161,11 +168,37 @@ async fn the_cluster_is_shown_with_its_nodes_and_ranges() {
     let share: f64 = nodes.iter().map(|node| node["share"].as_f64().expect("a number")).sum();
     assert!((share - 1.0).abs() < 1e-9, "{share}");
     assert_eq!((&body["ranges"]["total"], &body["ranges"]["serving"]), (&json!(64), &json!(64)));
+    let groups = body["placement"].as_array().expect("a list");
+    assert!(
+        groups.iter().all(|group| group["is_serving"] == true && group["planned"][0] == group["primary"]),
+        "{body}"
+    );
     for node in nodes {
+        let led = groups.iter().filter(|group| group["primary"] == node["id"]);
+        assert_eq!(node["primary_ranges"], led.filter_map(|group| group["ranges"].as_u64()).sum::<u64>());
         assert_eq!((&node["state"], &node["weight"]), (&json!("active"), &json!(100)));
         assert_eq!(node["release"], env!("CARGO_PKG_VERSION"));
         let own = shared::calm().nodes.iter().any(|own| node["addresses"]["rpc"] == own.rpc.to_string());
         assert!(own && node["addresses"]["health"].is_string(), "{node}");
     }
     assert!(body["term"].as_u64() > Some(0) && body["version"].as_u64() > Some(0));
+}
+
+#[tokio::test]
+async fn the_usage_of_nodes_counts_replicas_and_all_namespaces() {
+    let cluster = Cluster::start().await;
+    let items: Vec<_> = (0..50).map(|number| json!({"key": format!("k{number}"), "value": "x".repeat(100)})).collect();
+    let apis = [cluster.api(), cluster.api().in_namespace("other")];
+    let sum = |body: &serde_json::Value, field: &str| -> f64 {
+        body["nodes"].as_array().expect("a list").iter().filter_map(|node| node["usage"][field].as_f64()).sum()
+    };
+    let body = wait::until("the nodes to report their load and all replicas", async || {
+        for api in &apis {
+            api.post("/api/cache/set-batch", &json!(items)).await.ok();
+        }
+        let body = apis[0].get("/api/cluster").await.ok();
+        (sum(&body, "ops_per_second") > 0.0 && sum(&body, "items").round() as u64 == 200).then_some(body)
+    })
+    .await;
+    assert!(sum(&body, "memory_usage") > 200.0 * 100.0, "{body}");
 }

@@ -14,6 +14,8 @@ const WITH_BODY: &[&str] = &[
     "/api/cache/set-batch",
     "/api/cache/get-batch",
     "/api/cache/delete-batch",
+    "/api/cache/transaction",
+    "/api/cache/members/k",
     "/api/cache/warm",
     "/api/cache/invalidate",
     "/api/cache/config",
@@ -35,7 +37,7 @@ async fn guarded() -> Api {
 
 async fn assert_guarded(api: &Api) {
     assert_eq!(api.value("guard").await, Some(json!("kept")));
-    assert_eq!(api.get("/health").await.ok()["status"], "healthy");
+    shared::calm().wait_healthy().await;
     assert_eq!(api.get("/api/cache/keys").await.ok()["complete"], true);
 }
 

@@ -202,3 +202,14 @@ async fn an_export_whose_closing_line_is_missing_is_told_from_a_whole_one() {
     let own = import(&target, r#"{"key": "a", "value": 1}"#).await.ok();
     assert_eq!(own["is_cut"], false, "lines of others have no end");
 }
+
+#[tokio::test]
+async fn rows_of_a_table_are_refused_and_data_is_a_key_like_any_other() {
+    let api = shared::api();
+    let rows: String = (0..1_000).map(|n| format!("{{\"id\": {n}, \"name\": \"user {n}\"}}\n")).collect();
+    let refusal = import(&api, rows).await.refused(422, "validation_error");
+    assert!(refusal.to_string().contains("--key 'user:{id}'"), "{refusal}");
+    assert_eq!(api.get("/api/cache/keys").await.ok()["total_keys"], 0);
+    import(&api, r#"{"greeting": "hi", "data": {"a": 1}, "z": 3}"#).await.ok();
+    assert_eq!((api.value("data").await, api.value("z").await), (Some(json!({"a": 1})), Some(json!(3))));
+}

@@ -1,14 +1,18 @@
 //! Calls for people who look: nothing they do by them is more than they meant.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Instant};
 
 use ringhold_model::FeatureLevel;
 use serde_json::{Value, json};
 
 use crate::{
-    harness::{client::Api, wait},
+    harness::{
+        client::Api,
+        cluster::{Cluster, Options},
+        wait,
+    },
     shared,
-    small::keys,
+    small::{keys, with_files},
 };
 
 async fn set(api: &Api, key: &str, ttl: u64, tags: &[&str]) {
@@ -38,8 +42,8 @@ async fn a_look_is_no_use() {
         let batch = api.post("/api/cache/get-batch?peek=true", &json!(["k", "none"])).await.ok();
         assert_eq!((&batch["found_count"], &batch["not_found_count"]), (&json!(1), &json!(1)));
     }
-    api.get("/api/cache/get/k").await.ok();
-    assert_eq!(api.get("/api/cache/get/k?peek=true").await.ok()["cache_item"]["access_count"], 1);
+    api.strict_value("k").await;
+    assert_eq!(api.get("/api/cache/get/k?peek=true&consistency=strict").await.ok()["cache_item"]["access_count"], 1);
     assert_eq!(api.get("/api/cache/get/k?peek=1").await.faults(), ["enum query.peek"]);
 }
 
@@ -59,6 +63,47 @@ async fn a_write_can_leave_an_item_the_time_that_it_has() {
     keep(json!({"key": "new", "value": 3, "if_version": made["version"]})).await.ok();
     let misplaced = api.post("/api/cache/set", &json!({"key": "k", "value": 1, "keep_ttl": true})).await;
     assert_eq!(misplaced.faults(), ["extra_forbidden body.keep_ttl"]);
+}
+
+#[tokio::test]
+async fn many_writers_keep_the_deadline_of_a_hot_key() {
+    let router = |router: &mut ringhold_router::Options| router.request_timeout = wait::PATIENCE;
+    let cluster = Cluster::start_with(Options { router, ..with_files() }).await;
+    let api = cluster.api();
+    for (key, extra) in
+        [("memory", json!({})), ("disk", json!({"backend": "file"})), ("tiers", json!({"strategy": "write_through"}))]
+    {
+        let body = |ttl: u64| {
+            let mut body = extra.clone();
+            (body["key"], body["value"], body["ttl"]) = (json!(key), json!(1), json!(ttl));
+            body
+        };
+        api.post("/api/cache/set", &body(600)).await.ok();
+        let start = Instant::now();
+        let write = async |_| {
+            for _ in 0..5 {
+                api.post("/api/cache/set?keep_ttl=true", &body(9)).await.ok();
+            }
+        };
+        futures_util::future::join_all((0..24).map(write)).await;
+        let passed = start.elapsed().as_secs();
+        let left = api.post("/api/cache/set?keep_ttl=true&keep_kind=true", &body(9)).await.ok()["ttl"].as_u64();
+        assert!(left.is_some_and(|left| (500..=600 - passed).contains(&left)), "{key}: {left:?}");
+    }
+}
+
+#[tokio::test]
+async fn older_clusters_keep_the_ttl_through_a_conditional_write() {
+    for level in [FeatureLevel::V1, FeatureLevel::V2] {
+        let cluster = Cluster::start_with(Options { level, ..with_files() }).await;
+        for backend in ["memory", "file"] {
+            for ttl in [600, 9, 0] {
+                let body = json!({"key": "k", "value": 1, "ttl": ttl, "backend": backend});
+                let left = cluster.api().post("/api/cache/set?keep_ttl=true", &body).await.ok()["ttl"].as_u64();
+                assert!(left.is_some_and(|left| (500..=600).contains(&left)), "{level:?} {backend}: {left:?}");
+            }
+        }
+    }
 }
 
 #[tokio::test]

@@ -22,18 +22,18 @@ async fn every_call_stays_within_its_namespace() {
         api.post("/api/cache/set", &body).await.ok();
     }
     other.set("only-here", json!(1)).await;
-    assert_eq!((one.value("k").await, other.value("k").await), (Some(json!(1)), Some(json!(2))));
+    assert_eq!((one.strict_value("k").await, other.value("k").await), (Some(json!(1)), Some(json!(2))));
     assert_eq!(one.value("only-here").await, None);
     assert_eq!(one.get("/api/cache/keys").await.ok()["total_keys"], 1);
     assert_eq!(one.get("/api/cache/export").await.ok()["total_items"], 1);
-    let batch = one.post("/api/cache/get-batch", &json!(["k", "only-here"])).await.ok();
+    let batch = one.post("/api/cache/get-batch?consistency=strict", &json!(["k", "only-here"])).await.ok();
     assert_eq!(
         (batch["found_count"].as_u64(), batch["results"][0]["result"]["cache_item"]["value"].as_u64()),
         (Some(1), Some(1))
     );
     let stats = one.get("/api/cache/stats").await.ok();
     assert_eq!((stats["statistics"]["total_items"].as_u64(), stats["raw_stats"]["hits"].as_u64()), (Some(1), Some(2)));
-    one.patch("/api/cache/config", &json!({"default_ttl": 5})).await.ok();
+    one.patch("/api/cache/config", &json!({"default_ttl": 500})).await.ok();
     assert_eq!(other.get("/api/cache/config").await.ok()["config"]["default_ttl"], 3_600);
     assert_eq!(one.post("/api/cache/invalidate", &json!({"tags": ["t"]})).await.ok()["deleted_count"], 1);
     assert_eq!(one.delete("/api/cache/delete/only-here").await.ok()["found"], false);

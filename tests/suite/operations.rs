@@ -158,7 +158,7 @@ async fn a_plan_tells_what_a_change_would_move_and_changes_nothing() {
     let all: Vec<_> = before["nodes"].as_array().expect("a list").iter().map(|row| row["id"].clone()).collect();
     api.post("/api/cluster/plan", &json!({"drain": all})).await.refused(409, "conflict");
     let removal = api.post("/api/cluster/plan", &json!({"remove": [id]})).await.refused(409, "conflict");
-    assert!(removal["detail"].as_str().is_some_and(|text| text.contains("only copy")), "{removal}");
+    assert!(removal["detail"].as_str().is_some_and(|text| text.contains("only replica")), "{removal}");
 
     let after = status(&api).await;
     for name in ["version", "settings", "plan", "ranges"] {
@@ -265,7 +265,7 @@ async fn a_node_with_last_copies_is_removed_only_by_force_and_what_it_alone_held
     let held = row(&status(&api).await, id)["ranges"].as_u64().expect("a number");
     let refused = post(&api, &format!("/api/cluster/nodes/{id}/remove")).await.refused(409, "conflict");
     let detail = refused["detail"].as_str().expect("a text");
-    assert!(detail.contains(&format!("only copy of {held} ranges")), "{detail}");
+    assert!(detail.contains(&format!("only replica of {held} ranges")), "{detail}");
     assert_eq!(row(&status(&api).await, id)["membership"], "active", "a refusal changes nothing");
     let forced = api.post(&format!("/api/cluster/nodes/{id}/remove"), &json!({"force": true})).await.ok();
     assert!(forced["message"].as_str().is_some_and(|text| text.contains(&format!("{held} ranges"))), "{forced}");
@@ -300,7 +300,11 @@ async fn a_node_may_be_stopped_only_while_others_hold_what_it_holds() {
 
 #[tokio::test]
 async fn every_node_is_shown_with_its_lease() {
-    let status = status(&shared::api()).await;
+    let api = shared::api();
+    let status = wait::until("all nodes to respond", async || {
+        Some(status(&api).await).filter(|status| status["complete"] == true)
+    })
+    .await;
     for node in status["nodes"].as_array().expect("a list") {
         assert_eq!(
             (&node["is_alive"], &node["has_lease"], &node["is_stopping"]),

@@ -13,6 +13,7 @@ use std::{
 use crate::harness::{
     client::Api,
     cluster::{Cluster, Options},
+    wait::PATIENCE,
 };
 
 /// A cluster that lives as long as this process.
@@ -22,8 +23,11 @@ pub struct Shared {
     _broom: Child,
 }
 
-/// Three nodes and a router with the default settings.
-static CALM: LazyLock<Shared> = LazyLock::new(|| Shared::start(Options::default()));
+/// Three nodes and a router with the default settings, except for the request timeout: the configuration changes of all tests queue up in
+/// one Raft log here.
+static CALM: LazyLock<Shared> = LazyLock::new(|| {
+    Shared::start(Options { router: |router| router.request_timeout = PATIENCE / 2, ..Options::default() })
+});
 
 /// The shared cluster; tests leave its nodes, and the config of the default namespace, alone.
 pub fn calm() -> &'static Cluster {

@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use ringhold_router::Patience;
+use ringhold_router::ClientTimeouts;
 
 use crate::{
     harness::cluster::{Cluster, Options},
@@ -15,14 +15,14 @@ use crate::{
 };
 
 /// What the router of this file gives its clients.
-const PATIENCE: Duration = Duration::from_millis(500);
+const PATIENCE: Duration = Duration::from_millis(1_500);
 
 /// A router that loses its patience soon.
 static HASTY: LazyLock<Shared> = LazyLock::new(|| {
     Shared::start(Options {
         nodes: 1,
         router: |router| {
-            router.patience = Patience {
+            router.patience = ClientTimeouts {
                 head: PATIENCE,
                 idle: PATIENCE * 4,
                 body: PATIENCE,
@@ -35,14 +35,23 @@ static HASTY: LazyLock<Shared> = LazyLock::new(|| {
 });
 
 async fn hasty() -> (Raw, Instant) {
-    (Raw::connect(HASTY.cluster().router_address()).await, Instant::now())
+    let (address, start) = (HASTY.cluster().router_address(), Instant::now());
+    (Raw::connect(address).await, start)
 }
 
 /// Fails unless the connection was closed in time.
 #[track_caller]
 fn assert_in_time(start: Instant) {
     let taken = start.elapsed();
-    assert!(taken >= PATIENCE / 2 && taken < PATIENCE * 24, "{taken:?}");
+    assert!(taken >= PATIENCE / 2 && taken < PATIENCE * 8, "{taken:?}");
+}
+
+/// Sends a byte at a time until the router closes the connection. Fails if it does not do so in time.
+async fn drip(raw: &mut Raw, byte: u8, start: Instant) {
+    while raw.try_send([byte]).await {
+        assert!(start.elapsed() < PATIENCE * 8, "the connection is still open");
+        tokio::time::sleep(PATIENCE / 10).await;
+    }
 }
 
 #[tokio::test]
@@ -66,12 +75,8 @@ async fn half_a_head_is_closed() {
 #[tokio::test]
 async fn a_head_that_drips_in_is_closed_however_steadily_it_drips() {
     let (mut raw, start) = hasty().await;
-    for byte in b"GET / HTTP/1.1\r\nHost: x\r\nX-Long: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa" {
-        if !raw.try_send([*byte]).await || start.elapsed() > PATIENCE * 4 {
-            break;
-        }
-        tokio::time::sleep(PATIENCE / 10).await;
-    }
+    raw.send("GET / HTTP/1.1\r\nHost: x\r\nX-Long: ").await;
+    drip(&mut raw, b'a', start).await;
     raw.until_closed().await;
     assert_in_time(start);
 }
@@ -112,9 +117,7 @@ async fn a_body_that_drips_in_is_408_and_closed() {
             "POST {path} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 1000\r\n\r\n"
         ))
         .await;
-        while start.elapsed() < PATIENCE * 12 && raw.try_send(b" ").await {
-            tokio::time::sleep(PATIENCE / 4).await;
-        }
+        drip(&mut raw, b' ', start).await;
         let answer = raw.until_closed().await;
         assert!(answer.is_empty() || status(&answer) == 408, "{answer}");
         assert_in_time(start);

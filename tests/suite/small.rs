@@ -1,6 +1,7 @@
 //! One node with little room, and what it holds.
 
-use ringhold_model::config::CacheConfig;
+use ringhold_model::config::{Backend, CacheConfig};
+use ringhold_node::backend::Settings;
 
 use crate::harness::{
     client::Api,
@@ -13,6 +14,12 @@ pub(crate) async fn small(max_items: u64) -> (Cluster, Api) {
     let cluster = Cluster::start_with(Options { nodes: 1, config, ..Options::default() }).await;
     let api = cluster.api();
     (cluster, api)
+}
+
+/// The options of one node with the backend `file`, which also takes write-through items.
+pub(crate) fn with_files() -> Options {
+    let backends = Settings { file: Some("files".into()), write_store: Backend::File, ..Settings::default() };
+    Options { nodes: 1, backends, ..Options::default() }
 }
 
 /// All its keys, in order.

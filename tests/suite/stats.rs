@@ -36,6 +36,7 @@ async fn the_answer_has_the_seeds_fields_and_more() {
         "sets",
         "copy_items",
         "copy_memory_usage",
+        "capacity",
     ];
     insta::assert_json_snapshot!(shown_but(&answer.ok(), &volatile));
     assert_eq!(answer.header("x-cache-coverage"), Some("3/3"));
@@ -50,10 +51,10 @@ async fn counters_are_exact_for_a_known_load() {
         api.set(&format!("k{n}"), json!(n)).await;
     }
     for n in 0..50 {
-        api.value(&format!("k{n}")).await;
+        api.strict_value(&format!("k{n}")).await;
     }
     let keys: Vec<String> = (30..60).map(|n| format!("k{n}")).collect();
-    api.post("/api/cache/get-batch", &json!(keys)).await.ok();
+    api.post("/api/cache/get-batch?consistency=strict", &json!(keys)).await.ok();
     for n in 0..5 {
         api.delete(&format!("/api/cache/delete/k{n}")).await.ok();
         api.delete(&format!("/api/cache/delete/k{n}")).await.ok();

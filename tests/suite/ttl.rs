@@ -82,7 +82,7 @@ async fn an_expired_item_counts_as_expired_once_and_reads_of_it_as_misses() {
     })
     .await;
     for n in 0..6 {
-        assert_eq!(api.value(&format!("k{n}")).await, None);
+        assert_eq!(api.strict_value(&format!("k{n}")).await, None);
     }
     let stats = api.get("/api/cache/stats").await.ok();
     assert_eq!((stats["raw_stats"]["expired"].as_u64(), stats["raw_stats"]["misses"].as_u64()), (Some(6), Some(6)));

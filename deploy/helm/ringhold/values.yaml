@@ -92,13 +92,15 @@ networkPolicy:
 podDisruptionBudget:
   enabled: true
 
-# Exports of all items, on a volume of their own; `ringhold import` loads one into a running cluster. docs/runbook.md, "Backup".
+# Backups of the configuration and all items, on a volume of their own; `ringhold restore` loads one. docs/runbook.md, "Backup".
+# With authentication on, CACHE_API_KEY in existingSecret must have the scope admin.
 backup:
   enabled: false
   schedule: "17 3 * * *"
-  # How many exports of each namespace to keep.
+  # How many backups, or exports of each namespace, to keep.
   keep: 7
-  namespaces: [default]
+  # To take exports of these namespaces instead of backups. An export holds only the items of the default backend.
+  namespaces: []
   storage:
     size: 10Gi
     className: ""
@@ -106,7 +108,8 @@ backup:
   existingClaim: ""
   resources:
     requests: {cpu: 100m, memory: 64Mi}
-    limits: {memory: 128Mi}
+    # A few times the size of the largest item.
+    limits: {memory: 512Mi}
 
 # For the Prometheus operator.
 serviceMonitor:

@@ -104,6 +104,16 @@ pub enum AccessCommand {
         /// Requests a minute, in the whole cluster; 0: no limit.
         per_minute: u32,
     },
+    /// Brings back a key from a backup, with all its secrets. A key with this id stays unchanged, so that a secret which was rotated
+    /// away does not return.
+    Restore {
+        /// The id that it had.
+        id: KeyId,
+        /// The key.
+        key: AccessKey,
+        /// Its own limit of requests per minute, if it has one.
+        per_minute: Option<u32>,
+    },
 }
 
 /// Why a change of the API keys was refused.
@@ -116,7 +126,7 @@ pub enum AccessRejection {
     #[error("{0}")]
     Bad(String),
     /// The bound on keys is reached.
-    #[error("the cluster has {0} keys, the most it may have; revoke one first")]
+    #[error("the cluster has {0} API keys, which is the maximum; revoke one first")]
     TooMany(usize),
 }
 
@@ -125,14 +135,14 @@ impl AccessKey {
     pub fn check(&self) -> Result<(), String> {
         let Self { name, scopes, namespaces, patterns, .. } = self;
         if name.is_empty() || name.len() > ACCESS_NAME_BYTES_MAX || name.chars().any(char::is_control) {
-            return Err(format!("a key's name has 1 to {ACCESS_NAME_BYTES_MAX} bytes and no control characters"));
+            return Err(format!("an API key's name has 1 to {ACCESS_NAME_BYTES_MAX} bytes and no control characters"));
         }
         if *scopes == Scopes::default() {
-            return Err("a key needs at least one scope".into());
+            return Err("an API key needs at least one scope".into());
         }
         if namespaces.len() > ACCESS_BOUNDS_MAX || patterns.len() > ACCESS_BOUNDS_MAX {
             return Err(format!(
-                "a key is bound to at most {ACCESS_BOUNDS_MAX} namespaces and {ACCESS_BOUNDS_MAX} patterns"
+                "an API key can be limited to at most {ACCESS_BOUNDS_MAX} namespaces and {ACCESS_BOUNDS_MAX} patterns"
             ));
         }
         if !namespaces.iter().all(|name| is_namespace(name)) {
@@ -143,7 +153,7 @@ impl AccessKey {
         }
         if scopes.admin && !(namespaces.is_empty() && patterns.is_empty()) {
             return Err(
-                "the scope admin is for the whole cluster: such a key is bound to no namespace and no pattern".into()
+                "the scope admin applies to the whole cluster, so such an API key cannot be limited to namespaces or patterns".into()
             );
         }
         Ok(())

@@ -15,6 +15,7 @@ use super::{
 };
 use crate::{
     config::{Backend, CacheConfig, ConfigPatch},
+    events::NotifyFlags,
     ids::{ClusterId, FeatureLevel, Generation, Incarnation, NamespaceId, NodeId},
 };
 
@@ -280,6 +281,13 @@ pub enum Command {
         /// Reserved items; 0 removes the figure, `None` keeps it.
         reserved_items: Option<u64>,
     },
+    /// Sets `notify-keyspace-events`.
+    SetNotifications {
+        /// The namespace.
+        namespace: NamespaceId,
+        /// The new value.
+        flags: NotifyFlags,
+    },
 }
 
 /// What the rule book answers to a command that it applied.
@@ -356,7 +364,9 @@ pub enum Rejection {
     #[error("the cluster cannot be formed: {0}")]
     BadFormation(String),
     /// The node holds the last copy of that many ranges.
-    #[error("node {node} holds the only copy of {ranges} ranges; drain it first, or force the removal and lose them")]
+    #[error(
+        "node {node} holds the only replica of {ranges} ranges; drain it first, or force the removal and lose their items"
+    )]
     LastCopies {
         /// The node.
         node: NodeId,

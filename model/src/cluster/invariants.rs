@@ -156,8 +156,10 @@ impl ClusterState {
                 }
             }
         }
-        if let Some(id) = self.reservations.keys().find(|id| !self.namespaces.contains_key(id)) {
-            broken.push(format!("namespace {id} has a reservation but does not exist"));
+        if let Some(id) =
+            self.reservations.keys().chain(self.notifications.keys()).find(|id| !self.namespaces.contains_key(id))
+        {
+            broken.push(format!("namespace {id} has a reservation or notifications but does not exist"));
         }
         for ((namespace, backend), record) in &self.configs {
             if !self.namespaces.contains_key(namespace) || record.config.backend != *backend {

@@ -32,7 +32,7 @@ impl FeatureLevel {
     pub const V1: Self = Self(1);
     /// Commit 1f45d4b: typed values, binary keys, structures, leases on misses and pub/sub.
     pub const V2: Self = Self(2);
-    /// Release 0.2.0: reservations.
+    /// Release 0.2.0: reservations, commands at their owners, lists and the change feed.
     pub const V3: Self = Self(3);
     /// The level of this program, as it announces it to its peers. A gate never compares with this constant, which moves with each
     /// release: it names the level that introduced its feature.
@@ -111,10 +111,12 @@ impl Command {
             Self::NoteValueKeys { .. } | Self::SetQuota { .. } => FeatureLevel::V1,
             // A node that cannot read the inner command cannot read the entry.
             Self::Audited { command, .. } => match command.get() {
-                Self::SetQuotaAndReservation { .. } => FeatureLevel::V3,
+                Self::SetQuotaAndReservation { .. }
+                | Self::SetNotifications { .. }
+                | Self::Access(AccessCommand::Restore { .. }) => FeatureLevel::V3,
                 _ => FeatureLevel::V1,
             },
-            Self::SetQuotaAndReservation { .. } => FeatureLevel::V3,
+            Self::SetQuotaAndReservation { .. } | Self::SetNotifications { .. } => FeatureLevel::V3,
             Self::Exclude { .. } => FeatureLevel::V2,
             // Proposed only when all nodes can read it.
             Self::RaiseLevel { .. } => FeatureLevel::V0,
@@ -147,6 +149,7 @@ impl AccessCommand {
         match self {
             Self::Put { .. } | Self::Rotate { .. } | Self::Revoke { .. } | Self::NoteUses { .. } => FeatureLevel::V0,
             Self::PutLimited { .. } => FeatureLevel::V1,
+            Self::Restore { .. } => FeatureLevel::V3,
         }
     }
 }

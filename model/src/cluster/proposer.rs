@@ -34,6 +34,7 @@ impl Command {
             | Self::EndSilence { .. }
             | Self::SetQuota { .. }
             | Self::SetQuotaAndReservation { .. }
+            | Self::SetNotifications { .. }
             | Self::Access(_) => false,
             Self::Audited { command, .. } => command.get().is_for_nodes(),
         }

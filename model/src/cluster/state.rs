@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     config::{Backend, CacheConfig},
+    events::NotifyFlags,
     fail_point::FailPoint,
     ids::{ClusterId, Epoch, FeatureLevel, Generation, Incarnation, KeyId, MembershipId, NamespaceId, NodeId, RangeId},
     key::range_of,
@@ -226,6 +227,10 @@ pub struct ClusterState {
     pub value_keys: BTreeMap<NodeId, ValueKeys>,
     /// The reservations of the namespaces that have one. Format 3 ends before this field.
     pub reservations: BTreeMap<NamespaceId, Reservation>,
+    /// `notify-keyspace-events` of the namespaces that have set it.
+    pub notifications: BTreeMap<NamespaceId, NotifyFlags>,
+    /// The log index at which each node last stopped being the primary of a range. It is kept from feature level 3 on.
+    pub deposed_at: BTreeMap<NodeId, u64>,
 }
 
 /// At most 16, zero before a cluster is formed: what is read may be damaged, and hashes are shifted by it.
@@ -292,6 +297,8 @@ impl ClusterState {
             answered: VecDeque::new(),
             value_keys: self.value_keys.clone(),
             reservations: self.reservations.clone(),
+            notifications: self.notifications.clone(),
+            deposed_at: self.deposed_at.clone(),
         }
     }
 
@@ -313,6 +320,13 @@ impl ClusterState {
     /// Generation of the records of a (namespace, backend).
     pub fn generation(&self, namespace: NamespaceId, backend: Backend) -> Generation {
         self.namespaces.get(&namespace).and_then(|ns| ns.generations.get(&backend)).copied().unwrap_or_default()
+    }
+
+    /// The log index of the last entry that the change feed has to order its events by: a new primary, a new namespace, a clear or a new
+    /// configuration. It never falls.
+    pub fn feed_index(&self) -> u64 {
+        let epochs = self.ranges.iter().map(|record| record.epoch.0);
+        epochs.chain(self.namespaces.keys().next_back().map(|id| id.0)).fold(self.barrier_at, u64::max)
     }
 
     /// Ranges whose primary is `node`.

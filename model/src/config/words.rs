@@ -68,35 +68,35 @@ words!(
 words!(
     /// The eviction policy, or how writes reach the backend.
     Strategy {
-        /// The least recently used item goes first.
+        /// The least recently used item is evicted first.
         Lru = "lru",
-        /// The least often used item goes first.
+        /// The least frequently used item is evicted first.
         Lfu = "lfu",
-        /// The oldest item goes first.
+        /// The oldest item is evicted first.
         Fifo = "fifo",
-        /// The item that expires soonest goes first.
+        /// The item that expires soonest is evicted first.
         Ttl = "ttl",
-        /// Writes reach the backend before they are answered.
+        /// Writes reach the backend before they are acknowledged.
         WriteThrough = "write_through",
         /// Writes reach the backend in the background.
         WriteBehind = "write_behind",
-        /// New items prove themselves in a small queue; what was used there lives on in a main one.
+        /// New items enter a small queue, and only those that are used there move to the main queue.
         S3Fifo = "s3fifo",
-        /// An item stays if it was used more often than what it would replace, by a sketch of all recent uses.
+        /// A new item is kept only if its estimated access frequency is higher than that of the item it would replace.
         WTinyLfu = "w_tinylfu",
-        /// A hand sweeps from old to new and takes the first item that was not used since it passed.
+        /// A pointer moves from old items to new ones, and evicts the first that has not been used since its last pass.
         Sieve = "sieve",
-        /// The item with the fewest uses for its size goes first, and what is used no more grows old.
+        /// The item with the fewest accesses per byte is evicted first, and older accesses count for less.
         Gdsf = "gdsf",
     }
 );
 
 words!(
-    /// Whether `lfu` lets what was used often once grow old.
+    /// Whether older accesses count for less with `lfu`.
     LfuAging {
-        /// Uses count for ever: exact LFU.
+        /// All accesses count equally (exact LFU).
         None = "none",
-        /// What is used gets the age of the list on top of its uses (LFU with dynamic aging).
+        /// Recent accesses count for more, so items that are no longer popular are evicted (LFU with dynamic aging).
         Dynamic = "dynamic",
     }
 );

@@ -1,12 +1,19 @@
-//! Structures as JSON: a hash is an object of strings, a set an array of strings, a sorted set an object of numbers.
+//! Structures as JSON: a hash is an object of strings, a set or list an array of strings, a sorted set an object of numbers.
 
-use std::{collections::BTreeMap, fmt::Write as _};
+use std::{
+    borrow::Cow,
+    fmt::{self, Write as _},
+};
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, percent_encode};
+use serde::de::{Deserializer as _, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Value, value::RawValue};
 
 use super::Kind;
-use crate::members::{Member, Score, append, members};
+use crate::{
+    members::{Member, Score, append, members},
+    structure::{Position, STRUCTURE_BYTES_MAX},
+};
 
 /// Begins the text of a name or value that is no text itself; the bytes follow, percent-encoded. Keys have it too.
 const ESCAPE: char = '\u{10}';
@@ -20,20 +27,21 @@ fn text(bytes: &[u8]) -> String {
     }
 }
 
-fn bytes(text: &str) -> Vec<u8> {
-    text.strip_prefix(ESCAPE).map_or_else(|| text.as_bytes().to_vec(), |escaped| percent_decode_str(escaped).collect())
+fn bytes(text: &str) -> Cow<'_, [u8]> {
+    text.strip_prefix(ESCAPE).map_or(text.as_bytes().into(), |escaped| percent_decode_str(escaped).into())
 }
 
-/// A structure as JSON text, its members ordered by name.
+/// A structure as JSON text, its members ordered by name, which is the order of a list.
 pub(super) fn to_json(kind: Kind, value: &[u8]) -> Vec<u8> {
     let mut all: Vec<_> = members(value).flatten().collect();
     all.sort_unstable_by_key(|member| member.name);
-    let (open, close) = if kind == Kind::Set { ('[', ']') } else { ('{', '}') };
+    let (open, close) = if matches!(kind, Kind::Set | Kind::Sequence) { ('[', ']') } else { ('{', '}') };
     let mut json = String::from(open);
     for (at, Member { name, value }) in all.into_iter().enumerate() {
         let comma = if at == 0 { "" } else { "," };
+        let name = if kind == Kind::Sequence { value } else { name };
         let shown = match kind {
-            Kind::Set => String::new(),
+            Kind::Set | Kind::Sequence => String::new(),
             Kind::SortedSet => format!(":{}", score_json(value)),
             _ => format!(":{}", Value::String(text(value))),
         };
@@ -52,30 +60,78 @@ fn score_json(value: &[u8]) -> Value {
     }
 }
 
-/// The value of the structure that has this JSON text. `None`: none has.
-pub(super) fn from_json(kind: Kind, json: &[u8]) -> Option<Vec<u8>> {
-    let mut out = Vec::new();
-    match (kind, serde_json::from_slice(json).ok()?) {
-        (Kind::Set, Value::Array(names)) => {
-            for name in names {
-                append(&mut out, Member { name: &bytes(name.as_str()?), value: &[] });
-            }
-        }
-        (Kind::Hash, Value::Object(all)) => {
-            for (name, value) in all {
-                append(&mut out, Member { name: &bytes(&name), value: &bytes(value.as_str()?) });
-            }
-        }
-        (Kind::SortedSet, Value::Object(_)) => {
-            // Read as text: serde_json's own numbers are not always the nearest.
-            for (name, score) in serde_json::from_slice::<BTreeMap<String, &RawValue>>(json).ok()? {
-                let score = score.get().trim_matches('"').parse().ok()?;
-                append(&mut out, Member { name: &bytes(&name), value: &Score::new(score)?.to_bytes() });
-            }
-        }
-        _ => return None,
+/// Why a JSON text is not the value of a structure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StructureFault {
+    /// It does not have the form of this kind, or it has no members.
+    Form,
+    /// Its members take more than [`STRUCTURE_BYTES_MAX`].
+    TooLarge,
+}
+
+/// Converts JSON text to the value of a structure, member by member, so that it never needs more memory than the largest structure.
+pub(super) fn from_json(kind: Kind, json: &[u8]) -> Result<Vec<u8>, StructureFault> {
+    let mut packer = Packer { kind, value: Vec::new() };
+    let mut reader = serde_json::Deserializer::from_slice(json);
+    match reader.deserialize_any(&mut packer).and_then(|()| reader.end()) {
+        _ if packer.is_too_large() => Err(StructureFault::TooLarge),
+        Ok(()) if !packer.value.is_empty() => Ok(packer.value),
+        _ => Err(StructureFault::Form),
     }
-    (!out.is_empty()).then_some(out)
+}
+
+/// Appends the members of a JSON array or object to the value of a structure.
+struct Packer {
+    kind: Kind,
+    value: Vec<u8>,
+}
+
+impl Packer {
+    fn is_too_large(&self) -> bool {
+        self.value.len() as u64 > STRUCTURE_BYTES_MAX
+    }
+
+    fn add<E: Error>(&mut self, name: &[u8], value: &[u8]) -> Result<(), E> {
+        append(&mut self.value, Member { name, value });
+        if self.is_too_large() { Err(E::custom("too large")) } else { Ok(()) }
+    }
+}
+
+impl<'a> Visitor<'a> for &mut Packer {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the members of a structure")
+    }
+
+    fn visit_seq<A: SeqAccess<'a>>(self, mut elements: A) -> Result<(), A::Error> {
+        let mut position = Position::START;
+        while let Some(element) = elements.next_element::<String>()? {
+            match self.kind {
+                Kind::Set => self.add(&bytes(&element), &[])?,
+                Kind::Sequence => self.add(&position.name(), &bytes(&element))?,
+                _ => return Err(Error::custom("an object is needed")),
+            }
+            position = position.next().ok_or_else(|| Error::custom("too many elements"))?;
+        }
+        Ok(())
+    }
+
+    fn visit_map<A: MapAccess<'a>>(self, mut fields: A) -> Result<(), A::Error> {
+        while let Some(name) = fields.next_key::<String>()? {
+            match self.kind {
+                Kind::Hash => self.add(&bytes(&name), &bytes(&fields.next_value::<String>()?))?,
+                Kind::SortedSet => {
+                    // Read as text: serde_json's own numbers are not always the nearest.
+                    let score = fields.next_value::<&RawValue>()?.get().trim_matches('"').parse().ok();
+                    let score = score.and_then(Score::new).ok_or_else(|| Error::custom("a score is needed"))?;
+                    self.add(&bytes(&name), &score.to_bytes())?;
+                }
+                _ => return Err(Error::custom("an array is needed")),
+            }
+        }
+        Ok(())
+    }
 }
 
 #[cfg(test)]
@@ -130,12 +186,14 @@ mod tests {
         let value =
             |kind, json: &str| String::from_utf8(to_json(kind, &from_json(kind, json.as_bytes()).unwrap())).unwrap();
         assert_eq!(value(Kind::Hash, r#"{"b":"1","a":"\u0010%FF"}"#), r#"{"a":"\u0010%FF","b":"1"}"#);
+        let list = format!(r#"["b","","b","\u0010%FF"{}]"#, r#","z","a""#.repeat(200));
+        assert_eq!(value(Kind::Sequence, &list), list);
         assert_eq!(value(Kind::Set, r#"["b","a"]"#), r#"["a","b"]"#);
         assert_eq!(value(Kind::SortedSet, r#"{"a":1.0,"b":"-inf","c":0.5}"#), r#"{"a":1,"b":"-inf","c":0.5}"#);
         for (kind, json) in
             [(Kind::Set, "{}"), (Kind::Set, "[]"), (Kind::Hash, r#"{"a":1}"#), (Kind::SortedSet, r#"{"a":"NaN"}"#)]
         {
-            assert_eq!(from_json(kind, json.as_bytes()), None, "{json}");
+            assert_eq!(from_json(kind, json.as_bytes()), Err(StructureFault::Form), "{json}");
         }
     }
 }

@@ -37,7 +37,7 @@ impl Flavor for Append<'_> {
     type Output = ();
 
     fn try_extend(&mut self, data: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(data);
+        super::parts::append(self.0, data);
         Ok(())
     }
 

@@ -5,7 +5,8 @@ use super::{
     codec::{WireError, decode, decode_next, encode_onto},
     outcome::{ItemRef, PointResult},
     parts::{Parts, bytes, number, optional, version},
-    point::{Action, NewRecord, PointFrame, PointOp, PointRequest, Ttl},
+    point::{Action, NewRecord, PointFrame, PointOp, PointRequest},
+    ttl::Ttl,
 };
 use crate::{
     config::{Backend, Strategy},
@@ -117,6 +118,7 @@ impl PointOp<'_> {
                         optional(out, ttl_ms);
                         number(out, stale_ms);
                     }
+                    rare => encode_onto(&rare, out)?,
                 }
                 // No history and no conditions.
                 out.extend_from_slice(&[0, 0]);

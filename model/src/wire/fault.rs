@@ -85,10 +85,10 @@ pub enum Fault {
     #[error("the node holds no lease of the cluster's leader")]
     NoLease,
     /// A copy cannot tell whether the last change of the key is acknowledged; the primary can.
-    #[error("this copy does not know yet whether the last change of the key is acknowledged")]
+    #[error("this replica does not know yet whether the last write to the key was acknowledged")]
     NotCommitted,
     /// Fewer copies are in sync than `min_in_sync` asks for; nothing was written.
-    #[error("{have} copies are in sync, {need} are needed for a write")]
+    #[error("{have} replicas are in sync, but a write needs {need}")]
     NotEnoughCopies {
         /// In sync.
         have: u8,
@@ -115,7 +115,7 @@ pub enum Fault {
     #[error("the value cannot be read: {0}")]
     Unreadable(String),
     /// The disk of this copy lost the item's value; the primary, or another copy, may have it.
-    #[error("the disk of this copy lost the item's value")]
+    #[error("the disk of this replica lost the item's value")]
     ValueLost,
     /// The namespace holds all that its quota allows; nothing was changed.
     #[error("the namespace's quota of {0} is used up")]
@@ -131,6 +131,29 @@ pub enum Fault {
     /// The namespace holds its whole share of the node's leases on misses; no token was given out.
     #[error("the namespace has too many open leases on this node; store or release some, or let them expire")]
     TooManyLeases,
+    /// A transaction holds the key. The operation can wait for its turn with `Method::PointWait`.
+    #[error("a transaction holds the key")]
+    Held,
+    /// The transaction does not hold the key any more, or cannot get a hold at the moment. It has to start again.
+    #[error("the transaction lost its hold on a key")]
+    HoldLost,
+    /// The program needs more than a node gives to one program; the router has to run it.
+    #[error("the command is too large for the node to run")]
+    RunInRouter,
+    /// A backend has the key's value, so programs and holds do not work on it.
+    #[error("the key is kept by a backend, not in memory alone")]
+    NotInMemory,
+    /// The program *was applied* by an earlier attempt, whose reply is not available any more.
+    #[error("the command was applied, but its reply was lost and was too large to keep for a retry")]
+    ReplyLost,
+    /// A structure would grow beyond the limit of all structures.
+    #[error("the structure would have {bytes} bytes; a hash, set, sorted set or list may have {max}")]
+    StructureTooLarge {
+        /// Its size after the change, in bytes.
+        bytes: u64,
+        /// The limit, in bytes.
+        max: u64,
+    },
 }
 
 /// What a quota bounds.
@@ -154,8 +177,13 @@ impl fmt::Display for Allotted {
 impl Fault {
     /// This fault as a program of `level` reads it: the same, or the nearest that it knows.
     pub fn for_level(&self, level: FeatureLevel) -> Cow<'_, Self> {
-        if level < FeatureLevel::V3 && matches!(self, Self::TooManyLeases) {
-            return Cow::Owned(Self::Overloaded);
+        if level < FeatureLevel::V3 {
+            match *self {
+                Self::TooManyLeases => return Cow::Owned(Self::Overloaded),
+                Self::Held => return Cow::Owned(Self::Busy),
+                Self::StructureTooLarge { bytes, max } => return Cow::Owned(Self::TooLarge { bytes, max }),
+                _ => {}
+            }
         }
         if level > FeatureLevel::V0 {
             return Cow::Borrowed(self);
@@ -171,6 +199,11 @@ impl Fault {
         })
     }
 
+    /// Whether the node left a program to the router. Later operations of the request on the same key must not overtake it.
+    pub const fn is_declined(&self) -> bool {
+        matches!(self, Self::RunInRouter | Self::NotInMemory | Self::ReplyFull { .. })
+    }
+
     /// True when the same operation may succeed on another attempt and was surely not applied by this one.
     pub const fn is_retryable(&self) -> bool {
         matches!(
@@ -178,6 +211,7 @@ impl Fault {
             Self::WrongEpoch { .. }
                 | Self::NotPrimary { .. }
                 | Self::Busy
+                | Self::Held
                 | Self::Overloaded
                 | Self::ShuttingDown
                 | Self::NoLease

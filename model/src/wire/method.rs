@@ -110,6 +110,21 @@ methods! {
     History = 49,
     /// Wait until somebody else has loaded what is missing (data).
     ClaimEnd = 50,
+    /// The leader asks a primary to close ranges to new holds before it hands them over (control).
+    PrepareHandover = 16,
+    /// Like `Point`, but operations on keys that a transaction holds wait for their turn (data).
+    PointWait = 51,
+    /// Wait until a key holds a structure of some kind, for the blocking commands. Since level 3 (data).
+    KeyWait = 52,
+    /// Wrap or unwrap the data key of a backup. Since level 3 (data).
+    DataKey = 53,
+    /// List the shared backends that hold rows of another cluster. Since level 3 (data).
+    ForeignRows = 54,
+    /// Read the log of changes, waiting for new entries. Since level 3 (data).
+    Changes = 55,
+    /// Why a node is in no cluster yet, as an optional text. It is asked before there is a feature level, so callers must accept that
+    /// older nodes refuse it (control).
+    JoinObstacle = 17,
 }
 
 impl Method {
@@ -125,7 +140,15 @@ impl Method {
                 | Self::Purge
                 | Self::Survey
                 | Self::ClaimEnd
+                | Self::KeyWait
+                | Self::Changes
+                | Self::PointWait
         )
+    }
+
+    /// Whether a node may have applied writes by the time it knows that the response has to wait. It must not then claim to have done nothing.
+    pub const fn writes_at_once(self) -> bool {
+        matches!(self, Self::Point | Self::PointWait)
     }
 
     /// Whether only nodes ask it of each other.
@@ -141,6 +164,7 @@ impl Method {
             | Self::PreVote
             | Self::StepDown
             | Self::RenewLease
+            | Self::PrepareHandover
             | Self::Replicate
             | Self::Settle => true,
             Self::Propose
@@ -148,6 +172,7 @@ impl Method {
             | Self::Barrier
             | Self::Leases
             | Self::Audit
+            | Self::JoinObstacle
             | Self::Point
             | Self::Scan
             | Self::FirstKeys
@@ -163,7 +188,12 @@ impl Method {
             | Self::PubSub
             | Self::Release
             | Self::History
+            | Self::KeyWait
             | Self::ClaimEnd
+            | Self::PointWait
+            | Self::DataKey
+            | Self::ForeignRows
+            | Self::Changes
             | Self::Survey => false,
         }
     }

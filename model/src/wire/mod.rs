@@ -4,24 +4,29 @@
 //! copied only into the socket buffer. A frame's outer shape (length, call id, method) belongs to `ringhold-rpc`.
 
 mod analytics;
+mod backup;
 mod behind;
+mod changes;
 mod codec;
 mod control;
 mod direct;
 mod election;
 mod fault;
 mod first_stats;
+mod handover;
 mod lease;
 mod method;
 mod outcome;
 pub mod parts;
 mod point;
+mod program;
 mod progress;
 mod pubsub;
 pub mod raw;
 mod scan;
 mod stats;
 mod structure;
+mod ttl;
 mod watch;
 
 pub use crate::config::Operation;
@@ -29,7 +34,9 @@ pub use analytics::{
     Amount, AnalyticsReply, AnalyticsRequest, EvictionCauses, HotKey, HotKeys, KeyUse, Minute, MinuteEnd,
     OperationTimes, Prefixes, Recent, Survey, SurveyReply, SurveyRequest, TTL_BOUNDS_S, TTL_BUCKETS, Usage,
 };
+pub use backup::{DATA_KEY_BYTES, DataKeyRequest, ForeignRowsRequest};
 pub use behind::{BehindQueue, BehindReply, BehindRequest, DeadLetter, Letters};
+pub use changes::{CHANGES_WAIT_MS, ChangeEvent, ChangesPage, ChangesRequest, ChangesStart, LogCursor};
 pub use codec::{WireError, decode, decode_next, encode, encode_onto};
 pub use control::{
     AddressBook, AnnounceReply, AnnounceRequest, AuditReply, AuditRequest, BarrierReply, BarrierRequest, ConsentReply,
@@ -39,6 +46,7 @@ pub use direct::Glimpse;
 pub use election::{PreVoteReply, StepDownRequest};
 pub use fault::{Allotted, Fault};
 pub use first_stats::FirstSpaceStats;
+pub use handover::{PrepareHandoverReply, PrepareHandoverRequest};
 pub use lease::{
     LeaderSilenceReply, LeaderSilenceRequest, LeaseRefusal, LeaseRequest, LeasesReply, NodeLease, RenewReply,
     RenewRequest,
@@ -46,14 +54,18 @@ pub use lease::{
 pub use method::{Channel, Method, PROTOCOL_VERSION};
 pub use outcome::{Item, ItemRef, Outcome, PointAnswer, PointReply, PointResult, REPLY_BYTES_MAX};
 pub use point::{
-    Action, CONDITIONS_MAX, ClaimEndRequest, Condition, Conflict, History, NewRecord, PointFrame, PointOp,
-    PointRequest, Ttl,
+    Action, CONDITIONS_MAX, ClaimEndRequest, Condition, Conflict, History, NewRecord, PointFrame, PointOp, PointRequest,
+};
+pub use program::{
+    Code, HOLD_MS, PROGRAM_COMMANDS_MAX, PROGRAM_REPLY_BYTES_MAX, Program, SCRIPT_BYTES_MAX, ScriptCode, Step,
+    append_command, take_command,
 };
 pub use progress::{Fill, Filled, ProgressReply};
-pub use pubsub::{FEED_REPLY_BYTES_MAX, FeedReply, Message, PubSubRequest, PublishReply, Topic};
+pub use pubsub::{FEED_REPLY_BYTES_MAX, FeedReply, Message, MovableFeedReply, PubSubRequest, PublishReply, Topic};
 pub use scan::{
     CountReply, FirstKeysReply, FirstKeysRequest, PurgeReply, RangeRef, RemoveReply, RemoveRequest, ScanContent,
     ScanEntry, ScanReply, ScanRequest, Selection, TaggedKeysRequest,
 };
 pub use stats::{BackendState, HistogramParts, NodeStats, SpaceStats, StatsReply, StatsRequest};
-pub use structure::{Bound, Edit, Found, Pick, Span};
+pub use structure::{Bound, Edit, Found, KEY_WAIT_MS, KeyWaitRequest, Pick, Span};
+pub use ttl::Ttl;

@@ -3,6 +3,7 @@
 
 use std::borrow::Cow;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{fault::Fault, point::Conflict, raw};
@@ -107,6 +108,20 @@ pub enum Outcome<I, F = Fault> {
         /// Whether it is the caller.
         is_own: bool,
     },
+    /// A program has run. Since level 3, like what follows.
+    Ran {
+        /// Its replies in RESP, one after the other.
+        replies: Bytes,
+        /// Whether it changed the record.
+        has_written: bool,
+    },
+    /// A transaction was committed on this key.
+    Committed {
+        /// The version of the record that it stored; `None` if it stored none.
+        version: Option<Version>,
+        /// Whether it changed the record.
+        has_written: bool,
+    },
 }
 
 impl<I, F> Outcome<I, F> {
@@ -131,6 +146,8 @@ impl<I, F> Outcome<I, F> {
                 Outcome::Edited { version, added, changed, removed, length, copies }
             }
             &Self::Claimed { token, is_own } => Outcome::Claimed { token, is_own },
+            &Self::Ran { ref replies, has_written } => Outcome::Ran { replies: replies.clone(), has_written },
+            &Self::Committed { version, has_written } => Outcome::Committed { version, has_written },
         }
     }
 
@@ -245,6 +262,8 @@ mod tests {
             Outcome::Failed(Fault::Busy),
             Outcome::Edited { version, added: 1, changed: 2, removed: 3, length: 4, copies },
             Outcome::Claimed { token: version, is_own: true },
+            Outcome::Ran { replies: Bytes::from_static(b":1"), has_written: true },
+            Outcome::Committed { version: Some(version), has_written: true },
         ]
     }
 
@@ -254,7 +273,7 @@ mod tests {
         let reply = PointReply { view: 9, results: results() };
         let item = [&b"\x03\"v\"\x03\x01\x02{}"[..], &[Kind::String as u8, 0, 1, 5, 1, 2, 4, 3, 172, 2]].concat();
         let expected = [
-            &[9, 11, 0][..],
+            &[9, 13, 0][..],
             &item,
             &[1],
             &[2, 3, 172, 2, 0, 0, 2],
@@ -267,6 +286,8 @@ mod tests {
             &[8, 2],
             &[9, 3, 172, 2, 1, 2, 3, 4, 2],
             &[10, 3, 172, 2, 1],
+            &[11, 2, b':', b'1', 1],
+            &[12, 1, 3, 172, 2, 1],
         ];
         let bytes = encode(&reply).unwrap();
         assert_eq!(bytes, expected.concat());

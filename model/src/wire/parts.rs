@@ -75,6 +75,15 @@ impl<'a> Parts<'a> {
 #[inline(always)]
 pub fn bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     number(out, bytes.len() as u64);
+    append(out, bytes);
+}
+
+/// Appends bytes. After a large value it leaves room for the fields that follow, which would otherwise double the buffer and copy it.
+#[inline(always)]
+pub(super) fn append(out: &mut Vec<u8>, bytes: &[u8]) {
+    if out.capacity() - out.len() < bytes.len() {
+        out.reserve(bytes.len() + bytes.len() / 64);
+    }
     out.extend_from_slice(bytes);
 }
 

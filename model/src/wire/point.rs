@@ -4,8 +4,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
+    program::{Program, Step},
     raw,
     structure::{Edit, Pick},
+    ttl::Ttl,
 };
 use crate::{
     config::{Backend, Strategy},
@@ -36,6 +38,14 @@ pub struct PointFrame<O> {
     pub any_copy: bool,
     /// The operations.
     pub ops: O,
+}
+
+impl<O> PointFrame<O> {
+    /// This request with other operations.
+    pub fn with_ops<P>(&self, ops: P) -> PointFrame<P> {
+        let Self { view, namespace, backend, router, lowest_open, retry, any_copy, .. } = *self;
+        PointFrame { view, namespace, backend, router, lowest_open, retry, any_copy, ops }
+    }
 }
 
 /// One operation on one key.
@@ -124,43 +134,80 @@ pub enum Action<'a> {
     },
     /// Read what is there, even if it is stale: then none of its milliseconds remain. Counts as an access.
     Latest,
+    /// Run a program that only reads. Since level 3, like what follows.
+    Query(#[serde(borrow)] Program<'a>),
+    /// Run a program that may write. It makes at most one effect.
+    Run {
+        /// Second half of the operation id.
+        n: u64,
+        /// The program.
+        #[serde(borrow)]
+        program: Program<'a>,
+        /// All must hold, or the program does not run; at most [`CONDITIONS_MAX`].
+        when: Vec<Condition>,
+    },
+    /// Take a step of a transaction that holds the key.
+    Transact {
+        /// Second half of the operation id. The steps on one key have ascending ids.
+        n: u64,
+        /// Identifies the transaction among those of its router.
+        transaction: u64,
+        /// Whether this is the first step on the key, which acquires the hold.
+        acquires: bool,
+        /// The step.
+        #[serde(borrow)]
+        step: Box<Step<'a>>,
+    },
 }
 
 impl Action<'_> {
     /// Second half of the operation id; reads have none.
     pub fn n_mut(&mut self) -> Option<&mut u64> {
         match self {
-            Self::Get | Self::Peek | Self::Pick(_) | Self::Latest => None,
+            Self::Get | Self::Peek | Self::Pick(_) | Self::Latest | Self::Query(_) => None,
             Self::Set { n, .. }
             | Self::Delete { n, .. }
             | Self::Increment { n, .. }
             | Self::Swap { n, .. }
             | Self::Touch { n, .. }
             | Self::Edit { n, .. }
-            | Self::Claim { n, .. } => Some(n),
+            | Self::Claim { n, .. }
+            | Self::Run { n, .. }
+            | Self::Transact { n, .. } => Some(n),
         }
     }
 
     /// What must hold for it to be done; reads and claims have no conditions.
     pub fn when_mut(&mut self) -> Option<&mut Vec<Condition>> {
         match self {
-            Self::Get | Self::Peek | Self::Pick(_) | Self::Latest | Self::Claim { .. } => None,
+            Self::Get
+            | Self::Peek
+            | Self::Pick(_)
+            | Self::Latest
+            | Self::Claim { .. }
+            | Self::Query(_)
+            | Self::Transact { .. } => None,
             Self::Set { record, .. } | Self::Increment { record, .. } | Self::Swap { record, .. } => {
                 Some(&mut record.when)
             }
-            Self::Delete { when, .. } | Self::Touch { when, .. } => Some(when),
+            Self::Delete { when, .. } | Self::Touch { when, .. } | Self::Run { when, .. } => Some(when),
             Self::Edit { edit, .. } => Some(&mut edit.when),
         }
     }
 
     /// Whether it is a read that counts as an access.
     pub fn is_access(&self) -> bool {
-        matches!(self, Self::Get | Self::Pick(_) | Self::Latest) && *self != Self::Pick(Pick::Nothing)
+        match self {
+            Self::Get | Self::Latest => true,
+            Self::Pick(pick) => *pick != Pick::Nothing,
+            Self::Query(program) => program.is_access,
+            _ => false,
+        }
     }
 
     /// True when it changes nothing but counts of accesses.
     pub const fn is_read(&self) -> bool {
-        matches!(self, Self::Get | Self::Peek | Self::Pick(_) | Self::Latest)
+        matches!(self, Self::Get | Self::Peek | Self::Pick(_) | Self::Latest | Self::Query(_))
     }
 }
 
@@ -237,33 +284,6 @@ pub enum Conflict {
     },
 }
 
-/// How long a record lives.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ttl {
-    /// As the config says.
-    Default,
-    /// Until it is removed or evicted.
-    Never,
-    /// This many milliseconds from now on.
-    Millis(u64),
-    /// Until this moment of the owner's wall clock, in milliseconds since 1970. Since level 2.
-    Until(u64),
-    /// For a while, and then stale: shown only to those who ask for that. Since level 2.
-    ThenStale {
-        /// How long it is fresh, in milliseconds; `None`: as the config says.
-        ttl_ms: Option<u64>,
-        /// How long it is stale, in milliseconds.
-        stale_ms: u64,
-    },
-}
-
-impl Ttl {
-    /// How long the record is stale before it goes, in milliseconds.
-    pub const fn stale_ms(self) -> u64 {
-        if let Self::ThenStale { stale_ms, .. } = self { stale_ms } else { 0 }
-    }
-}
-
 /// A record to be stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewRecord<'a> {
@@ -325,43 +345,4 @@ pub struct History {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::wire::{decode, encode};
-
-    #[test]
-    fn byte_strings_are_written_as_serde_reads_them() {
-        for metadata in [None, Some(&b"{\"a\":1}"[..])] {
-            let record = NewRecord {
-                metadata,
-                tags: vec!["t"],
-                ttl: Ttl::Millis(5),
-                when: vec![Condition::Absent, Condition::OneOf(vec![Version::default()])],
-                ..NewRecord::new(b"\"value\"", Kind::String)
-            };
-            let bytes = encode(&record).unwrap();
-            assert_eq!(decode::<NewRecord<'_>>(&bytes).unwrap(), record);
-        }
-    }
-
-    #[test]
-    fn conditions_hold_or_the_first_that_does_not_is_named() {
-        let version = |seq| Version { epoch: Epoch(1), seq };
-        let (one, other) = (Condition::OneOf(vec![version(1), version(2)]), Condition::NoneOf(vec![version(1)]));
-        for (condition, none, first, third) in [
-            (Condition::Absent, true, false, false),
-            (Condition::Present, false, true, true),
-            (one.clone(), false, true, false),
-            (other.clone(), true, false, true),
-            (Condition::OneOf(Vec::new()), false, false, false),
-            (Condition::NoneOf(Vec::new()), true, true, true),
-        ] {
-            let held = [None, Some(version(1)), Some(version(3))].map(|there| condition.holds(there));
-            assert_eq!(held, [none, first, third], "{condition:?}");
-        }
-        let all = [Condition::Present, one, other];
-        assert_eq!(Condition::first_unmet(&all, Some(version(2))), None);
-        assert_eq!(Condition::first_unmet(&all, Some(version(1))), Some(2));
-        assert_eq!(Condition::first_unmet(&all, None), Some(0));
-    }
-}
+mod tests;

@@ -47,6 +47,20 @@ pub enum PubSubRequest<'a> {
         /// The name of the namespace.
         namespace: Cow<'a, str>,
     },
+    /// Like `Listen`, for a router that moves its feed before the node stops. Needs `FeatureLevel::V3`.
+    ListenMovable {
+        /// The feed.
+        feed: u64,
+        /// Number of the next message; those before it have arrived.
+        from: u64,
+        /// Longest wait for one, in milliseconds.
+        wait_ms: u32,
+    },
+    /// End a feed that has moved. Needs `FeatureLevel::V3`.
+    Close {
+        /// The feed.
+        feed: u64,
+    },
 }
 
 /// A message on a channel.
@@ -90,6 +104,18 @@ pub struct FeedReply<'a> {
     /// Those from the asked one on.
     #[serde(borrow)]
     pub messages: Vec<Message<'a>>,
+}
+
+/// Answers `ListenMovable`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MovableFeedReply<'a> {
+    /// The response to `Listen`.
+    #[serde(borrow)]
+    pub feed: FeedReply<'a>,
+    /// The id of each message, by which the router recognises those that reach both its old and its new feed.
+    pub ids: Vec<(RouterId, u64)>,
+    /// Whether the node is about to stop.
+    pub is_leaving: bool,
 }
 
 #[cfg(test)]

@@ -42,6 +42,9 @@ pub enum ScanContent {
     Full,
     /// Without the value. Only for nodes that all are at [`FeatureLevel::V2`](crate::FeatureLevel::V2).
     Described,
+    /// Everything, and after the [`ScanReply`] a `Vec<u64>` that says for each entry how many milliseconds it is kept as a stale item.
+    /// Since level 3.
+    Exported,
 }
 
 /// A page of records in hash order.

@@ -5,10 +5,11 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     codec::{WireError, decode},
-    point::{Condition, Ttl},
+    point::Condition,
     raw,
+    ttl::Ttl,
 };
-use crate::{members::Member, value::Kind};
+use crate::{Epoch, NamespaceId, members::Member, value::Kind};
 
 /// A change of members. Of a structure that is not there yet it makes one; with its last member a structure goes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,7 +53,7 @@ pub enum Pick<'a> {
         /// Most members (those of one place are never split).
         members_max: u64,
     },
-    /// Of a sorted set, by score and then name.
+    /// Of a sorted set, by score and then name. Of a list, in its order, with [`Span::Positions`].
     Ordered {
         /// Where they lie.
         #[serde(borrow)]
@@ -65,8 +66,29 @@ pub enum Pick<'a> {
         members_max: u64,
     },
     /// None, of any record: what it is, and how long it lives. No access. The value of the answer is the time of the owner's wall clock, in
-    /// milliseconds since 1970, as 8 bytes, the lowest first.
+    /// milliseconds since 1970, as 8 bytes, the lowest first. Since level 3 the size of the record's value follows in the same form.
     Nothing,
+}
+
+/// The longest time for which a node keeps a [`KeyWaitRequest`] open, in milliseconds.
+pub const KEY_WAIT_MS: u64 = 20_000;
+
+/// Asks a key's primary to respond as soon as the key holds a structure of some kind in memory. The response is a `bool`, which is false if
+/// [`KEY_WAIT_MS`] have passed first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyWaitRequest<'a> {
+    /// The index of the cluster state that the router has routed by.
+    pub view: u64,
+    /// The key's namespace.
+    pub namespace: NamespaceId,
+    /// The hash of the namespace and the key.
+    pub hash: u64,
+    /// The epoch of the key's range. The wait fails when it ends.
+    pub epoch: Epoch,
+    /// The key.
+    pub key: &'a str,
+    /// The kind to wait for. A value of another kind does not end the wait.
+    pub kind: Kind,
 }
 
 /// A part of a sorted set.
@@ -117,6 +139,18 @@ impl<'a> Found<'a> {
     /// It is none: the record is no structure.
     pub fn read(value: &'a [u8]) -> Result<Self, WireError> {
         decode(value)
+    }
+
+    /// Whether this has all the members that `pick` selects, and was not cut short by a bound on its size.
+    pub fn is_complete(&self, pick: &Pick<'_>) -> bool {
+        let count = self.members.len() as u64;
+        match pick {
+            Pick::Count | Pick::Nothing => true,
+            Pick::Named(names) => count == names.len() as u64,
+            Pick::At(positions) => count == positions.len() as u64,
+            Pick::From { members_max, .. } => self.next.is_none() || count >= *members_max,
+            Pick::Ordered { skip, members_max, .. } => count == self.matches.saturating_sub(*skip).min(*members_max),
+        }
     }
 }
 

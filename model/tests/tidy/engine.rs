@@ -7,12 +7,20 @@ use super::root;
 /// From the ground up. Files beside them may use all.
 const FOLDERS: [&str; 8] = ["records", "policy", "table", "eviction", "replication", "operations", "walks", "tiers"];
 
+/// Modules of the crate that lie below all of these folders.
+const BELOW: [&str; 2] = ["replica", "seal"];
+
+fn is_below(path: &str) -> bool {
+    path.split("::").next().is_some_and(|first| BELOW.contains(&first))
+}
+
 /// Code without comments and tests, by the path of its module below the engine.
 type Files = BTreeMap<String, String>;
 
 fn files() -> Files {
     let mut files = Files::new();
-    collect(&root().join("node/src/engine"), "", &mut files);
+    collect(&root().join("node/engine/src"), "", &mut files);
+    files.retain(|module, _| !is_below(module));
     files
 }
 
@@ -56,7 +64,8 @@ fn expand(tree: &str, prefix: &str, paths: &mut Vec<String>) {
 
 /// The file of the engine that an import names; `None`: it is of something else.
 fn imported(files: &Files, module: &str, path: &str) -> Option<String> {
-    let mut target = match path.strip_prefix("crate::engine::") {
+    let mut target = match path.strip_prefix("crate::") {
+        Some(path) if is_below(path) => return None,
         Some(path) => path.to_owned(),
         None => {
             let (mut base, mut path) = (format!("::{module}"), path);
@@ -67,7 +76,7 @@ fn imported(files: &Files, module: &str, path: &str) -> Option<String> {
         }
     };
     while !files.contains_key(&target) {
-        target = target.rsplit_once("::").map_or("mod", |(above, _)| above).to_owned();
+        target = target.rsplit_once("::").map_or("lib", |(above, _)| above).to_owned();
     }
     Some(target)
 }

@@ -73,3 +73,45 @@ fn what_talks_to_people_stays_in_the_binary() {
         assert_none_of(member, &["clap", "anyhow"], "they belong to the binary; libraries have typed errors");
     }
 }
+
+#[test]
+fn the_engine_and_the_drivers_are_below_the_node() {
+    for member in ["node/engine", "node/backends"] {
+        let above = ["ringhold-raft", "ringhold-node", "ringhold-router", "openraft", "sled", "redb", "clap", "anyhow"];
+        assert_none_of(member, &above, "the node runs them, and they know nothing of it");
+    }
+    let io = ["ringhold-rpc", "ringhold-backends", "tokio", "tokio-util", "socket2", "rustix"];
+    assert_none_of("node/engine", &io, "the engine has no runtime, IO or clock");
+    assert_none_of("commands", &io, "commands are pure functions");
+    assert_none_of("commands/script", &io, "the sandbox has no runtime, IO or clock");
+    assert_none_of("node/backends", &["ringhold-engine"], "drivers store rows and know nothing of records");
+    for member in ["model", "rpc", "raft", "router"] {
+        assert_none_of(member, &["ringhold-engine", "ringhold-backends"], "only the node uses them");
+    }
+}
+
+#[test]
+fn the_routers_core_knows_no_client_protocol() {
+    let http = ["http", "http-body-util", "httparse", "hyper", "hyper-util", "axum", "tower", "tower-http", "utoipa"];
+    assert_none_of("router/core", &http, "every front end uses the core, and only one speaks HTTP");
+    assert_none_of("router/core", &["ringhold-resp", "ringhold-rest"], "the core is below the front ends");
+}
+
+#[test]
+fn the_routers_front_ends_are_independent() {
+    assert_none_of("router/resp", &["ringhold-rest"], "front ends share code through the core");
+    assert_none_of("router/rest", &["ringhold-resp"], "front ends share code through the core");
+}
+
+#[test]
+fn the_routers_crates_stay_in_their_tier() {
+    for member in ["router/core", "router/resp", "router/rest"] {
+        let node = ["ringhold-node", "ringhold-engine", "ringhold-backends", "ringhold-raft"];
+        assert_none_of(member, &node, "node and router never meet");
+        assert_none_of(member, &["openraft", "sled", "redb"], "only ringhold-raft may know them");
+        assert_none_of(member, &["clap", "anyhow"], "they belong to the binary; libraries have typed errors");
+    }
+    for member in ["model", "commands", "rpc", "raft", "node", "node/engine", "node/backends"] {
+        assert_none_of(member, &["ringhold-router-core", "ringhold-resp", "ringhold-rest"], "they are the router's");
+    }
+}

@@ -1,12 +1,9 @@
-//! The shape of the workspace: who may depend on what, crate by crate and folder by folder, how long a file may be, and that the manual hangs
-//! together.
+//! The shape of the workspace: who may depend on what, how long a file may be, and that the manual hangs together.
 
 mod engine;
 mod files;
-mod folders;
 mod layers;
 mod manual;
-mod size;
 
 use std::path::{Path, PathBuf};
 

@@ -7,12 +7,12 @@ use prometheus_client::{
     metrics::{MetricType, counter::Counter, family::Family, gauge::Gauge},
     registry::{Registry, Unit},
 };
+use ringhold_engine::Engine;
 use ringhold_model::wire::BehindQueue;
 
 use crate::{
-    backend::{StoreFigures, behind},
-    data::Node,
-    engine::Engine,
+    rpc::Node,
+    tiering::{StoreFigures, behind},
 };
 
 type Label = [(&'static str, &'static str); 1];
@@ -22,7 +22,7 @@ type Column<T = StoreFigures, N = u64> = (&'static str, &'static str, fn(&T) -> 
 
 const COUNTERS: &[Column] = &[
     ("ringhold_backend_calls", "Calls to the backend", |figures| figures.calls),
-    ("ringhold_backend_failed_calls", "Calls that the backend did not do", |figures| figures.failed),
+    ("ringhold_backend_failed_calls", "Calls to the backend that failed", |figures| figures.failed),
     (
         "ringhold_backend_spared_calls",
         "Calls that were not made because the backend did not answer before",

@@ -15,7 +15,7 @@ use ringhold_model::{
 use ringhold_rpc::{Callers, CallersOptions, Deadline};
 
 use super::gauge;
-use crate::data::Node;
+use crate::rpc::Node;
 
 /// The leader confirms with a majority that it leads, which may be far away.
 const LEADER_MAX: Duration = Duration::from_secs(1);
@@ -48,24 +48,28 @@ pub(super) fn register(
     for (name, help, count) in [
         ("ringhold_cluster_ranges", "Ranges of the hash space", state.ranges.len()),
         ("ringhold_cluster_unassigned_ranges", "Ranges without a primary", copies.unassigned),
-        ("ringhold_cluster_under_replicated_ranges", "Ranges with fewer copies in sync than wanted", copies.too_few),
-        ("ringhold_cluster_single_copy_ranges", "Ranges with one copy in sync", copies.single),
         (
-            "ringhold_cluster_missing_copies",
-            "Copies that are not yet in sync where the plan wants them",
-            copies.missing,
+            "ringhold_cluster_under_replicated_ranges",
+            "Ranges with fewer in-sync replicas than configured",
+            copies.too_few,
         ),
+        ("ringhold_cluster_single_copy_ranges", "Ranges with one in-sync replica", copies.single),
+        ("ringhold_cluster_missing_copies", "Planned replicas that are not in sync yet", copies.missing),
     ] {
         gauge(registry, name, help, count as u64);
     }
     if is_current {
         let resets = Counter::<u64>::default();
         resets.inc_by(state.ranges.iter().map(|range| u64::from(range.resets)).sum());
-        let help = "Times that a range lost all its copies and began again, empty";
+        let help = "Times that a range was reset after losing all its replicas";
         registry.register("ringhold_cluster_range_resets", help, resets);
     }
+}
+
+/// Adds the version of the program.
+pub(super) fn register_release(registry: &mut Registry, release: &'static str) {
     let build = Family::<[(&'static str, &'static str); 1], Gauge>::default();
-    build.get_or_create(&[("version", env!("CARGO_PKG_VERSION"))]).set(1);
+    build.get_or_create(&[("version", release)]).set(1);
     registry.register("ringhold_node_build_info", "1; the version is in the label", build);
 }
 

@@ -138,7 +138,7 @@ impl Campaign {
                 return;
             }
         }
-        self.elect(seat, "the leader is far away, or its disk has stalled").await;
+        self.elect(seat, "the leader has a high network latency, or its disk has stalled").await;
     }
 
     /// No leader is heard.

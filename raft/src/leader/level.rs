@@ -9,8 +9,8 @@ use crate::leasing::Levels;
 
 /// The command that raises the cluster's level to what all nodes can do, if that is more. One that is down counts too: it may
 /// return as what it was. One that never started does not, so a new cluster begins at the level of its first leader.
-pub(super) fn rise(state: &ClusterState, known: &Levels) -> Option<Command> {
-    let mut level = FeatureLevel::CURRENT;
+pub(super) fn rise(state: &ClusterState, known: &Levels, level_max: FeatureLevel) -> Option<Command> {
+    let mut level = level_max.min(FeatureLevel::CURRENT);
     let mut nodes = Vec::new();
     for (id, node) in state.nodes.iter().filter(|(_, node)| node.state != NodeState::Gone) {
         let Some(incarnation) = node.incarnation else { continue };
@@ -61,6 +61,7 @@ mod tests {
 
     #[test]
     fn the_level_rises_when_every_node_that_is_not_gone_can_do_more() {
+        let rise = |state: &ClusterState, known: &Levels| rise(state, known, FeatureLevel::CURRENT);
         let mut state = state();
         let nodes = vec![(NodeId(1), Incarnation(11)), (NodeId(2), Incarnation(12))];
         let raised = |level| Some(Command::RaiseLevel { level, nodes: nodes.clone() });

@@ -88,7 +88,7 @@ async fn take(shared: &Shared, raft: &Raft, state: &ClusterState, metrics: &Raft
             let Some(node) = state.nodes.get(&id) else { return };
             let Addresses { rpc, health } = node.addresses.clone();
             let peer = Peer { rpc, health, birth: node.birth };
-            tracing::info!(node.id = id.0, "a node gets the log");
+            tracing::info!(node.id = id.0, "a node is added to the Raft membership as a learner");
             bounded("add a learner", raft.add_learner(id.0, peer, false)).await;
         }
         Step::Voters(voters) => {

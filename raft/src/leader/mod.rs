@@ -7,12 +7,15 @@
 //! urgent   those that ranges wait for ── duties ── primaries, loss
 //! ```
 //!
+//! Both `work` and `urgent` pass their commands through `handovers`, which holds back planned handovers until no transaction is in the way.
+//!
 //! Plain functions look at the facts and say what is next; loops do it under a timeout and look again. Nothing is
 //! remembered but for how long something has been so, so a new leader simply goes on.
 
 mod copies;
 mod duties;
 mod facts;
+mod handovers;
 mod level;
 mod loss;
 mod members;
@@ -27,6 +30,7 @@ mod work;
 
 pub use duties::{Duties, urgent};
 pub use facts::Facts;
+pub use handovers::Handovers;
 pub(crate) use members::run as keep_members;
 pub(crate) use urgent::run as do_urgent;
 pub(crate) use work::run as do_duties;

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use ringhold_model::cluster::Reply;
 use tokio::{task::JoinSet, time::sleep};
 
-use super::{Facts, urgent, work};
+use super::{Facts, Handovers, urgent, work};
 use crate::{leasing::now_ms, propose::propose_as_leader, shared::Shared};
 
 /// Between looks.
@@ -16,18 +16,24 @@ const PROPOSED_MAX: usize = 256;
 /// Acts whenever this node leads, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let (mut proposed, mut names) = (JoinSet::new(), BTreeSet::new());
+    let mut handovers = Handovers::default();
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
             () = shared.ticks.next(LOOK) => {}
+            () = handovers.prepared() => {}
             Some(Ok(name)) = proposed.join_next() => {
                 names.remove(&name);
                 continue;
             }
         }
-        let Some((lead, leases)) = shared.leases().filter(|_| shared.seen().has_leader) else { continue };
+        let Some((lead, leases)) = shared.leases().filter(|_| shared.seen().has_leader) else {
+            handovers = Handovers::default();
+            continue;
+        };
         let state = shared.view.state();
-        for command in urgent(&Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan: false }) {
+        let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan: false };
+        for command in handovers.admit(urgent(&facts), &facts, |node| shared.control_channel(node)) {
             let name = (lead.term, work::digest(&command));
             if proposed.len() >= PROPOSED_MAX || !names.insert(name) {
                 continue;
@@ -40,7 +46,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                         tracing::info!(index, ?reply, "the leader: {what}")
                     }
                     outcome => {
-                        tracing::debug!(?outcome, "the leader's command came to nothing: {what}");
+                        tracing::debug!(?outcome, "the leader's command had no effect: {what}");
                         sleep(work::FUTILE_PAUSE).await;
                     }
                 }

@@ -11,7 +11,7 @@ use ringhold_model::{
     wire,
 };
 
-use super::{Duties, Facts, level};
+use super::{Duties, Facts, Handovers, level};
 use crate::{
     handle::ProposeError,
     leasing::{Lead, now_ms},
@@ -40,26 +40,27 @@ struct Tenure {
 
 /// Acts whenever this node leads, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
-    let mut tenure = None;
+    let (mut tenure, mut handovers) = (None, Handovers::default());
     let mut changes = shared.view.watch();
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
             () = shared.ticks.next(TICK) => {}
             () = shared.leasing.duties_due.notified() => {}
+            () = handovers.prepared() => {}
             Ok(()) = changes.changed() => tokio::time::sleep(DEBOUNCE).await,
         }
         changes.mark_unchanged();
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = look(&shared, &mut tenure) => {}
+            () = look(&shared, &mut tenure, &mut handovers) => {}
         }
     }
 }
 
-async fn look(shared: &Shared, tenure: &mut Option<Tenure>) {
+async fn look(shared: &Shared, tenure: &mut Option<Tenure>, handovers: &mut Handovers) {
     let Some((lead, leases)) = shared.leases() else {
-        *tenure = None;
+        (*tenure, *handovers) = (None, Handovers::default());
         return;
     };
     let state = shared.view.state();
@@ -76,13 +77,16 @@ async fn look(shared: &Shared, tenure: &mut Option<Tenure>) {
     let seen = Arc::clone(&state);
     let decided = tokio::task::spawn_blocking(move || {
         let due = duties.due(&Facts { state: &seen, leases: &leases, now_ms: now_ms(), may_plan });
-        (duties, due)
+        (duties, due, leases)
     });
     // It fails only by a panic, which was reported where it happened; the duties then begin anew.
-    let Ok((duties, due)) = decided.await else { return };
+    let Ok((duties, due, leases)) = decided.await else { return };
     tenure.duties = duties;
+    let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan };
+    let due = handovers.admit(due, &facts, |node| shared.control_channel(node));
     // The level comes first: routers take the first plan as a sign that it is known.
-    for command in level::rise(&state, &shared.leasing.levels()).into_iter().chain(due) {
+    let level_max = *shared.leasing.level_max.lock();
+    for command in level::rise(&state, &shared.leasing.levels(), level_max).into_iter().chain(due) {
         if !tenure.propose(shared, command).await {
             break;
         }
@@ -138,13 +142,13 @@ pub(super) fn name(command: &Command) -> &'static str {
     match command {
         Command::SetPlan { .. } => "a new plan of the ranges",
         Command::NodeDown { .. } => "a node without a lease leaves its ranges",
-        Command::AddPending { .. } => "copies to be filled",
-        Command::CancelPending { .. } => "copies that are given up",
+        Command::AddPending { .. } => "new replicas are filled",
+        Command::CancelPending { .. } => "surplus replicas are dropped",
         Command::Handover { .. } => "other primaries",
-        Command::Exclude { .. } => "ranges go on without a copy that is away",
-        Command::Reset { .. } => "ranges that nobody holds begin again, empty",
-        Command::RaiseLevel { .. } => "all nodes can do more than before",
-        Command::EndSilence { .. } => "a silence that nobody ended",
+        Command::Exclude { .. } => "ranges continue without a replica that is down",
+        Command::Reset { .. } => "ranges that lost all replicas are reset to empty",
+        Command::RaiseLevel { .. } => "the feature level is raised",
+        Command::EndSilence { .. } => "replicas answer reads again after an abandoned clear",
         _ => "something else",
     }
 }
@@ -155,8 +159,8 @@ fn may_plan(shared: &Shared, state: &ClusterState, since: Instant) -> bool {
         Formation::Alone | Formation::Join(_) => 1,
     };
     // The first plan opens a new cluster to clients, who would be refused what is above its level.
-    let levels = shared.leasing.levels();
+    let (levels, level_max) = (shared.leasing.levels(), *shared.leasing.level_max.lock());
     let active = state.nodes.iter().filter(|(id, node)| node.state == NodeState::Active && levels.contains_key(id));
-    (active.count() >= expected && level::rise(state, &levels).is_none())
+    (active.count() >= expected && level::rise(state, &levels, level_max).is_none())
         || since.elapsed() >= shared.settings.timings.first_plan_wait
 }

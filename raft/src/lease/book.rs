@@ -115,7 +115,7 @@ impl LeaseBook {
     pub fn look(&mut self, now_ms: u64, log_applied: u64, state: &ClusterState) {
         let gap_ms = now_ms.saturating_sub(self.looked_ms);
         if gap_ms > GAP_MAX_MS.min(self.lease_ms / 2) && !FailPoint::IgnoreStandstill.is_set() {
-            tracing::warn!(gap_ms, "the leader stood still; nobody's lease is taken for ended because of that");
+            tracing::warn!(gap_ms, "the leader was paused; it does not treat any lease as expired because of that");
             self.start_waits_anew(now_ms);
         }
         self.looked_ms = now_ms;

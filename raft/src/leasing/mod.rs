@@ -43,6 +43,8 @@ pub(crate) struct Leasing {
     waits_for: Mutex<Vec<Change>>,
     /// What the processes can do that asked for a lease here. Written when they ask.
     levels: Mutex<Levels>,
+    /// The highest level to which this node raises the cluster. Written by handles.
+    pub(crate) level_max: Mutex<FeatureLevel>,
     /// Written by the service and the lease server.
     followed: Mutex<Followed>,
     /// While this node leads. Opened and closed by [`leadership::attend`] alone.
@@ -72,6 +74,7 @@ impl Leasing {
             unreachable: Mutex::default(),
             waits_for: Mutex::default(),
             levels: Mutex::default(),
+            level_max: Mutex::new(FeatureLevel::CURRENT),
             followed: Mutex::new(Followed::since(now_ms())),
             leadership: Mutex::new(None),
             asks,

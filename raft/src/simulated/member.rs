@@ -17,7 +17,7 @@ use super::disk::Disk;
 use crate::{
     announce, borrow, election,
     error::RunError,
-    leader::{self, Duties, Facts},
+    leader::{self, Duties, Facts, Handovers},
     leasing::{self, Lead, now_ms},
     network::Network,
     options::Founding,
@@ -102,17 +102,19 @@ async fn begin(shared: &Arc<Shared>, member: &Member) -> Result<Raft, RunError> 
 
 async fn do_duties(shared: Arc<Shared>) {
     let mut tenure: Option<(Lead, Duties)> = None;
+    let mut handovers = Handovers::default();
     let mut futile: BTreeMap<Vec<u8>, u64> = BTreeMap::new();
     loop {
         sleep(LOOK).await;
         let state = shared.view.state();
         let Some((lead, leases)) = shared.leases().filter(|_| shared.seen().has_leader && state.is_formed()) else {
-            tenure = None;
+            (tenure, handovers) = (None, Handovers::default());
             continue;
         };
         let known = tenure.take().filter(|(of, _)| *of == lead);
         let (_, duties) = tenure.insert(known.unwrap_or_else(|| (lead, Duties::default())));
-        let due = duties.due(&Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan: true });
+        let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan: true };
+        let due = handovers.admit(duties.due(&facts), &facts, |node| shared.control_channel(node));
         futile.retain(|_, at_ms| now_ms() < *at_ms + FUTILE_PAUSE_MS);
         for command in due.into_iter().chain(rise(&state)) {
             let name = wire::encode(&command).unwrap_or_default();

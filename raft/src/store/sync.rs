@@ -125,7 +125,7 @@ fn commit(disk: &dyn LogDisk, writes: Vec<Write>, durability: &Durability) -> Re
     let duration = durability.end_sync(appends);
     if duration >= SLOW {
         let duration_ms = duration.as_millis();
-        tracing::warn!(duration_ms, "the disk took long to make the raft log durable; changes of the cluster are slow");
+        tracing::warn!(duration_ms, "the disk took long to sync the Raft log; changes to the cluster are slow");
     }
     Ok(())
 }

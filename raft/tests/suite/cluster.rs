@@ -24,6 +24,13 @@ use tokio::sync::mpsc;
 /// Debug builds on a loaded machine are slow; what is waited for usually takes a hundredth of this.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
+/// Each node gets a loopback address to itself. On 127.0.0.1, any other socket could take its port while it is stopped.
+fn own_loopback_address() -> std::net::Ipv4Addr {
+    static NODES: std::sync::atomic::AtomicU16 = std::sync::atomic::AtomicU16::new(1);
+    let [high, low] = NODES.fetch_add(1, std::sync::atomic::Ordering::Relaxed).to_be_bytes();
+    [127, 1 + (std::process::id() % 250) as u8, high, low].into()
+}
+
 /// Nodes and their folders.
 pub(crate) struct Cluster {
     dir: TempDir,
@@ -79,7 +86,7 @@ impl Cluster {
     }
 
     pub(crate) fn add_slot(&mut self, formation: Formation) -> usize {
-        let reserved = TcpListener::bind("127.0.0.1:0").unwrap();
+        let reserved = TcpListener::bind((own_loopback_address(), 0)).unwrap();
         self.slots.push(NodeSlot {
             address: reserved.local_addr().unwrap().to_string(),
             folder: self.dir.path().join(format!("node-{}", self.slots.len())),
@@ -142,7 +149,7 @@ impl Cluster {
 
     /// Another port for the next start; the folder stays.
     pub(crate) fn move_away(&mut self, at: usize) {
-        let reserved = TcpListener::bind("127.0.0.1:0").unwrap();
+        let reserved = TcpListener::bind((own_loopback_address(), 0)).unwrap();
         self.slots[at].address = reserved.local_addr().unwrap().to_string();
         self.slots[at].reserved = Some(reserved);
     }

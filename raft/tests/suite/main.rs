@@ -8,6 +8,7 @@ mod cluster;
 mod crashes;
 mod data;
 mod formation;
+mod handovers;
 mod leadership;
 mod leases;
 mod log;

@@ -113,6 +113,10 @@ impl State {
     /// Moves the queued requests to `outbox`, each with the time it has left; those that were given up have none.
     pub(super) fn take_queued(&mut self, outbox: &mut Vec<u8>) -> Option<Instant> {
         if self.queue.is_empty() {
+            // The two buffers take turns, and only the outbox is freed when it is no longer needed.
+            if outbox.is_empty() && self.queue.capacity() > outbox.capacity().max(crate::pipe::KEEP_BYTES_MAX) {
+                mem::swap(outbox, &mut self.queue);
+            }
             return None;
         }
         let now = Instant::now();

@@ -45,7 +45,7 @@ pub enum Fault {
         fault: String,
     },
     /// They do not fit together.
-    #[error("the certificate, its key or the authority of the others cannot be used: {0}")]
+    #[error("the certificate, its private key or the CA certificates cannot be used: {0}")]
     Unfit(String),
 }
 

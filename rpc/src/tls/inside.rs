@@ -9,7 +9,6 @@ use tokio_rustls::{
     rustls::{
         ClientConfig, ServerConfig,
         client::{Resumption, verify_server_name},
-        crypto::ring::default_provider,
         pki_types::{CertificateDer, ServerName},
         server::{ParsedCertificate, WebPkiClientVerifier},
         version::TLS13,
@@ -145,7 +144,7 @@ impl Configs {
         let [certificate, key, ca] = files.named();
         let (chain, key) = (certificate.certificates()?, key.private_key()?);
         let me = Identity::of(&chain[0]).map_err(|fault| Fault::Identity { path: files.certificate.clone(), fault })?;
-        let (roots, provider) = (Arc::new(ca.roots()?), Arc::new(default_provider()));
+        let (roots, provider) = (Arc::new(ca.roots()?), Arc::new(super::crypto_provider()));
         let server = || ServerConfig::builder_with_provider(provider.clone()).with_protocol_versions(&[&TLS13]);
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone()).build();
         let mut inside = server()

@@ -20,6 +20,7 @@ mod followed;
 mod identity;
 mod inside;
 mod pem;
+mod provider;
 mod stream;
 
 pub use connector::{connector, speaks_only_tls};
@@ -28,4 +29,5 @@ pub use followed::{Followed, certificate_ends, certificate_warnings};
 pub use identity::{Identity, Role};
 pub use inside::{Peer, Tls, greet};
 pub use pem::{PemFile, Unfit};
+pub use provider::crypto_provider;
 pub use stream::{ParkedStream, ServerStream};

@@ -14,7 +14,7 @@ use ringhold_model::{
 use ringhold_rpc::{CallError, CallerOptions, Deadline, FRAME_BYTES_MAX, Progress, ServeLimits, ServeOptions};
 use tokio::time::Instant;
 
-use crate::support::{ECHO, FAILS, GATED, Lab, NEVER, Net, ZEROS, hello, number, soon, wait_until};
+use crate::support::{ECHO, FAILS, GATED, GATED_WRITE, Lab, NEVER, Net, ZEROS, hello, number, soon, wait_until};
 
 crate::on_every_transport!(
     many_calls_in_flight_are_answered_in_any_order,
@@ -109,6 +109,8 @@ async fn a_call_over_its_deadline_ends_and_the_connection_goes_on(net: Net) {
     let lab = Lab::new();
     let server = net.serve(&lab).await;
     let caller = net.caller(&server.address);
+    // Connecting may take longer than the short deadline below.
+    caller.call(ECHO, "", soon()).await.unwrap();
     let gated = caller.call(GATED, 5u64.to_le_bytes(), soon());
     let late = async {
         let outcome = caller.call(NEVER, "", Deadline::after(Duration::from_millis(40))).await;
@@ -180,6 +182,7 @@ async fn more_later_answers_than_the_server_takes_are_overload(net: Net) {
     let caller = net.caller(&server.address);
     let mut calls: FuturesUnordered<_> = (0..3u64).map(|n| caller.call(GATED, n.to_le_bytes(), soon())).collect();
     assert_eq!(calls.next().await.unwrap(), Err(CallError::Fault(Fault::Overloaded)));
+    assert_eq!(caller.call(GATED_WRITE, 0u64.to_le_bytes(), soon()).await, Err(CallError::Fault(Fault::Unknown)));
     lab.gate.send_replace(0);
     assert!(calls.next().await.unwrap().is_ok());
     assert!(calls.next().await.unwrap().is_ok());

@@ -36,6 +36,8 @@ pub(crate) const NODE: NodeId = NodeId(3);
 pub(crate) const ECHO: Method = Method::Point;
 /// Echoes its body (a little-endian u64) once the gate is at or below it.
 pub(crate) const GATED: Method = Method::Watch;
+/// Like `GATED`, but a method that may have written before it waits.
+pub(crate) const GATED_WRITE: Method = Method::PointWait;
 /// Fails.
 pub(crate) const FAILS: Method = Method::Stats;
 /// Replies with as many zeros as its body (a little-endian u64) says.
@@ -106,7 +108,7 @@ impl Service for Lab {
                     std::future::pending().await
                 });
             }
-            GATED => {
+            GATED | GATED_WRITE => {
                 let mut gate = self.gate.subscribe();
                 return Handled::later(async move {
                     let wanted = number(&call.body);

@@ -11,7 +11,6 @@ use tokio_rustls::{
     TlsConnector,
     rustls::{
         ClientConfig, SupportedProtocolVersion,
-        crypto::ring::default_provider,
         pki_types::ServerName,
         version::{TLS12, TLS13},
     },
@@ -94,7 +93,7 @@ async fn greeted(
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let [certificate, key, ca] = files.named();
-    let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ClientConfig::builder_with_provider(Arc::new(ringhold_rpc::tls::crypto_provider()))
         .with_protocol_versions(&[version])
         .unwrap()
         .with_root_certificates(ca.roots().unwrap())

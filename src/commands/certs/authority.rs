@@ -40,8 +40,8 @@ impl Authority {
             _ => None,
         });
         let cluster =
-            cluster.context("the authority does not say for which cluster; `ringhold certs init` made none")?;
-        let key = KeyPair::from_pem(key).context("the authority's key cannot be read")?;
+            cluster.context("the CA certificate names no cluster, so it was not created by `ringhold certs init`")?;
+        let key = KeyPair::from_pem(key).context("the CA's private key cannot be read")?;
         Ok(Self { issuer: Issuer::from_ca_cert_pem(certificate, key)?, cluster })
     }
 
@@ -55,7 +55,9 @@ impl Authority {
         for host in hosts {
             names.push(match host.parse::<IpAddr>() {
                 Ok(address) => SanType::IpAddress(address),
-                Err(_) => SanType::DnsName(host.as_str().try_into().with_context(|| format!("{host:?} is no host"))?),
+                Err(_) => SanType::DnsName(
+                    host.as_str().try_into().with_context(|| format!("{host:?} is not a host name or IP address"))?,
+                ),
             });
         }
         self.issue_again(names, days)
@@ -73,8 +75,8 @@ impl Authority {
 }
 
 pub(super) fn names_of(certificate: &str) -> anyhow::Result<Vec<SanType>> {
-    let (_, pem) = parse_x509_pem(certificate.as_bytes()).context("this is no certificate")?;
-    let parsed = pem.parse_x509().context("this is no certificate")?;
+    let (_, pem) = parse_x509_pem(certificate.as_bytes()).context("this is not a certificate")?;
+    let parsed = pem.parse_x509().context("this is not a certificate")?;
     let names = parsed.subject_alternative_name()?.context("the certificate has no names")?;
     names.value.general_names.iter().map(name).collect()
 }

@@ -63,10 +63,10 @@ pub(super) async fn safe_to_stop(node: u64, client: &Client) -> Result<(), Failu
 fn safe_text(node: u64, safety: &Safety) -> String {
     let mut text = format!("node {node} may be stopped now");
     if safety.primary_ranges > 0 {
-        text += &format!("; it hands {} primaries over first", safety.primary_ranges);
+        text += &format!("; it first hands over the {} ranges whose primary it is", safety.primary_ranges);
     }
     if let Some(writes @ 1..) = safety.single_copy_writes {
-        text += &format!("; it acknowledged {writes} writes as the only copy since it started");
+        text += &format!("; it has acknowledged {writes} writes as the only replica since it started");
     }
     text
 }

@@ -7,7 +7,6 @@ use serde_json::{Map, json};
 
 use super::{
     shapes::{self, Plan, Planned},
-    units::{bytes, span},
     wait,
 };
 use crate::{
@@ -15,6 +14,7 @@ use crate::{
     client::{Answer, Client, Path, given},
     failure::Failure,
     output::{escaped, table},
+    units::{bytes, span},
 };
 
 pub(super) async fn plan(change: &ChangeArgs, client: &Client) -> Result<(), Failure> {
@@ -54,10 +54,10 @@ fn text(planned: &Planned) -> String {
     let plan = &planned.plan;
     let mut text = escaped(&planned.message);
     if plan.is_paused {
-        text.push_str("\nmoves are PAUSED; `ringhold cluster resume` lets them go on");
+        text.push_str("\nmoves are PAUSED; `ringhold cluster resume` continues them");
     }
     if plan.zone_rule_relaxed {
-        text.push_str("\nsome copies share a zone, because the others have no room");
+        text.push_str("\nsome replicas share a zone, because the other zones have no room");
     }
     if plan.is_reached {
         return text;
@@ -66,12 +66,12 @@ fn text(planned: &Planned) -> String {
     if !plan.handovers.is_empty() {
         let rows = plan.handovers.iter();
         let rows = rows.map(|flow| vec![node(flow.from), flow.to.to_string(), flow.ranges.to_string()]);
-        let _ = write!(text, "\n\nother primaries, without moving anything:\n");
+        let _ = write!(text, "\n\nprimaries that change without moving data:\n");
         text.push_str(&table(&["from", "to", "ranges"], rows.collect()));
     }
     if !plan.dropped.is_empty() {
         let rows = plan.dropped.iter().map(|dropped| vec![dropped.node.to_string(), dropped.ranges.to_string()]);
-        let _ = write!(text, "\n\ncopies that are given up:\n{}", table(&["node", "ranges"], rows.collect()));
+        let _ = write!(text, "\n\nreplicas to drop:\n{}", table(&["node", "ranges"], rows.collect()));
     }
     let shares = plan.nodes.iter().map(|share| {
         let change = |now: u32, then: u32| if now == then { now.to_string() } else { format!("{now} -> {then}") };
@@ -87,14 +87,14 @@ fn text(planned: &Planned) -> String {
 
 fn moves_text(plan: &Plan) -> String {
     if plan.moves.is_empty() {
-        return "no copy is to be made".to_owned();
+        return "no replica has to be created".to_owned();
     }
     let at_least = plan.seconds_at_least.map(|seconds| format!(", at least {}", span(seconds))).unwrap_or_default();
     let rows = plan.moves.iter().map(|flow| {
         vec![node(flow.from), flow.to.to_string(), flow.ranges.to_string(), flow.keys.to_string(), bytes(flow.bytes)]
     });
     let rows = table(&["from", "to", "ranges", "keys", "bytes"], rows.collect());
-    format!("{} copies to be made, about {} keys and {}{at_least}:\n{rows}", plan.ranges, plan.keys, bytes(plan.bytes))
+    format!("{} replicas to create, about {} keys and {}{at_least}:\n{rows}", plan.ranges, plan.keys, bytes(plan.bytes))
 }
 
 /// Who gives up its place; nobody, where there is one copy more.
@@ -131,16 +131,16 @@ mod tests {
             [
                 "What the change would move; nothing was changed",
                 "",
-                "3 copies to be made, about 1480 keys and 592.0 kB, at least 2 s:",
+                "3 replicas to create, about 1480 keys and 578.1 KiB, at least 2 s:",
                 " FROM   TO  RANGES  KEYS  BYTES",
-                " 2      4   2       800   320.0 kB",
-                " (new)  3   1       680   272.0 kB",
+                " 2      4   2       800   312.5 KiB",
+                " (new)  3   1       680   265.6 KiB",
                 "",
-                "other primaries, without moving anything:",
+                "primaries that change without moving data:",
                 " FROM  TO  RANGES",
                 " 2     4   2",
                 "",
-                "copies that are given up:",
+                "replicas to drop:",
                 " NODE  RANGES",
                 " 1     5",
                 "",
@@ -157,6 +157,6 @@ mod tests {
         planned.plan.is_paused = true;
         assert!(text(&planned).contains("moves are PAUSED"));
         planned.plan.is_reached = true;
-        assert!(!text(&planned).contains("copies to be made"));
+        assert!(!text(&planned).contains("replicas to create"));
     }
 }

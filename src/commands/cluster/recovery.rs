@@ -14,10 +14,11 @@ use ringhold_raft::{Begun, RecoveryError, Survivor};
 use crate::{
     cli::{RecoverArgs, RestoreArgs},
     client::{Client, Path as ApiPath},
-    commands::certs::write,
+    commands::{certs::write, left_out::refuse_backup},
     failure::Failure,
     fields::Fields,
     output::print_line,
+    terminal::print_note,
 };
 
 /// Saves what the cluster agreed on. The file appears under its name only when it is whole, and for its owner alone: it holds hashes of
@@ -26,15 +27,18 @@ pub(super) async fn backup(file: &Path, client: &Client) -> Result<(), Failure> 
     let answer = client.call(Method::GET, &ApiPath::new("/api/cluster/backup")).await?;
     let state = state_in(answer.text())?;
     write(file, answer.text())?;
+    print_note("note: this leaves out all items; `ringhold backup` saves them too");
     print_line(&format!("saved {} to {}", about(&state), file.display()))
 }
 
 pub(super) fn restore(arguments: &RestoreArgs) -> Result<(), Failure> {
     let file = &arguments.file;
+    refuse_backup(file)?;
     let text = fs::read_to_string(file).with_context(|| format!("{} cannot be read", file.display()))?;
     let state = state_in(&text)?;
     let known = about(&state);
     let begun = ringhold_raft::restore(&arguments.data, arguments.store, state).map_err(failed)?;
+    print_note("note: this leaves out all items; `ringhold restore` loads those that `ringhold backup` has saved");
     print_line(&format!("{} holds {known}.\n{}", arguments.data.display(), next_steps(begun)))
 }
 
@@ -51,7 +55,7 @@ pub(super) async fn recover(arguments: &RecoverArgs) -> Result<(), Failure> {
     let answering = survivor.answering().await;
     if !answering.is_empty() {
         let names: Vec<_> = answering.iter().map(|(id, address)| format!("node {id} ({address})")).collect();
-        eprintln!("WARNING: {} of the same cluster still answer: {}", names.len(), names.join(", "));
+        print_note(&format!("WARNING: {} of the same cluster still answer: {}", names.len(), names.join(", ")));
         if arguments.yes && !arguments.force {
             return Err(Failure::failed(
                 "nothing was changed: where a majority of the voters can be started again, nothing has to be given up. If it cannot, stop \

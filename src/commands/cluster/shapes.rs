@@ -13,7 +13,7 @@ use crate::{client::Answer, failure::Failure};
 pub(in crate::commands) fn read<T: DeserializeOwned>(answer: &Answer) -> Result<T, Failure> {
     serde_json::from_str(answer.text()).map_err(|error| {
         Failure::failed(format!(
-            "the answer is of another shape ({error}); are router and `ringhold` of the same version?"
+            "the response has an unexpected format ({error}); are the router and `ringhold` of the same version?"
         ))
     })
 }

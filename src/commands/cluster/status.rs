@@ -3,25 +3,29 @@
 use std::{
     fmt::Write,
     io::{IsTerminal, stdout},
+    time::Duration,
 };
 
 use reqwest::Method;
 use ringhold_model::FeatureLevel;
+use serde_json::Value;
 
 use super::{
     poll::Poll,
     shapes::{self, Node, Ranges, Status, Transfers},
-    units::{bytes, span, span_or_dash},
 };
 use crate::{
     cli::{Output, StatusArgs},
     client::{Answer, Client, Path},
     failure::Failure,
     output::{escaped, print_control, print_line, table},
+    units::{bytes, span, span_or_dash},
 };
 
 /// Most fills that are listed; the sums tell of the others.
 const FILLS_SHOWN_MAX: usize = 20;
+/// A router reports its readiness without asking any node.
+const READINESS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Clears the terminal and goes to its upper left corner.
 const CLEAR: &str = "\x1b[2J\x1b[H";
 
@@ -34,7 +38,10 @@ pub(super) async fn status(arguments: &StatusArgs, client: &Client) -> Result<()
     // Who did not answer is in the table.
     let show = |answer: &Answer| client.show(answer, || shapes::read(answer).map(|status| text(&status)));
     if !arguments.watch {
-        return show(&client.call(Method::GET, &path()).await?);
+        return match client.call(Method::GET, &path()).await {
+            Ok(answer) => show(&answer),
+            Err(failure) => Err(why_no_cluster(client).await.map_or(failure, Failure::failed)),
+        };
     }
     let clears = client.output == Output::Table && stdout().is_terminal();
     let mut poll = Poll::new(client, arguments.every);
@@ -48,6 +55,14 @@ pub(super) async fn status(arguments: &StatusArgs, client: &Client) -> Result<()
             print_line("")?;
         }
     }
+}
+
+/// Asks the router why it has no cluster to show. `None` if it has one, or does not say.
+async fn why_no_cluster(client: &Client) -> Option<String> {
+    let request = client.request(Method::GET, &Path::new("/readyz?verbose")).timeout(READINESS_TIMEOUT);
+    let readiness: Value = request.send().await.ok()?.json().await.ok()?;
+    let view = readiness["checks"].as_array()?.iter().find(|check| check["name"] == "view" && check["ok"] == false)?;
+    view["detail"].as_str().map(str::to_owned)
 }
 
 fn text(status: &Status) -> String {
@@ -65,7 +80,10 @@ fn head(status: &Status) -> String {
             status.version,
             status.feature_level
         ),
-        format!("copies  {} wanted, {} needed for a write", settings.replication_factor, settings.min_in_sync),
+        format!(
+            "factor  {} replicas of each range; a write needs {} in sync",
+            settings.replication_factor, settings.min_in_sync
+        ),
         format!("ranges  {}", ranges(&status.ranges)),
     ];
     lines.into_iter().chain(troubles(status)).collect::<Vec<_>>().join("\n")
@@ -88,29 +106,29 @@ pub(in crate::commands) fn troubles(status: &Status) -> Vec<String> {
         );
     }
     if status.feature_level < FeatureLevel::CURRENT.0 {
-        lines.push("upgrade not finished: until all nodes run this release, they work as the one before".to_owned());
+        lines.push("upgrade not finished: new features stay off until all nodes run this release".to_owned());
     }
     if !status.plan.absent.is_empty() {
         let absent: Vec<_> = status.plan.absent.iter().map(ToString::to_string).collect();
-        lines.push(format!("plan    goes without node {}, down for too long", absent.join(", ")));
+        lines.push(format!("plan    leaves out node {}, which has been down for too long", absent.join(", ")));
     }
     if status.plan.zone_rule_relaxed {
-        lines.push("plan    some copies share a zone, because the others have no room".to_owned());
+        lines.push("plan    some replicas share a zone, because the other zones have no room".to_owned());
     }
     lines
 }
 
 pub(in crate::commands) fn ranges(ranges: &Ranges) -> String {
-    let mut parts = vec![format!("{} in all, {} with all copies", ranges.total, ranges.full)];
+    let mut parts = vec![format!("{} in all, {} fully replicated", ranges.total, ranges.full)];
     let notes = [
-        (ranges.under_replicated, "lack a copy"),
-        (ranges.single_copy, "have one copy"),
+        (ranges.under_replicated, "lack a replica"),
+        (ranges.single_copy, "have one replica"),
         (ranges.pending, "being filled"),
         (ranges.taking_over as usize, "being taken over"),
         (ranges.unassigned, "unassigned"),
         (ranges.unavailable, "whose primary does not serve"),
-        (ranges.without_living_member, "WITHOUT A SERVING COPY"),
-        (ranges.resets as usize, "begun again, empty, so far"),
+        (ranges.without_living_member, "WITHOUT A SERVING REPLICA"),
+        (ranges.resets as usize, "reset so far after losing all replicas"),
     ];
     parts.extend(notes.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}")));
     parts.join("; ")
@@ -170,9 +188,9 @@ fn transfers(status: &Status) -> String {
     let transfers = &status.transfers;
     let mut text = progress(transfers, status.settings.moves_paused);
     if !status.plan.is_current {
-        text.push_str("; a new plan is about to come");
+        text.push_str("; a new plan is being computed");
     } else if transfers.ranges_left == 0 && !status.plan.is_reached {
-        text.push_str("; primaries and surplus copies are still to be settled");
+        text.push_str("; primaries still have to move, or surplus replicas have to be dropped");
     }
     if transfers.running.is_empty() {
         return text;
@@ -207,7 +225,7 @@ pub(super) fn progress(transfers: &Transfers, is_paused: bool) -> String {
         None => "time unknown".to_owned(),
     };
     format!(
-        "moves   {} copies left, about {} keys and {}; {}/s, {eta}{paused}",
+        "moves   {} replicas left, about {} keys and {}; {}/s, {eta}{paused}",
         transfers.ranges_left,
         transfers.keys_left,
         bytes(transfers.bytes_left),

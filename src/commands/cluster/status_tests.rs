@@ -14,17 +14,17 @@ fn a_moving_cluster_is_shown_with_what_is_left() {
         lines,
         [
             "cluster 5d1f0c3a9b7e4286  leader 1  term 3  version 42  feature level 3",
-            "copies  2 wanted, 1 needed for a write",
-            "ranges  8 in all, 7 with all copies; 1 lack a copy; 1 being filled; 2 begun again, empty, so far",
+            "factor  2 replicas of each range; a write needs 1 in sync",
+            "ranges  8 in all, 7 fully replicated; 1 lack a replica; 1 being filled; 2 reset so far after losing all replicas",
             "down    node 2; start it again, or `ringhold cluster remove 2` if it will never return",
             "",
             " NODE  STATE          LEASE  UP       VOTER  ZONE  WEIGHT  PRIMARIES  COPIES  FILLING  PLANNED  SINGLE WRITES  ADDRESS",
             " 1*    active         yes    1 d 0 h  yes    eu-1  100     5          3       0        5        0              10.0.0.1:7400",
             " 2     down, leaving  no     -        no     -     200     3          4       1        6        -              10.0.0.2:7400",
             "",
-            "moves   4 copies left, about 1480 keys and 592.0 kB; 32.0 kB/s, about 19 s",
-            " RANGE  FROM  TO  KEYS        SENT     RATE       LEFT",
-            " 1      1     2   120 of 400  48.0 kB  32.0 kB/s  4 s",
+            "moves   4 replicas left, about 1480 keys and 578.1 KiB; 31.2 KiB/s, about 19 s",
+            " RANGE  FROM  TO  KEYS        SENT      RATE        LEFT",
+            " 1      1     2   120 of 400  46.9 KiB  31.2 KiB/s  4 s",
         ]
     );
 }
@@ -44,10 +44,10 @@ fn what_is_out_of_the_ordinary_is_said() {
     });
     for part in [
         "upgrade not finished",
-        "goes without node 3, 4",
+        "leaves out node 3, 4",
         "share a zone",
-        "2 WITHOUT A SERVING COPY",
-        "time unknown; moves are PAUSED; a new plan is about to come",
+        "2 WITHOUT A SERVING REPLICA",
+        "time unknown; moves are PAUSED; a new plan is being computed",
         "active, stopping",
         " ? ",
     ] {

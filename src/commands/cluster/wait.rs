@@ -18,7 +18,7 @@ pub(super) async fn until_reached(client: &Client) -> Result<(), Failure> {
         Step::of(is_done, status, String::new())
     })
     .await?;
-    print_line("all copies are where they should be")
+    print_line("all replicas are where they should be")
 }
 
 pub(super) async fn until_empty(node: u64, client: &Client) -> Result<(), Failure> {
@@ -45,9 +45,9 @@ impl Step {
     fn of(is_done: bool, status: &Status, what: String) -> Result<Self, Failure> {
         match (is_done, status.settings.moves_paused) {
             (true, _) => Ok(Self::Done),
-            (false, true) => {
-                Err(Failure::failed("moves are paused, so this never ends; `ringhold cluster resume` lets them go on"))
-            }
+            (false, true) => Err(Failure::failed(
+                "moves are paused, so this would never finish; `ringhold cluster resume` continues them",
+            )),
             (false, false) => Ok(Self::Under(format!("{what}{}", progress(&status.transfers, false)))),
         }
     }

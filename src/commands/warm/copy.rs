@@ -9,6 +9,7 @@ use crate::{
     failure::Failure,
     fields::Fields,
     output::print_line,
+    terminal::print_note,
 };
 
 pub(super) async fn copy(source: &str, arguments: &WarmArgs, client: &Client) -> Result<(), Failure> {
@@ -36,7 +37,7 @@ pub(super) async fn copy(source: &str, arguments: &WarmArgs, client: &Client) ->
     bar.finish_and_clear();
     let text = String::from_utf8_lossy(&line);
     let fields: Fields<'_> =
-        serde_json::from_str(&text).map_err(|_| Failure::failed("the answer broke off; run the command again"))?;
+        serde_json::from_str(&text).map_err(|_| Failure::failed("the response broke off; run the command again"))?;
     let count = |name| fields.number(name).unwrap_or_default();
     match fields.get("success").map(serde_json::value::RawValue::get) {
         Some("true") => {}
@@ -44,10 +45,10 @@ pub(super) async fn copy(source: &str, arguments: &WarmArgs, client: &Client) ->
             let why = fields.get("error").map(reason).unwrap_or_default();
             return Err(Failure::failed(format!("it ended after {} items: {why}", count("successful_count"))));
         }
-        None => return Err(Failure::failed("the answer broke off; run the command again")),
+        None => return Err(Failure::failed("the response broke off; run the command again")),
     }
     if let (evicted @ 1.., Some(limit)) = (count("evicted_count"), fields.text("evicted_by")) {
-        eprintln!("warning: {evicted} items were evicted meanwhile, because not all fit ({limit})");
+        print_note(&format!("warning: {evicted} items were evicted meanwhile, because not all fit ({limit})"));
     }
     match client.output {
         Output::Json => print_line(text.trim_end())?,

@@ -2,10 +2,10 @@
 
 use std::{net::SocketAddr, time::Duration};
 
-use redis::{AsyncConnectionConfig, Client, aio::MultiplexedConnection};
+use redis::aio::MultiplexedConnection;
 use tokio::{sync::watch, task::JoinSet};
 
-use crate::harness::wait;
+use crate::ground::connect_redis;
 
 /// The pause between a client's rounds, which paces the load.
 const PACE: Duration = Duration::from_millis(20);
@@ -57,7 +57,8 @@ async fn client(
     let mut rounds = 0;
     loop {
         let Some(router) = *route.borrow() else { return rounds };
-        let mut connection = connect(router).await;
+        let mut connection = connect_redis(router).await;
+        redis::cmd("SELECT").arg(1).exec_async(&mut connection).await.expect("database 1 exists");
         while *route.borrow() == Some(router) {
             rounds += 1;
             round(&mut connection, number, rounds).await;
@@ -65,13 +66,6 @@ async fn client(
             tokio::time::sleep(PACE).await;
         }
     }
-}
-
-async fn connect(router: SocketAddr) -> MultiplexedConnection {
-    let client = Client::open(format!("redis://{router}/1")).expect("a URL");
-    let patience = Some(wait::PATIENCE);
-    let config = AsyncConnectionConfig::new().set_connection_timeout(patience).set_response_timeout(patience);
-    client.get_multiplexed_async_connection_with_config(&config).await.expect("the router accepts Redis clients")
 }
 
 /// Each reply depends on all rounds before it, so a write that was lost or applied twice shows.
@@ -89,4 +83,13 @@ async fn round(connection: &mut MultiplexedConnection, client: usize, round: u64
         .await
         .unwrap_or_else(|error| panic!("client {client}, round {round}: {error}"));
     assert_eq!(replies, ((round > 1).then(|| value(round - 1)), round, round, round, round), "client {client}");
+
+    // All clients share these keys, so the writes of an old router meet the holds of a new one.
+    let mut transaction = redis::pipe();
+    transaction.atomic().hincr("shared:hash", client, 1).zincr("shared:sorted", client, 1).incr(key("second"), 1);
+    let replies: (u64, f64, u64) = transaction
+        .query_async(connection)
+        .await
+        .unwrap_or_else(|error| panic!("client {client}, transaction {round}: {error}"));
+    assert_eq!(replies, (round, round as f64, round), "client {client}");
 }

@@ -1,15 +1,16 @@
 //! What the leader proposes, one command after the other.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use ringhold_model::{
     cluster::{Command, Proposal, Reply, RequestId},
-    wire,
+    wire::{self, Channel},
 };
 use ringhold_raft::{Facts, urgent};
+use ringhold_rpc::{Callers, CallersOptions, Connector};
 use tokio::time::sleep;
 
-use super::Authority;
+use super::{AUTHORITY, Authority, CLUSTER};
 use crate::chance::{lease_clock_ms, now_ms};
 
 /// Between looks.
@@ -17,11 +18,12 @@ const LOOK_EVERY: Duration = Duration::from_millis(25);
 /// What changed nothing is not proposed again for so long.
 const FUTILE_PAUSE_MS: u64 = 1_000;
 
-pub(super) async fn run(authority: Authority) {
+pub(super) async fn run(authority: Authority, connector: Arc<dyn Connector>) {
+    let nodes = Callers::new(CallersOptions { cluster: CLUSTER, from: Some(AUTHORITY) }, connector);
     let mut futile: BTreeMap<Vec<u8>, u64> = BTreeMap::new();
     loop {
         sleep(LOOK_EVERY).await;
-        let (term, commands) = due(&authority);
+        let (term, commands) = due(&authority, &nodes);
         futile.retain(|_, at_ms| now_ms() < *at_ms + FUTILE_PAUSE_MS);
         for command in commands {
             let name = wire::encode(&command).unwrap_or_default();
@@ -41,7 +43,7 @@ pub(super) async fn run(authority: Authority) {
     }
 }
 
-fn due(authority: &Authority) -> (u64, Vec<Command>) {
+fn due(authority: &Authority, nodes: &Callers) -> (u64, Vec<Command>) {
     let mut core = authority.core.lock();
     core.look();
     let (_, state) = core.leadership.seen(&core.state);
@@ -53,5 +55,7 @@ fn due(authority: &Authority) -> (u64, Vec<Command>) {
     let leases = leadership.book.leases(clock);
     let facts = Facts { state: &state, leases: &leases, now_ms: clock, may_plan: true };
     let others = leadership.duties.due(&facts);
-    (leadership.term, urgent(&facts).into_iter().chain(others).collect())
+    let due = urgent(&facts).into_iter().chain(others).collect();
+    let connect = |id| Some(nodes.to(&state.nodes.get(&id)?.addresses.rpc, Channel::Control, Some(id)));
+    (leadership.term, leadership.handovers.admit(due, &facts, connect))
 }

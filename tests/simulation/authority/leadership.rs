@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use ringhold_model::{NodeId, cluster::ClusterState};
 use ringhold_raft::{
-    Duties,
+    Duties, Handovers,
     lease::{Beginning, LeaseBook},
     simulated::voters,
 };
@@ -17,6 +17,7 @@ pub(super) struct Leadership {
     pub(super) term: u64,
     pub(super) book: LeaseBook,
     pub(super) duties: Duties,
+    pub(super) handovers: Handovers,
     /// When the last round began that a majority confirmed, on the clock of leases.
     pub(super) confirmed_ms: u64,
     /// When the round before that of its predecessor began.
@@ -29,7 +30,15 @@ impl Leadership {
     pub(super) fn first(manners: &Manners) -> Self {
         let now = lease_clock_ms();
         let book = open(manners, 0, now);
-        Self { term: 1, book, duties: Duties::default(), confirmed_ms: now, predecessor_ms: now, behind: None }
+        Self {
+            term: 1,
+            book,
+            duties: Duties::default(),
+            handovers: Handovers::default(),
+            confirmed_ms: now,
+            predecessor_ms: now,
+            behind: None,
+        }
     }
 
     /// The next leadership, by another node or another process.
@@ -44,6 +53,7 @@ impl Leadership {
             term: self.term + 1,
             book: open(manners, log_end, now),
             duties: Duties::default(),
+            handovers: Handovers::default(),
             confirmed_ms: now,
             predecessor_ms: self.confirmed_ms,
             behind,

@@ -22,6 +22,7 @@ use ringhold_model::{
     cluster::{ClusterState, Command, Outcome, Proposal, RequestId},
 };
 use ringhold_raft::lease::taken_from;
+use ringhold_rpc::Connector;
 use tokio::sync::{oneshot, watch};
 
 use self::{
@@ -167,9 +168,14 @@ impl Authority {
     }
 
     /// What the machine runs.
-    pub(crate) async fn run(self, listener: crate::net::SimulatedListener) {
+    pub(crate) async fn run(self, listener: crate::net::SimulatedListener, connector: Arc<dyn Connector>) {
         let (doing, serving) = (self.clone(), self.clone());
-        tokio::join!(self.keep_applying(), self.keep_looking(), duties::run(doing), service::serve(serving, listener));
+        tokio::join!(
+            self.keep_applying(),
+            self.keep_looking(),
+            duties::run(doing, connector),
+            service::serve(serving, listener)
+        );
     }
 
     async fn keep_applying(&self) {

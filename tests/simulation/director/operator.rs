@@ -10,7 +10,7 @@ use ringhold_model::{
 use tokio::sync::oneshot;
 
 use super::{Director, Ending, LONG_MS};
-use crate::{chance::now_ms, control::AGAIN_MS, machines::address, world::World};
+use crate::{chance::now_ms, control::AGAIN_MS, machines::address, rest::unrest, world::World};
 
 impl Director {
     pub(super) fn drain(&mut self, world: &mut World) {
@@ -58,7 +58,9 @@ impl Director {
         let at = self.random.random_range(0..world.nodes.len());
         let machine = &world.nodes[at];
         let Some(process) = machine.process.clone() else { return };
-        if self.leaving.iter().any(|(leaving, _)| *leaving == at) {
+        // A careful operator restarts one node at a time, and only in a healthy cluster.
+        let is_careless = world.scenario.is_faultless && (self.has_leaving_node() || !unrest(world, false).is_empty());
+        if is_careless || self.leaving.iter().any(|(leaving, _)| *leaving == at) {
             return;
         }
         let (done, waiting) = oneshot::channel();
@@ -70,7 +72,11 @@ impl Director {
         self.leaving.push((at, waiting));
     }
 
-    pub(super) fn finish_leaving(&mut self, world: &mut World) {
+    pub(crate) fn has_leaving_node(&self) -> bool {
+        !self.leaving.is_empty()
+    }
+
+    pub(crate) fn finish_leaving(&mut self, world: &mut World) {
         for (at, mut waiting) in std::mem::take(&mut self.leaving) {
             match waiting.try_recv() {
                 Ok(()) => {

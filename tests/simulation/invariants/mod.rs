@@ -4,12 +4,14 @@ mod acknowledged;
 mod claims;
 mod counters;
 mod epochs;
+mod holds;
 mod leaders;
 mod leases;
 mod limits;
 mod listings;
 mod losses;
 mod monotonic;
+mod parts;
 mod phantoms;
 mod places;
 mod primaries;
@@ -19,6 +21,7 @@ mod rule_book;
 mod served;
 mod shown;
 mod stale;
+mod transactions;
 mod writes;
 
 use ringhold_node::{engine::range_status::RangeStatus, simulated::Simulated};
@@ -51,6 +54,7 @@ impl<'a> Running<'a> {
 #[derive(Default)]
 pub(crate) struct Watch {
     epochs: epochs::Epochs,
+    holds: holds::Seen,
     leaders: leaders::Seen,
     limits: limits::Seen,
     losses: losses::Seen,
@@ -76,6 +80,8 @@ impl Watch {
         found.extend(self.epochs.look(world, &running));
         found.extend(primaries::look(world, &running));
         found.extend(leases::look(world, &running));
+        found.extend(self.holds.look(world, &running));
+        found.extend(parts::look(world, &running));
         found.extend(self.limits.look(world));
         found.extend(self.resets.look(world));
         found.extend(self.rule_book.look(world));
@@ -110,6 +116,7 @@ pub(crate) fn judge(world: &World) -> (Vec<String>, u64) {
         counters::check(&story),
         listings::check(&story),
         places::check(&story),
+        transactions::check(&story),
         served::check(&story, worst.as_ref()),
     ];
     let found = checks.into_iter().flatten().take(VIOLATIONS_MAX).collect();

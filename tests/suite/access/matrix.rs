@@ -16,7 +16,10 @@ const CALLS: &[(&str, &str)] = &[
     ("post /api/cache/set", "Wk"), ("get /api/cache/get/{key}", "Rk"), ("delete /api/cache/delete/{key}", "Wk"),
     ("post /api/cache/incr/{key}", "Bk"), ("post /api/cache/getset/{key}", "Bk"), ("post /api/cache/touch/{key}", "Wk"),
     ("post /api/cache/set-batch", "Wk"), ("post /api/cache/get-batch", "Rk"), ("post /api/cache/warm", "Wk"),
-    ("post /api/cache/delete-batch", "Wk"), ("get /api/cache/locate/{key}", "Rk"),
+    ("post /api/cache/delete-batch", "Wk"), ("get /api/cache/locate/{key}", "Rk"), ("get /api/cache/events", "Rk"),
+    // Its scopes depend on its operations; `transactions` tests them.
+    ("post /api/cache/transaction", "K"),
+    ("get /api/cache/members/{key}", "Rk"), ("post /api/cache/members/{key}", "Wk"),
     ("post /api/cache/warm/{source}", "Wn"),
     ("get /api/cache/write-behind", "Rc"), ("get /api/cache/write-behind/dead-letters", "Rn"),
     ("post /api/cache/write-behind/dead-letters", "Wn"), ("delete /api/cache/write-behind/dead-letters", "Wn"),
@@ -27,14 +30,16 @@ const CALLS: &[(&str, &str)] = &[
     ("get /api/cache/analytics/hot-keys", "Rn"), ("get /api/cache/analytics/access-patterns", "Rn"),
     ("get /api/cache/analytics/memory", "Rn"), ("get /api/cache/analytics/ttl", "Rn"),
     ("get /api/cache/analytics/backends", "Rn"),
-    ("get /api/cache/export", "Rn"), ("post /api/cache/import", "Wn"),
+    ("get /api/cache/export", "Rn"), ("post /api/cache/import", "Wn"), ("post /api/cache/import/preview", "Wn"),
     ("get /api/namespaces", "Rl"), ("delete /api/namespaces/{namespace}", "Ac"),
-    ("put /api/namespaces/{namespace}/quota", "Ac"), ("get /api/audit", "Ac"),
+    ("put /api/namespaces/{namespace}/quota", "Ac"), ("put /api/namespaces/{namespace}/notifications", "Ac"), ("get /api/audit", "Ac"),
     ("get /api/cluster", "Rc"), ("post /api/cluster/plan", "Rc"), ("post /api/cluster/apply", "Ac"),
     ("post /api/cluster/pause", "Ac"), ("post /api/cluster/resume", "Ac"), ("post /api/cluster/cancel", "Ac"),
     ("patch /api/cluster/settings", "Ac"), ("get /api/cluster/backup", "Ac"), ("patch /api/cluster/nodes/{id}", "Ac"),
     ("post /api/cluster/nodes/{id}/drain", "Ac"), ("post /api/cluster/nodes/{id}/remove", "Ac"),
     ("get /api/cluster/nodes/{id}/safe-to-stop", "Rc"),
+    ("post /api/cluster/backup/wrap-key", "Ac"), ("post /api/cluster/backup/unwrap-key", "Ac"),
+    ("get /api/cluster/backup/foreign-rows", "Ac"), ("put /api/keys/{id}", "Ac"),
     ("get /api/whoami", "K"), ("get /api/keys", "Ac"), ("post /api/keys", "Ac"), ("delete /api/keys/{id}", "Ac"), ("post /api/keys/{id}/rotate", "Ac"),
 ];
 
@@ -142,5 +147,6 @@ async fn called(api: &Api, method: &str, path: &str) -> u16 {
     let id = if path.starts_with("/api/keys") { "0123456789abcdef" } else { "987" };
     let path = path.replace("{key}", "k").replace("{namespace}", "nobody").replace("{id}", id);
     let method: Method = method.to_uppercase().parse().expect("a method");
-    api.send(api.request(method, &path)).await.status
+    // The body is not read, because that of the event stream never ends.
+    api.request(method, &path).send().await.expect("the router answers").status().as_u16()
 }

@@ -58,6 +58,8 @@ fn holds(state: &ClusterState, node: NodeId) -> bool {
 /// Waits until nothing moves any more; every range must have `copies` copies then, and have lost nothing since the start.
 async fn settle(cluster: &Cluster, copies: usize) -> Arc<ClusterState> {
     let state = cluster.settled().await;
+    // A configuration change returns only when the router and every serving node have applied all earlier entries.
+    cluster.api().in_namespace("barrier").patch("/api/cache/config", &json!({"default_ttl": 60})).await.ok();
     for record in &state.ranges {
         assert_eq!((record.in_sync.len(), record.resets), (copies, 0), "{record:?}");
     }

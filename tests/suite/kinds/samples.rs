@@ -33,6 +33,7 @@ impl Sample {
     pub(super) fn redis_type(&self) -> (&'static str, Words) {
         match self.structure() {
             Some("hash") => ("hash", &[b"HGETALL"]),
+            Some("list") => ("list", &[b"LRANGE", b"0", b"-1"]),
             Some("set") => ("set", &[b"SMEMBERS"]),
             Some(_) => ("zset", &[b"ZRANGE", b"0", b"-1", b"WITHSCORES"]),
             None => ("string", &[b"GET"]),
@@ -50,6 +51,7 @@ const fn sample(name: &'static str, form: Form, json: &'static str, data_type: &
 
 const OBJECT: &str = r#"{"z":1.50,"a":[12345678901234567890,null]}"#;
 const HASH: Form = Form::Structure { name: "hash", write: &[b"HSET", b"name", b"Ada", b"\xff", b"\x80"] };
+const LIST: Form = Form::Structure { name: "list", write: &[b"RPUSH", b"red", b"\xff", b"", b"red"] };
 const SET: Form = Form::Structure { name: "set", write: &[b"SADD", b"red", b"\xff"] };
 const SORTED_SET: Form = Form::Structure { name: "sorted_set", write: &[b"ZADD", b"1.5", b"ada", b"inf", b"bob"] };
 
@@ -68,6 +70,7 @@ pub(super) const SAMPLES: &[Sample] = &[
     sample("raw-bytes", Form::Raw, r#""gAWVAA==""#, "binary", &[b"\x80\x05\x95\0"]),
     sample("raw-empty", Form::Raw, r#""""#, "string", &[b""]),
     sample("hash", HASH, r#"{"name":"Ada","\u0010%FF":"\u0010%80"}"#, "dictionary", &[b"Ada", b"name", b"\x80", b"\xff"]),
+    sample("redis-list", LIST, r#"["red","\u0010%FF","","red"]"#, "list", &[b"", b"red", b"red", b"\xff"]),
     sample("set", SET, r#"["red","\u0010%FF"]"#, "list", &[b"red", b"\xff"]),
     sample("sorted-set", SORTED_SET, r#"{"ada":1.5,"bob":"inf"}"#, "dictionary", &[b"1.5", b"ada", b"bob", b"inf"]),
 ];

@@ -60,6 +60,7 @@ impl Stock {
     pub(super) async fn start(nodes: usize) -> Self {
         let backends = Settings { file: Some("files".into()), write_store: Backend::File, ..Settings::default() };
         let cluster = Cluster::start_with(Options { nodes, backends, ..Options::default() }).await;
+        cluster.settled().await;
         let clients = Clients::connect(&cluster, 0).await;
         let stale = json!({"key": STALE, "value": "old", "ttl": 1, "stale_ttl": TTL_S});
         clients.api.post("/api/cache/set", &stale).await.ok();
@@ -156,8 +157,10 @@ impl Clients {
         assert_eq!(listed, items.iter().map(|item| item.bytes.clone()).collect());
         let page = self.api.get("/api/cache/keys?limit=1000").await.ok();
         let rows = page["keys"].as_array().expect("a list").iter();
-        let listed: BTreeMap<_, _> = rows.map(|row| (row["key"].as_str(), row["data_type"].as_str())).collect();
-        assert_eq!(listed, items.iter().map(|item| (Some(&*item.key), Some(item.sample.data_type))).collect());
+        let listed: BTreeMap<_, _> =
+            rows.map(|row| (row["key"].as_str(), (row["data_type"].as_str(), row["structure"].as_str()))).collect();
+        let kinds = items.iter().map(|item| (Some(&*item.key), (Some(item.sample.data_type), item.sample.structure())));
+        assert_eq!(listed, kinds.collect());
     }
 
     async fn check_rest(&self, item: &Item) {

@@ -59,8 +59,20 @@ impl Client {
         let _ = self.0.write_all(request.as_bytes()).await;
     }
 
+    /// Closes the sending side of the socket.
+    pub async fn half_close(&mut self) {
+        self.0.shutdown().await.expect("the socket is open");
+    }
+
     pub async fn call(&mut self, command: &str) -> String {
         self.send(command).await;
+        self.reply().await
+    }
+
+    /// Sends one command whose arguments may contain spaces and line breaks, and reads its reply.
+    pub async fn call_with(&mut self, args: &[&str]) -> String {
+        let words: String = args.iter().map(|arg| format!("${}\r\n{arg}\r\n", arg.len())).collect();
+        let _ = self.0.write_all(format!("*{}\r\n{words}", args.len()).as_bytes()).await;
         self.reply().await
     }
 

@@ -10,12 +10,14 @@ use crate::access::{admin, guarded, made};
 const PUBLIC: [&str; 4] = ["auth", "hello", "quit", "reset"];
 
 /// Commands that touch no stored data, so any valid credential may send them. `INFO` has a test of its own.
-const WITHOUT_DATA: &str = "client cluster command config discard echo exec function info latency multi ping \
-    punsubscribe readonly readwrite role script select slowlog time unsubscribe unwatch";
+const WITHOUT_DATA: &str = "acl client cluster command config discard echo exec function info latency multi ping \
+    punsubscribe readonly readwrite role script select slowlog time unsubscribe unwatch wait";
 
 /// A call of each command that a key with only the scope `write` may send, on the keys that [`fill`] stores.
-const WRITE_ONLY: &str = "append text x, del text, expire text 90, expireat text 4000000000, flushall, flushdb, \
+const WRITE_ONLY: &str = "append text x, del text, delex text, expire text 90, expireat text 4000000000, flushall, flushdb, \
     hdel hash field, hmset hash field x, hset hash field x, hsetnx hash field x, mset text x, msetnx text x, \
+    linsert list before x y, lpush list x, lpushx list x, lrem list 1 x, lset list 0 x, ltrim list 0 0, msetex 1 text x, \
+    rpush list x, rpushx list x, \
     persist text, pexpire text 90000, pexpireat text 4000000000000, psetex text 90000 x, publish news x, \
     ringhold.set text x, sadd set x, set text x, set text x NX, set text x XX KEEPTTL, setex text 90 x, \
     setnx text x, setrange text 0 x, srem set x, unlink text, zrem sorted x, zremrangebylex sorted - +, \
@@ -42,9 +44,9 @@ fn is_without_data(name: &str) -> bool {
 /// Stores one key of each type. Only the content depends on `secret`.
 async fn fill(root: &mut Client, secret: u32) {
     let commands = format!(
-        "DEL text hash set sorted\nSET text {secret}\nHSET hash field {secret}\nSADD set {secret}\nZADD sorted {secret} {secret}"
+        "DEL text hash set sorted list\nRPUSH list {secret}\nSET text {secret}\nHSET hash field {secret}\nSADD set {secret}\nZADD sorted {secret} {secret}"
     );
-    assert_eq!(root.pipeline(&commands).await[1..], ["OK", "1", "1", "1"]);
+    assert_eq!(root.pipeline(&commands).await[1..], ["1", "OK", "1", "1", "1"]);
 }
 
 #[tokio::test]
@@ -60,7 +62,8 @@ async fn no_reply_to_a_write_only_key_depends_on_stored_content() {
         }
     }
     for call in WRITE_ONLY.split(", ") {
-        assert!(!writer.call(call).await.starts_with('-'), "{call} needs no more than `write`");
+        let reply = writer.call(call).await;
+        assert!(!reply.starts_with('-') || reply == "-1", "{call} needs no more than `write`: {reply}");
         for commands in [call.to_owned(), format!("{call} get"), format!("MULTI\n{call} GET\nEXEC")] {
             let mut replies = Vec::new();
             for secret in [1_234, 8_765] {

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use ::redis::{Value, cmd};
-use ringhold_router::Patience;
+use ringhold_router::ClientTimeouts;
 
 use super::{client::Client, connection};
 use crate::{
@@ -77,7 +77,7 @@ async fn a_browser_that_was_led_here_is_cut_off() {
 #[tokio::test]
 async fn who_announces_much_and_sends_little_is_closed() {
     let router = |router: &mut ringhold_router::Options| {
-        router.patience = Patience { head: Duration::from_millis(500), ..Patience::default() };
+        router.patience = ClientTimeouts { head: Duration::from_millis(500), ..ClientTimeouts::default() };
     };
     let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
     let (mut raw, start) = (Raw::connect(cluster.redis_addresses()[0]).await, Instant::now());

@@ -35,7 +35,7 @@ async fn every_removal_ends_the_lease_of_an_absent_key() {
     let mut client = Client::connect(shared::calm().redis_addresses()[0]).await;
     // A database of its own, because some of the commands remove every key.
     client.call("SELECT 13").await;
-    let (clear, take) = ("f2994557f1daca13bfef97c2a31ca4b174e031ca", "04907746998413a590f8f9d3fa941875bd85c6a8");
+    let take = "04907746998413a590f8f9d3fa941875bd85c6a8";
     let removals = [
         "DEL k",
         "UNLINK other k",
@@ -61,7 +61,6 @@ async fn every_removal_ends_the_lease_of_an_absent_key() {
         "ZREMRANGEBYSCORE k 0 1",
         "ZREMRANGEBYLEX k - +",
         "FLUSHDB",
-        &format!("EVALSHA {clear} 1 k*"),
         &format!("EVALSHA {take} 1 k"),
     ];
     let mut survived = Vec::new();

@@ -1,16 +1,25 @@
 //! Clients of Redis, through the router's other port: a real client library, and bytes by hand where a library would not send them.
 
-mod client;
+mod blocking;
+pub mod client;
 mod command_table;
 mod connections;
 mod data;
+pub mod differential;
+mod isolation;
 mod loads;
 mod logins;
+mod long_pipelines;
 mod messages;
 mod neighbours;
+mod notifications;
 mod pipelines;
 mod rate_limits;
+mod rest_transactions;
 mod revocation;
+mod scripts;
+mod server_commands;
+mod tracking;
 mod transactions;
 
 use std::net::SocketAddr;

@@ -43,17 +43,24 @@ spec:
           automountServiceAccountToken: false
           securityContext:
             {{- include "ringhold.podSecurity" . | nindent 12 }}
+            # Otherwise every mount would make the older backups readable by the group.
+            fsGroupChangePolicy: OnRootMismatch
           {{- with .Values.imagePullSecrets }}
           imagePullSecrets:
             {{- toYaml . | nindent 12 }}
           {{- end }}
           containers:
             {{- $root := . }}
-            {{- range $number, $namespace := .Values.backup.namespaces }}
-            - name: export-{{ $number }}
+            {{- /* One container for each namespace to export, or else a single one that backs up everything. */}}
+            {{- range $number, $namespace := .Values.backup.namespaces | default (list "") }}
+            - name: {{ if $namespace }}export-{{ $number }}{{ else }}backup{{ end }}
               image: {{ include "ringhold.image" $root }}
               imagePullPolicy: {{ $root.Values.image.pullPolicy }}
+              {{- if $namespace }}
               args: [export, /backup, --keep, {{ $root.Values.backup.keep | quote }}, --namespace, {{ $namespace | quote }}]
+              {{- else }}
+              args: [backup, /backup, --keep, {{ $root.Values.backup.keep | quote }}]
+              {{- end }}
               env:
                 - name: RINGHOLD_URL
                   value: http://{{ include "ringhold.name" $root }}:{{ $root.Values.service.port }}

@@ -21,6 +21,7 @@ impl ClusterState {
                 self.key_limits.insert(*id, *per_minute);
                 Ok(reply)
             }
+            AccessCommand::Restore { id, key, per_minute } => self.restore_key(index, *id, key, *per_minute),
         }
     }
 
@@ -30,6 +31,25 @@ impl ClusterState {
         if !is_new || self.keys.contains_key(&id) {
             return Err(rejected(AccessRejection::Bad("a new key has an id and a text of its own".into())));
         }
+        self.insert_key(index, id, key)
+    }
+
+    fn restore_key(&mut self, index: u64, id: KeyId, key: &AccessKey, per_minute: Option<u32>) -> Outcome {
+        key.check().map_err(|fault| rejected(AccessRejection::Bad(fault)))?;
+        let ends: Vec<bool> = key.secrets.iter().map(|secret| secret.ends_at_ms.is_some()).collect();
+        if !matches!(ends[..], [false] | [true, false]) {
+            return Err(rejected(AccessRejection::Bad(
+                "a key has one secret, and at most one that it replaced".into(),
+            )));
+        }
+        if !self.keys.contains_key(&id) {
+            self.insert_key(index, id, key)?;
+            self.key_limits.extend(per_minute.map(|limit| (id, limit)));
+        }
+        Ok(Reply::Done)
+    }
+
+    fn insert_key(&mut self, index: u64, id: KeyId, key: &AccessKey) -> Outcome {
         if self.keys.len() >= ACCESS_KEYS_MAX {
             return Err(rejected(AccessRejection::TooMany(ACCESS_KEYS_MAX)));
         }

@@ -56,10 +56,12 @@ impl Subject {
             Command::Clear { namespace, backend } => Self::Space(*namespace, *backend),
             Command::RemoveNamespace { namespace }
             | Command::SetQuota { namespace, .. }
+            | Command::SetNotifications { namespace, .. }
             | Command::SetQuotaAndReservation { namespace, .. } => Self::Namespace(*namespace),
             Command::Access(
                 AccessCommand::Put { id, .. }
                 | AccessCommand::PutLimited { id, .. }
+                | AccessCommand::Restore { id, .. }
                 | AccessCommand::Rotate { id, .. }
                 | AccessCommand::Revoke { id },
             ) => Self::Key(*id),
@@ -102,7 +104,9 @@ fn action(command: &Command) -> &'static str {
         Command::Clear { .. } => "namespace.clear",
         Command::RemoveNamespace { .. } => "namespace.remove",
         Command::SetQuota { .. } | Command::SetQuotaAndReservation { .. } => "quota.set",
+        Command::SetNotifications { .. } => "notifications.set",
         Command::Access(AccessCommand::Put { .. } | AccessCommand::PutLimited { .. }) => "key.create",
+        Command::Access(AccessCommand::Restore { .. }) => "key.restore",
         Command::Access(AccessCommand::Rotate { .. }) => "key.rotate",
         Command::Access(AccessCommand::Revoke { .. }) => "key.revoke",
         Command::Drain { cancel: false, .. } => "node.drain",
@@ -145,6 +149,7 @@ fn namespace_fields(state: &ClusterState, id: NamespaceId) -> Fields {
         let reservation = state.reservations.get(&id).copied().unwrap_or_default();
         fields.push(("reserved_memory", reservation.memory.to_string()));
         fields.push(("reserved_items", reservation.items.to_string()));
+        fields.extend(state.notifications.get(&id).map(|flags| ("notify-keyspace-events", flags.to_string())));
     }
     fields
 }

@@ -21,7 +21,7 @@ impl ClusterState {
         }
         if !cancel && self.heirs_besides(id).is_empty() {
             return Err(Rejection::BadNode(format!(
-                "node {id} is the last active one with a weight; nobody could take what it holds"
+                "node {id} is the last active one with a weight, so no other node could take its ranges"
             )));
         }
         self.change_state(index, id, wanted);

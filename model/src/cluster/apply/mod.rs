@@ -100,6 +100,7 @@ impl ClusterState {
             Command::SetQuotaAndReservation { namespace, quota, reserved_memory, reserved_items } => {
                 self.set_quota_and_reservation(*namespace, *quota, *reserved_memory, *reserved_items)
             }
+            Command::SetNotifications { namespace, flags } => self.set_notifications(*namespace, *flags),
             Command::Audited { caller, command } => self.audited(index, caller, command.get()),
         }
     }
@@ -134,6 +135,7 @@ fn is_barrier(command: &Command) -> bool {
             | Command::PutConfig { .. }
             | Command::PatchConfig { .. }
             | Command::PatchSettings { .. }
+            | Command::SetNotifications { .. }
     )
 }
 

@@ -7,6 +7,7 @@ use crate::{
         state::{ClusterState, Namespace},
     },
     config::Backend,
+    events::NotifyFlags,
     ids::{Generation, NamespaceId},
     key::{DEFAULT_NAMESPACE, NAMESPACES_MAX, is_namespace},
 };
@@ -34,6 +35,7 @@ impl ClusterState {
             Some(_) => {
                 self.namespaces.remove(&id);
                 self.reservations.remove(&id);
+                self.notifications.remove(&id);
                 self.configs.retain(|(namespace, _), _| *namespace != id);
                 Ok(Reply::Done)
             }
@@ -42,6 +44,15 @@ impl ClusterState {
 
     pub(super) fn set_quota(&mut self, id: NamespaceId, quota: Quota) -> Outcome {
         self.namespaces.get_mut(&id).ok_or(Rejection::UnknownNamespace)?.quota = quota;
+        Ok(Reply::Done)
+    }
+
+    pub(super) fn set_notifications(&mut self, id: NamespaceId, flags: NotifyFlags) -> Outcome {
+        if !self.namespaces.contains_key(&id) {
+            return Err(Rejection::UnknownNamespace);
+        }
+        self.notifications.insert(id, flags);
+        self.notifications.retain(|_, flags| *flags != NotifyFlags::default());
         Ok(Reply::Done)
     }
 

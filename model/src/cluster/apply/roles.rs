@@ -4,7 +4,7 @@
 
 use crate::{
     cluster::state::{ClusterState, RangeRecord},
-    ids::{MembershipId, NodeId, RangeId},
+    ids::{FeatureLevel, MembershipId, NodeId, RangeId},
 };
 
 /// What a node is to a range. A new term of the same primary is a new membership too: it began again.
@@ -24,6 +24,9 @@ impl ClusterState {
         }
         let before = std::mem::replace(place, record);
         let after = &*place;
+        if let Some(former) = before.primary.filter(|_| before.epoch != after.epoch && self.level >= FeatureLevel::V3) {
+            self.deposed_at.insert(former, index);
+        }
         for id in members(&before).chain(members(after)) {
             if role(&before, id) != role(after, id)
                 && let Some(node) = self.nodes.get_mut(&id)

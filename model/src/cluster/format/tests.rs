@@ -283,10 +283,12 @@ fn bytes_of_the_third_format_stay_readable_and_are_still_written() {
 fn the_fourth_format_is_written_at_level_three_and_older_programs_still_get_the_third() {
     let mut state = sample();
     state.reservations.insert(NamespaceId(6), Reservation { memory: 300, items: 5 });
+    state.notifications.insert(NamespaceId(6), "Eg".parse().unwrap());
+    state.deposed_at.insert(NodeId(2), 9);
     for level in [FeatureLevel::V1, FeatureLevel::V2] {
         assert_eq!(hex(&state.to_bytes_for(level).unwrap()), GOLDEN_V3, "{level}");
     }
-    let golden = format!("04{}0106ac0205", &GOLDEN_V3[2..]);
+    let golden = format!("04{}0106ac020501068120010209", &GOLDEN_V3[2..]);
     assert_eq!(hex(&state.to_bytes_for(FeatureLevel::V3).unwrap()), golden);
     assert_eq!(ClusterState::from_bytes(&unhex(&golden)).as_ref(), Ok(&state));
     for (level, version) in [(FeatureLevel::V2, 3), (FeatureLevel::V3, 4)] {

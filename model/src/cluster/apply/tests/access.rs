@@ -40,6 +40,24 @@ fn a_key_is_made_rotated_and_revoked() {
 }
 
 #[test]
+fn a_restore_brings_back_both_secrets_and_never_changes_a_key() {
+    let mut world = World::formed(1);
+    let restore = |secrets: &[KeySecret], per_minute| {
+        let key = AccessKey { secrets: secrets.to_vec(), ..key() };
+        Command::Access(AccessCommand::Restore { id: KeyId(7), key, per_minute })
+    };
+    let rotated = [secret(1, Some(500)), secret(2, None)];
+    for wrong in [&[][..], &rotated[..1], &[secret(1, None), secret(2, None)]] {
+        assert!(matches!(world.refused(restore(wrong, None)), Rejection::Access(AccessRejection::Bad(_))));
+    }
+    world.apply(restore(&rotated, Some(60))).unwrap();
+    world.apply(restore(&[secret(3, None)], Some(1))).unwrap();
+    assert_eq!((&world.state.keys[&KeyId(7)].secrets[..], world.state.key_limits[&KeyId(7)]), (&rotated[..], 60));
+    let caller = crate::cluster::Caller { who: "w".into(), request_id: "r".into(), at_ms: 5 };
+    assert_eq!(restore(&rotated, None).audited(caller).level(), crate::FeatureLevel::V3);
+}
+
+#[test]
 fn an_id_is_given_once() {
     let mut world = World::formed(1);
     world.apply(put(7, key())).unwrap();

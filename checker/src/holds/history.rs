@@ -1,0 +1,181 @@
+//! The clients' history, and the search for a serial order that explains it.
+
+use std::{array, fmt};
+
+use super::{
+    scenario::Scenario,
+    state::{ABSENT, CLIENTS, Client, FIRST_READ, INVALIDATOR, KEYS, Key, Values, WRITER, digit, initial_value},
+};
+
+/// A broken guarantee.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Violation {
+    /// No fault happened, but no serial order of whole transactions explains the replies and the final values.
+    NotSerializable,
+    /// No order explains the replies and the final value of one key. This includes a partial commit that is not reported as unknown.
+    NotLinearizable,
+    /// A transaction made two effects on one key.
+    AppliedTwice,
+    /// The source of a move was removed before its destination was committed.
+    MovedDataLost,
+    /// A client was told "unknown" although no fault happened.
+    UnknownWithoutFault,
+    /// A client or a handover waits, or a key stays held, and only a fault could end that.
+    Stuck,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(match self {
+            Self::NotSerializable => "not serializable",
+            Self::NotLinearizable => "a key is not linearizable",
+            Self::AppliedTwice => "applied twice",
+            Self::MovedDataLost => "moved data lost",
+            Self::UnknownWithoutFault => "unknown without a fault",
+            Self::Stuck => "blocked forever",
+        })
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Reply {
+    Done,
+    WatchLost,
+    Unknown,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+enum Status {
+    #[default]
+    NotStarted,
+    Running,
+    /// A single write whose effect was lost in a failover.
+    Retrying,
+    Ended(Reply),
+}
+
+#[derive(Clone, Copy, Debug, Default, Hash)]
+struct Operation {
+    status: Status,
+    /// One bit for each operation that had ended, with a known outcome, when this one began.
+    after: u8,
+    /// The values that the operation read.
+    seen: Values,
+}
+
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct History([Operation; CLIENTS]);
+
+impl History {
+    pub(super) fn begin(&mut self, client: Client) {
+        if self.0[client].status == Status::NotStarted {
+            self.0[client].after = self.known();
+        }
+        self.0[client].status = Status::Running;
+    }
+
+    pub(super) fn retry(&mut self, client: Client) {
+        self.0[client].status = Status::Retrying;
+    }
+
+    pub(super) fn observe(&mut self, client: Client, seen: Values) {
+        self.0[client].seen = seen;
+    }
+
+    pub(super) fn end(&mut self, client: Client, reply: Reply) {
+        self.0[client].status = Status::Ended(reply);
+    }
+
+    pub(super) fn seen(&self, client: Client) -> &Values {
+        &self.0[client].seen
+    }
+
+    pub(super) fn may_begin(&self, client: Client) -> bool {
+        matches!(self.0[client].status, Status::NotStarted | Status::Retrying)
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.0.iter().any(|operation| matches!(operation.status, Status::Running | Status::Retrying))
+    }
+
+    /// Returns one bit for each operation that has ended with a known outcome.
+    fn known(&self) -> u8 {
+        let is_known =
+            |client: &Client| matches!(self.0[*client].status, Status::Ended(Reply::Done | Reply::WatchLost));
+        (0..CLIENTS).filter(is_known).map(|client| 1 << client).sum()
+    }
+
+    /// Checks a history in which no operation is running against the keys' `last` values.
+    pub(super) fn check(&self, scenario: &Scenario, last: Values, had_fault: bool) -> Result<(), Violation> {
+        let is_explained =
+            |only| Explanation { history: self, scenario, last, only }.exists(0, array::from_fn(initial_value));
+        if !(0..KEYS).all(|key| is_explained(Some(key))) {
+            return Err(Violation::NotLinearizable);
+        }
+        if had_fault {
+            return Ok(());
+        }
+        if self.0.iter().any(|operation| operation.status == Status::Ended(Reply::Unknown)) {
+            return Err(Violation::UnknownWithoutFault);
+        }
+        // Invalidations are not isolated from transactions.
+        if self.may_begin(INVALIDATOR) && !is_explained(None) { Err(Violation::NotSerializable) } else { Ok(()) }
+    }
+}
+
+/// The search for an order of the operations that respects real time and gives the results that the clients got.
+struct Explanation<'a> {
+    history: &'a History,
+    scenario: &'a Scenario,
+    last: Values,
+    /// If set, all other keys are ignored.
+    only: Option<Key>,
+}
+
+impl Explanation<'_> {
+    /// Returns whether the order can be completed, after the operations in `placed` have led to `values`. An operation with an unknown
+    /// outcome may be placed at any time after its start, or not at all.
+    fn exists(&self, placed: u8, values: Values) -> bool {
+        if self.history.known() & !placed == 0 && self.keys().all(|key| values[key] == self.last[key]) {
+            return true;
+        }
+        self.history.0.iter().enumerate().any(|(client, operation)| {
+            let Status::Ended(reply) = operation.status else { return false };
+            placed & 1 << client == 0
+                && operation.after & !placed == 0
+                && self.run(client, reply, values).is_some_and(|next| self.exists(placed | 1 << client, next))
+        })
+    }
+
+    fn keys(&self) -> impl Iterator<Item = Key> {
+        (0..KEYS).filter(|key| self.only.is_none_or(|only| only == *key))
+    }
+
+    /// Runs one operation alone, and returns the new values unless its client would have got another result.
+    fn run(&self, client: Client, reply: Reply, mut values: Values) -> Option<Values> {
+        let seen = self.history.seen(client);
+        for key in self.keys() {
+            match client {
+                WRITER if self.scenario.write == Some(key) => values[key] = values[key] * 10 + digit(WRITER),
+                INVALIDATOR if self.scenario.invalidation == Some(key) => values[key] = ABSENT,
+                FIRST_READ.. if self.scenario.reads[client - FIRST_READ] == key && values[key] != seen[key] => {
+                    return None;
+                }
+                WRITER.. => {}
+                _ => {
+                    let program = self.scenario.transactions[client];
+                    if program.watches(key) && program.has_lost_watch(&values) != (reply == Reply::WatchLost) {
+                        return None;
+                    }
+                    if program.uses(key) && reply != Reply::WatchLost {
+                        if values[key] != seen[key] {
+                            return None;
+                        }
+                        values[key] = program.write(key, seen, digit(client)).unwrap_or(values[key]);
+                    }
+                }
+            }
+        }
+        Some(values)
+    }
+}

@@ -1,0 +1,68 @@
+//! Mutations, each of which removes one rule of the hold protocol.
+
+use super::scenario::{SCENARIOS, Scenario};
+
+macro_rules! mutations {
+    ($($name:ident: $scenario:literal, $description:literal;)*) => {
+        /// One way of getting the hold protocol wrong.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Mutation {
+            $(#[doc = $description] $name,)*
+        }
+
+        impl Mutation {
+            /// Every mutation.
+            pub const ALL: &[Self] = &[$(Self::$name,)*];
+
+            /// Returns a sentence that says what is done wrong.
+            pub fn description(self) -> &'static str {
+                match self {
+                    $(Self::$name => $description,)*
+                }
+            }
+
+            fn scenario_name(self) -> &'static str {
+                match self {
+                    $(Self::$name => $scenario,)*
+                }
+            }
+        }
+    };
+}
+
+mutations! {
+    ReadsIgnoreHolds: "two updates", "A primary answers a read of a held key.";
+    WritesIgnoreHolds: "two updates", "A primary applies a single write to a held key.";
+    ReadsDoNotWaitForCommit: "two updates", "A read sees the previous record while a commit's effect is unacknowledged.";
+    ReadsCheckNewestEffectOnly: "two updates", "A read waits for a commit's effect only if no other effect follows it.";
+    GrantBeforeAcknowledgement: "watch", "A grant is answered while earlier effects on the key are unacknowledged.";
+    UnorderedWaiting: "two updates", "A router keeps greater keys while it waits for a smaller one.";
+    HoldNamedByAttempt: "two updates, duplicate", "A hold is named by its transaction attempt, so a late release ends a newer hold.";
+    HoldNamedByRequest: "update, duplicate, faults", "A hold is named by the request for it, not by a ticket from its owner.";
+    WatchCheckedBeforeHolds: "watch", "Watched versions are compared before the keys are held.";
+    CommitWithoutVersionCheck: "invalidation", "A commit stores its record although the one that it was staged from is gone.";
+    CommitWithoutHold: "two updates, fault", "A commit that finds no hold is applied anyway.";
+    CommitNotRemembered: "update, duplicate, faults", "A repeated commit is answered \"hold lost\" although it was applied.";
+    PartialCommitRetried: "two updates, fault", "A transaction is retried although some of its commits were applied.";
+    PartialCommitSucceeds: "two updates, fault", "A transaction is reported as done although one of its commits was refused.";
+    LostReadIsUnknown: "watch, duplicate", "\"Hold lost\" from a key that is only read makes the outcome unknown.";
+    SourceWithDestination: "move, duplicate, faults", "The source of a move is committed together with its destination.";
+    HoldsNeverExpire: "two updates, fault", "A hold outlives its router.";
+    HandoverDoesNotWait: "handover of one range", "A planned handover does not wait for open holds.";
+    HandoverBeforeAcknowledgement: "handover of one range", "A planned handover does not wait for the effects of commits to be acknowledged.";
+    ClosedRangeGrants: "handover of one range", "A range that is about to be handed over grants new holds.";
+    ClosedRangeMakesWait: "handover of both ranges", "A closed range makes a router wait, instead of making it release its holds.";
+}
+
+impl Mutation {
+    /// Returns the scenario that exposes the mutation.
+    pub fn scenario(self) -> &'static Scenario {
+        let name = self.scenario_name();
+        SCENARIOS.iter().find(|scenario| scenario.name == name).expect("a test looks up every mutation's scenario")
+    }
+
+    /// Finds a mutation by its name.
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|mutation| format!("{mutation:?}") == name)
+    }
+}

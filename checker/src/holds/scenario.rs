@@ -1,0 +1,128 @@
+//! The scenarios: which clients run, and which faults may happen.
+
+use super::state::{ABSENT, Key, Value, Values, initial_value};
+
+/// The clients and the faults of one exploration.
+#[derive(Clone, Copy, Debug)]
+pub struct Scenario {
+    /// The name in tables.
+    pub name: &'static str,
+    pub(super) transactions: &'static [Program],
+    /// The keys that the single reader reads, in this order.
+    pub(super) reads: &'static [Key],
+    /// The key that the single writer appends to.
+    pub(super) write: Option<Key>,
+    /// A key that an invalidation removes, whether it is held or not.
+    pub(super) invalidation: Option<Key>,
+    /// The keys whose ranges one planned handover moves.
+    pub(super) handover: &'static [Key],
+    /// The number of requests that are delivered twice.
+    pub(super) duplicates: u8,
+    /// The kinds of faults, and how many of them happen in one run.
+    pub(super) faults: &'static [Fault],
+    pub(super) faults_max: u8,
+}
+
+/// An event after which transactions need not be isolated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    Failover,
+    /// A hold expires although its router still needs it.
+    Expiry,
+    /// A router dies, or gives up waiting and answers "unknown".
+    RouterDeath,
+    ReplicaRead,
+}
+
+/// The commands of a transaction.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Program {
+    /// Reads each key and appends the client's digit to it.
+    Append(&'static [Key]),
+    /// Reads the keys and writes nothing.
+    Read(&'static [Key]),
+    /// Appends to `target` if `watched` still has its initial value.
+    Watch { watched: Key, target: Key },
+    /// Renames `source` to `destination`.
+    Move { source: Key, destination: Key },
+}
+
+impl Program {
+    pub(super) fn uses(self, key: Key) -> bool {
+        match self {
+            Self::Append(keys) | Self::Read(keys) => keys.contains(&key),
+            Self::Watch { watched, target } => key == watched || key == target,
+            Self::Move { source, destination } => key == source || key == destination,
+        }
+    }
+
+    /// Returns the value that the transaction writes to `key` after it has read `seen`.
+    pub(super) fn write(self, key: Key, seen: &Values, digit: Value) -> Option<Value> {
+        match self {
+            Self::Append(keys) if keys.contains(&key) => Some(seen[key] * 10 + digit),
+            Self::Watch { target, .. } if key == target => Some(seen[key] * 10 + digit),
+            Self::Move { source, .. } if key == source => Some(ABSENT),
+            Self::Move { source, destination } if key == destination => Some(seen[source]),
+            _ => None,
+        }
+    }
+
+    pub(super) fn watches(self, key: Key) -> bool {
+        matches!(self, Self::Watch { watched, .. } if watched == key)
+    }
+
+    /// Returns whether the transaction watches a key that has changed in `values`.
+    pub(super) fn has_lost_watch(self, values: &Values) -> bool {
+        matches!(self, Self::Watch { watched, .. } if values[watched] != initial_value(watched))
+    }
+
+    pub(super) fn moves_from(self, key: Key) -> bool {
+        matches!(self, Self::Move { source, .. } if source == key)
+    }
+}
+
+const A: Key = 0;
+const B: Key = 1;
+const C: Key = 2;
+
+const BOTH: Program = Program::Append(&[A, B]);
+const MOVE: Program = Program::Move { source: A, destination: B };
+const WATCH: Program = Program::Watch { watched: A, target: B };
+const ANY_FAULT: &[Fault] = &[Fault::Failover, Fault::Expiry, Fault::RouterDeath, Fault::ReplicaRead];
+
+const fn plain(name: &'static str, transactions: &'static [Program]) -> Scenario {
+    Scenario {
+        name,
+        transactions,
+        reads: &[],
+        write: None,
+        invalidation: None,
+        handover: &[],
+        duplicates: 0,
+        faults: &[],
+        faults_max: 0,
+    }
+}
+
+const fn faulty(name: &'static str, transactions: &'static [Program], faults_max: u8) -> Scenario {
+    Scenario { faults: ANY_FAULT, faults_max, ..plain(name, transactions) }
+}
+
+/// Every scenario. The tests explore all of them exhaustively.
+pub const SCENARIOS: &[Scenario] = &[
+    Scenario { reads: &[A, B], write: Some(B), ..plain("two updates", &[BOTH, BOTH]) },
+    Scenario { duplicates: 1, ..plain("two updates, duplicate", &[BOTH, BOTH]) },
+    Scenario { write: Some(B), ..plain("three keys", &[Program::Append(&[A, B, C]), Program::Append(&[B, C])]) },
+    Scenario { reads: &[A, B], duplicates: 1, ..plain("move and snapshot", &[MOVE, Program::Read(&[A, B])]) },
+    Scenario { reads: &[B, A], write: Some(A), ..plain("watch", &[WATCH, Program::Watch { watched: B, target: A }]) },
+    Scenario { write: Some(A), duplicates: 1, ..plain("watch, duplicate", &[WATCH, BOTH]) },
+    Scenario { reads: &[A, B], handover: &[B], ..plain("handover of one range", &[BOTH, BOTH]) },
+    Scenario { write: Some(A), handover: &[A, B], ..plain("handover of both ranges", &[MOVE, BOTH]) },
+    Scenario { reads: &[A, B], handover: &[A, B], duplicates: 1, ..plain("handover, duplicate", &[BOTH]) },
+    Scenario { reads: &[A], invalidation: Some(A), ..plain("invalidation", &[BOTH, BOTH]) },
+    Scenario { reads: &[A, B], ..faulty("two updates, fault", &[BOTH, BOTH], 1) },
+    Scenario { reads: &[A], write: Some(A), duplicates: 1, ..faulty("update, duplicate, faults", &[BOTH], 2) },
+    Scenario { write: Some(A), duplicates: 1, ..faulty("move, duplicate, faults", &[MOVE], 2) },
+    Scenario { write: Some(A), ..faulty("watch and move, fault", &[WATCH, MOVE], 1) },
+    Scenario { write: Some(B), handover: &[B], ..faulty("handover, faults", &[BOTH], 2) },
+];

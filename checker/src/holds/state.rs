@@ -1,0 +1,222 @@
+//! The state of the model: owners, routers, the network and the clients' history.
+
+use std::{array, fmt};
+
+use super::{history::History, mutation::Mutation, scenario::Scenario};
+
+pub(super) const KEYS: usize = 3;
+pub(super) const TRANSACTIONS: usize = 2;
+
+/// A key's position in the order in which routers may wait for keys.
+pub(super) type Key = usize;
+
+/// A value. Every update appends a decimal digit, so a value also serves as its own version.
+pub(super) type Value = u16;
+pub(super) type Values = [Value; KEYS];
+pub(super) const ABSENT: Value = 0;
+
+/// A client operation's index in the history. The transactions come first.
+pub(super) type Client = usize;
+pub(super) const WRITER: Client = TRANSACTIONS;
+pub(super) const INVALIDATOR: Client = WRITER + 1;
+pub(super) const FIRST_READ: Client = INVALIDATOR + 1;
+pub(super) const CLIENTS: usize = FIRST_READ + 2;
+
+pub(super) fn initial_value(key: Key) -> Value {
+    [4, 5, 6][key]
+}
+
+/// Returns the digit that a transaction or the single writer appends.
+pub(super) fn digit(client: Client) -> Value {
+    [1, 2, 3][client]
+}
+
+pub(super) fn key_name(key: Key) -> char {
+    ['a', 'b', 'c'][key]
+}
+
+/// A scenario with at most one rule removed.
+pub(super) struct Model {
+    pub(super) scenario: &'static Scenario,
+    pub(super) mutation: Option<Mutation>,
+}
+
+impl Model {
+    pub(super) fn has(&self, mutation: Mutation) -> bool {
+        self.mutation == Some(mutation)
+    }
+}
+
+#[derive(Clone, Debug, Hash)]
+pub(super) struct State {
+    pub(super) owners: [Owner; KEYS],
+    pub(super) routers: [Router; TRANSACTIONS],
+    /// The requests in flight. They are sorted, because they may arrive in any order.
+    pub(super) network: Vec<Request>,
+    pub(super) handover: Handover,
+    pub(super) history: History,
+    pub(super) duplicates: u8,
+    pub(super) faults: u8,
+}
+
+impl State {
+    pub(super) fn initial() -> Self {
+        Self {
+            owners: array::from_fn(|key| Owner { committed: initial_value(key), ..Owner::default() }),
+            routers: Default::default(),
+            network: Vec::new(),
+            handover: Handover::Preparing,
+            history: History::default(),
+            duplicates: 0,
+            faults: 0,
+        }
+    }
+
+    pub(super) fn send(&mut self, request: Request) {
+        if let Err(at) = self.network.binary_search(&request) {
+            self.network.insert(at, request);
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Handover {
+    Preparing,
+    /// The former primaries have stopped, and reads may go to replicas until the new ones serve.
+    Proposed,
+    Done,
+}
+
+/// One key at its current primary.
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct Owner {
+    /// The value that all replicas have.
+    pub(super) committed: Value,
+    /// The effects that are not acknowledged yet, oldest first.
+    pub(super) tail: Vec<Effect>,
+    /// For each transaction, the attempt whose effect is committed. This is the replicated table of results.
+    pub(super) results: [Option<u8>; TRANSACTIONS],
+    pub(super) hold: Option<Hold>,
+    pub(super) queue: Vec<AcquireId>,
+    /// The number of tickets issued by all primaries, which stands for an epoch and a counter.
+    pub(super) tickets: u8,
+    pub(super) is_closed: bool,
+}
+
+#[derive(Clone, Copy, Debug, Hash)]
+pub(super) struct Effect {
+    pub(super) value: Value,
+    /// The client and its attempt form the operation id.
+    pub(super) client: Client,
+    pub(super) attempt: u8,
+    /// False if the response will be lost.
+    pub(super) is_awaited: bool,
+}
+
+impl Effect {
+    pub(super) fn is_commit(&self) -> bool {
+        self.client < TRANSACTIONS
+    }
+}
+
+#[derive(Clone, Copy, Debug, Hash)]
+pub(super) struct Hold {
+    pub(super) id: AcquireId,
+    pub(super) ticket: Ticket,
+    /// The value that the transaction's steps are staged from.
+    pub(super) base: Value,
+    /// Whether a request is waiting for the grant to be answered.
+    pub(super) is_awaited: bool,
+}
+
+/// Identifies a request for a hold. Its duplicates have the same id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct AcquireId {
+    pub(super) client: Client,
+    pub(super) round: u8,
+}
+
+/// The name of a hold in commits and releases.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Ticket {
+    Issued(u8),
+    /// Only mutations name a hold by something that the router chose.
+    Chosen(AcquireId),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Request {
+    pub(super) key: Key,
+    pub(super) body: Body,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) enum Body {
+    Acquire { id: AcquireId, waits: bool },
+    Release { ticket: Ticket },
+    Commit(Commit),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(super) struct Commit {
+    pub(super) client: Client,
+    pub(super) attempt: u8,
+    pub(super) ticket: Ticket,
+    /// `None` for a key that the transaction only reads.
+    pub(super) value: Option<Value>,
+}
+
+impl fmt::Display for Request {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let key = key_name(self.key);
+        match self.body {
+            Body::Acquire { id, waits } => {
+                let kind = if waits { "waiting request" } else { "request" };
+                write!(out, "transaction {}'s {kind} for {key} (round {})", digit(id.client), id.round)
+            }
+            Body::Release { .. } => write!(out, "a release of {key}"),
+            Body::Commit(Commit { client, attempt, .. }) => {
+                write!(out, "transaction {}'s commit of {key} (attempt {attempt})", digit(client))
+            }
+        }
+    }
+}
+
+/// The router of one transaction.
+#[derive(Clone, Debug, Default, Hash)]
+pub(super) struct Router {
+    pub(super) phase: Phase,
+    pub(super) attempt: u8,
+    pub(super) round: u8,
+    pub(super) slots: [Slot; KEYS],
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum Phase {
+    /// Before the first attempt, or between two attempts.
+    #[default]
+    Idle,
+    Acquiring,
+    Committing,
+    Ended,
+}
+
+/// A router's knowledge of one key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum Slot {
+    #[default]
+    Empty,
+    /// This request is unanswered.
+    Sent(Body),
+    /// Another transaction holds the key.
+    Refused,
+    Held {
+        ticket: Ticket,
+        value: Value,
+    },
+    /// The owner answered "hold lost".
+    Lost,
+    Committed {
+        has_written: bool,
+    },
+}

@@ -1,0 +1,224 @@
+//! The limits of a run, and the meter that enforces them.
+
+use std::{
+    sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+
+/// The resources that one run may use.
+#[derive(Clone, Copy, Debug)]
+pub struct Budget {
+    /// The longest running time, measured by `clock`.
+    pub time_max: Duration,
+    /// A monotonic clock. Only readings within one step of a run are compared, so it may belong to the thread, unless `counts_calls` is set.
+    pub clock: fn() -> Duration,
+    /// Whether the time that the driver spends on the script's commands counts as running time.
+    pub counts_calls: bool,
+    /// The running time after which the run pauses, so that the driver can let other tasks use the thread. `Duration::MAX` means never.
+    pub slice: Duration,
+    /// The most instructions. This limit ends a run where the clock stands still, as it does in a simulation.
+    pub instructions_max: u64,
+    /// The most memory that the script may allocate, including garbage that has not been collected yet.
+    pub memory_bytes_max: usize,
+    /// The size of the largest encoded reply.
+    pub reply_bytes_max: usize,
+}
+
+/// The limit of a [`Budget`] that a run has exceeded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Limit {
+    /// The running time or the number of instructions.
+    Time,
+    /// The memory.
+    Memory,
+    /// The size of the reply.
+    Reply,
+}
+
+/// The most bytes that may be processed between two readings of the clock, per nanosecond of the time limit. The slowest instructions take
+/// about a nanosecond per byte, so a run overshoots its limit by a small multiple at worst.
+const BYTES_PER_NANOSECOND: u128 = 2;
+
+/// The most native stack that a script may take, apart from one conversion at its end. Luau's own limit is 200 nested calls, but their size
+/// depends on how Luau was compiled.
+const STACK_BYTES_MAX: usize = 256 * 1024;
+
+/// Charges the work of an interpreter's current run to its budget.
+///
+/// One instruction can take milliseconds, because it may compare or concatenate strings as large as the heap. So each is assumed to process
+/// the whole heap, and the clock is read more often as the heap grows.
+///
+/// Only the thread that drives the run uses the meter. The counters are atomics to keep a lock out of each instruction.
+#[derive(Debug, Default)]
+pub(crate) struct Meter {
+    instructions: AtomicU64,
+    heap_bytes: AtomicI64,
+    /// The bytes that may still be processed before the next check. It stays negative once a limit is exceeded.
+    credit: AtomicI64,
+    /// The address of the driver's stack frame when it resumed the run.
+    stack_base: AtomicUsize,
+    is_slice_over: AtomicBool,
+    /// Set when the hook yields because the slice is over, to tell that from the yield of a `redis.call`.
+    is_preempted: AtomicBool,
+    account: Mutex<Account>,
+}
+
+#[derive(Debug, Default)]
+struct Account {
+    budget: Option<Budget>,
+    spent: Duration,
+    extra_time: Duration,
+    extra_instructions: u64,
+    /// The value of `spent` when the current slice began.
+    slice_start: Duration,
+    /// The last reading of the clock; `None` while the run is paused.
+    read_at: Option<Duration>,
+    exceeded: Option<Limit>,
+}
+
+impl Account {
+    fn read_clock(&mut self, budget: &Budget) {
+        let now = (budget.clock)();
+        let before = *self.read_at.get_or_insert(now);
+        self.spent += now.saturating_sub(before);
+        self.read_at = Some(now.max(before));
+    }
+}
+
+impl Meter {
+    /// Starts a new run, which is paused.
+    pub(crate) fn reset(&self, budget: Budget) {
+        self.instructions.store(0, Relaxed);
+        *self.account.lock() = Account { budget: Some(budget), ..Account::default() };
+        self.start_slice();
+    }
+
+    /// Adds to the limits of time and instructions.
+    pub(crate) fn extend(&self, time: Duration, instructions: u64) {
+        let mut account = self.account.lock();
+        account.extra_time += time;
+        account.extra_instructions += instructions;
+    }
+
+    /// Starts the clock.
+    pub(crate) fn resume(&self) -> mlua::Result<()> {
+        self.stack_base.store(stack_address(), Relaxed);
+        self.check().then_some(()).ok_or_else(stopped)
+    }
+
+    /// Stops the clock while the driver runs a command.
+    pub(crate) fn pause(&self) {
+        let mut account = self.account.lock();
+        if let Some(budget) = account.budget.filter(|budget| !budget.counts_calls) {
+            account.read_clock(&budget);
+            account.read_at = None;
+        }
+    }
+
+    /// Returns whether the slice is over. If so, the caller must yield.
+    #[inline]
+    pub(crate) fn preempt(&self) -> bool {
+        let is_over = self.is_slice_over.load(Relaxed);
+        self.is_preempted.store(is_over, Relaxed);
+        is_over
+    }
+
+    /// Whether the last yield was the end of a slice.
+    pub(crate) fn is_preempted(&self) -> bool {
+        self.is_preempted.load(Relaxed)
+    }
+
+    /// Starts the next slice.
+    pub(crate) fn start_slice(&self) {
+        self.is_slice_over.store(false, Relaxed);
+        self.is_preempted.store(false, Relaxed);
+        let mut account = self.account.lock();
+        account.slice_start = account.spent;
+    }
+
+    /// Ends the run if nested calls of native functions have taken too much of the thread's stack.
+    #[inline]
+    pub(crate) fn check_stack(&self) {
+        if stack_address().abs_diff(self.stack_base.load(Relaxed)) > STACK_BYTES_MAX {
+            self.exceed(Limit::Memory);
+        }
+    }
+
+    /// Charges one instruction, and returns whether the run may go on.
+    #[inline]
+    pub(crate) fn tick(&self, heap_bytes: usize) -> bool {
+        self.heap_bytes.store(heap_bytes as i64, Relaxed);
+        self.spend(heap_bytes as i64)
+    }
+
+    /// Charges one step of a library function, such as encoding one value, like an instruction.
+    #[inline]
+    pub(crate) fn charge(&self) -> mlua::Result<()> {
+        self.spend(self.heap_bytes.load(Relaxed)).then_some(()).ok_or_else(stopped)
+    }
+
+    /// Ends the run if an operation that cannot be interrupted might process more bytes than the time limit allows.
+    pub(crate) fn afford(&self, bytes: f64) -> mlua::Result<()> {
+        let budget = self.account.lock().budget;
+        if budget.is_some_and(|budget| bytes > full_credit(&budget) as f64) {
+            return Err(self.exceed(Limit::Time));
+        }
+        self.check().then_some(()).ok_or_else(stopped)
+    }
+
+    /// The size of the largest buffer that a library function may build outside the Lua heap.
+    pub(crate) fn buffer_bytes_max(&self) -> usize {
+        self.account.lock().budget.map_or(0, |budget| budget.memory_bytes_max)
+    }
+
+    /// Ends the run. The script may catch the returned error, but it executes no further instruction.
+    pub(crate) fn exceed(&self, limit: Limit) -> mlua::Error {
+        self.account.lock().exceeded.get_or_insert(limit);
+        self.credit.store(-1, Relaxed);
+        stopped()
+    }
+
+    /// The first limit that the run has exceeded.
+    pub(crate) fn exceeded(&self) -> Option<Limit> {
+        self.account.lock().exceeded
+    }
+
+    #[inline]
+    fn spend(&self, bytes: i64) -> bool {
+        self.instructions.store(self.instructions.load(Relaxed) + 1, Relaxed);
+        let credit = self.credit.load(Relaxed) - bytes;
+        self.credit.store(credit, Relaxed);
+        credit >= 0 || self.check()
+    }
+
+    fn check(&self) -> bool {
+        let mut account = self.account.lock();
+        let Some(budget) = account.budget else { return true };
+        account.read_clock(&budget);
+        if account.spent.saturating_sub(account.extra_time) > budget.time_max
+            || self.instructions.load(Relaxed).saturating_sub(account.extra_instructions) > budget.instructions_max
+        {
+            account.exceeded.get_or_insert(Limit::Time);
+        }
+        self.is_slice_over.store(account.spent - account.slice_start > budget.slice, Relaxed);
+        let may_go_on = account.exceeded.is_none();
+        self.credit.store(if may_go_on { full_credit(&budget) } else { -1 }, Relaxed);
+        may_go_on
+    }
+}
+
+#[inline]
+fn stack_address() -> usize {
+    let marker = 0_u8;
+    std::ptr::from_ref(std::hint::black_box(&marker)).addr()
+}
+
+fn full_credit(budget: &Budget) -> i64 {
+    i64::try_from(budget.time_max.as_nanos() * BYTES_PER_NANOSECOND).unwrap_or(i64::MAX)
+}
+
+fn stopped() -> mlua::Error {
+    mlua::Error::runtime("the script has exceeded a limit")
+}

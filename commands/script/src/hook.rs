@@ -1,0 +1,68 @@
+//! Calls the meter before every instruction.
+//!
+//! The interrupt that mlua offers fires only at calls and loops. Between two of those a script can place thousands of operators that each
+//! process megabytes, so this module uses Luau's single-step hook as well.
+#![expect(unsafe_code, reason = "mlua has no safe interface to Luau's single-step hook")]
+
+use std::{ffi::c_int, sync::Arc};
+
+use mlua::{Lua, ffi};
+
+use crate::budget::Meter;
+
+/// Meters all coroutines that are created from now on. Call it once per interpreter.
+pub(crate) fn install(lua: &Lua, meter: Arc<Meter>) -> mlua::Result<()> {
+    let pointer = Arc::as_ptr(&meter).cast_mut().cast();
+    lua.set_app_data(meter);
+    // SAFETY: These calls only set fields of a live state. The state's application data keeps the meter alive, and is never replaced.
+    unsafe {
+        lua.exec_raw((), |state| {
+            let main = ffi::lua_mainthread(state);
+            ffi::lua_setthreaddata(main, pointer);
+            ffi::lua_singlestep(main, 1);
+            let callbacks = ffi::lua_callbacks(main);
+            (*callbacks).debugstep = Some(on_instruction);
+            (*callbacks).interrupt = Some(on_interrupt);
+        })
+    }
+}
+
+unsafe extern "C-unwind" fn on_instruction(state: *mut ffi::lua_State, _: *mut ffi::lua_Debug) {
+    // SAFETY: Luau passes the running coroutine, and allows this hook to yield or raise an error.
+    unsafe { tick(state, false) }
+}
+
+/// Interrupts are the points at which mlua can resume a coroutine. Also, the pattern matcher executes no instructions, but it interrupts at each attempt.
+unsafe extern "C-unwind" fn on_interrupt(state: *mut ffi::lua_State, collector_phase: c_int) {
+    if collector_phase < 0 {
+        // SAFETY: Outside the garbage collector, Luau allows an interrupt to yield or raise an error.
+        unsafe { tick(state, true) }
+    }
+}
+
+/// Pauses a run whose slice is over, and stops a run that has exceeded a limit. A yield goes straight to the driver, past every `pcall`. Where a native function is in the way, an
+/// error unwinds that function, and the next instruction tries again.
+///
+/// # Safety
+/// `state` is the running coroutine of an interpreter that [`install`] has prepared, at a point where it may yield or raise an error.
+#[inline]
+unsafe fn tick(state: *mut ffi::lua_State, is_interrupt: bool) {
+    // SAFETY: `install` has stored the pointer to a live meter. This frame owns nothing that the error would have to drop.
+    unsafe {
+        let meter = &*ffi::lua_getthreaddata(ffi::lua_mainthread(state)).cast::<Meter>();
+        if is_interrupt {
+            meter.check_stack();
+        }
+        if meter.tick(ffi::lua_totalbytes(state, -1)) {
+            if is_interrupt && ffi::lua_isyieldable(state) != 0 && meter.preempt() {
+                ffi::lua_yield(state, 0);
+            }
+        } else if ffi::lua_isyieldable(state) != 0 {
+            ffi::lua_yield(state, 0);
+        } else {
+            ffi::lua_rawcheckstack(state, 1);
+            ffi::lua_pushboolean(state, 0);
+            ffi::lua_error(state);
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! One Luau state with the sandbox set up in it.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, LazyLock},
+};
+
+use mlua::{
+    Function, Lua, LuaOptions, StdLib, Table,
+    chunk::{ChunkMode, Compiler},
+};
+
+use crate::{Script, Sha1, budget::Meter, hook, libraries, libraries::Settings};
+
+/// The most bytes of scripts that stay loaded in one interpreter. Loading one again takes microseconds.
+const LOADED_BYTES_MAX: usize = 256 * 1024;
+
+/// Compiled without line numbers, so that error messages point into the user's script only.
+static PRELUDE: LazyLock<mlua::Result<Vec<u8>>> =
+    LazyLock::new(|| Compiler::new().set_debug_level(0).compile(include_str!("prelude.luau")));
+
+/// The state of the current run that native functions share with its driver.
+#[derive(Debug, Default)]
+pub(crate) struct Host {
+    pub(crate) meter: Arc<Meter>,
+    pub(crate) settings: parking_lot::Mutex<Settings>,
+}
+
+/// An interpreter serves one namespace, and one run at a time. Scripts can reach only frozen tables, so a run leaves nothing but garbage.
+#[derive(Debug)]
+pub(crate) struct Interpreter {
+    pub(crate) namespace: u64,
+    pub(crate) host: Arc<Host>,
+    /// The body of each run's coroutine; see the end of `prelude.luau`.
+    pub(crate) main: Function,
+    globals: Table,
+    loaded: HashMap<Sha1, Function>,
+    loaded_bytes: usize,
+    pub(crate) lua: Lua,
+}
+
+impl Interpreter {
+    pub(crate) fn new(namespace: u64) -> mlua::Result<Self> {
+        let standard = StdLib::COROUTINE | StdLib::DEBUG | StdLib::MATH | StdLib::STRING | StdLib::TABLE;
+        let lua = Lua::new_with(standard, LuaOptions::new())?;
+        let host = Arc::<Host>::default();
+        let prelude = lua.load(&PRELUDE.as_ref().map_err(Clone::clone)?[..]).set_mode(ChunkMode::Binary);
+        let (globals, main) = prelude.set_name("=prelude").call(libraries::create(&lua, &host)?)?;
+        hook::install(&lua, host.meter.clone())?;
+        Ok(Self { namespace, host, main, globals, loaded: HashMap::new(), loaded_bytes: 0, lua })
+    }
+
+    /// Returns the script as a function of `KEYS` and `ARGV`.
+    pub(crate) fn load(&mut self, script: &Script) -> mlua::Result<Function> {
+        if let Some(function) = self.loaded.get(&script.sha1()) {
+            return Ok(function.clone());
+        }
+        if self.loaded_bytes + script.size() > LOADED_BYTES_MAX {
+            self.loaded.clear();
+            self.loaded_bytes = 0;
+        }
+        let chunk = self.lua.load(script.bytecode()).set_mode(ChunkMode::Binary).set_name("@user_script");
+        let function = chunk.set_environment(self.globals.clone()).into_function()?;
+        self.loaded.insert(script.sha1(), function.clone());
+        self.loaded_bytes += script.size();
+        Ok(function)
+    }
+}

@@ -1,0 +1,198 @@
+//! One execution of a script, as a coroutine that its driver resumes with the replies to its commands.
+
+use std::time::Duration;
+
+use mlua::{IntoLuaMulti, MultiValue, Table, Thread, Value};
+use ringhold_commands::{Error, Protocol, Reply};
+
+use crate::{
+    Budget, Limit, Pool, Script, Sha1,
+    convert::{self, Failure, Returned},
+    interpreter::Interpreter,
+    libraries::Settings,
+};
+
+/// The inputs of a run.
+#[derive(Clone, Copy, Debug)]
+pub struct Invocation<'a, A> {
+    /// The script's `KEYS`.
+    pub keys: &'a [A],
+    /// The script's `ARGV`.
+    pub args: &'a [A],
+    /// The client's protocol, in which the final reply is encoded.
+    pub protocol: Protocol,
+    /// The seed of `math.random`.
+    pub seed: u64,
+    /// The limits.
+    pub budget: Budget,
+}
+
+/// The point at which a run has stopped.
+#[derive(Debug)]
+pub enum Step {
+    /// The script waits for the reply to a command. Dropping the run abandons the script.
+    Call(Call, Run),
+    /// The script has used up its [slice](Budget::slice), and waits for [`Run::proceed`].
+    Paused(Run),
+    /// The script has ended with this encoded reply. It may be an error reply; as in Redis, the script's writes then stay.
+    Done(Vec<u8>),
+    /// The script has exceeded a limit, and the driver must discard its writes.
+    Exceeded(Limit),
+}
+
+impl Step {
+    pub(crate) fn failed(error: &Error) -> Self {
+        let mut reply = Reply::default();
+        reply.error(error);
+        Self::Done(reply.out)
+    }
+}
+
+/// A command that a script sends with `redis.call` or `redis.pcall`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Call {
+    /// The name of the command, and then its arguments. It is never empty.
+    pub args: Vec<Vec<u8>>,
+    /// The protocol in which the script expects the reply.
+    pub protocol: Protocol,
+}
+
+/// A script that has stopped before its end.
+#[derive(Debug)]
+pub struct Run(Box<State>);
+
+#[derive(Debug)]
+struct State {
+    coroutine: Thread,
+    sha1: Sha1,
+    protocol: Protocol,
+    reply_bytes_max: usize,
+    lease: Lease,
+}
+
+/// Returns an interpreter to its pool when the run ends.
+#[derive(Debug)]
+struct Lease {
+    pool: Pool,
+    interpreter: Option<Interpreter>,
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        // A panic may have left the interpreter in any state.
+        if let Some(interpreter) = self.interpreter.take().filter(|_| !std::thread::panicking()) {
+            self.pool.release(interpreter);
+        }
+    }
+}
+
+enum Progress {
+    Call(Call),
+    Paused,
+    Done(Vec<u8>),
+}
+
+impl Run {
+    pub(crate) fn start<A: AsRef<[u8]>>(
+        pool: Pool,
+        mut interpreter: Interpreter,
+        script: &Script,
+        invocation: &Invocation<'_, A>,
+    ) -> Step {
+        let Invocation { keys, args, protocol, seed, budget } = *invocation;
+        interpreter.host.meter.reset(budget);
+        *interpreter.host.settings.lock() = Settings::new(seed);
+        let mut prepare = || {
+            interpreter.lua.set_memory_limit(interpreter.lua.used_memory().saturating_add(budget.memory_bytes_max))?;
+            let function = interpreter.load(script)?;
+            let lua = &interpreter.lua;
+            let inputs = (function, convert::string_list(lua, keys)?, convert::string_list(lua, args)?);
+            Ok((lua.create_thread(interpreter.main.clone())?, inputs))
+        };
+        let (coroutine, inputs) = match prepare() {
+            Ok(prepared) => prepared,
+            Err(error) => return aborted(&interpreter, &error),
+        };
+        let lease = Lease { pool, interpreter: Some(interpreter) };
+        let state = State { coroutine, sha1: script.sha1(), protocol, reply_bytes_max: budget.reply_bytes_max, lease };
+        Self(Box::new(state)).step(|_| Ok(inputs))
+    }
+
+    /// Passes one encoded reply to the script, and runs it up to its next command or its end.
+    pub fn resume(self, reply: &[u8]) -> Step {
+        self.step(|interpreter| {
+            let value = convert::from_reply(&interpreter.lua, &interpreter.host.meter, reply)?;
+            Ok((value, reply.first() == Some(&b'-')))
+        })
+    }
+
+    /// Continues a run that has paused.
+    pub fn proceed(self) -> Step {
+        self.step(|interpreter| {
+            interpreter.host.meter.start_slice();
+            Ok(())
+        })
+    }
+
+    /// Lets the run take more time and instructions than its budget says.
+    pub fn extend(&self, time: Duration, instructions: u64) {
+        self.0.lease.interpreter.iter().for_each(|interpreter| interpreter.host.meter.extend(time, instructions));
+    }
+
+    fn step<I: IntoLuaMulti>(self, input: impl FnOnce(&Interpreter) -> mlua::Result<I>) -> Step {
+        let interpreter = self.0.lease.interpreter.as_ref().expect("a lease has its interpreter until it is dropped");
+        let meter = &interpreter.host.meter;
+        let progress = meter.resume().and_then(|()| self.0.advance(interpreter, input(interpreter)?));
+        meter.pause();
+        match (progress, meter.exceeded()) {
+            (_, Some(limit)) => Step::Exceeded(limit),
+            (Ok(Progress::Call(call)), None) => Step::Call(call, self),
+            (Ok(Progress::Paused), None) => Step::Paused(self),
+            (Ok(Progress::Done(reply)), None) => Step::Done(reply),
+            (Err(error), None) => aborted(interpreter, &error),
+        }
+    }
+}
+
+impl State {
+    fn advance(&self, interpreter: &Interpreter, input: impl IntoLuaMulti) -> mlua::Result<Progress> {
+        let Interpreter { lua, host, .. } = interpreter;
+        let mut values: MultiValue = self.coroutine.resume(input)?;
+        loop {
+            host.meter.charge()?;
+            if host.meter.is_preempted() {
+                return Ok(Progress::Paused);
+            }
+            if !self.coroutine.is_resumable() {
+                return self.finish(interpreter, values).map(Progress::Done);
+            }
+            match convert::to_arguments(&host.meter, &values)? {
+                Ok(args) => return Ok(Progress::Call(Call { args, protocol: host.settings.lock().protocol })),
+                Err(text) => values = self.coroutine.resume((lua.create_table_from([("err", text)])?, true))?,
+            }
+        }
+    }
+
+    /// Encodes the results of the prelude's `main`.
+    fn finish(&self, interpreter: &Interpreter, values: MultiValue) -> mlua::Result<Vec<u8>> {
+        let host = &interpreter.host;
+        let mut reply = Reply::new(self.protocol, self.reply_bytes_max);
+        let (is_ok, result): (bool, Value) = interpreter.lua.unpack_multi(values)?;
+        if is_ok {
+            let script_protocol = host.settings.lock().protocol;
+            Returned { meter: &host.meter, script_protocol, reply: &mut reply }.write(&result, 0)?;
+        } else {
+            // If `locate` itself fails, as it does when memory runs out, the result is the bare error.
+            let located = |table: &Table| Ok::<_, mlua::Error>((table.raw_get(1)?, table.raw_get(2)?));
+            let (problem, line) = result.as_table().map_or(Ok((result.clone(), None)), located)?;
+            Failure { sha1: self.sha1, line }.write(&host.meter, &problem, &mut reply)?;
+        }
+        if reply.is_full() { Err(host.meter.exceed(Limit::Reply)) } else { Ok(reply.out) }
+    }
+}
+
+/// The outcome of an error outside the script's own code.
+fn aborted(interpreter: &Interpreter, error: &mlua::Error) -> Step {
+    let text = convert::describe(&interpreter.host.meter, error);
+    interpreter.host.meter.exceeded().map_or_else(|| Step::failed(&Error::new(text)), Step::Exceeded)
+}

@@ -1,0 +1,63 @@
+//! The data commands, with one file for each family. A file has the rows of its commands, their functions and their tests.
+
+mod algebra;
+mod bitfield;
+mod bits;
+mod counters;
+mod ends;
+mod expiry;
+mod hashes;
+mod keys;
+mod lcs;
+mod lists;
+mod many;
+mod members;
+mod ranges;
+mod set_options;
+mod sets;
+mod sorted;
+mod strings;
+
+pub use keys::copy_database;
+pub use set_options::{SetCondition, SetOptions};
+
+use crate::CommandSpec;
+
+/// The rows of all families, each with its group in `COMMAND DOCS`.
+pub(crate) const TABLES: &[(&str, &[CommandSpec])] = &[
+    ("bitmap", bitfield::COMMANDS),
+    ("bitmap", bits::COMMANDS),
+    ("string", counters::COMMANDS),
+    ("generic", expiry::COMMANDS),
+    ("hash", hashes::COMMANDS),
+    ("generic", keys::COMMANDS),
+    ("string", lcs::COMMANDS),
+    ("list", lists::COMMANDS),
+    ("list", lists::pop::COMMANDS),
+    ("list", lists::search::COMMANDS),
+    ("generic", many::COMMANDS),
+    ("string", ranges::COMMANDS),
+    ("set", sets::COMMANDS),
+    ("sorted-set", sorted::COMMANDS),
+    ("sorted-set", sorted::add::COMMANDS),
+    ("sorted-set", sorted::combine::COMMANDS),
+    ("sorted-set", sorted::pop::COMMANDS),
+    ("sorted-set", sorted::range::COMMANDS),
+    ("string", strings::COMMANDS),
+];
+
+/// Whether an argument is this keyword, in any letter case.
+fn is(arg: &[u8], keyword: &str) -> bool {
+    arg.eq_ignore_ascii_case(keyword.as_bytes())
+}
+
+/// The names that every family needs.
+mod prelude {
+    pub(super) use super::is;
+    pub(super) use crate::{
+        Args, CommandSpec, Context, Error, Keys,
+        Permission::{Read, ReadWrite, Write},
+        Reply, number,
+        table::command,
+    };
+}

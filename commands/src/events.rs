@@ -1,0 +1,165 @@
+//! Names the writes of a command as Redis' keyspace notifications do.
+
+use ringhold_model::{
+    events::{EventName, EventName::*, EventNames},
+    structure::Edited,
+    value::Kind,
+    wire::{Edit, Pick},
+};
+
+use crate::{Args, Error, Expiry, Keyspace, Members, Meta, Prefetch, Put, Value};
+
+/// Passes a command's calls on, and reports the names of each write with [`Keyspace::name_write`].
+pub(crate) struct Naming<'a> {
+    pub keyspace: &'a mut dyn Keyspace,
+    pub command: &'static str,
+    pub args: &'a Args<'a>,
+}
+
+impl Naming<'_> {
+    /// Names a write of `key`. `plain` applies unless the command has a name of its own.
+    fn name(&mut self, key: &[u8], plain: EventName) {
+        let names = self.own_names(key).unwrap_or(plain.into());
+        self.keyspace.name_write(names);
+    }
+
+    fn own_names(&self, key: &[u8]) -> Option<EventNames> {
+        let is_source = self.args.first() == Some(&key);
+        let name = match self.command {
+            "incr" | "decr" | "incrby" | "decrby" => IncrBy,
+            "incrbyfloat" => IncrByFloat,
+            "append" => Append,
+            "setrange" => SetRange,
+            "setbit" | "bitfield" => SetBit,
+            "rename" | "renamenx" if is_source => RenameFrom,
+            "rename" | "renamenx" => RenameTo,
+            "hset" | "hmset" | "hsetnx" => HSet,
+            "hdel" | "hgetdel" => HDel,
+            "hincrby" => HIncrBy,
+            "hincrbyfloat" => HIncrByFloat,
+            "smove" if is_source => SRem,
+            "sadd" | "smove" => SAdd,
+            "srem" => SRem,
+            "spop" => SPop,
+            "zadd" if self.zadd_increments() => ZIncr,
+            "zadd" => ZAdd,
+            "zincrby" => ZIncr,
+            "zrem" => ZRem,
+            "zpopmin" | "bzpopmin" => ZPopMin,
+            "zpopmax" | "bzpopmax" => ZPopMax,
+            "zmpop" | "bzmpop" if self.pops_from("min") => ZPopMin,
+            "zmpop" | "bzmpop" => ZPopMax,
+            "zremrangebyscore" => ZRemRangeByScore,
+            "zremrangebyrank" => ZRemRangeByRank,
+            "zremrangebylex" => ZRemRangeByLex,
+            "lpush" | "lpushx" => LPush,
+            "rpush" | "rpushx" => RPush,
+            "lpop" | "blpop" => LPop,
+            "rpop" | "brpop" => RPop,
+            "lmpop" | "blmpop" if self.pops_from("left") => LPop,
+            "lmpop" | "blmpop" => RPop,
+            "linsert" => LInsert,
+            "lset" => LSet,
+            "lrem" => LRem,
+            "ltrim" => LTrim,
+            "rpoplpush" | "brpoplpush" => return Some(self.move_names(key, RPop, LPush)),
+            "lmove" | "blmove" => {
+                let end = |at: usize, left, right| if self.is_word(at, "left") { left } else { right };
+                return Some(self.move_names(key, end(2, LPop, RPop), end(3, LPush, RPush)));
+            }
+            _ => return None,
+        };
+        Some(name.into())
+    }
+
+    /// The name of storing a whole value.
+    fn put_name(&self) -> EventName {
+        match self.command {
+            "sinterstore" => SInterStore,
+            "sunionstore" => SUnionStore,
+            "sdiffstore" => SDiffStore,
+            "zinterstore" => ZInterStore,
+            "zunionstore" => ZUnionStore,
+            "zdiffstore" => ZDiffStore,
+            "zrangestore" => ZRangeStore,
+            _ => Set,
+        }
+    }
+
+    /// A list that is both the source and the destination gets the push first.
+    fn move_names(&self, key: &[u8], pop: EventName, push: EventName) -> EventNames {
+        let applies = |at: usize, name| (self.args.get(at) == Some(&key)).then_some(name);
+        [applies(1, push), applies(0, pop)].into_iter().flatten().fold(EventNames::default(), EventNames::and)
+    }
+
+    fn is_word(&self, at: usize, word: &str) -> bool {
+        self.args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
+    }
+
+    /// Whether `LMPOP` or one of its relatives names this end, which only `COUNT n` can follow.
+    fn pops_from(&self, end: &str) -> bool {
+        let last = self.args.len() - 1;
+        let has_count = self.args[last].last().is_some_and(u8::is_ascii_digit);
+        self.is_word(if has_count { last.saturating_sub(2) } else { last }, end)
+    }
+
+    fn zadd_increments(&self) -> bool {
+        let is_option = |at: &usize| ["nx", "xx", "gt", "lt", "ch", "incr"].iter().any(|word| self.is_word(*at, word));
+        (1..).take_while(is_option).any(|at| self.is_word(at, "incr"))
+    }
+}
+
+impl Keyspace for Naming<'_> {
+    fn meta(&mut self, key: &[u8]) -> Result<Option<Meta>, Error> {
+        self.keyspace.meta(key)
+    }
+
+    fn get(&mut self, key: &[u8]) -> Result<Option<Value<'_>>, Error> {
+        self.keyspace.get(key)
+    }
+
+    fn pick<'a>(&'a mut self, key: &[u8], kind: Kind, pick: &Pick<'a>) -> Result<Members<'a>, Error> {
+        self.keyspace.pick(key, kind, pick)
+    }
+
+    fn put(&mut self, key: &[u8], put: Put<'_>) -> Result<(), Error> {
+        self.keyspace.put(key, put)?;
+        self.name(key, self.put_name());
+        if matches!(put.expiry, Expiry::After(_) | Expiry::At(_)) {
+            self.keyspace.name_write(Expire.into());
+        }
+        Ok(())
+    }
+
+    fn edit(&mut self, key: &[u8], edit: &Edit<'_>) -> Result<Edited, Error> {
+        let edited = self.keyspace.edit(key, edit)?;
+        if edited != Edited::default() {
+            self.name(key, Set);
+        }
+        Ok(edited)
+    }
+
+    fn touch(&mut self, key: &[u8], expiry: Expiry) -> Result<(), Error> {
+        self.keyspace.touch(key, expiry)?;
+        self.name(key, if expiry == Expiry::Never { Persist } else { Expire });
+        Ok(())
+    }
+
+    fn remove(&mut self, key: &[u8]) -> Result<(), Error> {
+        self.keyspace.remove(key)?;
+        self.name(key, Del);
+        Ok(())
+    }
+
+    fn copy(&mut self, from: &[u8], to: &[u8], database: Option<i64>, replace: bool) -> Result<bool, Error> {
+        let is_copied = self.keyspace.copy(from, to, database, replace)?;
+        if is_copied {
+            self.name(to, CopyTo);
+        }
+        Ok(is_copied)
+    }
+
+    fn prefetch(&mut self, keys: &[&[u8]], what: Prefetch) -> Result<(), Error> {
+        self.keyspace.prefetch(keys, what)
+    }
+}

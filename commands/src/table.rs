@@ -1,0 +1,218 @@
+//! The command table: one row for each data command.
+
+use std::{collections::HashMap, sync::LazyLock};
+
+use crate::{Blocking, Context, Environment, Error, Keyspace, Reply, data, events::Naming};
+
+/// The arguments of a command, without its name.
+pub type Args<'a> = [&'a [u8]];
+
+/// The implementation of a command. The number of arguments has been checked against the arity.
+pub(crate) type Function = fn(&mut Context<'_>, &Args<'_>, &mut Reply) -> Result<(), Error>;
+
+/// The scopes that a command needs for its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Permission {
+    /// It changes nothing.
+    Read,
+    /// It writes. The reply may say whether something existed, and how many members or bytes there are, but holds no stored content.
+    Write,
+    /// It writes, and it returns or copies stored content.
+    ReadWrite,
+}
+
+/// The positions of a command's keys, counting its name as position 0 as `COMMAND INFO` does.
+#[derive(Clone, Copy, Debug)]
+pub struct Keys {
+    /// The first fixed key; 0 if there is none.
+    pub first: i16,
+    /// The last fixed key; negative values count from the end.
+    pub last: i16,
+    /// The distance from one key to the next.
+    pub step: i16,
+    /// The position of a `numkeys` argument, which that many more keys follow; 0 if there is none.
+    pub count_at: u8,
+}
+
+impl Keys {
+    /// No keys.
+    pub const NONE: Self = Self::fixed(0, 0, 0);
+    /// The first argument.
+    pub const FIRST: Self = Self::fixed(1, 1, 1);
+    /// The first two arguments.
+    pub const PAIR: Self = Self::fixed(1, 2, 1);
+    /// Every other argument, starting with the first.
+    pub const EVERY_OTHER: Self = Self::fixed(1, -1, 2);
+    /// All arguments.
+    pub const ALL: Self = Self::fixed(1, -1, 1);
+
+    /// Keys at fixed positions.
+    pub const fn fixed(first: i16, last: i16, step: i16) -> Self {
+        Self { first, last, step, count_at: 0 }
+    }
+
+    /// These keys, and those that follow a `numkeys` argument at this position.
+    pub const fn and_counted_at(self, count_at: u8) -> Self {
+        Self { count_at, ..self }
+    }
+
+    /// The keys among `args`, which do not include the command's name. An invalid `numkeys` contributes no keys.
+    pub fn of<T: AsRef<[u8]>>(self, args: &[T]) -> impl Iterator<Item = &T> {
+        let end = if self.last < 0 { args.len() as i64 + 1 + i64::from(self.last) } else { self.last.into() };
+        let end = usize::try_from(end).unwrap_or(0).min(args.len());
+        let fixed = usize::try_from(self.first - 1).ok().and_then(|first| args.get(first..end));
+        let step = self.step.max(1) as usize;
+        let counted = usize::from(self.count_at).checked_sub(1).and_then(|at| {
+            let count: usize = std::str::from_utf8(args.get(at)?.as_ref()).ok()?.parse().ok()?;
+            args[at + 1..].get(..count.checked_mul(step)?)
+        });
+        fixed.unwrap_or_default().iter().step_by(step).chain(counted.unwrap_or_default().iter().step_by(step))
+    }
+}
+
+/// A row of the command table.
+#[derive(Clone, Copy, Debug)]
+pub struct CommandSpec {
+    /// The name in lower case.
+    pub name: &'static str,
+    /// The number of arguments including the name; a negative number is a minimum.
+    pub arity: i16,
+    /// The positions of all its keys.
+    pub keys: Keys,
+    /// Whether it counts as a use of its keys, for eviction and for the hit rate.
+    pub is_access: bool,
+    /// Whether only the primary may answer it, although it is a read. A replica's deadlines are later by the replication delay.
+    pub needs_primary: bool,
+    /// Whether it moves data from its first key to another. The source is then committed last, so that a failure loses nothing.
+    pub moves_data: bool,
+    /// How the command waits, if it is a blocking one. Its function never waits: it makes one attempt.
+    pub blocking: Option<Blocking>,
+    permission: Permission,
+    returns_content: Option<fn(&Args<'_>) -> bool>,
+    function: Function,
+}
+
+/// Makes a row of the table.
+pub(crate) const fn command(
+    name: &'static str,
+    arity: i16,
+    permission: Permission,
+    keys: Keys,
+    function: Function,
+) -> CommandSpec {
+    CommandSpec {
+        name,
+        arity,
+        keys,
+        is_access: true,
+        needs_primary: false,
+        moves_data: false,
+        blocking: None,
+        permission,
+        returns_content: None,
+        function,
+    }
+}
+
+impl CommandSpec {
+    /// Marks a write that returns stored content with some arguments, and then needs the scope `read` too.
+    pub(crate) const fn returns_content_if(self, condition: fn(&Args<'_>) -> bool) -> Self {
+        Self { returns_content: Some(condition), ..self }
+    }
+
+    /// Marks a command that inspects a key without using it, such as `TTL`.
+    pub(crate) const fn without_access(self) -> Self {
+        Self { is_access: false, ..self }
+    }
+
+    /// Sets [`CommandSpec::needs_primary`].
+    pub(crate) const fn at_primary(self) -> Self {
+        Self { needs_primary: true, ..self }
+    }
+
+    /// Sets [`CommandSpec::moves_data`].
+    pub(crate) const fn moving_data(self) -> Self {
+        Self { moves_data: true, ..self }
+    }
+
+    /// Sets [`CommandSpec::blocking`].
+    pub(crate) const fn waiting(self, blocking: Blocking) -> Self {
+        Self { blocking: Some(blocking), ..self }
+    }
+
+    /// The permission that the command needs with these arguments.
+    pub fn permission(&self, args: &Args<'_>) -> Permission {
+        if self.returns_content.is_some_and(|condition| condition(args)) {
+            Permission::ReadWrite
+        } else {
+            self.permission
+        }
+    }
+
+    /// The group that `COMMAND DOCS` lists the command in.
+    pub fn group(&self) -> &'static str {
+        let has_it = |(_, rows): &&(&str, &[Self])| rows.iter().any(|row| row.name == self.name);
+        data::TABLES.iter().find(has_it).map_or("generic", |(group, _)| group)
+    }
+
+    /// Whether the command may change data.
+    pub const fn is_write(&self) -> bool {
+        !matches!(self.permission, Permission::Read)
+    }
+
+    /// Whether the command takes this many arguments, not counting its name.
+    pub const fn takes(&self, args: usize) -> bool {
+        let arity = self.arity.unsigned_abs() as usize;
+        if self.arity < 0 { args + 1 >= arity } else { args + 1 == arity }
+    }
+
+    /// Runs the command and appends exactly one reply, which may be an error reply.
+    ///
+    /// # Errors
+    /// Only [`Error::INTERRUPTED`], after which nothing has been appended.
+    pub fn run(
+        &self,
+        keyspace: &mut dyn Keyspace,
+        environment: Environment,
+        args: &Args<'_>,
+        reply: &mut Reply,
+    ) -> Result<(), Error> {
+        let mark = reply.out.len();
+        let mut naming;
+        let keyspace: &mut dyn Keyspace = if self.is_write() && keyspace.wants_names() {
+            naming = Naming { keyspace, command: self.name, args };
+            &mut naming
+        } else {
+            keyspace
+        };
+        let result = match self.takes(args.len()) {
+            true => (self.function)(&mut Context::new(keyspace, self.name, environment), args, reply),
+            false => Err(Error::arity(self.name)),
+        };
+        let Err(error) = result else { return Ok(()) };
+        reply.truncate(mark);
+        if error == Error::INTERRUPTED {
+            return Err(error);
+        }
+        reply.error(&error);
+        Ok(())
+    }
+}
+
+/// All data commands.
+pub fn all() -> impl Iterator<Item = &'static CommandSpec> {
+    data::TABLES.iter().flat_map(|(_, rows)| *rows)
+}
+
+/// Looks a data command up by its name, in any letter case.
+pub fn find(name: &[u8]) -> Option<&'static CommandSpec> {
+    /// Longer than every name.
+    const BYTES_MAX: usize = 32;
+    static BY_NAME: LazyLock<HashMap<&[u8], &CommandSpec>> =
+        LazyLock::new(|| all().map(|spec| (spec.name.as_bytes(), spec)).collect());
+    let mut lower = [0; BYTES_MAX];
+    let lower = lower.get_mut(..name.len())?;
+    lower.copy_from_slice(name);
+    lower.make_ascii_lowercase();
+    BY_NAME.get(&*lower).copied()
+}

@@ -1,0 +1,232 @@
+//! JSON strings: reading and writing.
+
+use std::borrow::Cow;
+
+/// How many bytes stand in a JSON string as they are: up to a quote, a backslash or a control character.
+#[inline(always)]
+fn plain(bytes: &[u8]) -> usize {
+    #[cfg(target_arch = "x86_64")]
+    if let Some(plain) = plain_by(bytes, |chunk| (specials(chunk) | 1 << CHUNK).trailing_zeros() as usize) {
+        return plain;
+    }
+    let by_bytes = || bytes.iter().position(|byte| matches!(byte, b'"' | b'\\' | ..0x20)).unwrap_or(bytes.len());
+    plain_by(bytes, plain_of_word).unwrap_or_else(by_bytes)
+}
+
+/// Where the plain bytes end that begin at a position. Quicker than `plain` where the text goes on after them.
+#[inline(always)]
+pub fn end_of_plain(bytes: &[u8], mut at: usize) -> usize {
+    #[cfg(target_arch = "x86_64")]
+    while let Some(chunk) = bytes.get(at..at + CHUNK).and_then(<[u8]>::first_chunk) {
+        match specials(*chunk) {
+            0 => at += CHUNK,
+            found => return at + found.trailing_zeros() as usize,
+        }
+    }
+    at += plain_of_rest(bytes, at);
+    at
+}
+
+#[inline(never)]
+fn plain_of_rest(bytes: &[u8], at: usize) -> usize {
+    plain(&bytes[at..])
+}
+
+/// The same as [`plain`], so many bytes at a time; `None`: there are fewer.
+#[inline(always)]
+fn plain_by<const N: usize>(bytes: &[u8], plain_of: impl Fn([u8; N]) -> usize) -> Option<usize> {
+    let mut rest = bytes;
+    while let Some((chunk, after)) = rest.split_first_chunk() {
+        let plain = plain_of(*chunk);
+        if plain < N {
+            return Some(bytes.len() - rest.len() + plain);
+        }
+        rest = after;
+    }
+    // Those before it are plain.
+    bytes.last_chunk().map(|last| bytes.len() - N + plain_of(*last))
+}
+
+/// The same for eight bytes at once: a subtraction borrows from the highest bit of a byte that is too small, and of those after it.
+#[inline]
+fn plain_of_word(word: [u8; 8]) -> usize {
+    const EACH: u64 = u64::MAX / 255;
+    let word = u64::from_le_bytes(word);
+    let below = |bytes: u64, limit: u64| bytes.wrapping_sub(EACH * limit) & !bytes;
+    let is = |byte: u8| below(word ^ (EACH * u64::from(byte)), 1);
+    let special = (below(word, 0x20) | is(b'"') | is(b'\\')) & (EACH << 7);
+    special.trailing_zeros() as usize / 8
+}
+
+/// Bytes that are looked at together.
+pub const CHUNK: usize = 16;
+
+/// A bit for each byte that does not stand in a JSON string as it is, the lowest for the first.
+#[cfg(target_arch = "x86_64")]
+#[inline(always)]
+#[expect(unsafe_code, reason = "there is no safe word for vector instructions")]
+pub fn specials(bytes: [u8; CHUNK]) -> u32 {
+    use std::arch::x86_64::*;
+    // SAFETY: every x86-64 has SSE2, and the load reads the sixteen bytes that are there.
+    unsafe {
+        let bytes = _mm_loadu_si128(bytes.as_ptr().cast());
+        let is = |byte: u8| _mm_cmpeq_epi8(bytes, _mm_set1_epi8(byte as i8));
+        let is_control = _mm_cmpeq_epi8(bytes, _mm_min_epu8(bytes, _mm_set1_epi8(0x1f)));
+        _mm_movemask_epi8(_mm_or_si128(is_control, _mm_or_si128(is(b'"'), is(b'\\')))) as u32
+    }
+}
+
+/// The same for each backslash that begins one of the usual escapes, unless it is escaped itself. The last byte only follows.
+#[cfg(target_arch = "x86_64")]
+#[inline(always)]
+#[expect(unsafe_code, reason = "as above")]
+pub fn escapes(bytes: &[u8; CHUNK + 1]) -> u32 {
+    use std::arch::x86_64::*;
+    // SAFETY: every x86-64 has SSE2, and each load reads sixteen of the seventeen bytes that are there.
+    unsafe {
+        let (firsts, seconds) = (_mm_loadu_si128(bytes.as_ptr().cast()), _mm_loadu_si128(bytes[1..].as_ptr().cast()));
+        let is = |bytes, byte: u8| _mm_cmpeq_epi8(bytes, _mm_set1_epi8(byte as i8));
+        let is_usual =
+            USUAL_ESCAPES.iter().fold(_mm_setzero_si128(), |any, byte| _mm_or_si128(any, is(seconds, *byte)));
+        _mm_movemask_epi8(_mm_and_si128(is(firsts, b'\\'), is_usual)) as u32
+    }
+}
+
+/// What mostly follows a backslash: in texts with lines, JSON inside JSON, and what PHP writes.
+const USUAL_ESCAPES: [u8; 5] = *b"\"nrt/";
+
+#[cfg(not(target_arch = "x86_64"))]
+pub use {escapes_anywhere as escapes, specials_anywhere as specials};
+
+/// [`escapes`] on any processor.
+#[cfg(any(test, not(target_arch = "x86_64")))]
+#[inline]
+pub fn escapes_anywhere(bytes: &[u8; CHUNK + 1]) -> u32 {
+    bytes
+        .windows(2)
+        .rev()
+        .fold(0, |bits, two| bits << 1 | u32::from(two[0] == b'\\' && USUAL_ESCAPES.contains(&two[1])))
+}
+
+/// [`specials`] on any processor.
+#[cfg(any(test, not(target_arch = "x86_64")))]
+#[inline]
+pub fn specials_anywhere(bytes: [u8; CHUNK]) -> u32 {
+    bytes.iter().rev().fold(0, |bits, byte| bits << 1 | u32::from(matches!(byte, b'"' | b'\\' | ..0x20)))
+}
+
+/// The text of a valid raw JSON value, if that is a string without escapes.
+#[inline]
+pub fn as_it_stands(raw: &str) -> Option<&str> {
+    let inner = raw.strip_prefix('"')?.strip_suffix('"')?;
+    (plain(inner.as_bytes()) == inner.len()).then_some(inner)
+}
+
+/// The text of a valid raw JSON string (with its quotes), borrowing when it holds no escape.
+///
+/// Returns `None` if an escape names half of a surrogate pair.
+#[inline]
+pub fn unescape(raw: &str) -> Option<Cow<'_, str>> {
+    let inner = raw.get(1..raw.len().saturating_sub(1)).unwrap_or_default();
+    if memchr::memchr(b'\\', inner.as_bytes()).is_none() { Some(Cow::Borrowed(inner)) } else { unescape_all(raw) }
+}
+
+#[inline(never)]
+fn unescape_all(raw: &str) -> Option<Cow<'_, str>> {
+    serde_json::from_str::<String>(raw).ok().map(Cow::Owned)
+}
+
+/// Appends `text` as a JSON string with its quotes.
+#[inline]
+pub fn write_string(out: &mut Vec<u8>, text: &str) {
+    out.push(b'"');
+    let mut rest = text.as_bytes();
+    loop {
+        let (run, special) = rest.split_at(plain(rest));
+        out.extend_from_slice(run);
+        let Some((byte, after)) = special.split_first() else { break };
+        write_escape(out, *byte);
+        rest = after;
+    }
+    out.push(b'"');
+}
+
+#[cold]
+fn write_escape(out: &mut Vec<u8>, byte: u8) {
+    const HEX: &[u8; 16] = b"0123456789abcdef";
+    let short = match byte {
+        b'"' | b'\\' => byte,
+        b'\n' => b'n',
+        b'\r' => b'r',
+        b'\t' => b't',
+        0x08 => b'b',
+        0x0c => b'f',
+        _ => {
+            out.extend_from_slice(b"\\u00");
+            out.extend_from_slice(&[HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 15)]]);
+            return;
+        }
+    };
+    out.extend_from_slice(&[b'\\', short]);
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn strings_are_written_as_serde_writes_them_and_read_back(text in any::<String>()) {
+            let mut out = Vec::new();
+            write_string(&mut out, &text);
+            let raw = String::from_utf8(out).unwrap();
+            prop_assert_eq!(&raw, &serde_json::to_string(&text).unwrap());
+            prop_assert_eq!(unescape(&raw).unwrap(), text);
+        }
+    }
+
+    #[test]
+    fn every_special_byte_is_found_at_every_place() {
+        for length in 1..50 {
+            for (at, byte) in (0..length).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
+                let mut bytes = vec![b'a'; length];
+                bytes[at] = byte;
+                let expected = if matches!(byte, b'"' | b'\\' | ..0x20) { at } else { length };
+                assert_eq!(plain(&bytes), expected, "{byte} at {at} of {length}");
+                if let Some(chunk) = bytes.first_chunk() {
+                    assert_eq!(specials(*chunk), specials_anywhere(*chunk));
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn every_usual_escape_is_found_at_every_place() {
+        for (at, byte) in (0..CHUNK).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
+            let mut bytes = [b'a'; CHUNK + 1];
+            (bytes[at], bytes[at + 1]) = (b'\\', byte);
+            let expected = u32::from(matches!(byte, b'"' | b'n' | b'r' | b't' | b'/')) << at;
+            assert_eq!((escapes(&bytes), escapes_anywhere(&bytes)), (expected, expected), "{byte} at {at}");
+        }
+    }
+
+    #[test]
+    fn control_characters_are_escaped() {
+        let mut out = Vec::new();
+        write_string(&mut out, "a\u{0}\n\"\\\u{1f}\u{7f}");
+        assert_eq!(String::from_utf8(out).unwrap(), "\"a\\u0000\\n\\\"\\\\\\u001f\u{7f}\"");
+    }
+
+    #[test]
+    fn a_quoted_text_that_is_no_json_is_taken_as_it_stands() {
+        assert_eq!(unescape("\"a\t\"b\"").unwrap(), "a\t\"b");
+    }
+
+    #[test]
+    fn half_a_pair_is_no_text() {
+        assert!(unescape(r#""\ud83d""#).is_none());
+        assert_eq!(unescape(r#""\ud83d\ude00""#).unwrap(), "\u{1f600}");
+    }
+}

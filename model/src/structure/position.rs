@@ -1,0 +1,95 @@
+//! The names of a list's elements.
+//!
+//! An element keeps its name while others come and go, so a change to a list is an ordinary edit of a few members. A name is a 64-bit
+//! counter, followed by up to 8 bytes of fraction for an element that was inserted between two others. Names sort in the order of the list.
+
+const COUNTER_BYTES: usize = 8;
+/// The distance between two pushed elements.
+const ONE: u128 = 1 << 64;
+/// The least distance between renumbered elements, which leaves room for 32 more insertions at any place.
+const RENUMBERED_GAP_MIN: u128 = 1 << 32;
+
+/// The place of an element in a list, as a fixed-point number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position(u128);
+
+impl Position {
+    /// The position of the first element of a new list. There is room for 2^63 pushes on either side.
+    pub const START: Self = Self(1 << 127);
+
+    /// Decodes the name of a member. Returns `None` unless [`Position::name`] produces it.
+    pub fn from_name(name: &[u8]) -> Option<Self> {
+        let mut bytes = [0; 16];
+        bytes.get_mut(..name.len())?.copy_from_slice(name);
+        (name.get(COUNTER_BYTES..)?.last() != Some(&0)).then_some(Self(u128::from_be_bytes(bytes)))
+    }
+
+    /// The name of the member at this position.
+    pub fn name(self) -> Vec<u8> {
+        let zeros = (self.0 as u64).trailing_zeros() as usize / 8;
+        self.0.to_be_bytes()[..16 - zeros].to_vec()
+    }
+
+    /// The position for an element pushed after this one; `None` if the counter is exhausted.
+    pub fn next(self) -> Option<Self> {
+        (self.0 & !(ONE - 1)).checked_add(ONE).map(Self)
+    }
+
+    /// The position for an element pushed before this one; `None` if the counter is exhausted.
+    pub fn previous(self) -> Option<Self> {
+        (self.0 & !(ONE - 1)).checked_sub(ONE).map(Self)
+    }
+
+    /// Evenly spaced positions for `count` elements between two neighbours, where `None` is an end of the list.
+    ///
+    /// Returns `None` if the neighbours are too close. The caller then includes more elements, and renumbers them.
+    pub fn spread(before: Option<Self>, after: Option<Self>, count: usize) -> Option<Vec<Self>> {
+        let count = count as u128;
+        let room = after.map_or(u128::MAX, |after| after.0).checked_sub(before.map_or(0, |before| before.0))?;
+        // A power of two keeps the fractions short.
+        let gap = ONE.min(1 << (room / (count + 1)).checked_ilog2()?);
+        let first = match (before, after) {
+            _ if count > 1 && gap < RENUMBERED_GAP_MIN => return None,
+            (Some(before), _) => before.0 + gap,
+            (None, Some(after)) => after.0 - count * gap,
+            (None, None) => Self::START.0,
+        };
+        Some((0..count).map(|at| Self(first + at * gap)).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn names_sort_like_positions(one: u128, distance: u64, shifts in (0..80_u32, 0..64_u32)) {
+            let one = Position(one >> shifts.0 << shifts.0);
+            let other = Position(one.0.wrapping_add(u128::from(distance) << shifts.1));
+            prop_assert_eq!(one.name().cmp(&other.name()), one.cmp(&other));
+            prop_assert_eq!(Position::from_name(&one.name()), Some(one));
+        }
+
+        #[test]
+        fn spread_positions_lie_between_their_neighbours(low: u128, shift in 0..100_u32, count in 1..9_usize) {
+            let (before, after) = (Position(low), Position(low.saturating_add(1_u128 << shift)));
+            for (before, after) in [(Some(before), Some(after)), (Some(before), None), (None, Some(after))] {
+                let spread = Position::spread(before, after, count);
+                prop_assert!(spread.as_ref().map_or(shift < 36, |spread| spread.len() == count));
+                let all: Vec<_> = before.into_iter().chain(spread.into_iter().flatten()).chain(after).collect();
+                prop_assert!(all.is_sorted_by(|one, other| one < other));
+            }
+        }
+    }
+
+    #[test]
+    fn a_position_has_exactly_one_name() {
+        assert_eq!(Position::START.name(), [0x80, 0, 0, 0, 0, 0, 0, 0]);
+        for name in [&[1; 7][..], &[1; 17], &[0; 9]] {
+            assert_eq!(Position::from_name(name), None);
+        }
+    }
+}

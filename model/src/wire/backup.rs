@@ -1,0 +1,26 @@
+//! The calls that backups and restores make to a node. They exist since feature level 3.
+
+use serde::{Deserialize, Serialize};
+
+/// Length of the key that encrypts one backup file, in bytes.
+pub const DATA_KEY_BYTES: usize = 32;
+
+/// The request of [`Method::DataKey`](super::Method::DataKey). The reply is a `Vec<u8>` with the wrapped or unwrapped key.
+///
+/// A backup file is encrypted with a data key of its own, which it stores wrapped in the nodes' encryption key. So the encryption key
+/// never leaves the nodes. This type has no `Debug`, because it holds a secret.
+#[derive(Clone, Serialize, Deserialize)]
+pub enum DataKeyRequest {
+    /// Encrypt a data key with the node's first encryption key.
+    Wrap([u8; DATA_KEY_BYTES]),
+    /// Decrypt a wrapped data key with any of the node's encryption keys.
+    Unwrap(Vec<u8>),
+}
+
+/// The request of [`Method::ForeignRows`](super::Method::ForeignRows). The reply is a `Vec<Backend>` with the shared backends that hold
+/// rows which another cluster wrote.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ForeignRowsRequest {
+    /// The name of the namespace, which need not exist in this cluster.
+    pub namespace: String,
+}

@@ -1,0 +1,149 @@
+//! Redis commands that a key's owner runs, and the steps of transactions on several keys. All of this needs feature level 3.
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    parts::{Parts, bytes, number},
+    point::{Condition, NewRecord},
+    raw,
+    structure::{Edit, Pick},
+    ttl::Ttl,
+};
+use crate::events::EventNames;
+
+/// The most commands in one program, which bounds the time for which it occupies a shard.
+pub const PROGRAM_COMMANDS_MAX: usize = 1_000;
+/// The most bytes of replies that a node makes for one program. Beyond that the router has to run it.
+pub const PROGRAM_REPLY_BYTES_MAX: usize = 4 << 20;
+/// The longest script that a node compiles and runs, in bytes.
+pub const SCRIPT_BYTES_MAX: usize = 16 * 1024;
+/// How long a hold lasts after it was acquired or renewed, in milliseconds.
+pub const HOLD_MS: u64 = 2_500;
+
+/// Code that runs on one key in one atomic step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Program<'a> {
+    /// The code.
+    #[serde(borrow)]
+    pub code: Code<'a>,
+    /// Whether the replies are encoded in RESP3 instead of RESP2.
+    pub is_resp3: bool,
+    /// Whether running it counts as a use of the key.
+    pub is_access: bool,
+    /// The seed of its random choices.
+    pub seed: u64,
+    /// The largest string that it may build, in bytes.
+    pub value_bytes_max: u64,
+}
+
+/// The code of a program.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Code<'a> {
+    /// Commands, as [`append_command`] packs them. Each has one reply.
+    Commands(#[serde(serialize_with = "raw::bytes")] &'a [u8]),
+    /// A Lua script, which has one reply. It is boxed, so that it does not enlarge every action.
+    Script(#[serde(borrow)] Box<ScriptCode<'a>>),
+}
+
+/// A Lua script whose `KEYS` is the key of its operation alone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ScriptCode<'a> {
+    /// The SHA-1 of the text, by which the node finds the script if it has compiled it before.
+    pub sha1: [u8; 20],
+    /// The source text.
+    #[serde(serialize_with = "raw::bytes")]
+    pub text: &'a [u8],
+    /// Its `ARGV`, packed by [`append_command`] with an empty name.
+    #[serde(serialize_with = "raw::bytes")]
+    pub args: &'a [u8],
+    /// Whether the script must not write.
+    pub is_read_only: bool,
+}
+
+/// Appends a command to the packed commands of a program.
+pub fn append_command(out: &mut Vec<u8>, name: &str, args: &[impl AsRef<[u8]>]) {
+    bytes(out, name.as_bytes());
+    number(out, args.len() as u64);
+    args.iter().for_each(|arg| bytes(out, arg.as_ref()));
+}
+
+/// Takes the next command from packed commands, puts its arguments into `args` and returns its name. `None`: the bytes are malformed.
+pub fn take_command<'a>(packed: &mut &'a [u8], args: &mut Vec<&'a [u8]>) -> Option<&'a [u8]> {
+    let mut parts = Parts(packed);
+    let name = parts.bytes()?;
+    args.clear();
+    for _ in 0..parts.number()? {
+        args.push(parts.bytes()?);
+    }
+    *packed = parts.0;
+    Some(name)
+}
+
+/// One step of a transaction on a key that it holds.
+///
+/// Reads and writes work on a staged copy of the record, which nobody else sees before [`Step::Commit`]. They have the outcomes of the
+/// ordinary actions of the same meaning, but a staged write has no version yet. A failed step leaves the staged record as it was.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Step<'a> {
+    /// Does nothing but acquire or renew the hold. The outcome is a miss.
+    Hold,
+    /// Reads the whole record, or the members that `pick` selects.
+    Read {
+        /// The members to read; `None` for the whole record.
+        #[serde(borrow)]
+        pick: Option<Pick<'a>>,
+        /// Whether the read counts as a use of the key.
+        is_access: bool,
+    },
+    /// Runs a program.
+    Run(#[serde(borrow)] Program<'a>),
+    /// Stores a record.
+    Set(#[serde(borrow)] NewRecord<'a>),
+    /// Adds to an integer, as [`Action::Increment`](super::Action::Increment) does.
+    Increment {
+        /// The amount to add.
+        by: i64,
+        /// The value to add it to if the key is missing.
+        initial: i64,
+        /// The record to create if the key is missing, and the conditions.
+        #[serde(borrow)]
+        record: NewRecord<'a>,
+    },
+    /// Changes members.
+    Edit(#[serde(borrow)] Edit<'a>),
+    /// Gives the record a new TTL.
+    Touch(Ttl),
+    /// Removes the record if all these conditions hold.
+    Delete(Vec<Condition>),
+    /// Applies the staged record as one effect, and ends the hold.
+    Commit,
+    /// Discards the staged record, and ends the hold. The outcome is a miss.
+    Release,
+    /// Gives the preceding write its names for the change feed. The outcome is a miss.
+    Name(EventNames),
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::{collection::vec, prelude::*};
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn packed_commands_come_back_and_other_bytes_do_no_harm(
+            commands in vec(vec(vec(any::<u8>(), 0..200), 0..4), 0..4),
+            noise: Vec<u8>,
+        ) {
+            let mut packed = Vec::new();
+            commands.iter().for_each(|args| append_command(&mut packed, "name", args));
+            let (mut rest, mut args) = (&packed[..], Vec::new());
+            for expected in &commands {
+                prop_assert_eq!(take_command(&mut rest, &mut args), Some(&b"name"[..]));
+                prop_assert_eq!(&args, expected);
+            }
+            prop_assert!(rest.is_empty());
+            prop_assert!(take_command(&mut &noise[..], &mut args).is_none() || args.len() < noise.len());
+        }
+    }
+}

@@ -1,0 +1,209 @@
+//! Rows in an SQL database, in a table `ringhold_items`: SQLite in a file of the node, PostgreSQL, MySQL or MariaDB.
+//!
+//! A batch is one statement, up to bounds. Stamps are compared by the statement that writes, so that no older row takes the place of a
+//! newer one. Rows end by the database's clock; those that have ended are removed by whoever comes by in a scan.
+
+use std::{collections::HashSet, io, path::Path, str::FromStr, sync::Arc};
+
+use bytes::Bytes;
+use sqlx::{
+    ConnectOptions, Row as _,
+    any::{AnyConnectOptions, AnyRow},
+    mysql::MySqlConnectOptions,
+    postgres::PgConnectOptions,
+    sqlite::SqliteConnectOptions,
+};
+
+mod connections;
+mod dialect;
+mod refusal;
+mod schema;
+mod statement;
+mod writes;
+
+use self::{
+    connections::{Access, Connections},
+    dialect::Dialect,
+    statement::{Id, Statement, id},
+    writes::{ROWS_MAX, Writes},
+};
+use super::{
+    driver::{Driver, Put, Reply, ScanPage},
+    error::Error,
+    file::make_folder,
+    row::{Row, RowKey, Stamp},
+    settings::DatabaseSettings,
+};
+
+/// The driver for SQLite, PostgreSQL, MySQL and MariaDB.
+pub struct Database {
+    connections: Arc<Connections>,
+    writes: Arc<Writes>,
+}
+
+impl std::fmt::Debug for Database {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Database({:?})", self.connections.dialect)
+    }
+}
+
+impl Database {
+    /// Connects with the first call. A missing SQLite file is made then, its folder now.
+    ///
+    /// # Errors
+    /// The folder cannot be made, or the URL is not one that is understood.
+    pub fn new(settings: &DatabaseSettings) -> io::Result<Self> {
+        let bad = |error: sqlx::Error| io::Error::new(io::ErrorKind::InvalidInput, error.to_string());
+        let (dialect, options) = match settings {
+            DatabaseSettings::Sqlite(file) => (Dialect::Sqlite, sqlite(file)?),
+            DatabaseSettings::Server(url) => {
+                let dialect = Dialect::of(url);
+                let dialect = dialect.ok_or_else(|| io::Error::from(io::ErrorKind::InvalidInput))?;
+                let checked = match dialect {
+                    Dialect::MySql => MySqlConnectOptions::from_str(url).map(drop),
+                    _ => PgConnectOptions::from_str(url).map(drop),
+                };
+                checked.map_err(bad)?;
+                (dialect, AnyConnectOptions::from_str(url).map_err(bad)?)
+            }
+        };
+        let in_transactions =
+            matches!(settings, DatabaseSettings::Server(url) if dialect == Dialect::Postgres && is_pooled(url));
+        let connections = Arc::new(Connections::new(dialect, options.disable_statement_logging(), in_transactions));
+        Ok(Self { writes: Arc::new(Writes::new(connections.clone())), connections })
+    }
+
+    async fn get_some(&self, keys: &[RowKey]) -> Result<Vec<Option<Bytes>>, Error> {
+        let ids: Vec<Id> = keys.iter().map(id).collect();
+        let rows = self.connections.run(Access::Read, || Statement::get(self.connections.dialect, &ids)).await?;
+        let mut bodies = std::collections::HashMap::with_capacity(rows.len());
+        for row in &rows {
+            bodies.insert(id_in(row)?, Bytes::copy_from_slice(column(row, 1)?));
+        }
+        Ok(ids.iter().map(|id| bodies.get(id).cloned()).collect())
+    }
+
+    async fn delete_some(&self, rows: &[(RowKey, Stamp)]) -> Result<Vec<bool>, Error> {
+        let dialect = self.connections.dialect;
+        let mut named: Vec<(Id, Stamp)> = rows.iter().map(|(key, stamp)| (id(key), *stamp)).collect();
+        named.sort_unstable_by_key(|(id, _)| *id);
+        let mut gone = Vec::new();
+        if !dialect.has_returning() {
+            // Others may remove them meanwhile; then they went all the same.
+            gone = self.connections.run(Access::Read, || Statement::deletable(dialect, &named)).await?;
+        }
+        gone.extend(self.connections.run(Access::Write, || Statement::delete(dialect, &named)).await?);
+        let gone: HashSet<Id> = gone.iter().map(id_in).collect::<Result<_, _>>()?;
+        Ok(rows.iter().map(|(key, _)| gone.contains(&id(key))).collect())
+    }
+
+    async fn page(&self, namespace: &str, after: Option<&str>, rows_max: usize) -> Result<ScanPage, Error> {
+        self.connections.bytes_max().await?;
+        let rows_max = rows_max.clamp(1, ROWS_MAX);
+        let after = after.and_then(|after| u128::from_str_radix(after, 16).ok());
+        let found = self
+            .connections
+            .run(Access::Read, || Statement::page(self.connections.dialect, namespace, after, rows_max))
+            .await?;
+        let (mut page, mut ended) = (ScanPage::default(), Vec::new());
+        for row in &found {
+            let (key, stamp): (&str, &str) = (column(row, 1)?, column(row, 2)?);
+            let (expires_at, now): (i64, i64) = (column(row, 3)?, column(row, 4)?);
+            let Some(stamp) = Stamp::from_text(stamp) else { continue };
+            if (1..=now).contains(&expires_at) {
+                ended.push((RowKey { namespace: namespace.into(), key: key.into() }, stamp));
+            } else {
+                page.rows.push((key.into(), stamp));
+            }
+        }
+        if !ended.is_empty() {
+            self.delete_some(&ended).await?;
+        }
+        if let Some(last) = found.last().filter(|_| found.len() == rows_max) {
+            page.next = id_in(last)?.last_chunk::<16>().map(|hash| format!("{:032x}", u128::from_be_bytes(*hash)));
+        }
+        Ok(page)
+    }
+}
+
+impl Driver for Database {
+    fn is_shared(&self) -> bool {
+        self.connections.dialect != Dialect::Sqlite
+    }
+
+    fn get<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Option<Bytes>>> {
+        Box::pin(async move {
+            self.connections.bytes_max().await?;
+            let mut bodies = Vec::with_capacity(keys.len());
+            for keys in keys.chunks(ROWS_MAX) {
+                bodies.extend(self.get_some(keys).await?);
+            }
+            Ok(bodies)
+        })
+    }
+
+    fn put<'a>(&'a self, rows: &'a [Row]) -> Reply<'a, Vec<Put>> {
+        Box::pin(self.writes.put(rows))
+    }
+
+    fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> Reply<'a, Vec<Result<bool, Error>>> {
+        Box::pin(async move {
+            self.connections.bytes_max().await?;
+            let mut gone = Vec::with_capacity(rows.len());
+            for some in rows.chunks(ROWS_MAX) {
+                match self.delete_some(some).await {
+                    Ok(some) => gone.extend(some.into_iter().map(Ok)),
+                    Err(error) if gone.is_empty() => return Err(error),
+                    // What went before it is gone.
+                    Err(error) => {
+                        gone.resize(rows.len(), Err(error));
+                        break;
+                    }
+                }
+            }
+            Ok(gone)
+        })
+    }
+
+    fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> Reply<'a, ScanPage> {
+        Box::pin(self.page(namespace, after, rows_max))
+    }
+
+    fn check(&self) -> Reply<'_, ()> {
+        Box::pin(async move {
+            self.connections.bytes_max().await?;
+            self.connections.run(Access::Read, || Statement::get(self.connections.dialect, &[[0; 32]])).await.map(drop)
+        })
+    }
+}
+
+/// Whether a URL says that statements are not to be kept, as behind PgBouncer in transaction mode.
+fn is_pooled(url: &str) -> bool {
+    url.split_once('?')
+        .is_some_and(|(_, options)| options.split('&').any(|option| option == "statement-cache-capacity=0"))
+}
+
+/// Options for a file that is made when it is missing.
+fn sqlite(file: &Path) -> io::Result<AnyConnectOptions> {
+    let file = std::path::absolute(file)?;
+    if let Some(folder) = file.parent() {
+        make_folder(folder)?;
+    }
+    let options = |file: &Path| SqliteConnectOptions::new().filename(file).create_if_missing(true);
+    // Whoever reads the URL takes `%41` for `A`. So did the first version, which may have left the database there.
+    let read = SqliteConnectOptions::from_url(&options(&file).to_url_lossy());
+    let is_read = !file.exists() && read.is_ok_and(|read| read.get_filename().exists());
+    let file = match file.to_str() {
+        Some(path) if !is_read => path.replace('%', "%25").into(),
+        _ => file,
+    };
+    AnyConnectOptions::from_url(&options(&file).to_url_lossy()).map_err(io::Error::other)
+}
+
+fn id_in(row: &AnyRow) -> Result<Id, Error> {
+    column::<&[u8]>(row, 0)?.try_into().map_err(|_| Error::Refused("its table is not as it was made".into()))
+}
+
+fn column<'r, T: sqlx::Decode<'r, sqlx::Any> + sqlx::Type<sqlx::Any>>(row: &'r AnyRow, at: usize) -> Result<T, Error> {
+    row.try_get(at).map_err(|error| Error::Refused(error.to_string()))
+}

@@ -1,0 +1,189 @@
+//! What the database is asked for. Only numbers of rows make the text; everything else is a bound value.
+
+use sqlx::{Any, AssertSqlSafe, any::AnyArguments, query, query::Query};
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::dialect::Dialect;
+use crate::row::{Row, RowKey, Stamp};
+
+/// Names a row: the hashes of its namespace and of its key, so that any key fits into an index, and a namespace lies together.
+pub(super) type Id = [u8; 32];
+
+#[derive(Debug)]
+pub(super) struct Statement<'a> {
+    dialect: Dialect,
+    text: String,
+    values: Vec<Value<'a>>,
+}
+
+#[derive(Debug)]
+enum Value<'a> {
+    Bytes(&'a [u8]),
+    Id(Id),
+    Text(String),
+    Number(i64),
+}
+
+pub(super) fn id(key: &RowKey) -> Id {
+    id_of(&key.namespace, xxh3_128(key.key.as_bytes()))
+}
+
+pub(super) fn id_of(namespace: &str, hash: u128) -> Id {
+    let mut id = [0; 32];
+    id[..16].copy_from_slice(&xxh3_128(namespace.as_bytes()).to_be_bytes());
+    id[16..].copy_from_slice(&hash.to_be_bytes());
+    id
+}
+
+impl<'a> Statement<'a> {
+    /// `id, body` of the rows whose time is not over.
+    pub(super) fn get(dialect: Dialect, ids: &[Id]) -> Self {
+        let mut get = Self::new(dialect, "SELECT id, body FROM ringhold_items WHERE id IN (");
+        get.ids(ids);
+        get.text(") AND expires_at NOT BETWEEN 1 AND ").text(dialect.now_ms());
+        get
+    }
+
+    /// `id, stamp` of the rows.
+    pub(super) fn stamps(dialect: Dialect, ids: &[Id]) -> Self {
+        let mut get = Self::new(dialect, "SELECT id, stamp FROM ringhold_items WHERE id IN (");
+        get.ids(ids);
+        get.text(")");
+        get
+    }
+
+    /// Keeps rows, each unless a newer one of the same cluster is there. Gives the `id` of each that is kept, where it can.
+    pub(super) fn put(dialect: Dialect, rows: &[(Id, &'a Row)]) -> Self {
+        let mut put =
+            Self::new(dialect, "INSERT INTO ringhold_items (id, namespace, item_key, stamp, expires_at, body) VALUES ");
+        put.separated(rows, ", ", |put, (id, row)| {
+            put.text("(").value(Value::Id(*id));
+            put.text(", ").value(Value::Text(row.key.namespace.as_ref().into()));
+            put.text(", ").value(Value::Text(row.key.key.as_ref().into()));
+            put.text(", ").value(Value::Text(row.stamp.to_text()));
+            match row.ttl_ms {
+                // Its beginning would mean for ever.
+                Some(ttl_ms) => {
+                    put.text(", ").text(dialect.now_ms()).text(" + ");
+                    put.value(Value::Number(i64::try_from(ttl_ms).unwrap_or(i64::MAX / 2)));
+                }
+                None => {
+                    put.text(", 0");
+                }
+            }
+            put.text(", ").value(Value::Bytes(&row.body)).text(")");
+        });
+        put.text(if dialect.has_returning() { UPSERT } else { UPSERT_OF_MYSQL });
+        put
+    }
+
+    /// Removes those of the rows that are not newer. Gives the `id` of each that went, where it can.
+    pub(super) fn delete(dialect: Dialect, rows: &[(Id, Stamp)]) -> Self {
+        let mut delete = Self::new(dialect, "DELETE FROM ringhold_items WHERE ");
+        delete.not_newer(rows);
+        if dialect.has_returning() {
+            delete.text(" RETURNING id");
+        }
+        delete
+    }
+
+    /// The `id` of each row that [`Self::delete`] would remove.
+    pub(super) fn deletable(dialect: Dialect, rows: &[(Id, Stamp)]) -> Self {
+        let mut get = Self::new(dialect, "SELECT id FROM ringhold_items WHERE ");
+        get.not_newer(rows);
+        get
+    }
+
+    /// `id, item_key, stamp, expires_at` and the time, of rows of a namespace in the order of their ids.
+    pub(super) fn page(dialect: Dialect, namespace: &str, after: Option<u128>, rows_max: usize) -> Self {
+        let mut page = Self::new(dialect, "SELECT id, item_key, stamp, expires_at, ");
+        page.text(dialect.now_ms()).text(" FROM ringhold_items WHERE id ");
+        // The first one has none before it, also when its hash is zero.
+        page.text(if after.is_some() { "> " } else { ">= " }).value(Value::Id(id_of(namespace, after.unwrap_or(0))));
+        page.text(" AND id <= ").value(Value::Id(id_of(namespace, u128::MAX)));
+        page.text(" AND namespace = ").value(Value::Text(namespace.into()));
+        page.text(" ORDER BY id LIMIT ").value(Value::Number(i64::try_from(rows_max).unwrap_or(i64::MAX)));
+        page
+    }
+
+    /// What it takes on its way, rounded up.
+    pub(super) fn bytes(&self) -> u64 {
+        let value = |value: &Value<'_>| match value {
+            Value::Bytes(bytes) => bytes.len(),
+            Value::Text(text) => text.len(),
+            Value::Id(id) => id.len(),
+            Value::Number(_) => 8,
+        };
+        let values: usize = self.values.iter().map(|own| value(own) + VALUE_BYTES).sum();
+        (self.text.len() + values) as u64
+    }
+
+    pub(super) fn query(self) -> Query<'a, Any, AnyArguments> {
+        // Texts of many rows are seldom the same twice.
+        let is_common = self.values.len() <= VALUES_OF_ONE_ROW_MAX;
+        let query = query(AssertSqlSafe(self.text)).persistent(is_common);
+        self.values.into_iter().fold(query, |query, value| match value {
+            Value::Bytes(bytes) => query.bind(bytes),
+            Value::Id(id) => query.bind(id.to_vec()),
+            Value::Text(text) => query.bind(text),
+            Value::Number(number) => query.bind(number),
+        })
+    }
+
+    fn new(dialect: Dialect, text: &str) -> Self {
+        Self { dialect, text: text.to_owned(), values: Vec::new() }
+    }
+
+    fn text(&mut self, text: &str) -> &mut Self {
+        self.text.push_str(text);
+        self
+    }
+
+    fn value(&mut self, value: Value<'a>) -> &mut Self {
+        self.values.push(value);
+        self.text.push_str(&self.dialect.placeholder(self.values.len()));
+        self
+    }
+
+    fn ids(&mut self, ids: &[Id]) {
+        self.separated(ids, ", ", |list, id| {
+            list.value(Value::Id(*id));
+        });
+    }
+
+    fn separated<T>(&mut self, items: &[T], separator: &str, each: impl Fn(&mut Self, &T)) {
+        for (at, item) in items.iter().enumerate() {
+            if at > 0 {
+                self.text(separator);
+            }
+            each(self, item);
+        }
+    }
+
+    /// Newer is what the same cluster stamped later; its stamps end before the one with a `g` in place of the number.
+    fn not_newer(&mut self, rows: &[(Id, Stamp)]) {
+        self.separated(rows, " OR ", |delete, (id, stamp)| {
+            delete.text("(id = ").value(Value::Id(*id));
+            delete.text(" AND NOT (stamp > ").value(Value::Text(stamp.to_text()));
+            delete.text(" AND stamp < ").value(Value::Text(format!("{:016x}g", stamp.cluster.0))).text("))");
+        });
+    }
+}
+
+/// Bytes that a value takes besides its own.
+const VALUE_BYTES: usize = 16;
+
+/// More than any statement has that names one row.
+const VALUES_OF_ONE_ROW_MAX: usize = 6;
+
+/// The first 16 digits of a stamp name the cluster.
+const UPSERT: &str = " ON CONFLICT (id) DO UPDATE SET stamp = excluded.stamp, \
+    expires_at = excluded.expires_at, body = excluded.body \
+    WHERE substr(ringhold_items.stamp, 1, 16) <> substr(excluded.stamp, 1, 16) OR ringhold_items.stamp <= excluded.stamp \
+    RETURNING id";
+
+/// It sets columns one after another, and reads what it has set: so the stamp, which decides, is the last.
+const UPSERT_OF_MYSQL: &str = " ON DUPLICATE KEY UPDATE \
+    body = IF(LEFT(stamp, 16) <> LEFT(VALUES(stamp), 16) OR stamp <= VALUES(stamp), VALUES(body), body), \
+    expires_at = IF(LEFT(stamp, 16) <> LEFT(VALUES(stamp), 16) OR stamp <= VALUES(stamp), VALUES(expires_at), expires_at), \
+    stamp = IF(LEFT(stamp, 16) <> LEFT(VALUES(stamp), 16) OR stamp <= VALUES(stamp), VALUES(stamp), stamp)";

@@ -1,0 +1,261 @@
+//! Writes that wait for their turn go together, in one statement: a disk syncs and a server answers once for all of them.
+
+use std::{
+    collections::{HashSet, VecDeque},
+    ops::Range,
+    sync::Arc,
+};
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, oneshot};
+use tokio_util::task::TaskTracker;
+
+use super::{
+    column,
+    connections::{Access, Connections},
+    id_in,
+    statement::{Id, Statement, id},
+};
+use crate::{
+    driver::{Put, Reply},
+    error::Error,
+    row::Row,
+};
+
+/// Rows in one statement. SQLite takes 32,766 values, and conditions with 1,000 parts.
+pub(super) const ROWS_MAX: usize = 500;
+const BYTES_MAX: u64 = 4 << 20;
+/// What a row takes in a statement besides key and body, rounded up.
+const ROW_BYTES: u64 = 512;
+
+pub(super) struct Writes {
+    connections: Arc<Connections>,
+    waiting: Mutex<VecDeque<Waiting>>,
+    /// As many statements at a time as the database has writers.
+    turns: Semaphore,
+    tasks: TaskTracker,
+}
+
+/// The rows of one call, and who waits for what becomes of them.
+struct Waiting {
+    rows: Vec<Row>,
+    caller: oneshot::Sender<Result<Vec<Put>, Error>>,
+}
+
+/// The same where the rows lie among others.
+type Caller = (oneshot::Sender<Result<Vec<Put>, Error>>, Range<usize>);
+
+impl Writes {
+    pub(super) fn new(connections: Arc<Connections>) -> Self {
+        let turns = Semaphore::new(connections.dialect.writers_max());
+        Self { connections, waiting: Mutex::default(), turns, tasks: TaskTracker::new() }
+    }
+
+    /// Keeps rows. Who gives up waiting before their turn has them not written.
+    pub(super) async fn put(self: &Arc<Self>, rows: &[Row]) -> Result<Vec<Put>, Error> {
+        let (caller, outcome) = oneshot::channel();
+        self.waiting.lock().push_back(Waiting { rows: rows.to_vec(), caller });
+        // A task, which no caller ends that gives up: it has others' rows too. Each call starts one, and each of them does one call
+        // at least, so that none is left over.
+        let writes = self.clone();
+        self.tasks.spawn(async move { writes.turn().await });
+        outcome.await.unwrap_or_else(|_| Err(Error::Silent("the node ended meanwhile".into())))
+    }
+
+    async fn turn(&self) {
+        let Ok(_turn) = self.turns.acquire().await else { return };
+        let (mut rows, mut callers) = (Vec::new(), Vec::new());
+        for call in self.next() {
+            callers.push((call.caller, rows.len()..rows.len() + call.rows.len()));
+            rows.extend(call.rows);
+        }
+        let Some(puts) = self.put_for(&mut callers, &rows).await else { return };
+        let is_alone = callers.len() == 1;
+        for (caller, range) in callers {
+            let mut caller = [(caller, range.clone())];
+            let puts = match &puts {
+                Ok(puts) => Some(Ok(puts[range].to_vec())),
+                // Perhaps only one of them is refused.
+                Err(error) if !error.is_outage() && !is_alone => self.put_for(&mut caller, &rows[range]).await,
+                Err(error) => Some(Err(error.clone())),
+            };
+            let [(caller, _)] = caller;
+            if let Some(puts) = puts {
+                // Who does not wait any more needs no answer.
+                let _ = caller.send(puts);
+            }
+        }
+    }
+
+    /// `None`: nobody waited any more. Then the connection ends, on which perhaps nothing ever comes.
+    async fn put_for(&self, callers: &mut [Caller], rows: &[Row]) -> Option<Result<Vec<Put>, Error>> {
+        let given_up = join_all(callers.iter_mut().map(|(caller, _)| caller.closed()));
+        tokio::select! {
+            puts = self.put_all(rows) => Some(puts),
+            _ = given_up => None,
+        }
+    }
+
+    /// The calls that go into one statement next, in their order and with no key twice. A larger one goes alone.
+    fn next(&self) -> Vec<Waiting> {
+        // What it takes is known after the first call.
+        let bytes_max = self.connections.known_bytes_max().min(BYTES_MAX);
+        let (mut calls, mut ids, mut bytes) = (Vec::new(), HashSet::<Id>::new(), 0);
+        let mut waiting = self.waiting.lock();
+        while let Some(call) = waiting.pop_front() {
+            if call.caller.is_closed() {
+                continue;
+            }
+            bytes += call.rows.iter().map(bytes_of).sum::<u64>();
+            let is_too_much = bytes > bytes_max || ids.len() + call.rows.len() > ROWS_MAX;
+            if !calls.is_empty() && (is_too_much || call.rows.iter().any(|row| ids.contains(&id(&row.key)))) {
+                waiting.push_front(call);
+                break;
+            }
+            ids.extend(call.rows.iter().map(|row| id(&row.key)));
+            calls.push(call);
+        }
+        calls
+    }
+
+    async fn put_all(&self, rows: &[Row]) -> Result<Vec<Put>, Error> {
+        let bytes_max = self.connections.bytes_max().await?;
+        let mut puts = Vec::with_capacity(rows.len());
+        while let Some(row) = rows.get(puts.len()) {
+            if bytes_of(row) > bytes_max {
+                puts.push(Put::Refused(Error::TooLarge { bytes: bytes_of(row), max: bytes_max }));
+                continue;
+            }
+            let some = first(&rows[puts.len()..], bytes_max.min(BYTES_MAX));
+            match self.put_some(some).await {
+                Ok(some) => puts.extend(some),
+                Err(error) if puts.is_empty() => return Err(error),
+                // What was kept before it is kept.
+                Err(error) => puts.resize(rows.len(), Put::Refused(error)),
+            }
+        }
+        Ok(puts)
+    }
+
+    /// A statement is refused whole. Its rows are tried in smaller groups then, until each that is the matter is alone.
+    fn put_some<'a>(&'a self, rows: &'a [Row]) -> Reply<'a, Vec<Put>> {
+        Box::pin(async move {
+            match self.put_together(rows).await {
+                Err(error @ (Error::Unfit(_) | Error::TooLarge { .. })) if rows.len() == 1 => {
+                    Ok(vec![Put::Refused(error)])
+                }
+                Err(Error::Unfit(_) | Error::TooLarge { .. }) => {
+                    let groups = || rows.chunks(rows.len().isqrt());
+                    let puts = join_all(groups().map(|group| self.put_some(group))).await;
+                    let each = |(group, puts): (&[Row], Result<_, Error>)| {
+                        puts.unwrap_or_else(|error| vec![Put::Refused(error); group.len()])
+                    };
+                    Ok(groups().zip(puts).flat_map(each).collect())
+                }
+                puts => puts,
+            }
+        })
+    }
+
+    async fn put_together(&self, rows: &[Row]) -> Result<Vec<Put>, Error> {
+        let (connections, dialect) = (&self.connections, self.connections.dialect);
+        let mut named: Vec<(Id, &Row)> = rows.iter().map(|row| (id(&row.key), row)).collect();
+        // Statements that take rows in one order do not wait for each other in a circle.
+        named.sort_unstable_by_key(|(id, _)| *id);
+        let told = connections.run(Access::Write, || Statement::put(dialect, &named)).await?;
+        let kept: HashSet<Id> = if dialect.has_returning() {
+            told.iter().map(id_in).collect::<Result<_, _>>()?
+        } else {
+            let ids: Vec<Id> = named.iter().map(|(id, _)| *id).collect();
+            let there = connections.run(Access::Read, || Statement::stamps(dialect, &ids)).await?;
+            let there: HashSet<(Id, &str)> =
+                there.iter().map(|row| Ok((id_in(row)?, column(row, 1)?))).collect::<Result<_, Error>>()?;
+            named.iter().filter(|(id, row)| there.contains(&(*id, &row.stamp.to_text()))).map(|(id, _)| *id).collect()
+        };
+        Ok(rows.iter().map(|row| if kept.contains(&id(&row.key)) { Put::Stored } else { Put::Outdated }).collect())
+    }
+}
+
+/// So many of the rows as go into one statement, at least one.
+fn first(rows: &[Row], bytes_max: u64) -> &[Row] {
+    let mut bytes = 0;
+    let fits = |row: &&Row| {
+        bytes += bytes_of(row);
+        bytes <= bytes_max
+    };
+    let count = rows.iter().take(ROWS_MAX).take_while(fits).count();
+    &rows[..count.max(1)]
+}
+
+fn bytes_of(row: &Row) -> u64 {
+    (row.key.key.len() + row.body.len()) as u64 + ROW_BYTES
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::future::join_all;
+    use ringhold_model::{ClusterId, Epoch, Version};
+    use sqlx::{AnyConnection, Connection as _, Executor as _};
+
+    use super::*;
+    use crate::{
+        database::Database,
+        driver::Driver,
+        row::{RowKey, Stamp},
+        settings::DatabaseSettings,
+    };
+
+    fn row(key: &str, seq: u64) -> Row {
+        let stamp = Stamp { cluster: ClusterId(1), number: Version { epoch: Epoch(1), seq } };
+        let body = format!("{{\"ver\":\"{}\"}}", stamp.to_text()).into();
+        Row { key: RowKey { namespace: "n".into(), key: key.into() }, stamp, ttl_ms: None, body }
+    }
+
+    async fn database(folder: &tempfile::TempDir) -> Database {
+        let database = Database::new(&DatabaseSettings::Sqlite(folder.path().join("rows.db"))).unwrap();
+        database.check().await.unwrap();
+        database
+    }
+
+    #[tokio::test]
+    async fn calls_that_wait_go_together_but_no_key_twice() {
+        let folder = tempfile::tempdir().unwrap();
+        let writes = database(&folder).await.writes;
+        let wait = |key: &str, seq| {
+            let (caller, outcome) = oneshot::channel();
+            writes.waiting.lock().push_back(Waiting { rows: vec![row(key, seq)], caller });
+            outcome
+        };
+        let waiting = [wait("a", 1), wait("b", 2), wait("a", 3), wait("c", 4)];
+        drop(wait("d", 5));
+        let keys = |calls: Vec<Waiting>| calls.iter().map(|call| call.rows[0].key.key.to_string()).collect::<String>();
+        assert_eq!([keys(writes.next()), keys(writes.next()), keys(writes.next())], ["ab", "ac", ""]);
+        drop(waiting);
+    }
+
+    #[tokio::test]
+    async fn who_is_refused_is_refused_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let database = database(&folder).await;
+        let url = format!("sqlite://{}", folder.path().join("rows.db").display());
+        let trigger = "CREATE TRIGGER refuses BEFORE INSERT ON ringhold_items WHEN NEW.item_key LIKE 'bad%' \
+            BEGIN SELECT RAISE(ABORT, 'not this one'); END";
+        AnyConnection::connect(&url).await.unwrap().execute(trigger).await.unwrap();
+        let rows: Vec<[Row; 1]> =
+            ["good", "bad", "fine", "good"].iter().zip(1..).map(|(key, seq)| [row(key, seq)]).collect();
+        let puts = join_all(rows.iter().map(|row| database.put(row))).await;
+        let refused = Put::Refused(Error::Unfit("not this one".into()));
+        assert_eq!(puts[1], Ok(vec![refused.clone()]));
+        assert!([0, 2, 3].iter().all(|at| puts[*at] == Ok(vec![Put::Stored])), "{puts:?}");
+        let bodies = database.get(&["good", "bad", "fine"].map(|key| row(key, 0).key)).await.unwrap();
+        let expected = [Some(rows[3][0].body.clone()), None, Some(rows[2][0].body.clone())];
+        assert_eq!(bodies, expected);
+        let mut rows: Vec<Row> = (0..300).map(|n| row(&format!("k{n}"), 10 + n)).collect();
+        (rows[7], rows[299]) = (row("bad", 5), row("bad too", 6));
+        let puts = database.put(&rows).await.unwrap();
+        for (at, put) in puts.iter().enumerate() {
+            assert_eq!(*put, if [7, 299].contains(&at) { refused.clone() } else { Put::Stored }, "{at}");
+        }
+    }
+}

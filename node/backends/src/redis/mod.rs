@@ -1,0 +1,134 @@
+//! Rows in Redis: strings under `ringhold:<namespace>:<key>`, so that a person with `redis-cli` sees what is there.
+//!
+//! A batch is one pipeline; on a Redis Cluster each row goes to the server of its slot. Scripts on the server compare stamps, so that no
+//! older row takes the place of a newer one however calls overtake each other.
+
+mod link;
+mod names;
+mod script;
+mod servers;
+mod walk;
+
+use std::io;
+
+use bytes::Bytes;
+use redis::{Cmd, ErrorKind, FromRedisValue, RedisError, ServerErrorKind, Value};
+
+use self::{
+    link::Link,
+    script::{DELETE, PUT},
+    walk::Search,
+};
+use super::{
+    driver::{Driver, Put, Reply, ScanPage, each},
+    error::Error,
+    row::{HEAD_BYTES, Row, RowKey, Stamp},
+    settings::RedisSettings,
+};
+
+/// The driver for Redis.
+#[derive(Debug)]
+pub struct Redis(Link);
+
+impl Redis {
+    /// Connects with the first call.
+    ///
+    /// # Errors
+    /// The URL is not one that is understood, or the file of authorities cannot be read.
+    pub fn new(settings: &RedisSettings) -> io::Result<Self> {
+        Ok(Self(Link::new(servers::Servers::new(settings)?)))
+    }
+
+    async fn all<T: FromRedisValue>(&self, commands: Vec<Cmd>) -> Result<Vec<Result<T, Error>>, Error> {
+        let reply = |reply: Result<Value, RedisError>| {
+            reply.and_then(|value| T::from_redis_value(value).map_err(RedisError::from)).map_err(failed)
+        };
+        Ok(self.0.all(commands).await?.into_iter().map(reply).collect())
+    }
+
+    async fn page(&self, namespace: &str, after: Option<&str>, rows_max: usize) -> Result<ScanPage, Error> {
+        let prefix = prefix(namespace);
+        let search = Search { pattern: &format!("{prefix}*"), count: rows_max.max(1) };
+        let (names, next) = self.0.scan(after, search).await?;
+        let head = |name: &Vec<u8>| redis::cmd("GETRANGE").arg(name).arg(0).arg(HEAD_BYTES - 1).take();
+        let heads = self.0.all(names.iter().map(head).collect()).await?;
+        let mut page = ScanPage { rows: Vec::with_capacity(names.len()), next };
+        for (name, head) in names.into_iter().zip(heads) {
+            let head: Vec<u8> = match head.and_then(|head| Ok(FromRedisValue::from_redis_value(head)?)) {
+                Ok(head) => head,
+                // A list or a hash that somebody else keeps under such a name.
+                Err(error) if error.code() == Some("WRONGTYPE") => continue,
+                // It is there all the same: who is told of the others only would take it for gone.
+                Err(error) => return Err(failed(error)),
+            };
+            let key = String::from_utf8(name).ok().and_then(|name| Some(name.strip_prefix(&prefix)?.into()));
+            page.rows.extend(key.zip(Stamp::of(&head)));
+        }
+        Ok(page)
+    }
+}
+
+impl Driver for Redis {
+    fn get<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Option<Bytes>>> {
+        Box::pin(async move { self.get_each(keys).await?.into_iter().collect() })
+    }
+
+    fn get_each<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Result<Option<Bytes>, Error>>> {
+        let get = |key: &RowKey| redis::cmd("GET").arg(name(key)).take();
+        Box::pin(async move { each(self.all(keys.iter().map(get).collect()).await?) })
+    }
+
+    fn put<'a>(&'a self, rows: &'a [Row]) -> Reply<'a, Vec<Put>> {
+        let put = |row: &Row| {
+            // Zero would mean for ever.
+            let ttl_ms = row.ttl_ms.map_or(0, |ttl| ttl.max(1));
+            redis::cmd("EVAL").arg(PUT).arg(1).arg(name(&row.key)).arg(&row.body[..]).arg(ttl_ms).take()
+        };
+        Box::pin(async move {
+            let kept = self.all::<bool>(rows.iter().map(put).collect()).await?;
+            let put = |kept: Result<bool, Error>| kept.map(|kept| if kept { Put::Stored } else { Put::Outdated });
+            Put::each(kept.into_iter().map(put).collect())
+        })
+    }
+
+    fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> Reply<'a, Vec<Result<bool, Error>>> {
+        let delete = |(key, stamp): &(RowKey, Stamp)| {
+            redis::cmd("EVAL").arg(DELETE).arg(1).arg(name(key)).arg(stamp.to_text()).take()
+        };
+        Box::pin(async move { each(self.all(rows.iter().map(delete).collect()).await?) })
+    }
+
+    fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> Reply<'a, ScanPage> {
+        Box::pin(self.page(namespace, after, rows_max))
+    }
+
+    fn check(&self) -> Reply<'_, ()> {
+        Box::pin(self.0.check())
+    }
+
+    fn trouble(&self) -> Option<String> {
+        self.0.partial_trouble()
+    }
+}
+
+fn prefix(namespace: &str) -> String {
+    format!("ringhold:{namespace}:")
+}
+
+fn name(key: &RowKey) -> String {
+    format!("{}{}", prefix(&key.namespace), key.key)
+}
+
+fn failed(error: RedisError) -> Error {
+    let text = error.to_string();
+    match error.kind() {
+        // It begins, or has no primary just now.
+        ErrorKind::Server(
+            ServerErrorKind::BusyLoading | ServerErrorKind::ClusterDown | ServerErrorKind::MasterDown,
+        )
+        | ErrorKind::ClusterConnectionNotFound => Error::Down(text),
+        _ if error.is_connection_refusal() => Error::Down(text),
+        _ if error.is_io_error() || error.is_timeout() || error.is_connection_dropped() => Error::Silent(text),
+        _ => Error::Refused(text),
+    }
+}

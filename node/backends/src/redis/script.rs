@@ -1,0 +1,86 @@
+//! The scripts that compare stamps on the server, and what it says when a command in one of them fails.
+
+use redis::{RedisError, Value, parse_redis_value};
+
+/// A script that first gives 0 where a newer row of the same cluster is there than `new`, the stamp that is given. Whatever the form of a row,
+/// its stamp is in the bytes 8 to 55; the first 16 digits are the cluster's. They are compared as bytes: `>` has texts in the order of the
+/// server's language, where `aa` may come after `b`.
+macro_rules! unless_newer {
+    ($new:literal, $rest:literal) => {
+        concat!(
+            "local there, new = redis.call('GETRANGE', KEYS[1], 8, 55), ",
+            $new,
+            r#"
+            if #there == 48 and there ~= new and string.sub(there, 1, 16) == string.sub(new, 1, 16) then
+                local at = 17
+                while string.byte(there, at) == string.byte(new, at) do at = at + 1 end
+                if string.byte(there, at) > string.byte(new, at) then return 0 end
+            end
+            "#,
+            $rest
+        )
+    };
+}
+
+/// Stores a row. KEYS: the key. ARGV: the body, its milliseconds or 0.
+pub(super) const PUT: &str = unless_newer!(
+    "string.sub(ARGV[1], 9, 56)",
+    "if ARGV[2] == '0' then redis.call('SET', KEYS[1], ARGV[1])
+    else redis.call('SET', KEYS[1], ARGV[1], 'PX', ARGV[2]) end
+    return 1"
+);
+
+/// Removes a row. KEYS: the key. ARGV: the stamp.
+pub(super) const DELETE: &str = unless_newer!("ARGV[1]", "return redis.call('DEL', KEYS[1])");
+
+/// The error that a command in a script had. Up to 6.2 Redis puts it into another one:
+/// `ERR Error running script (call to f_…): @user_script:3: @user_script: 3: -READONLY You can't write against a read only replica.`
+pub(super) fn told_by(error: RedisError) -> RedisError {
+    let text = error.detail().filter(|text| text.starts_with("Error running script"));
+    let Some((_, own)) = text.and_then(|text| text.split_once(": -")) else { return error };
+    match parse_redis_value(format!("-{own}\r\n").as_bytes()) {
+        Ok(Value::ServerError(own)) => own.into(),
+        Err(own) if own.code().is_some() => own,
+        _ => error,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{error::Error, redis::failed};
+
+    #[test]
+    fn an_error_in_a_script_is_that_of_its_command() {
+        let told = |text: &str| {
+            let wrapped = "ERR Error running script (call to f_b31a): @user_script:3: @user_script: 3: ";
+            let errors = ["", wrapped].map(|around| {
+                let before = if around.is_empty() { "" } else { "-" };
+                match parse_redis_value(format!("-{around}{before}{text}\r\n").as_bytes()) {
+                    Ok(Value::ServerError(error)) => told_by(error.into()),
+                    other => panic!("{other:?}"),
+                }
+            });
+            assert_eq!(errors[0].kind(), errors[1].kind(), "{text}");
+            let [plain, wrapped] = errors.map(failed);
+            assert_eq!(plain, wrapped);
+            wrapped
+        };
+        for away in [
+            "LOADING Redis is loading the dataset in memory",
+            "CLUSTERDOWN The cluster is down",
+            "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+        ] {
+            assert!(matches!(told(away), Error::Down(_)), "{away}");
+        }
+        for refused in [
+            "READONLY You can't write against a read only replica.",
+            "OOM command not allowed when used memory > 'maxmemory'.",
+            "NOREPLICAS Not enough good replicas to write.",
+            "MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk.",
+            "MOVED 3999 127.0.0.1:6381",
+        ] {
+            assert!(matches!(told(refused), Error::Refused(text) if !text.contains("script")), "{refused}");
+        }
+    }
+}

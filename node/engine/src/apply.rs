@@ -1,0 +1,158 @@
+//! How the engine begins to act by a new state of the cluster.
+
+use std::sync::{
+    Arc,
+    atomic::Ordering::{Relaxed, Release, SeqCst},
+};
+
+use ringhold_model::{NodeId, cluster::ClusterState, key::range_of};
+
+use super::table::{Engine, Now, SpaceInfo, Woken};
+
+/// Records that change lists before a state is applied: a fraction of the time that a lease lasts.
+const MOVED_AT_ONCE: u64 = if cfg!(test) { 2 } else { 100_000 };
+/// Longer than any write is sent again.
+const UNSURE_MS: u64 = 60_000;
+
+impl Engine {
+    /// Acts by a new state from now on: roles and epochs of ranges, namespaces, configs and limits, generations. An older
+    /// state than the one in force changes nothing.
+    ///
+    /// What a state makes invisible is invisible when this returns; its memory is freed by [`Engine::step`]. The caller
+    /// passes no state that does not know this run of the node yet: what it gives to `me` belongs to a former process.
+    pub fn apply_view(&self, state: &ClusterState, me: NodeId, now: Now) {
+        let mut registry = self.registry.lock();
+        let old = self.view.load_full();
+        if !state.is_formed() || state.applied < old.index || u32::from(state.range_bits) != self.shared.range_bits {
+            return;
+        }
+        self.shared.dirty.tell(now.mono_ms);
+        // What is sent from now on may be sent by the new state already.
+        self.acting.fetch_max(state.applied, SeqCst);
+        let new = registry.next_view(state, me, &old, &self.shared.total);
+        let is_removed = |info: &&Arc<SpaceInfo>| new.space(info.namespace, info.backend).is_none();
+        let removed: Vec<_> = old.spaces.iter().filter(is_removed).cloned().collect();
+        for info in &removed {
+            info.is_removed.store(true, Relaxed);
+        }
+        if self.shared.ranges.feed.begin_state(state, me, now.mono_ms) && self.shared.ranges.feed.is_recording() {
+            self.report_clears(state, &old.spaces);
+        }
+        let mut may_move = MOVED_AT_ONCE;
+        self.apply_ranges(state, me, now, &mut may_move);
+        self.shared.ranges.has_wishes.store(true, Relaxed);
+        for info in &new.spaces {
+            if let Some(known) = old.space(info.namespace, info.backend) {
+                self.apply_space(known, info, now, &mut may_move);
+            }
+        }
+        for info in removed {
+            for shard in &self.shards {
+                shard.lock().clear(&self.shared, info.number, info.generation, now.mono_ms);
+            }
+            registry.retiring.push(info);
+        }
+        if new.spaces.iter().any(|info| info.config.strategy.is_in_tiers()) {
+            self.shared.has_tiers.store(true, Relaxed);
+        }
+        self.view.store(Arc::new(new));
+        self.shared.ranges.feed.finish_state(state, me);
+        self.applied.store(state.applied, Release);
+        if self.has_early_promise.swap(false, Relaxed) {
+            self.nudge();
+        }
+    }
+
+    /// Reports the spaces that `state` clears or removes. The events come out once the state has been applied.
+    fn report_clears(&self, state: &ClusterState, spaces: &[Arc<SpaceInfo>]) {
+        for info in spaces {
+            let generation = state.generation(info.namespace, info.backend);
+            if !state.namespaces.contains_key(&info.namespace) {
+                self.report_clear(info, state.barrier_at);
+            } else if generation != info.generation {
+                self.report_clear(info, generation.0);
+            }
+        }
+    }
+
+    fn apply_ranges(&self, state: &ClusterState, me: NodeId, now: Now, may_move: &mut u64) {
+        let owners = state.plan.as_ref().map_or(&[][..], |plan| &plan.owners);
+        let mut outputs = Vec::new();
+        for shard in &self.shards {
+            let count = shard.lock().parts.len();
+            for at in 0..count {
+                // One lock a range: the records of one that this node begins or ceases to lead change their lists.
+                let mut woken = Woken::default();
+                let mut shard = shard.lock();
+                let part = &mut shard.parts[at];
+                let id = part.range.id();
+                let Some(record) = state.range(id) else { continue };
+                let owners = owners.get(usize::from(id.0)).map_or(&[][..], Vec::as_slice);
+                // Copies that the plan does not want go only while copies may move.
+                let wanted = if state.settings.moves_paused { &[][..] } else { owners };
+                part.wants_copies = owners.len() > 1;
+                let (member, resets) = (part.range.member(), part.range.resets());
+                let (epoch, is_led) = (part.range.epoch(), part.range.is_primary());
+                part.range.set_record(record, wanted, me, &mut outputs);
+                if part.range.epoch() != epoch {
+                    part.led_before = is_led;
+                    part.unreported
+                        .iter_mut()
+                        .for_each(|unreported| unreported.note_new_epoch(&self.shared.ranges.feed));
+                }
+                if record.resets != resets && epoch.0 != 0 {
+                    // The range has lost its items, and nobody knows their keys.
+                    self.shared.ranges.feed.break_logs();
+                }
+                let has_changed = part.range.is_primary() != is_led;
+                let is_new = part.range.member() != member || record.resets != resets;
+                if is_new || part.range.epoch() != epoch {
+                    let range_bits = self.shared.range_bits as u8;
+                    shard.claims.end_all(|(_, hash)| range_of(hash, range_bits) == id);
+                    shard.key_waits.wake_all(|hash| range_of(hash, range_bits) == id);
+                    let (first, last) = shard.hashes_of(&self.shared, at);
+                    shard.holds.end(&self.shared.total, first..=last, u64::MAX);
+                    shard.holds.closed.remove(&at);
+                }
+                let part = &mut shard.parts[at];
+                if is_new && record.resets > 0 {
+                    part.unsure_until_ms = now.mono_ms + UNSURE_MS;
+                }
+                part.fills.retain(|node| record.pending.is_some_and(|member| member.node == node));
+                part.act(&self.shared.ranges, &mut outputs, &mut woken);
+                if has_changed {
+                    shard.lead_changed(at);
+                }
+                shard.relist_some(&self.shared, at, may_move);
+                drop(shard);
+                woken.tell();
+            }
+        }
+    }
+
+    fn apply_space(&self, known: &SpaceInfo, info: &Arc<SpaceInfo>, now: Now, may_move: &mut u64) {
+        let (clears, moves) = (known.generation != info.generation, !Arc::ptr_eq(&known.pool, &info.pool));
+        // One that has an allowance keeps it as long as it has any.
+        let is_allotted = known.allowance.is_some() != info.allowance.is_some();
+        if clears || moves || is_allotted {
+            for shard in &self.shards {
+                let mut shard = shard.lock();
+                if clears {
+                    // Made if need be: a read that began before would make it of the former generation.
+                    shard.space(&self.shared, info);
+                    shard.clear(&self.shared, info.number, info.generation, now.mono_ms);
+                }
+                if moves {
+                    shard.change_pool(&self.shared, info);
+                }
+                if is_allotted {
+                    shard.change_allowance(&self.shared, info);
+                }
+            }
+        }
+        let order = |info: &SpaceInfo| (info.config.strategy, info.config.lfu_aging);
+        if moves || order(known) != order(info) {
+            self.switch(known, info, may_move);
+        }
+    }
+}

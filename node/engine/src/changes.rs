@@ -1,0 +1,92 @@
+//! The calls by which the node serves the change feed.
+
+use std::task::{Poll, Waker};
+
+use ringhold_model::{
+    Epoch, Version,
+    events::{EventKind, EventNames},
+    wire::{ChangeEvent, ChangesPage, ChangesRequest, Fault, LogCursor},
+};
+
+use super::table::{Commit, Engine, Now, SpaceInfo, Tickets, feed::Report};
+
+impl Engine {
+    /// Starts or keeps the log of the request's namespace, and notes how far its reader is.
+    ///
+    /// # Errors
+    /// `Overloaded` if there are too many logs or readers.
+    pub fn open_changes(&self, request: &ChangesRequest, now: Now) -> Result<(), Fault> {
+        self.shared.ranges.feed.open_log(request, now.mono_ms)
+    }
+
+    /// Returns what to wait for until all earlier writes are committed. A new reader must not start before, because they may not be logged.
+    ///
+    /// # Errors
+    /// `Busy` while a range is being taken over, which may bring further writes of its former primary.
+    pub fn earlier_writes(&self) -> Result<Option<Commit>, Fault> {
+        let (mut tickets, mut is_busy) = (Tickets::default(), false);
+        for shard in &self.shards {
+            for part in &mut shard.lock().parts {
+                if part.range.is_primary() && !part.range.is_open() {
+                    part.range.want();
+                    is_busy = true;
+                } else if part.range.is_in_sync() && part.range.is_uncommitted() {
+                    // A replica waits too: it may have handed the range over a moment ago.
+                    let seq = part.range.applied();
+                    tickets.wait(&mut part.waiters, seq, 0);
+                    part.range.await_commit(seq);
+                }
+            }
+        }
+        if is_busy { Err(Fault::Busy) } else { Ok(tickets.commit()) }
+    }
+
+    /// The end of a log that [`Engine::open_changes`] has started. `None` if it has been dropped since.
+    pub fn end_of_changes(&self, namespace: &str) -> Option<ChangesPage> {
+        self.shared.ranges.feed.log_end(namespace)
+    }
+
+    /// Reads a log that [`Engine::open_changes`] has started; `None` if entries are missing. With a `waker` it is pending while there is no news.
+    ///
+    /// # Errors
+    /// `NoLease`: the node may have been replaced as a primary, so that its silence says nothing.
+    pub fn poll_changes(
+        &self,
+        request: &ChangesRequest,
+        cursor: Option<LogCursor>,
+        waker: Option<&Waker>,
+        now: Now,
+    ) -> Poll<Result<Option<ChangesPage>, Fault>> {
+        let feed = &self.shared.ranges.feed;
+        feed.read_log(request, cursor, waker, now.mono_ms).map(|page| match page {
+            Some(_) if feed.has_primaries() && !self.shared.lease.holds_now() => Err(Fault::NoLease),
+            page => Ok(page),
+        })
+    }
+
+    /// Whether the connected readers have all changes of the ranges that this node has handed over.
+    pub fn are_changes_drained(&self) -> bool {
+        self.shared.ranges.feed.is_drained()
+    }
+
+    /// The number of namespaces whose changes are logged, and the bytes of their logs.
+    pub fn change_log_sizes(&self) -> (usize, usize) {
+        self.shared.ranges.feed.log_sizes()
+    }
+
+    /// Reports that the log entry at `index` empties a space.
+    pub(crate) fn report_clear(&self, info: &SpaceInfo, index: u64) {
+        let feed = &self.shared.ranges.feed;
+        let Some(namespace) = feed.logged_name(info.namespace) else { return };
+        let event = ChangeEvent {
+            kind: EventKind::Clear,
+            names: EventNames::default(),
+            is_new: false,
+            backend: info.backend,
+            key: Box::default(),
+            version: Version { epoch: Epoch(index), seq: 0 },
+            origin: None,
+        };
+        feed.publish_reports(std::iter::once(Report { namespace, stamp_min: index, event }), false);
+    }
+}

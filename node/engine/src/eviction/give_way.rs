@@ -1,0 +1,73 @@
+//! What becomes of the record that is to make room: one in two tiers leaves memory and stays, any other goes. Both are effects, so that
+//! copies do the same.
+
+use super::cause::Cause;
+use crate::{
+    records::{Block, Reason, Slot},
+    table::{Change, Effect, Shard, Shared},
+};
+
+impl Shard {
+    /// True for a record whose value may not leave memory, because its backend or this node's disk has yet to take it.
+    pub(crate) fn is_pinned(&self, shared: &Shared, slot: &Slot) -> bool {
+        let block = slot.bytes();
+        block.is_dirty()
+            || (block.is_cached() && self.location_of(slot).is_some_and(|location| shared.local.is_unwritten(location)))
+    }
+
+    /// Evicts a listed record, and tells its policy.
+    pub(crate) fn evict_listed(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
+        let slot = self.slots.get(at);
+        let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
+        self.lists.evict(&self.slots, space.pool_of(slot), at);
+        self.give_way(shared, at, cause, now_ms)
+    }
+
+    /// Makes room by the record that is to go first: one in two tiers leaves memory, any other goes. Returns bytes to be dropped after
+    /// unlocking.
+    pub(crate) fn give_way(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
+        let slot = self.slots.get(at);
+        let range = &self.parts[self.part_index(shared, slot.hash)].range;
+        if slot.bytes().is_cached() && range.may_order() && self.is_live(slot, now_ms) {
+            self.drop_cached_value(shared, at, cause, now_ms)
+        } else {
+            self.evict(shared, at, cause, now_ms)
+        }
+    }
+
+    /// Evicts a record, and counts what made that necessary.
+    fn evict(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
+        let number = usize::from(self.slots.get(at).space);
+        let evictions = |shard: &Self| shard.spaces[number].as_ref().map_or(0, |space| space.tally.evictions);
+        let before = evictions(self);
+        let block = self.remove(shared, at, Reason::Evicted, now_ms);
+        let counted = evictions(self) - before;
+        if let Some(space) = &mut self.spaces[number] {
+            *cause.of(&mut space.tally.causes) += counted;
+        }
+        block
+    }
+
+    fn drop_cached_value(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
+        let slot = self.slots.get(at);
+        let (hash, number) = (slot.hash, usize::from(slot.space));
+        let (key, version, uncached) =
+            (slot.bytes().key().into(), slot.bytes().version(), slot.bytes().without_value());
+        let part = self.part_index(shared, hash);
+        let space = self.spaces[number].as_mut().expect("a used slot's space is there");
+        space.tally.evict(now_ms);
+        *cause.of(&mut space.tally.causes) += 1;
+        self.parts[part].submit(&shared.ranges, |_| Effect {
+            namespace: space.namespace,
+            backend: space.backend,
+            generation: space.generation,
+            hash,
+            change: Change::DropCachedValue { key, version },
+            delta: None,
+            reply: None,
+            op: None,
+            before: None,
+        });
+        self.exchange(shared, at, uncached)
+    }
+}

@@ -1,0 +1,133 @@
+//! Reservations, as one node keeps them: which namespaces are exempt when the node's limits call for an eviction.
+//!
+//! A namespace with a reservation has a pool of its own, so eviction leaves it out without looking at its records. Only a range's primary
+//! evicts, also on behalf of replicas. Each node therefore compares the records that it *leads* with its share of the reservation, and their
+//! replicas are protected with them. No node has to ask another.
+//!
+//! Protected namespaces together, replicas included, get half of either limit of the node. Beyond that the limits win: the namespace that
+//! is furthest over its part of that half loses its protection until the rest fits.
+
+use std::{
+    borrow::Cow,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use ringhold_model::cluster::Reservation;
+
+use crate::{
+    policy::Pool,
+    records::Budget,
+    table::{RangeState, Reserved, Shared, View},
+};
+
+/// A share may be exceeded by one part in this many.
+const SLACK_PARTS: u128 = 10;
+/// Or by this many standard deviations of the spread of keys over nodes, which matters for few or large items.
+const SLACK_DEVIATIONS: u128 = 4;
+
+/// The namespaces that are protected at one moment. Empty, without an allocation, where nothing is reserved.
+#[derive(Debug, Default)]
+pub(crate) struct Protection<'a> {
+    /// Ascending by the numbers of their pools.
+    protected: Vec<&'a Reserved>,
+    /// A namespace that is within its reservation but not protected, because the reservations fill half of this node.
+    pub crowded_out: Option<&'a Reserved>,
+}
+
+/// One of the node's two limits.
+struct Limit {
+    max: fn(&Budget) -> u64,
+    used: fn(&Budget) -> u64,
+    reserved: fn(&Reservation) -> u64,
+}
+
+const LIMITS: [Limit; 2] = [
+    Limit { max: Budget::max_items, used: Budget::items, reserved: |reservation| reservation.items },
+    Limit { max: Budget::max_bytes, used: Budget::bytes, reserved: |reservation| reservation.memory },
+];
+
+impl View {
+    /// Decides which namespaces are protected now.
+    pub(crate) fn protection(&self, shared: &Shared) -> Protection<'_> {
+        let protected = self.reserved.iter().filter(|reserved| is_within_share(reserved, shared)).collect();
+        let mut protection = Protection { protected, crowded_out: None };
+        if !protection.protected.is_empty() {
+            LIMITS.iter().for_each(|limit| protection.fit_into_half(limit, self, shared));
+        }
+        protection
+    }
+
+    /// The pools whose records may be evicted for the node's limits, the default pool first.
+    #[inline]
+    pub(crate) fn evictable(&self, shared: &Shared) -> Cow<'_, [Arc<Pool>]> {
+        if self.reserved.is_empty() {
+            return Cow::Borrowed(&self.pools);
+        }
+        let protection = self.protection(shared);
+        self.pools.iter().filter(|pool| !protection.covers(pool)).cloned().collect()
+    }
+
+    /// Whether the space with this number is protected now.
+    pub(crate) fn protects(&self, shared: &Shared, space: u16) -> bool {
+        let is_it = |reserved: &Reserved| reserved.info.number == space;
+        self.reserved.iter().any(is_it) && self.protection(shared).protected.into_iter().any(is_it)
+    }
+}
+
+impl Protection<'_> {
+    /// Whether a pool is protected.
+    pub(crate) fn covers(&self, pool: &Pool) -> bool {
+        self.protected.binary_search_by_key(&pool.number, |reserved| reserved.info.pool.number).is_ok()
+    }
+
+    /// The items of a range that may be evicted for a limit: that of the space `only`, else the node's.
+    pub(crate) fn evictable_items(&self, part: &RangeState, only: Option<u16>) -> u64 {
+        let protected = self.protected.iter().filter(|_| only.is_none());
+        part.items(only) - protected.map(|reserved| part.items(Some(reserved.info.number))).sum::<u64>()
+    }
+
+    /// Bytes that protected namespaces other than that of `pool` hold on this node.
+    pub(crate) fn bytes_beside(&self, pool: &Pool) -> u64 {
+        let others =
+            self.protected.iter().map(|reserved| &reserved.info.pool).filter(|other| other.number != pool.number);
+        others.filter_map(|other| other.budget.as_ref()).map(Budget::bytes).sum()
+    }
+
+    fn fit_into_half(&mut self, limit: &Limit, view: &View, shared: &Shared) {
+        let max = u128::from((limit.max)(&shared.total));
+        let held = |reserved: &Reserved| u128::from(reserved.info.pool.budget.as_ref().map_or(0, limit.used));
+        let mut sum: u128 = self.protected.iter().map(|reserved| held(reserved)).sum();
+        if max == 0 || sum <= max / 2 {
+            return;
+        }
+        let share = |reserved: &Reserved| {
+            (u128::from((limit.reserved)(&reserved.reservation)) * u128::from(view.held_ranges)) >> shared.range_bits
+        };
+        let shares: u128 = view.reserved.iter().map(share).sum();
+        let granted = shares.min(max / 2);
+        // Reservations that take the whole half keep their slack.
+        let ceiling = (max / 2).max(granted + granted / SLACK_PARTS);
+        let excess = |reserved: &Reserved| held(reserved) as i128 - (share(reserved) * granted / shares.max(1)) as i128;
+        while sum > ceiling
+            && let Some(at) = (0..self.protected.len()).max_by_key(|at| excess(self.protected[*at]))
+        {
+            let reserved = self.protected.remove(at);
+            sum = sum.saturating_sub(held(reserved));
+            self.crowded_out.get_or_insert(reserved);
+        }
+    }
+}
+
+/// Whether the records that this node leads of a namespace are within its share of the reservation, with slack.
+fn is_within_share(reserved: &Reserved, shared: &Shared) -> bool {
+    let ranges = u128::from(shared.listed_ranges.load(Relaxed));
+    // With keys spread at random, the variance of a node's sum is at most the sum of the squares of its terms.
+    let is_within = |whole: u64, led: u64, variance: u64| {
+        let share = (u128::from(whole) * ranges).div_ceil(1 << shared.range_bits);
+        let over = u128::from(led).saturating_sub(share);
+        let is_slack = over <= share / SLACK_PARTS || over * over <= SLACK_DEVIATIONS.pow(2) * u128::from(variance);
+        whole == 0 || (led <= whole && is_slack)
+    };
+    let (listed, Reservation { memory, items }) = (reserved.info.pool.listed(), reserved.reservation);
+    is_within(items, listed.items, listed.items) && is_within(memory, listed.bytes, listed.squared_bytes)
+}

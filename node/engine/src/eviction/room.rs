@@ -1,0 +1,158 @@
+//! Making room: taking it from the budgets, and what is done when there is none. What goes is chosen in `victim`.
+
+use std::sync::Arc;
+
+use ringhold_model::wire::Fault;
+
+use crate::{
+    policy::Pool,
+    records::{Budget, Margin},
+    table::{Engine, Now, Shortage, View},
+};
+
+/// Looks at slots in one hold of a shard's lock.
+const LOOKS_PER_HOLD: u32 = 160;
+
+/// Rounds of `LOOKS_PER_HOLD` looks that one write spends in search of an expired record, about a quarter of a million. Records that
+/// only move down the expiry wheel take looks too, and a slot of the wheel can hold many.
+const SEARCH_ROUNDS_MAX: u32 = 1_600;
+
+/// Evictions for one shortage of copies.
+const EVICTIONS_MAX: u32 = 1_024;
+
+/// Whose room is short.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Short {
+    /// The limit of the namespace's own config.
+    Pool,
+    /// The limit of the node.
+    Total,
+}
+
+impl Engine {
+    /// Reserves room for a write, under its shard's lock.
+    pub(crate) fn reserve(&self, pool: &Pool, items: u64, bytes: u64, margin: Margin) -> Result<(), Short> {
+        if let Some(own) = &pool.budget
+            && !own.reserve(items, bytes, margin)
+        {
+            return Err(Short::Pool);
+        }
+        if pool.is_in_total && !self.shared.total.reserve(items, bytes, margin) {
+            if let Some(own) = &pool.budget {
+                own.release(items, bytes);
+            }
+            return Err(Short::Total);
+        }
+        Ok(())
+    }
+
+    /// Refuses what could not be stored even alone, before anything is evicted for it.
+    pub(crate) fn check_fits(&self, pool: &Pool, charge: u64) -> Result<(), Fault> {
+        for budget in pool.budget.iter().chain(pool.is_in_total.then_some(&self.shared.total)) {
+            let max = budget.max_bytes();
+            if max != 0 && charge > max {
+                return Err(Fault::TooLarge { bytes: charge, max });
+            }
+        }
+        // Reservations take little more than half, so smaller items always fit beside them.
+        let max = self.shared.total.max_bytes();
+        if pool.is_in_total && max != 0 && charge > max / 3 {
+            let max = max.saturating_sub(self.view.load().protection(&self.shared).bytes_beside(pool));
+            if charge > max {
+                return Err(Fault::TooLarge { bytes: charge, max });
+            }
+        }
+        Ok(())
+    }
+
+    /// Frees what is due, else evicts the one record that goes first on the whole node. No lock is held by the caller. False:
+    /// nothing can go. A record with the hash `spare`, which is to be overwritten, does not go while another can.
+    pub(crate) fn make_room(&self, pool: &Arc<Pool>, short: Short, spare: Option<u64>, now_ms: u64) -> bool {
+        self.free_some(now_ms) || self.evict(pool, short, spare, now_ms) || self.relist_one()
+    }
+
+    /// Frees some of what is due. False: nothing is, or none was found within the bound.
+    pub(crate) fn free_some(&self, now_ms: u64) -> bool {
+        for _ in 0..SEARCH_ROUNDS_MAX {
+            if !self.shared.next_due.may_be_due(now_ms) {
+                return false;
+            }
+            let mut budget = LOOKS_PER_HOLD;
+            let is_swept_by_another = self.shared.next_due.get() > now_ms;
+            let freed = match is_swept_by_another {
+                true => self.expire_in_shards(now_ms, &mut budget),
+                false => self.expire_some(now_ms, &mut budget),
+            };
+            if freed > 0 || (is_swept_by_another && budget > 0) {
+                return freed > 0;
+            }
+        }
+        false
+    }
+
+    /// Frees expired records, which count against a quota until then. True: the refused write is worth another attempt. That includes one
+    /// attempt after nothing was found, noted in `is_last`, because another thread may have freed them first.
+    pub(crate) fn free_for_quota(&self, now_ms: u64, is_last: &mut bool) -> bool {
+        self.free_some(now_ms) || self.shared.next_due.get() <= now_ms || !std::mem::replace(is_last, true)
+    }
+
+    /// Frees records whose time is over, each look costing one of `budget`. Returns how many it freed.
+    pub(crate) fn expire_some(&self, now_ms: u64, budget: &mut u32) -> u64 {
+        let mut freed = 0;
+        while *budget > 0 && self.shared.next_due.get() <= now_ms {
+            self.shared.next_due.begin_sweep();
+            freed += self.expire_in_shards(now_ms, budget);
+            self.shared.next_due.end_sweep();
+        }
+        freed
+    }
+
+    fn expire_in_shards(&self, now_ms: u64, budget: &mut u32) -> u64 {
+        let mut freed = 0;
+        for shard in &self.shards {
+            let mut shard = shard.lock();
+            if shard.next_due <= now_ms {
+                let mut hold = (*budget).min(LOOKS_PER_HOLD);
+                *budget -= hold;
+                freed += shard.expire(&self.shared, now_ms, &mut hold);
+                *budget += hold;
+            }
+            self.shared.next_due.lower(shard.next_due);
+        }
+        freed
+    }
+
+    /// Evicts on this node, where it is primary, for a range that it takes over or has a copy of. False: nothing went.
+    pub(crate) fn evict_for(&self, view: &View, shortage: Shortage, now: Now) -> bool {
+        let pool =
+            shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend)).map(|info| &info.pool);
+        let (pool, short) = pool.map_or((&view.pools[0], Short::Total), |pool| (pool, Short::Pool));
+        let budget = self.budget(pool, short);
+        let mut freed = 0;
+        while freed < EVICTIONS_MAX && budget.short(shortage.items, shortage.bytes) != (0, 0) {
+            if !self.make_room(pool, short, None, now.mono_ms) {
+                break;
+            }
+            freed += 1;
+        }
+        freed > 0
+    }
+
+    /// Evicts one record of a pool, or of all, that is over a lowered limit. False: none is, or nothing can go.
+    pub(crate) fn trim(&self, now_ms: u64) -> bool {
+        self.over().first().is_some_and(|(pool, short)| self.make_room(pool, *short, None, now_ms))
+    }
+
+    /// The limit that is short.
+    pub(crate) fn budget<'a>(&'a self, pool: &'a Pool, short: Short) -> &'a Budget {
+        pool.budget.as_ref().filter(|_| short == Short::Pool).unwrap_or(&self.shared.total)
+    }
+
+    /// All limits that are passed, the node's last.
+    pub(crate) fn over(&self) -> Vec<(Arc<Pool>, Short)> {
+        let view = self.view.load();
+        let is_over = |pool: &&Arc<Pool>| pool.budget.as_ref().is_some_and(Budget::is_over);
+        let own = view.pools.iter().chain(&view.outside).filter(is_over).map(|pool| (pool.clone(), Short::Pool));
+        own.chain(self.shared.total.is_over().then(|| (view.pools[0].clone(), Short::Total))).collect()
+    }
+}

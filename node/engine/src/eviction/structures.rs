@@ -1,0 +1,68 @@
+//! The bounds on the privilege of structures without a TTL.
+//!
+//! Such structures often index other items, such as the keys of a tag, and should outlive them. So they have a list of their own, which gives
+//! up a record only while it holds more than any other list (see `victim`). Two corrections by age apply to the record that a list gives up:
+//!
+//! - An item does not go while a structure of *another namespace* has been idle for longer. The privilege costs only its own namespace.
+//! - A structure does not go while an item has been idle for longer. Structures in use may fill the node.
+
+use std::sync::Arc;
+
+use ringhold_model::config::Strategy;
+
+use crate::{
+    policy::{KEPT, LISTS, Pool},
+    table::Shard,
+};
+
+/// Records at the head of a list that are searched for a substitute.
+const LOOKS_MAX: usize = 64;
+
+/// The facts about a record that decide whether it is evicted in place of another.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Candidate {
+    space: u16,
+    list: usize,
+    /// Wall clock milliseconds, then the node's order of accesses.
+    last_use: (u64, u64),
+    reads: u32,
+}
+
+impl Candidate {
+    /// Whether this record is evicted in place of `victim`.
+    pub(crate) fn replaces(self, victim: Self) -> bool {
+        if self.last_use >= victim.last_use || (self.list == KEPT) == (victim.list == KEPT) {
+            return false;
+        }
+        // Policies that count uses evict new items early. A scan must not push out structures that are read often.
+        let counts_uses = !matches!(LISTS[victim.list].strategy, Strategy::Lru | Strategy::Fifo | Strategy::Ttl);
+        victim.list == KEPT || (self.space != victim.space && (!counts_uses || self.reads <= victim.reads))
+    }
+}
+
+impl Shard {
+    pub(crate) fn candidate(&self, at: u32) -> Candidate {
+        let slot = self.slots.get(at);
+        let last_use = (slot.accessed_at_ms(), self.slots.rank(at));
+        Candidate { space: slot.space, list: slot.list(), last_use, reads: slot.access_count }
+    }
+
+    /// A record of this shard, in one of `pools`, that is evicted in place of the one at `at`.
+    pub(crate) fn substitute(&self, pools: &[Arc<Pool>], at: u32, may_go: impl Fn(u32) -> bool) -> Option<u32> {
+        let victim = self.candidate(at);
+        let is_alone = self.space_at(victim.space).is_some_and(|space| space.index.len() == self.slots.len());
+        if is_alone && victim.list != KEPT {
+            return None;
+        }
+        pools.iter().find_map(|pool| {
+            let list = if victim.list == KEPT { pool.list() } else { KEPT };
+            if !pool.is_open(list) {
+                return None;
+            }
+            let heads = self.lists.walk(&self.slots, pool, list).take(LOOKS_MAX);
+            let mut older =
+                heads.map(|(_, at)| (at, self.candidate(at))).take_while(|(_, other)| other.last_use < victim.last_use);
+            older.find(|(at, other)| other.replaces(victim) && may_go(*at)).map(|(at, _)| at)
+        })
+    }
+}

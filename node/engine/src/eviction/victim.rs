@@ -1,0 +1,320 @@
+//! The choice of what is evicted: of all lists the one that holds most over its share, and in it what its
+//! policy gives up.
+//!
+//! A list's share is the limit divided by the lists that hold anything, by items or by bytes, whichever limit is nearer. All
+//! shares being equal, the list that holds most is the one; the config's own of equals. For a node's total the lists of all
+//! pools are taken together by strategy, in one order where their ranks compare; else the pool that holds most gives. Pools that a
+//! reservation protects take no part (`reserved`).
+
+use std::{
+    borrow::Borrow,
+    cmp::Reverse,
+    slice,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use parking_lot::MutexGuard;
+use ringhold_model::config::Strategy;
+
+use super::{cause::Cause, room::Short, structures::Candidate};
+use crate::{
+    policy::{KEPT, LISTS, Look, POOL_LISTS, Pool, Rank, UNCACHED, queue_of, queues_of, rival_of},
+    records::{Budget, Slot, fetch_lines},
+    table::{Engine, Shard, Shared},
+};
+
+/// Records that are looked at for one whose end can be ordered now.
+const VICTIMS_MAX: usize = 64;
+
+/// First items that are looked at and spared before one goes whatever its policy says: bounds the time of a write whose
+/// victim is far, because much was used since the last one.
+const SPARED_MAX: usize = 65_536;
+
+/// Items that their backends lack, which one search moves behind those that may go.
+const HELD_MAX: usize = 1_024;
+
+/// What an eviction is counted as, and its time.
+#[derive(Clone, Copy, Debug)]
+struct Why<'a> {
+    cause: Cause,
+    now_ms: u64,
+    /// Hash of the record that the room is for.
+    spare: Option<u64>,
+    /// The pools in which a substitute for the victim may be found. Empty when the victim is a substitute itself.
+    pools: &'a [Arc<Pool>],
+    /// The structure without a TTL that has been idle longest in these pools, with its pool and shard.
+    idlest: Option<(&'a Pool, usize, Candidate)>,
+}
+
+impl Engine {
+    /// Evicts the one record that goes first. False: nothing can go.
+    pub(crate) fn evict(&self, pool: &Arc<Pool>, short: Short, spare: Option<u64>, now_ms: u64) -> bool {
+        match (short, &pool.budget) {
+            (Short::Pool, Some(own)) => self.evict_from(slice::from_ref(pool), own, spare, now_ms),
+            _ => self.evict_from(&self.view.load().evictable(&self.shared), &self.shared.total, spare, now_ms),
+        }
+    }
+
+    fn evict_from(&self, pools: &[Arc<Pool>], budget: &Budget, spare: Option<u64>, now_ms: u64) -> bool {
+        let idlest = self.idlest_structure(pools, spare);
+        let why = Why { cause: Cause::in_budget(budget), now_ms, spare, pools, idlest };
+        let mut without = [false; POOL_LISTS];
+        while let Some(list) = most_over_its_share(pools, budget.is_bound_by_items(), without) {
+            if let Some(is_evicted) = self.evict_of(pools, list, why) {
+                return is_evicted;
+            }
+            without[list] = true;
+        }
+        false
+    }
+
+    fn idlest_structure<'a>(&self, pools: &'a [Arc<Pool>], spare: Option<u64>) -> Option<(&'a Pool, usize, Candidate)> {
+        if !pools.iter().any(|pool| pool.is_open(KEPT)) {
+            return None;
+        }
+        let queue = queues_of(KEPT).start;
+        let (pool, number) = lowest(pools, queue)?;
+        let shard = self.shards[number].lock();
+        // A write has just moved its own record to the end of the list, so that record is first only if it is alone.
+        let first = shard.lists.first(pool, (KEPT, queue)).filter(|at| spare != Some(shard.slots.get(*at).hash))?;
+        Some((pool, number, shard.candidate(first)))
+    }
+
+    /// Evicts the first record of a list. `None`: there is only the one to spare.
+    fn evict_of(&self, pools: &[Arc<Pool>], list: usize, why: Why<'_>) -> Option<bool> {
+        if compares(pools, list) {
+            return self.evict_among(pools, list, why);
+        }
+        in_giving_order(&self.shared, pools, list)
+            .into_iter()
+            .find_map(|pool| self.evict_among(slice::from_ref(pool), list, why))
+    }
+
+    /// The same, of pools whose ranks compare, or of one.
+    fn evict_among<P: Borrow<Pool>>(&self, pools: &[P], list: usize, why: Why<'_>) -> Option<bool> {
+        let items = |queue| pools.iter().map(|pool| pool.borrow().items(queue)).sum();
+        let mut queue = queue_of(list, items);
+        for spared in 0..=SPARED_MAX {
+            let Some((pool, number)) = lowest(pools, queue) else {
+                // All of it was moved to another queue, or is gone.
+                let next = queue_of(list, items);
+                if next == queue {
+                    return Some(false);
+                }
+                queue = next;
+                continue;
+            };
+            let mut shard = self.shards[number].lock();
+            if spared == SPARED_MAX {
+                return Some(self.give_up(shard, pool, (list, queue), why));
+            }
+            let Shard { lists, slots, .. } = &mut *shard;
+            let look = lists.look(slots, pool, (list, queue), &self.shared.ticks);
+            if let Look::Victim(at) = look
+                && spared < HELD_MAX
+                && slots.get(at).bytes().is_dirty()
+            {
+                // It cannot go, and must not stand in the way of those that can.
+                shard.touch(at, self.shared.tick());
+                continue;
+            }
+            let Shard { lists, slots, holds, .. } = &mut *shard;
+            match look {
+                Look::Spared => {}
+                Look::Victim(at) if holds.has(slots.get(at).hash) => {
+                    drop(shard);
+                    return self.evict_past_held(pool, number, (list, queue), why).then_some(true);
+                }
+                Look::Victim(at) if LISTS[list].compares && why.spare == Some(slots.get(at).hash) => {
+                    let next = lists.rank_after(slots, pool, at);
+                    let other = lowest_but(pools, queue, Some((pool.number, number)));
+                    if let Some((pool, number)) =
+                        other.filter(|(_, _, rank)| *rank < next).map(|other| (other.0, other.1))
+                    {
+                        drop(shard);
+                        return Some(self.give_up(self.shards[number].lock(), pool, (list, queue), why));
+                    }
+                    return (next != Rank::NONE).then(|| self.give_up(shard, pool, (list, queue), why));
+                }
+                Look::Victim(_) | Look::Empty => return Some(self.give_up(shard, pool, (list, queue), why)),
+                Look::Contends { uses } => {
+                    drop(shard);
+                    let rival = (list, rival_of(list, items));
+                    return Some(self.contest(pool, number, uses, (list, queue), rival, why));
+                }
+            }
+        }
+        Some(false)
+    }
+
+    /// Evicts another record because a transaction holds the first one: the next in its shard, or else the first of another shard.
+    #[cold]
+    fn evict_past_held(&self, pool: &Pool, number: usize, queue: (usize, usize), why: Why<'_>) -> bool {
+        (number..self.shards.len()).chain(0..number).any(|number| {
+            let shard = self.shards[number].lock();
+            shard.lists.first(pool, queue).is_some() && self.give_up(shard, pool, queue, why)
+        })
+    }
+
+    /// The first item of a queue, of one shard, goes unless it was used more often than the first of its rival's, which then
+    /// goes for it. One lock at a time: what changes in between makes a worse choice, but not a wrong one.
+    fn contest(
+        &self,
+        pool: &Pool,
+        number: usize,
+        uses: u64,
+        queue: (usize, usize),
+        rival: (usize, usize),
+        why: Why<'_>,
+    ) -> bool {
+        if let Some((other, _)) = pool.lowest(rival.1) {
+            let shard = self.shards[other].lock();
+            if shard.lists.uses(&shard.slots, pool, rival).is_some_and(|rival| uses > rival) {
+                let is_evicted = self.give_up(shard, pool, rival, why);
+                let mut shard = self.shards[number].lock();
+                let Shard { lists, slots, .. } = &mut *shard;
+                lists.admit(slots, pool, queue.0, &self.shared.ticks);
+                return is_evicted;
+            }
+        }
+        self.give_up(self.shards[number].lock(), pool, queue, why)
+    }
+
+    /// Evicts the first item of a queue whose end can be ordered now. False: there is none.
+    fn give_up(
+        &self,
+        mut shard: MutexGuard<'_, Shard>,
+        pool: &Pool,
+        (list, queue): (usize, usize),
+        why: Why<'_>,
+    ) -> bool {
+        // Between the look at the ranks and the lock all may have gone: then there is room.
+        let Some(first) = shard.lists.first(pool, (list, queue)) else { return true };
+        let after = |at: &u32| shard.lists.after(&shard.slots, pool, *at);
+        let victims = std::iter::successors(Some(first), after).take(VICTIMS_MAX);
+        let may_go = |slot: &Slot| shard.may_remove(&self.shared, slot.hash) && !shard.is_pinned(&self.shared, slot);
+        let mut victims = victims.filter(|at| may_go(shard.slots.get(*at)));
+        let is_spared = |at: &u32| why.spare == Some(shard.slots.get(*at).hash);
+        let Some(mut at) = victims.next() else { return false };
+        if is_spared(&at) {
+            match victims.next() {
+                Some(next) => at = next,
+                // This is the search for a substitute, and the original victim can still go.
+                None if why.pools.is_empty() => return false,
+                None => {}
+            }
+        }
+        let hash = shard.slots.get(at).hash;
+        let substitute = shard.substitute(why.pools, at, |other| may_go(shard.slots.get(other)) && !is_spared(&other));
+        if substitute.is_none()
+            && let Some((other, number, _)) = why.idlest.filter(|idlest| idlest.2.replaces(shard.candidate(at)))
+        {
+            drop(shard);
+            let why = Why { pools: &[], idlest: None, ..why };
+            return self.give_up(self.shards[number].lock(), other, (KEPT, queues_of(KEPT).start), why)
+                || self.give_up(self.shard_of(hash).lock(), pool, (list, queue), why);
+        }
+        let block = shard.evict_listed(&self.shared, substitute.unwrap_or(at), why.cause, why.now_ms);
+        shard.fetch_victims(pool, (list, queue));
+        drop(shard);
+        drop(block);
+        true
+    }
+}
+
+impl Shard {
+    /// After an eviction from a queue: what the next ones will look at begins to come into the processor's caches. An item comes in three
+    /// steps, one an eviction: its slot, what that leads to, and what is before it in its bucket.
+    fn fetch_victims(&self, pool: &Pool, queue: (usize, usize)) {
+        let index_of = |slot: &Slot| Some(&self.space_at(slot.space)?.index);
+        let mut next = self.lists.next(&self.slots, pool, queue);
+        let Some(first) = next.next() else { return };
+        let (second, third) = (next.next(), next.next());
+        if let Some(third) = third {
+            self.slots.fetch(third);
+        }
+        let slot = self.slots.get(first);
+        if let Some(index) = index_of(slot) {
+            index.probe(&self.slots, slot.hash);
+        }
+        let at = second.unwrap_or(first);
+        let slot = self.slots.get(at);
+        fetch_lines(slot.bytes().address(), 2);
+        self.slots.fetch_wheel_neighbours(at);
+        if let Some(index) = index_of(slot) {
+            index.fetch(slot.hash);
+        }
+    }
+}
+
+/// The list that gives up an item; `None`: all are empty. With one list that holds anything nothing is counted.
+pub(crate) fn most_over_its_share<P: Borrow<Pool>>(
+    pools: &[P],
+    by_items: bool,
+    without: [bool; POOL_LISTS],
+) -> Option<usize> {
+    // Records without a cached value count no items: none go for them.
+    let gives = |list: &usize| !without[*list] && (!by_items || *list != UNCACHED);
+    let is_open = |list: &usize| pools.iter().any(|pool| pool.borrow().is_open(*list));
+    let mut open = (0..POOL_LISTS).filter(gives).filter(is_open);
+    let first = open.next()?;
+    let Some(second) = open.next() else { return Some(first) };
+    let held = |list: usize| -> u64 { pools.iter().map(|pool| holds(pool.borrow(), list, by_items)).sum() };
+    let own = pools.first().map_or(0, |pool| pool.borrow().list());
+    [first, second]
+        .into_iter()
+        .chain(open)
+        .map(|list| (held(list), list == own, list))
+        .max_by_key(|(held, is_own, list)| (*held, *is_own, Reverse(*list)))
+        .map(|(_, _, list)| list)
+}
+
+/// The pools that hold anything in a list whose ranks do not compare, in the order in which they give up a record: the largest first.
+///
+/// Pools without limits of their own exist only because of reservations, and stand for one shared pool. Among them the first is drawn in
+/// proportion to its size. Otherwise a small pool would keep its records for ever, beyond its reservation and after it ended.
+pub(crate) fn in_giving_order<'a>(shared: &Shared, pools: &'a [Arc<Pool>], list: usize) -> Vec<&'a Arc<Pool>> {
+    let open = pools.iter().rev().filter(|pool| pool.is_open(list));
+    let mut sized: Vec<_> = open.map(|pool| (pool.items_of(list), pool)).collect();
+    sized.sort_by_key(|(items, _)| Reverse(*items));
+    if sized.first().is_some_and(|(_, pool)| !pool.has_own_limits()) {
+        let weight = |(items, pool): &(u64, &Arc<Pool>)| if pool.has_own_limits() { 0 } else { *items };
+        let dice = shared.ticks.load(Relaxed).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let drawn = ((u128::from(dice) * u128::from(sized.iter().map(weight).sum::<u64>())) >> 64) as u64;
+        let mut sum = 0;
+        let at = sized.iter().position(|entry| {
+            sum += weight(entry);
+            drawn < sum
+        });
+        sized[..=at.unwrap_or(0)].rotate_right(1);
+    }
+    sized.into_iter().map(|(_, pool)| pool).collect()
+}
+
+/// True when a list's ranks compare over the pools. Where LFU ages, each pool has an age of its own.
+pub(crate) fn compares<P: Borrow<Pool>>(pools: &[P], list: usize) -> bool {
+    LISTS[list].compares && (LISTS[list].strategy != Strategy::Lfu || !pools.iter().any(|pool| pool.borrow().ages()))
+}
+
+fn holds(pool: &Pool, list: usize, by_items: bool) -> u64 {
+    if by_items { pool.items_of(list) } else { pool.bytes_of(list) }
+}
+
+/// The pool and the shard with the lowest rank in a queue.
+fn lowest<P: Borrow<Pool>>(pools: &[P], queue: usize) -> Option<(&Pool, usize)> {
+    lowest_but(pools, queue, None).map(|(pool, shard, _)| (pool, shard))
+}
+
+/// The same, with the rank, and without one shard of one pool.
+fn lowest_but<P: Borrow<Pool>>(pools: &[P], queue: usize, but: Option<(u16, usize)>) -> Option<(&Pool, usize, Rank)> {
+    let mut lowest = None::<(&Pool, usize, Rank)>;
+    for pool in pools.iter().map(Borrow::borrow) {
+        let but = but.filter(|(number, _)| *number == pool.number).map(|(_, shard)| shard);
+        if let Some((shard, rank)) = pool.lowest_but(queue, but)
+            && lowest.is_none_or(|lowest| rank < lowest.2)
+        {
+            lowest = Some((pool, shard, rank));
+        }
+    }
+    lowest
+}

@@ -1,0 +1,121 @@
+//! What a write must obey: the bounds of the protocol, which routers check first and answer better, and its own conditions.
+
+use ringhold_model::{
+    FeatureLevel, Version,
+    config::{Backend, Strategy},
+    key::{KEY_BYTES_LIMIT, METADATA_BYTES_MAX, TAG_BYTES_MAX, TAGS_MAX},
+    members::{Member, members},
+    value::Kind,
+    wire::{Action, CONDITIONS_MAX, Condition, Conflict, Edit, Fault, NewRecord, PointOp},
+};
+
+use super::context::RequestContext;
+use crate::{records::Slot, table::SpaceInfo};
+
+const STRUCTURES: &str = "hashes, lists, sets and sorted sets";
+const NOT_UPGRADED: &str = "values that are no JSON can be stored when all nodes are upgraded";
+
+/// Of a write that stores a record.
+pub(crate) fn check_write(context: &RequestContext<'_>, op: &PointOp<'_>, record: &NewRecord<'_>) -> Result<(), Fault> {
+    if let Action::Edit { edit, .. } = &op.action {
+        return check_edit(context, op.key, edit);
+    }
+    check_new_record(context, op.key, record)
+}
+
+/// Checks a record that is to be stored whole.
+#[inline]
+pub(crate) fn check_new_record(context: &RequestContext<'_>, key: &str, record: &NewRecord<'_>) -> Result<(), Fault> {
+    check_record(key, record, context.level)?;
+    if record.ttl.stale_ms() > 0 {
+        check_home(context.info, record.strategy, "stale items")?;
+    }
+    if record.data_type.is_structure() {
+        check_home(context.info, record.strategy, STRUCTURES)?;
+        return members(record.value).flatten().try_for_each(|member| check_member(context.info, &member));
+    }
+    context.info.allowance.as_ref().map_or(Ok(()), |allowance| allowance.check_value(record.size()))
+}
+
+/// Of a change of members.
+pub(crate) fn check_edit(context: &RequestContext<'_>, key: &str, edit: &Edit<'_>) -> Result<(), Fault> {
+    check_kind(edit.kind, context.level)?;
+    check_home(context.info, None, STRUCTURES)?;
+    let fits = (1..=KEY_BYTES_LIMIT).contains(&key.len())
+        && edit.kind.is_structure()
+        && edit.put.iter().all(|member| edit.kind.takes(member));
+    if !fits {
+        return Err(Fault::Malformed);
+    }
+    edit.put.iter().try_for_each(|member| check_member(context.info, member))?;
+    check_conditions(&edit.when)
+}
+
+/// Refuses a kind of value that some replica might not be able to decode.
+#[inline]
+fn check_kind(kind: Kind, level: FeatureLevel) -> Result<(), Fault> {
+    match kind {
+        _ if kind.level() <= level => Ok(()),
+        Kind::Sequence => Err(Fault::Unsupported("lists work when all nodes are upgraded".into())),
+        _ => Err(Fault::Unsupported(NOT_UPGRADED.into())),
+    }
+}
+
+/// Some things are in memory alone. Rows of backends cannot change in part, and end with the time of their items.
+fn check_home(info: &SpaceInfo, strategy: Option<Strategy>, what: &str) -> Result<(), Fault> {
+    let strategy = strategy.unwrap_or(info.config.strategy);
+    let setting = match info.backend {
+        Backend::Memory if strategy.is_in_tiers() => format!("strategy={strategy}"),
+        Backend::Memory => return Ok(()),
+        backend => format!("backend={backend}"),
+    };
+    Err(Fault::Unsupported(format!("{what} are kept in memory alone, not with {setting}")))
+}
+
+/// Whether a record with this strategy of its own has no row in a backend.
+pub(crate) fn is_in_memory_alone(info: &SpaceInfo, strategy: Option<Strategy>) -> bool {
+    info.backend == Backend::Memory && !strategy.unwrap_or(info.config.strategy).is_in_tiers()
+}
+
+/// What bounds a value bounds a member's.
+fn check_member(info: &SpaceInfo, member: &Member<'_>) -> Result<(), Fault> {
+    let size = member.name.len().max(member.value.len()) as u64;
+    info.allowance.as_ref().map_or(Ok(()), |allowance| allowance.check_value(size))
+}
+
+/// Of a record that is to be stored where all nodes can do what `level` says.
+fn check_record(key: &str, record: &NewRecord<'_>, level: FeatureLevel) -> Result<(), Fault> {
+    // Copies could not read it. What the last release knows is looked at where backends are told.
+    if let Some(own) = record.strategy.filter(|own| own.level() > level.max(FeatureLevel::V1)) {
+        return Err(Fault::Unsupported(format!("{own} works when all nodes are upgraded")));
+    }
+    check_kind(record.data_type, level)?;
+    if record.ttl.stale_ms() > 0 && level < FeatureLevel::V2 {
+        return Err(Fault::Unsupported("stale items are kept when all nodes are upgraded".into()));
+    }
+    let fits = (1..=KEY_BYTES_LIMIT).contains(&key.len())
+        && (record.data_type.is_json() || record.size() > 0)
+        && record.metadata.is_none_or(|metadata| metadata.len() <= METADATA_BYTES_MAX)
+        && record.tags.len() <= TAGS_MAX
+        && record.tags.iter().all(|tag| (1..=TAG_BYTES_MAX).contains(&tag.len()));
+    if fits { check_conditions(&record.when) } else { Err(Fault::Malformed) }
+}
+
+/// Of the conditions of a write.
+pub(crate) fn check_conditions(when: &[Condition]) -> Result<(), Fault> {
+    if when.len() <= CONDITIONS_MAX { Ok(()) } else { Err(Fault::Malformed) }
+}
+
+/// The first condition that does not hold for the live record. `token`: stands for its version, too.
+pub(crate) fn unmet(when: &[Condition], there: Option<&Slot>, token: Option<Version>) -> Option<Conflict> {
+    if when.is_empty() {
+        return None;
+    }
+    let version: Option<Version> = there.map(|slot| slot.bytes().version());
+    let is_claimed = |condition: &Condition| match (condition, token) {
+        (Condition::OneOf(versions), Some(token)) => versions.contains(&token),
+        _ => false,
+    };
+    let at = when.iter().position(|condition| !condition.holds(version) && !is_claimed(condition))?;
+    Some(Conflict::Unmet { at: at as u8, version })
+}

@@ -1,0 +1,55 @@
+//! Claims to what is missing, and waiting for those of others.
+
+use ringhold_model::{
+    OpId, Version,
+    wire::{Conflict, Fault, PointOp},
+};
+
+use super::context::{RequestContext, Waits};
+use crate::{
+    records::RecordLocation,
+    table::{Claim, Commit, Engine, Now, Outcome},
+};
+
+impl Engine {
+    /// Lets one caller load what is missing: decided by what the table shows, and told when that is committed.
+    pub(crate) fn claim(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        n: u64,
+        (seen, lease_ms): (Option<Version>, u64),
+        waits: &mut Waits<'_>,
+    ) -> Result<Outcome, Fault> {
+        let (number, now_ms) = (context.info.number, context.now.mono_ms);
+        let mut shard = self.shard_of(op.hash).lock();
+        if context.info.is_removed() {
+            return Err(Fault::UnknownNamespace);
+        }
+        let part = shard.part_index(&self.shared, op.hash);
+        shard.parts[part].range.check(op.epoch, context.view)?;
+        if shard.holds.blocks(&self.shared.total, number, op.hash, now_ms) {
+            return Err(Fault::Held);
+        }
+        let there = shard.find(number, op.hash, op.key.as_bytes()).map(|at| shard.slots.get(at));
+        let version = there.filter(|slot| shard.is_live(slot, now_ms)).map(|slot| slot.bytes().version());
+        waits.on_key(&mut shard.parts[part], op.hash);
+        let outcome = if version == seen {
+            let by = OpId { router: context.router, n };
+            let unique = Version { epoch: op.epoch, seq: self.shared.tick() };
+            let claim = Claim::new(op.key, by, unique, now_ms.saturating_add(lease_ms));
+            let (token, is_own) = shard.claims.enter((number, op.hash), claim, now_ms)?;
+            Outcome::Claimed { token, is_own }
+        } else {
+            Outcome::Conflict(Conflict::Unmet { at: 0, version })
+        };
+        if self.shared.lease.holds_now() { Ok(outcome) } else { Err(Fault::NoLease) }
+    }
+
+    /// Waits until a claim has ended and what was stored by it can be read; at most for so many milliseconds. `None`: there is nothing to wait for.
+    pub fn claim_end(&self, location: RecordLocation, token: Version, now: Now) -> Option<(Commit, u64)> {
+        let number = self.view.load().space(location.namespace, location.backend)?.number;
+        let mut shard = self.shard_of(location.hash).lock();
+        shard.claims.wait((number, location.hash), token, now.mono_ms)
+    }
+}

@@ -1,0 +1,54 @@
+//! Deletes a single key.
+
+use ringhold_model::{
+    OpId,
+    wire::{Condition, Fault, PointOp},
+};
+
+use super::{
+    check::{check_conditions, unmet},
+    context::{RequestContext, Waits},
+};
+use crate::{
+    replica::OpResult,
+    table::{Engine, Outcome, Waiters},
+};
+
+impl Engine {
+    /// Removes a record.
+    pub(crate) fn delete(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        n: u64,
+        when: &[Condition],
+        waits: &mut Waits<'_>,
+    ) -> Result<Outcome, Fault> {
+        check_conditions(when)?;
+        let (shared, now) = (&self.shared, context.now);
+        let mut shard = self.shard_of(op.hash).lock();
+        let id = OpId { router: context.router, n };
+        let part = shard.part_index(shared, op.hash);
+        if let Some(known) = context.admit(self, &mut shard, op, id)? {
+            waits.on_key(&mut shard.parts[part], op.hash);
+            return Ok(known);
+        }
+        let found = shard.find_live(shared, context.info.number, op.hash, op.key.as_bytes(), now.mono_ms);
+        let token = context.token(&shard, op);
+        if let Some(conflict) = unmet(when, found.map(|at| shard.slots.get(at)), token) {
+            return self.refuse(&mut shard, op, (id, OpResult::Conflict(conflict)), waits);
+        }
+        let result = OpResult::Deleted { found: found.is_some() };
+        let Some(at) = found else {
+            shard.claims.end((context.info.number, op.hash), &mut Waiters::default(), None);
+            shard.free_hidden(shared, (context.info.number, op.hash), op.key.as_bytes(), now.mono_ms);
+            let outcome = self.refuse(&mut shard, op, (id, result), waits)?;
+            shard.space(shared, context.info).count_delete(op.hash, op.key.as_bytes(), false, now.mono_ms);
+            return Ok(outcome);
+        };
+        let (outcome, removed) = self.apply_delete(context, &mut shard, op, at, (id, result), waits);
+        drop(shard);
+        drop(removed);
+        Ok(outcome)
+    }
+}

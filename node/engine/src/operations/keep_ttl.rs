@@ -1,0 +1,39 @@
+//! Resolves [`Ttl::Keep`] against the record that a write replaces.
+
+use ringhold_model::wire::{Fault, NewRecord, Ttl};
+
+use super::{
+    check::{check_new_record, is_in_memory_alone},
+    context::RequestContext,
+};
+use crate::records::Slot;
+
+impl RequestContext<'_> {
+    /// The record with the TTL that it gets in place of `there`. The caller holds the shard's lock.
+    ///
+    /// # Errors
+    /// The key is missing, and the TTL for a new item has a stale window, which only memory supports.
+    pub(super) fn with_kept_ttl<'r>(
+        &self,
+        key: &str,
+        record: &NewRecord<'r>,
+        there: Option<&Slot>,
+    ) -> Result<NewRecord<'r>, Fault> {
+        let ttl = there.map_or(record.ttl.for_new_item(), |slot| {
+            self.kept_ttl(record, slot.ttl_ms(self.now.mono_ms), slot.bytes().stale_ms())
+        });
+        let record = NewRecord { ttl, ..record.clone() };
+        check_new_record(self, key, &record).map(|()| record)
+    }
+
+    /// The TTL that continues a record's remaining time and stale window. The window ends if the new record goes to a backend.
+    pub(super) fn kept_ttl(&self, record: &NewRecord<'_>, ttl_ms: Option<u64>, stale_ms: u64) -> Ttl {
+        match ttl_ms {
+            None => Ttl::Never,
+            Some(_) if stale_ms > 0 && is_in_memory_alone(self.info, record.strategy) => {
+                Ttl::ThenStale { ttl_ms, stale_ms }
+            }
+            Some(ttl_ms) => Ttl::Millis(ttl_ms),
+        }
+    }
+}

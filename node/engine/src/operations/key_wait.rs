@@ -1,0 +1,26 @@
+//! Waiting until a key holds a structure.
+
+use ringhold_model::{
+    config::Backend,
+    wire::{Fault, KeyWaitRequest},
+};
+
+use crate::table::{Commit, Engine, Now};
+
+impl Engine {
+    /// Returns `None` if the key holds a structure of the wanted kind. Otherwise returns a future that completes when it is worth asking again:
+    /// after the next write to the key, or at the end of the range's epoch.
+    ///
+    /// # Errors
+    /// This node does not serve the key's range in the request's epoch, or the namespace is unknown.
+    pub fn key_wait(&self, request: &KeyWaitRequest<'_>, now: Now) -> Result<Option<Commit>, Fault> {
+        let view = self.view.load();
+        let number = view.space(request.namespace, Backend::Memory).ok_or(Fault::UnknownNamespace)?.number;
+        let mut shard = self.shard_of(request.hash).lock();
+        shard.parts[shard.part_index(&self.shared, request.hash)].range.check(request.epoch, view.index)?;
+        let slot = shard.find(number, request.hash, request.key.as_bytes()).map(|at| shard.slots.get(at));
+        let is_there =
+            slot.is_some_and(|slot| shard.is_live(slot, now.mono_ms) && slot.bytes().data_type() == request.kind);
+        Ok((!is_there).then(|| shard.key_waits.add((number, request.hash))))
+    }
+}

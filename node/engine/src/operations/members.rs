@@ -1,0 +1,116 @@
+//! Members on their way into structures and out of them. The values of a hash and the elements of a list are compressed and encrypted one
+//! by one. Names and scores are not, because members are found by them.
+
+use std::borrow::Cow;
+
+use ringhold_model::{
+    NamespaceId,
+    config::Backend,
+    members::{Member, append, members},
+    value::Kind,
+    wire::{Edit, Fault, Pick, encode},
+};
+
+use super::context::RequestContext;
+use crate::{
+    records::Block,
+    seal::AssociatedData,
+    table::{Engine, Outcome, SpaceInfo},
+};
+
+/// About how many bytes of members one operation answers.
+const ANSWER_BYTES_MAX: usize = 4 << 20;
+
+type SpaceKey = (NamespaceId, Backend);
+
+impl Engine {
+    /// Does something with an edit whose values are as a structure holds them.
+    pub(crate) fn with_kept<T>(
+        &self,
+        info: &SpaceInfo,
+        key: &str,
+        edit: &Edit<'_>,
+        act: impl FnOnce(&Edit<'_>) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        if !has_sealed_values(edit.kind) {
+            return act(edit);
+        }
+        let kept: Vec<_> = edit.put.iter().map(|member| self.kept(info, key, *member)).collect::<Result<_, _>>()?;
+        let put = edit.put.iter().zip(&kept).map(|(member, value)| Member { value, ..*member }).collect();
+        act(&Edit { kind: edit.kind, remove: edit.remove.clone(), put, ttl: edit.ttl, when: edit.when.clone() })
+    }
+
+    /// The value of a whole structure with its members' values as it holds them.
+    pub(crate) fn kept_whole<'a>(
+        &self,
+        info: &SpaceInfo,
+        key: &str,
+        (kind, value): (Kind, &'a [u8]),
+    ) -> Result<Cow<'a, [u8]>, Fault> {
+        if !has_sealed_values(kind) {
+            return Ok(value.into());
+        }
+        let mut kept = Vec::with_capacity(value.len());
+        for member in members(value) {
+            let member = member.ok_or(Fault::Malformed)?;
+            append(&mut kept, Member { value: &self.kept(info, key, member)?, ..member });
+        }
+        Ok(kept.into())
+    }
+
+    fn kept<'a>(&self, info: &SpaceInfo, key: &str, member: Member<'a>) -> Result<Cow<'a, [u8]>, Fault> {
+        let kept =
+            self.shared.sealer.seal_member(member.value, info.sealing.wants, place(info.key(), key, member.name))?;
+        info.sealing.note(member.value.len(), kept.len());
+        Ok(kept)
+    }
+
+    pub(super) fn told<'a>(&self, space: SpaceKey, block: &Block, member: Member<'a>) -> Result<Cow<'a, [u8]>, Fault> {
+        if !has_sealed_values(block.data_type()) {
+            return Ok(member.value.into());
+        }
+        Ok(self.shared.sealer.open_member(member.value, place(space, block.key(), member.name))?)
+    }
+
+    /// The record of a structure with all members in the place of its value, as they were written.
+    pub(crate) fn whole_structure(&self, space: SpaceKey, block: &Block) -> Result<Block, Fault> {
+        let mut value = Vec::new();
+        for member in block.structure().into_iter().flat_map(|structure| structure.members()) {
+            append(&mut value, Member { value: &self.told(space, block, member)?, ..member });
+        }
+        Ok(block.with_value(&value))
+    }
+
+    /// Puts what an operation asks for into the place of a structure; of another record nothing but what it is.
+    pub(super) fn pick_members(&self, context: &RequestContext<'_>, pick: &Pick<'_>, outcome: &mut Outcome) {
+        let (space, Outcome::Hit(item)) = (context.info.key(), &mut *outcome) else { return };
+        if *pick == Pick::Nothing {
+            let words = [context.now.wall_ms.to_le_bytes(), item.info().size.to_le_bytes()];
+            item.block = item.block.with_value(words.as_flattened());
+            return;
+        }
+        let Some(mut found) = item.block.structure().map(|structure| structure.pick(pick, ANSWER_BYTES_MAX)) else {
+            item.block = item.block.with_value(&[]);
+            return;
+        };
+        let told = found.members.iter().map(|member| member.map(|one| self.told(space, &item.block, one)).transpose());
+        match told.collect::<Result<Vec<_>, _>>() {
+            Ok(told) => {
+                for (member, value) in found.members.iter_mut().zip(&told) {
+                    *member = member.and_then(|member| Some(Member { value: value.as_deref()?, ..member }));
+                }
+                let value = encode(&found).expect("what was found can be written");
+                item.block = item.block.with_value(&value);
+            }
+            Err(fault) => *outcome = Outcome::Failed(fault),
+        }
+    }
+}
+
+const fn has_sealed_values(kind: Kind) -> bool {
+    matches!(kind, Kind::Hash | Kind::Sequence)
+}
+
+fn place<'a>((namespace, backend): SpaceKey, key: &'a str, member: &'a [u8]) -> AssociatedData<'a> {
+    AssociatedData::Member { namespace, backend, key, member }
+}

@@ -1,0 +1,50 @@
+//! Describes writes for the change feed. Programs name their own writes, and any other write is named after what it did.
+
+use ringhold_model::{
+    OpId,
+    events::{EventKind, EventName, EventNames},
+    value::Kind,
+    wire::{Action, Edit},
+};
+
+use crate::{replica::OpResult, table::report::Described};
+
+/// Describes a write that stores a record. `given` are the names from its program, if it has one.
+pub(super) fn describe_put(
+    given: EventNames,
+    (id, result): (OpId, OpResult),
+    edit: Option<&Edit<'_>>,
+    (is_new, has_ttl): (bool, bool),
+) -> Described {
+    let and_expire = |names: EventNames, applies| if applies { names.and(EventName::Expire) } else { names };
+    let names = match (result, edit) {
+        _ if !given.is_empty() => given,
+        (OpResult::Touched { .. }, _) => if has_ttl { EventName::Expire } else { EventName::Persist }.into(),
+        (OpResult::Counted { .. }, _) => and_expire(EventName::IncrBy.into(), is_new && has_ttl),
+        (_, Some(edit)) => and_expire(edit_names(edit), edit.ttl.is_some() && has_ttl),
+        _ => and_expire(EventName::Set.into(), has_ttl),
+    };
+    Described { kind: EventKind::Set, names, is_new, origin: Some(id) }
+}
+
+/// Describes an operation that removes a record, perhaps by removing its last member.
+pub(super) fn describe_delete(given: EventNames, id: OpId, action: &Action<'_>) -> Described {
+    let names = if let Action::Edit { edit, .. } = action { edit_names(edit) } else { given };
+    let is_renamed = names.iter().last() == Some(EventName::RenameFrom);
+    let names = if is_renamed { names } else { names.and(EventName::Del) };
+    Described { kind: EventKind::Delete, names, is_new: false, origin: Some(id) }
+}
+
+fn edit_names(edit: &Edit<'_>) -> EventNames {
+    let (put, remove) = match edit.kind {
+        Kind::Hash => (EventName::HSet, EventName::HDel),
+        Kind::Set => (EventName::SAdd, EventName::SRem),
+        Kind::SortedSet => (EventName::ZAdd, EventName::ZRem),
+        _ => (EventName::RPush, EventName::LRem),
+    };
+    match (edit.remove.is_empty(), edit.put.is_empty()) {
+        (true, _) => put.into(),
+        (false, true) => remove.into(),
+        (false, false) => EventNames::from(remove).and(put),
+    }
+}

@@ -1,0 +1,184 @@
+//! Reads of single keys, and frames of nothing else: those read all keys of a shard under one hold of its lock. The order of uses stays
+//! that of the frame.
+
+use std::iter;
+
+use ringhold_model::{
+    fail_point::FailPoint,
+    wire::{Action, Fault, PointOp},
+};
+
+use super::{context::RequestContext, deferred::Deferred};
+use crate::{
+    records::Slot,
+    table::{Access, Engine, Item, Outcome, ROUND, Shard, Wanted},
+};
+
+impl Engine {
+    /// Reads the keys of a frame.
+    pub(crate) fn read_all(&self, context: &RequestContext<'_>, ops: &[PointOp<'_>]) -> Vec<Outcome> {
+        let mut outcomes = Vec::with_capacity(ops.len());
+        let mut deferred = Deferred::default();
+        for ops in ops.chunks(ROUND) {
+            let first = outcomes.len();
+            outcomes.resize_with(first + ops.len(), || Outcome::Miss);
+            let round = &mut outcomes[first..];
+            self.read_round(context, ops, round);
+            for (op, outcome) in iter::zip(ops, round) {
+                match deferred.behind(op.hash) {
+                    Some(fault) => *outcome = Outcome::Failed(fault),
+                    None => deferred.note(op.hash, outcome),
+                }
+            }
+        }
+        outcomes
+    }
+
+    fn read_round(&self, context: &RequestContext<'_>, ops: &[PointOp<'_>], outcomes: &mut [Outcome]) {
+        let mut first_tick = self.shared.ticks(ops.len() as u64);
+        let wanted = |at: usize| Wanted::key(Access::Read, context.info.number, ops[at].hash);
+        for (shard, own) in self.look_ahead(ops.len(), wanted).each() {
+            let mut shard = self.shards[shard].lock();
+            for at in own {
+                let outcome = self.read_in(context, &mut shard, &ops[at], (&mut first_tick, at as u64));
+                outcomes[at] = outcome.unwrap_or_else(Outcome::Failed);
+            }
+            let may_answer = self.may_answer();
+            for at in own {
+                if !may_answer && !matches!(outcomes[at], Outcome::Failed(_)) {
+                    outcomes[at] = Outcome::Failed(Fault::NoLease);
+                }
+            }
+        }
+    }
+
+    /// Reads a key.
+    pub(crate) fn read(&self, context: &RequestContext<'_>, op: &PointOp<'_>) -> Result<Outcome, Fault> {
+        let mut shard = self.shard_of(op.hash).lock();
+        let outcome = self.read_in(context, &mut shard, op, (&mut self.shared.ticks(1), 0))?;
+        if self.may_answer() { Ok(outcome) } else { Err(Fault::NoLease) }
+    }
+
+    /// Whether what was read under a lock that is still held may be told: a lease that holds now held then (rule L8).
+    fn may_answer(&self) -> bool {
+        self.shared.lease.holds_now() || FailPoint::ReadWithoutLease.is_set()
+    }
+
+    /// At the range's primary, or at any in-sync copy if the router allows it.
+    fn read_in(
+        &self,
+        context: &RequestContext<'_>,
+        shard: &mut Shard,
+        op: &PointOp<'_>,
+        (first_tick, at): (&mut u64, u64),
+    ) -> Result<Outcome, Fault> {
+        if context.info.is_removed() {
+            return Err(Fault::UnknownNamespace);
+        }
+        let part = shard.part_index(&self.shared, op.hash);
+        let range = &shard.parts[part].range;
+        match range.check(op.epoch, context.view) {
+            Ok(()) => {
+                self.check_not_held(context, shard, part, op)?;
+                if shard.relist(&self.shared, part) > 0 {
+                    // What was listed just now has later ones than those that were taken for the frame.
+                    *first_tick = self.shared.ticks(ROUND as u64);
+                }
+                Ok(self.read_here(context, shard, part, op, *first_tick + at))
+            }
+            // A primary that has not taken over yet answers as a copy does: what it knows to be committed is the newest that anybody was
+            // told (rule L9).
+            Err(fault) if range.is_in_sync() && (context.any_copy || fault == Fault::Busy) => {
+                let shown = range.check_copy().and_then(|()| self.read_copy(context, shard, part, op));
+                shown.map_err(|not_yet| if context.any_copy { not_yet } else { fault })
+            }
+            Err(fault) => Err(fault),
+        }
+    }
+
+    /// A read waits for a transaction that holds its key, and then for the replicas to acknowledge its commit. Until then it would see the
+    /// record from before the transaction, whose other keys may be visible already.
+    #[inline(always)]
+    fn check_not_held(
+        &self,
+        context: &RequestContext<'_>,
+        shard: &mut Shard,
+        part: usize,
+        op: &PointOp<'_>,
+    ) -> Result<(), Fault> {
+        let is_held = shard.holds.blocks(&self.shared.total, context.info.number, op.hash, context.now.mono_ms);
+        let is_committing = shard.parts[part].uncommitted_transaction(op.hash).is_some();
+        if (is_held && !FailPoint::ReadHeldKeys.is_set())
+            || (is_committing && !FailPoint::ReadBeforeTransactionCommits.is_set())
+        {
+            return Err(Fault::Held);
+        }
+        Ok(())
+    }
+
+    /// At the primary. What is not committed is not shown.
+    fn read_here(
+        &self,
+        context: &RequestContext<'_>,
+        shard: &mut Shard,
+        part: usize,
+        op: &PointOp<'_>,
+        tick: u64,
+    ) -> Outcome {
+        let (shared, now, info, counts) = (&self.shared, context.now, context.info, op.action.is_access());
+        let takes_stale = matches!(op.action, Action::Latest);
+        let uncommitted = shard.parts[part].uncommitted(info.key(), op.hash, op.key.as_bytes());
+        if let Some(effect) = uncommitted.filter(|_| !FailPoint::PrimaryShowsUncommitted.is_set()) {
+            let generation = shard.generation(info);
+            let shown = effect
+                .before
+                .as_ref()
+                .filter(|record| effect.generation == generation && !record.is_due(now, takes_stale));
+            let shown = shown.map(|record| Item::from_record(record, op.hash, info, now));
+            if counts {
+                shard.space(shared, info).count_read(op.hash, op.key.as_bytes(), shown.is_some(), now.mono_ms);
+            }
+            return shown.map_or(Outcome::Miss, Outcome::Hit);
+        }
+        let mut found = shard.find_live(shared, info.number, op.hash, op.key.as_bytes(), now.mono_ms);
+        if found.is_none() && takes_stale {
+            let kept = shard.find(info.number, op.hash, op.key.as_bytes());
+            found = kept.filter(|at| shard.is_kept(shard.slots.get(*at), now.mono_ms));
+        }
+        if !counts {
+            return found.map_or(Outcome::Miss, |at| Outcome::Hit(Item::of(shard.slots.get(at), info, now)));
+        }
+        shard.space(shared, info).count_read(op.hash, op.key.as_bytes(), found.is_some(), now.mono_ms);
+        let Some(at) = found else { return Outcome::Miss };
+        shard.touch(at, tick);
+        let slot = shard.slots.get_mut(at);
+        slot.access_count = slot.access_count.saturating_add(1);
+        slot.set_accessed_at_ms(now.wall_ms);
+        Outcome::Hit(Item::of(slot, info, now))
+    }
+
+    /// At a copy, which answers only what it knows to be committed, and changes nothing but counts.
+    fn read_copy(
+        &self,
+        context: &RequestContext<'_>,
+        shard: &mut Shard,
+        part: usize,
+        op: &PointOp<'_>,
+    ) -> Result<Outcome, Fault> {
+        let (now, info) = (context.now, context.info);
+        let is_committed = shard.parts[part].uncommitted(info.key(), op.hash, op.key.as_bytes()).is_none();
+        if info.is_silent || (!is_committed && !FailPoint::CopyShowsUncommitted.is_set()) {
+            return Err(Fault::NotCommitted);
+        }
+        let slot = shard.find(info.number, op.hash, op.key.as_bytes()).map(|at| shard.slots.get(at));
+        let is_shown = |slot: &&Slot| match op.action {
+            Action::Latest => shard.is_kept(slot, now.mono_ms),
+            _ => shard.is_live(slot, now.mono_ms),
+        };
+        let item = slot.filter(is_shown).map(|slot| Item::of(slot, info, now));
+        if op.action.is_access() {
+            shard.space(&self.shared, info).count_copy_read(op.key.as_bytes(), item.is_some(), now.mono_ms);
+        }
+        Ok(item.map_or(Outcome::Miss, Outcome::Hit))
+    }
+}

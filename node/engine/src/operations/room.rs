@@ -1,0 +1,76 @@
+//! Repeats a write until it has room, and evicts between the attempts.
+
+use std::sync::Arc;
+
+use ringhold_model::wire::{Fault, PointOp};
+
+use super::context::RequestContext;
+use crate::{
+    eviction::Short,
+    policy::Pool,
+    records::Margin,
+    table::{Engine, Outcome},
+};
+
+/// Evictions that one write may cause before it gives up: more than the smallest items that fit into a value of 1 MiB.
+const EVICTIONS_MAX: u32 = 16_384;
+
+/// How often a write for which nothing can be evicted is tried again.
+const PATIENCE: u32 = 64;
+
+/// The limit that an attempt ran into.
+pub(crate) struct Shortfall {
+    pub pool: Arc<Pool>,
+    pub short: Short,
+    /// The bytes to ask other nodes for if nothing can be evicted here.
+    pub charge: u64,
+    /// The items and bytes that a write needs which is expensive to repeat. They are all freed before its next attempt.
+    pub needs: Option<(u64, u64)>,
+}
+
+impl Engine {
+    /// Calls `attempt` until it has room. Its argument says how much of the limits it has to leave to replicas.
+    #[inline(always)]
+    pub(crate) fn with_room(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        mut attempt: impl FnMut(Margin) -> Result<Result<Outcome, Shortfall>, Fault>,
+    ) -> Result<Outcome, Fault> {
+        let now_ms = context.now.mono_ms;
+        let (mut margin, mut patience, mut is_last, mut left) = (Margin::Copies, PATIENCE, false, EVICTIONS_MAX);
+        while left > 0 {
+            left -= 1;
+            let attempted = attempt(margin);
+            if matches!(attempted, Err(Fault::OverQuota(_))) && self.free_for_quota(now_ms, &mut is_last) {
+                continue;
+            }
+            let Shortfall { pool, short, charge, needs } = match attempted? {
+                Ok(outcome) => return Ok(outcome),
+                Err(shortfall) => shortfall,
+            };
+            let evict = || self.make_room(&pool, short, Some(op.hash), now_ms);
+            let is_freed = evict();
+            let is_short = |(items, bytes)| self.budget(&pool, short).short(items, bytes) != (0, 0);
+            while is_freed && left > 0 && needs.is_some_and(is_short) && evict() {
+                left -= 1;
+            }
+            // One record goes for one that comes. Evicting more would only make room for replicas, which then keep it.
+            margin = Margin::None;
+            if !is_freed {
+                // Nothing can go: the records belong to other primaries, or are on their way into the table just now.
+                patience -= if needs.is_some() { PATIENCE / 4 } else { 1 };
+                if patience == 0 {
+                    // Records that make no room of the kind that is short need not go.
+                    let lacking = match self.budget(&pool, short).short(1, charge) {
+                        (0, 0) => (1, charge),
+                        lacking => lacking,
+                    };
+                    self.ask_for_room(&pool, short, lacking, now_ms);
+                    break;
+                }
+            }
+        }
+        Err(Fault::Overloaded)
+    }
+}

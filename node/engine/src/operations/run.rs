@@ -1,0 +1,124 @@
+//! Programs on one key: queries, which take the path of reads, and runs, which make at most one effect and remember their reply.
+
+use bytes::Bytes;
+use ringhold_model::{
+    FeatureLevel, OpId,
+    config::Backend,
+    wire::{Condition, Fault, PointOp, Program},
+};
+
+use super::{
+    check::{check_conditions, unmet},
+    commit::Ready,
+    context::{RequestContext, Waits},
+    room::Shortfall,
+    stage::Stage,
+};
+use crate::{
+    records::{Margin, clamped},
+    replica::{KeptReply, OpResult},
+    table::{Engine, Outcome, Record, Staged},
+};
+
+impl Engine {
+    /// Replaces the record that a query has read by the replies of its program. No lock is held: the record cannot change.
+    pub(crate) fn finish_query(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        program: &Program<'_>,
+        outcome: &mut Outcome,
+    ) {
+        let record = match outcome {
+            Outcome::Hit(item) if context.info.backend != Backend::Memory || item.block.has_row() => {
+                *outcome = Outcome::Failed(Fault::NotInMemory);
+                return;
+            }
+            Outcome::Hit(item) => Some(Record {
+                block: item.block.clone(),
+                deadline_ms: item.ttl_ms.map_or(0, |ttl_ms| clamped(context.now.mono_ms.saturating_add(ttl_ms))),
+                accessed_at_ms: item.accessed_at_ms,
+                access_count: u32::try_from(item.access_count).unwrap_or(u32::MAX),
+            }),
+            Outcome::Miss => None,
+            _ => return,
+        };
+        let replies = Stage { engine: self, context, op, staged: &mut Staged::of(record) }.run(program);
+        *outcome = replies
+            .map_or_else(Outcome::Failed, |replies| Outcome::Ran { replies: replies.into(), has_written: false });
+    }
+
+    /// Runs a program that may write, if the conditions hold.
+    pub(crate) fn run_program(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        id: OpId,
+        (program, when): (&Program<'_>, &[Condition]),
+        waits: &mut Waits<'_>,
+    ) -> Result<Outcome, Fault> {
+        check_conditions(when)?;
+        if context.level < FeatureLevel::V3 {
+            return Err(Fault::NotInMemory);
+        }
+        let reply_bytes = context.reply_bytes.get();
+        self.with_room(context, op, |margin| {
+            context.reply_bytes.set(reply_bytes);
+            self.attempt_program(context, op, (id, margin), (program, when), waits)
+        })
+    }
+
+    fn attempt_program(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        (id, margin): (OpId, Margin),
+        (program, when): (&Program<'_>, &[Condition]),
+        waits: &mut Waits<'_>,
+    ) -> Result<Result<Outcome, Shortfall>, Fault> {
+        let shard = &mut *self.shard_of(op.hash).lock();
+        if let Some(known) = context.admit(self, shard, op, id)? {
+            let part = shard.part_index(&self.shared, op.hash);
+            waits.on_key(&mut shard.parts[part], op.hash);
+            return Ok(Ok(known));
+        }
+        let ran = self.stage(context, shard, op).and_then(|(mut staged, existing)| {
+            if let Some(conflict) = unmet(when, existing.map(|at| shard.slots.get(at)), None) {
+                return Ok(Err(conflict));
+            }
+            let replies = Stage { engine: self, context, op, staged: &mut staged }.run(program)?;
+            Ok(Ok((staged, existing, replies)))
+        });
+        let (staged, existing, replies) = match ran {
+            Ok(Ok(ran)) => ran,
+            Ok(Err(conflict)) => return self.refuse(shard, op, (id, OpResult::Conflict(conflict)), waits).map(Ok),
+            // The router will run the program itself, so a delayed first attempt must not run here after all.
+            Err(fault) if fault.is_declined() => {
+                return self.refuse(shard, op, (id, OpResult::Declined), waits).and(Err(fault));
+            }
+            Err(fault) => return Err(fault),
+        };
+        let has_written = staged.has_effect();
+        if has_written {
+            let growth = self.growth(context, shard, &staged, existing);
+            if let Err(shortfall) = self.reserve_growth(context, shard, op.hash, &growth, margin)? {
+                return Ok(Err(shortfall));
+            }
+        }
+        let result = OpResult::Ran { reply: self.keep_reply(context, id, &replies), has_written };
+        self.apply_staged(context, shard, op, Ready { staged, existing, id, result }, waits)?;
+        Ok(Ok(Outcome::Ran { replies: Bytes::from(replies), has_written }))
+    }
+
+    /// Keeps a reply for a retry. With encryption on, even a short one goes to the table, which seals it.
+    fn keep_reply(&self, context: &RequestContext<'_>, id: OpId, replies: &[u8]) -> KeptReply {
+        let wants = context.info.sealing.wants;
+        KeptReply::inline(replies).filter(|_| !wants.encryption).unwrap_or_else(|| {
+            let stored = &self.shared.stored_replies;
+            if let Some(sealed) = self.shared.sealer.seal_reply(replies, wants, context.info.namespace, id) {
+                stored.keep_reply(id, context.lowest_open, context.info.namespace, sealed, context.now.mono_ms);
+            }
+            KeptReply::Apart
+        })
+    }
+}

@@ -1,0 +1,124 @@
+//! Reads and writes of a staged record. They check the same limits as the actions of the same meaning, and change nothing when they fail.
+
+use ringhold_model::{
+    structure::Edited,
+    value::{Form, Kind},
+    wire::{Conflict, Edit, Fault, NewRecord, PointOp, Ttl},
+};
+
+use super::{
+    check::{check_edit, check_new_record},
+    context::RequestContext,
+    draft::Made,
+    edit::{apply_edit, other_kind},
+};
+use crate::{
+    records::clamped,
+    table::{Engine, Item, Record, Staged},
+};
+
+/// A staged record with everything that is needed to change it.
+pub(crate) struct Stage<'a> {
+    pub engine: &'a Engine,
+    pub context: &'a RequestContext<'a>,
+    pub op: &'a PointOp<'a>,
+    pub staged: &'a mut Staged,
+}
+
+impl Stage<'_> {
+    /// The record as a read returns it.
+    pub(crate) fn item(&self) -> Option<Item> {
+        let record = self.staged.record.as_ref()?;
+        Some(Item::from_record(record, self.op.hash, self.context.info, self.context.now))
+    }
+
+    /// Replaces the item. The record's conditions are the caller's business.
+    pub(crate) fn set(&mut self, record: &NewRecord<'_>) -> Result<(), Fault> {
+        if record.strategy.is_some_and(|strategy| strategy.is_in_tiers()) {
+            return Err(Fault::NotInMemory);
+        }
+        if record.ttl.is_kept() {
+            return self.set_keeping_ttl(record);
+        }
+        check_new_record(self.context, self.op.key, record)?;
+        let draft = self.engine.draft(self.context, self.op, record, Made::Nothing)?;
+        let access_count = u32::try_from(draft.access_count).unwrap_or(u32::MAX);
+        let new = Record { block: draft.block, deadline_ms: 0, accessed_at_ms: draft.accessed_at_ms, access_count };
+        self.staged.replace(Some(new));
+        self.expire_after(draft.ttl_ms);
+        Ok(())
+    }
+
+    /// Replaces the item, but keeps its exact deadline, even if that has passed while the key was held.
+    fn set_keeping_ttl(&mut self, record: &NewRecord<'_>) -> Result<(), Fault> {
+        let Some(Record { block, deadline_ms, .. }) = &self.staged.record else {
+            return self.set(&NewRecord { ttl: record.ttl.for_new_item(), ..record.clone() });
+        };
+        // Any time will do for the draft, which only needs the stale window.
+        let (deadline_ms, ttl) = (*deadline_ms, self.context.kept_ttl(record, Some(1), block.stale_ms()));
+        self.set(&NewRecord { ttl, ..record.clone() })?;
+        self.staged.record.iter_mut().for_each(|record| record.deadline_ms = deadline_ms);
+        Ok(())
+    }
+
+    /// Gives a string another value, and keeps everything else. Creates the item if the key is missing.
+    pub(crate) fn update(&mut self, kind: Kind, value: &[u8]) -> Result<(), Fault> {
+        let Some(record) = &mut self.staged.record else {
+            return self.set(&NewRecord { ttl: Ttl::Never, ..NewRecord::new(value, kind) });
+        };
+        let new = NewRecord { value, data_type: kind, form: Form::default(), ..record.block.record() };
+        check_new_record(self.context, self.op.key, &new)?;
+        let block = self.engine.draft(self.context, self.op, &new, Made::Nothing)?.block;
+        (record.block, record.accessed_at_ms) = (block, self.context.now.wall_ms);
+        self.staged.note_value();
+        Ok(())
+    }
+
+    /// Changes members. The edit's TTL and conditions are the caller's business.
+    pub(crate) fn edit(&mut self, edit: &Edit<'_>) -> Result<Result<Edited, Conflict>, Fault> {
+        check_edit(self.context, self.op.key, edit)?;
+        let there = self.staged.record.as_ref().map(|record| &record.block);
+        if let Some(conflict) = there.and_then(|block| other_kind(edit, block)) {
+            return Ok(Err(conflict));
+        }
+        let wall_ms = self.context.now.wall_ms;
+        let apply = |edit: &Edit<'_>| apply_edit(self.op.key, there, edit, wall_ms);
+        let (block, edited) = self.engine.with_kept(self.context.info, self.op.key, edit, apply)?;
+        let Some(block) = block else {
+            self.staged.replace(None);
+            return Ok(Ok(edited));
+        };
+        self.engine.fitting(self.context, &block)?;
+        match &mut self.staged.record {
+            None => {
+                self.staged.replace(Some(Record { block, deadline_ms: 0, accessed_at_ms: wall_ms, access_count: 0 }))
+            }
+            Some(_) if edited == Edited::default() => {}
+            Some(record) => {
+                (record.block, record.accessed_at_ms) = (block, wall_ms);
+                self.staged.note_members(edit.remove.iter().copied().chain(edit.put.iter().map(|member| member.name)));
+            }
+        }
+        Ok(Ok(edited))
+    }
+
+    /// Gives the record a new TTL, if there is one.
+    pub(crate) fn touch(&mut self, ttl: Ttl) {
+        if self.staged.record.is_some() {
+            self.staged.note_members([]);
+            self.expire_after(self.context.info.ttl_ms(ttl, self.context.now));
+        }
+    }
+
+    /// A record whose time is over already is removed, so that later commands of the transaction do not see it.
+    fn expire_after(&mut self, ttl_ms: Option<u64>) {
+        match (&mut self.staged.record, ttl_ms) {
+            (Some(record), Some(0)) if record.block.stale_ms() == 0 => self.staged.replace(None),
+            (Some(record), ttl_ms) => {
+                record.deadline_ms =
+                    ttl_ms.map_or(0, |ttl_ms| clamped(self.context.now.mono_ms.saturating_add(ttl_ms)));
+            }
+            (None, _) => {}
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! The second half of a write to a backend outside that depends on the value that is there: increments, swaps, new times to
+//! live. Only the backend has the value, so the caller reads it first, writes the new row, and says here what it found.
+
+use ringhold_model::{
+    value::{Form, Kind},
+    wire::Conflict,
+};
+
+use crate::{records::Block, table::Item};
+
+/// What is written in place of a value, and what it was made from.
+#[derive(Clone, Copy, Debug)]
+pub struct StubWrite<'a> {
+    /// The record that was there, with its value.
+    pub former: Option<&'a Item>,
+    /// Names the new row.
+    pub form: Form,
+    /// What memory is to have of the value.
+    pub value: &'a [u8],
+}
+
+/// Returns the sum of an increment of the record `there`.
+///
+/// # Errors
+/// The value is not an integer, or the sum overflows.
+pub fn incremented(there: Option<&Block>, by: i64, initial: i64) -> Result<i64, Conflict> {
+    incremented_value(there, by, initial, Kind::Number).map(|(sum, _)| sum)
+}
+
+/// Returns the sum of an increment of the record `there`, and the value that stores it.
+///
+/// `requested` is the kind in the increment's own record. With [`Kind::String`], a JSON string of digits is counted too, and stays a
+/// string: Redis clients read it without its quotes, and cannot tell it from a number.
+///
+/// # Errors
+/// The value is not an integer, or the sum overflows.
+pub fn incremented_value(
+    there: Option<&Block>,
+    by: i64,
+    initial: i64,
+    requested: Kind,
+) -> Result<(i64, String), Conflict> {
+    let quoted = there.filter(|_| requested == Kind::String).and_then(quoted_integer);
+    let from = match there {
+        None => initial,
+        Some(block) => quoted.or_else(|| integer(block)).ok_or(Conflict::NotInteger { version: block.version() })?,
+    };
+    let sum = from.checked_add(by).ok_or(Conflict::Overflow { version: there.map(Block::version) })?;
+    Ok((sum, if quoted.is_some() { format!("\"{sum}\"") } else { sum.to_string() }))
+}
+
+/// Returns the integer in a JSON string, if it is written as Redis writes integers.
+fn quoted_integer(block: &Block) -> Option<i64> {
+    let json = matches!(block.data_type(), Kind::String | Kind::Json).then(|| block.value())?;
+    let text = std::str::from_utf8(json).ok()?.strip_prefix('"')?.strip_suffix('"')?;
+    text.parse().ok().filter(|number: &i64| number.to_string() == text)
+}
+
+/// The value as a whole number within 64 bits, however JSON has it written: `5`, `5.0`, `5e0`. Text that is no JSON has one way only.
+fn integer(block: &Block) -> Option<i64> {
+    let text = std::str::from_utf8(block.value()).ok()?;
+    let number = text.parse().ok();
+    if !block.data_type().is_json() {
+        return number.filter(|number: &i64| number.to_string() == text);
+    }
+    if number.is_some() {
+        return number;
+    }
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let digits = format!("{whole}{fraction}");
+    let significant = digits.trim_end_matches('0');
+    if significant.len() < digits.len() && matches!(significant, "" | "-") {
+        return Some(0);
+    }
+    // Places that the point stands right of the last significant digit; left of it, there is a fraction.
+    let zeros = i64::try_from(digits.len() - significant.len()).ok()?;
+    let places = exponent.parse::<i64>().ok()?.checked_add(zeros)?.checked_sub(i64::try_from(fraction.len()).ok()?)?;
+    significant.parse::<i64>().ok()?.checked_mul(10_i64.checked_pow(u32::try_from(places).ok()?)?)
+}

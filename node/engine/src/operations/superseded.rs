@@ -1,0 +1,40 @@
+//! Writes of a retried frame that must not be executed any more.
+//!
+//! A write without an effect, such as the removal of an absent key, is not replicated, so a new primary does not know it. Executing it on a
+//! retry is correct unless a later write of the same frame and key is known: it would then undo or overwrite that write.
+
+use std::collections::{HashMap, HashSet};
+
+use ringhold_model::{
+    OpId,
+    wire::{Action, Fault, PointRequest},
+};
+
+use crate::table::{Engine, Outcome};
+
+impl Engine {
+    /// The outcomes of the superseded writes, by their position in the frame. Empty unless the frame is a retry.
+    pub fn superseded(&self, request: &PointRequest<'_>) -> HashMap<usize, Outcome> {
+        let mut outcomes = HashMap::new();
+        if !request.retry {
+            return outcomes;
+        }
+        let mut written = HashSet::new();
+        for (at, op) in request.ops.iter().enumerate().rev() {
+            let Some(n) = op.action.clone().n_mut().copied() else { continue };
+            let shard = self.shard_of(op.hash).lock();
+            let range = &shard.parts[shard.part_index(&self.shared, op.hash)].range;
+            if range.operations.knows(OpId { router: request.router, n }) {
+                written.insert((op.hash, op.key));
+            } else if written.contains(&(op.hash, op.key)) {
+                let outcome = match &op.action {
+                    Action::Delete { when, .. } if when.is_empty() => Outcome::Deleted { found: false },
+                    // The reason why it had no effect was lost with the former primary.
+                    _ => Outcome::Failed(Fault::Unknown),
+                };
+                outcomes.insert(at, outcome);
+            }
+        }
+        outcomes
+    }
+}

@@ -1,0 +1,72 @@
+//! Changes the TTL of a single key.
+
+use ringhold_model::{
+    OpId,
+    wire::{Condition, Edit, Fault, PointOp, Ttl},
+};
+
+use super::{
+    check::{check_conditions, unmet},
+    context::{RequestContext, Waits},
+    write::Fresh,
+};
+use crate::{
+    replica::OpResult,
+    table::{Engine, Outcome},
+};
+
+impl Engine {
+    /// Gives a record a new time to live; its value, metadata and counts stay. The record is copied, because its version
+    /// changes while readers may hold the bytes.
+    pub(crate) fn touch(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        n: u64,
+        ttl: Ttl,
+        when: &[Condition],
+        waits: &mut Waits<'_>,
+    ) -> Result<Outcome, Fault> {
+        check_conditions(when)?;
+        let (shared, now) = (&self.shared, context.now);
+        let mut shard = self.shard_of(op.hash).lock();
+        let id = OpId { router: context.router, n };
+        let part = shard.part_index(shared, op.hash);
+        if let Some(known) = context.admit(self, &mut shard, op, id)? {
+            waits.on_key(&mut shard.parts[part], op.hash);
+            return Ok(known);
+        }
+        let tick = shared.tick();
+        let found = shard.find_live(shared, context.info.number, op.hash, op.key.as_bytes(), now.mono_ms);
+        context.check_former(found.map(|at| shard.slots.get(at)))?;
+        if let Some(conflict) = unmet(when, found.map(|at| shard.slots.get(at)), context.token(&shard, op)) {
+            return self.refuse(&mut shard, op, (id, OpResult::Conflict(conflict)), waits);
+        }
+        let Some(at) = found else { return self.refuse(&mut shard, op, (id, OpResult::Missed), waits) };
+        let slot = shard.slots.get(at);
+        if context.stub_write.is_none() && (shard.lacks_value(shared, slot) || slot.bytes().is_in_tiers()) {
+            // Its value has to be brought first: other nodes know nothing of rows on this one's disk. Or its backend is to be told.
+            return Err(Fault::Busy);
+        }
+        let mut block = match context.stub_write {
+            Some(write) if slot.bytes().structure().is_none() => {
+                self.holding(context.info, slot.bytes(), (write.form, write.value))?
+            }
+            _ => slot.bytes().copied(),
+        };
+        let (accessed_at_ms, access_count) = (slot.accessed_at_ms(), u64::from(slot.access_count));
+        let version = shard.parts[part].range.next_version();
+        block.stamp(version);
+        let ttl_ms = context.info.ttl_ms(ttl, context.now);
+        let result = OpResult::Touched { version, ttl_ms };
+        shard.touch(at, tick);
+        // Copies have the members already.
+        let edit = block.structure().map(|_| Edit::new(block.data_type()));
+        let (hash, edit) = (op.hash, edit.as_ref());
+        let fresh = Fresh { hash, block, ttl_ms, accessed_at_ms, access_count, tick, is_new: false, edit };
+        let replaced = self.apply_put(context, &mut shard, fresh, Some(at), (id, result), waits);
+        drop(shard);
+        drop(replaced);
+        Ok(self.outcome(id, result, 1))
+    }
+}

@@ -1,0 +1,295 @@
+//! The steps of transactions on several keys: acquiring a hold, staging reads and writes under it, and committing them.
+//!
+//! A step that stages a write also reserves its room, so that a commit is never refused for limits or quota. Decision 22 has the protocol.
+
+use ringhold_model::{
+    FeatureLevel, OpId, Version,
+    value::Kind,
+    wire::{Condition, Conflict, Fault, HOLD_MS, NewRecord, PointOp, Step},
+};
+
+use super::{
+    check::check_conditions,
+    commit::{Growth, Ready},
+    context::{RequestContext, Waits},
+    room::Shortfall,
+    stage::Stage,
+    stub_write::incremented_value,
+};
+use crate::{
+    records::Margin,
+    replica::OpResult,
+    table::{Difference, Engine, Hold, Outcome, Reservation, Shard, Staged},
+};
+
+/// A step with the transaction that it belongs to.
+#[derive(Clone, Copy)]
+pub(crate) struct TransactionStep<'a> {
+    pub id: OpId,
+    pub transaction: u64,
+    pub acquires: bool,
+    pub step: &'a Step<'a>,
+}
+
+impl TransactionStep<'_> {
+    /// Whether this is the next step of the transaction that has this hold.
+    fn continues(&self, hold: &Hold, op: &PointOp<'_>) -> bool {
+        hold.owner == (self.id.router, self.transaction) && *hold.key == *op.key && self.id.n > hold.last_n
+    }
+}
+
+impl Engine {
+    /// Takes one step of a transaction.
+    pub(crate) fn transact(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        step: TransactionStep<'_>,
+        waits: &mut Waits<'_>,
+    ) -> Result<Outcome, Fault> {
+        match step.step {
+            Step::Commit => self.commit(context, op, step, waits),
+            Step::Release => {
+                let holds = &mut self.shard_of(op.hash).lock().holds;
+                if holds.get(op.hash).is_some_and(|hold| step.continues(hold, op)) {
+                    holds.take(op.hash).into_iter().for_each(|hold| hold.discard(&self.shared.total));
+                }
+                Ok(Outcome::Miss)
+            }
+            _ if context.level < FeatureLevel::V3 => Err(Fault::NotInMemory),
+            // The first attempt may have been executed. Starting the transaction again is simpler than finding out, and as safe.
+            _ if context.retry => Err(Fault::HoldLost),
+            _ => self.with_room(context, op, |margin| self.attempt_step(context, op, (step, margin), waits)),
+        }
+    }
+
+    fn attempt_step(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        (step, margin): (TransactionStep<'_>, Margin),
+        waits: &mut Waits<'_>,
+    ) -> Result<Result<Outcome, Shortfall>, Fault> {
+        let (shared, now_ms) = (&self.shared, context.now.mono_ms);
+        let shard = &mut *self.shard_of(op.hash).lock();
+        let part = context.check_serves(self, shard, op)?;
+        let mut staged = self.staged_for(context, shard, op, step)?;
+        let outcome = Stage { engine: self, context, op, staged: &mut staged }.take(step.step)?;
+        let existing =
+            shard.find_current(context.info.number, op.hash, op.key.as_bytes()).filter(|_| staged.base.is_some());
+        let mut more = None;
+        if staged.has_effect() {
+            context.check_copies(&shard.parts[part].range)?;
+            let mut growth = self.growth(context, shard, &staged, existing);
+            if let Some(reserved) = shard.holds.get(op.hash).and_then(|hold| hold.reserved.as_ref()) {
+                let (items, bytes) =
+                    (growth.items.saturating_sub(reserved.items), growth.bytes.saturating_sub(reserved.bytes));
+                growth = Growth { pool: reserved.pool.clone(), items, bytes };
+            }
+            if let Err(shortfall) = self.reserve_growth(context, shard, op.hash, &growth, margin)? {
+                return Ok(Err(shortfall));
+            }
+            more = Some(growth);
+        } else if is_access(step.step) {
+            existing.into_iter().for_each(|at| shard.touch(at, shared.tick()));
+            shard.space(shared, context.info).count_read(op.hash, op.key.as_bytes(), existing.is_some(), now_ms);
+        }
+        if step.acquires {
+            let (owner, space) = ((step.id.router, step.transaction), context.info.number);
+            let hold = Hold {
+                owner,
+                space,
+                key: op.key.into(),
+                last_n: 0,
+                ends_at_ms: now_ms + HOLD_MS,
+                staged: Staged::of(None),
+                is_invalidated: false,
+                reserved: None,
+            };
+            shard.holds.insert(op.hash, hold);
+            // The staged record may show writes that the replicas have not acknowledged yet.
+            waits.on_key(&mut shard.parts[part], op.hash);
+        }
+        let allowance = more.as_ref().and_then(|_| shard.space(shared, context.info).allowance.clone());
+        let hold = shard.holds.get_mut(op.hash).ok_or(Fault::HoldLost)?;
+        (hold.staged, hold.last_n) = (staged, step.id.n);
+        if matches!(step.step, Step::Hold) {
+            hold.ends_at_ms = now_ms + HOLD_MS;
+        }
+        if let Some(Growth { pool, items, bytes }) = more {
+            let reserved = hold.reserved.get_or_insert(Reservation { pool, allowance, items: 0, bytes: 0 });
+            (reserved.items, reserved.bytes) = (reserved.items + items, reserved.bytes + bytes);
+            reserved.allowance.iter().for_each(|allowance| allowance.led.admit(items, bytes));
+        }
+        // As for a read, what the step saw is true only if the lease held until now.
+        if shared.lease.holds_now() { Ok(Ok(outcome)) } else { Err(Fault::HoldLost) }
+    }
+
+    /// A copy of the record that a step works on, provided that the transaction holds the key or may acquire it.
+    fn staged_for(
+        &self,
+        context: &RequestContext<'_>,
+        shard: &mut Shard,
+        op: &PointOp<'_>,
+        step: TransactionStep<'_>,
+    ) -> Result<Staged, Fault> {
+        let (shared, now_ms) = (&self.shared, context.now.mono_ms);
+        let is_closed = shard.holds.is_closed(shard.part_index(shared, op.hash), now_ms);
+        let own = shard.holds.live(&shared.total, op.hash, now_ms).filter(|hold| step.continues(hold, op));
+        if !step.acquires {
+            let is_refused_renewal = is_closed && *step.step == Step::Hold;
+            return own.filter(|_| !is_refused_renewal).map(|hold| hold.staged.clone()).ok_or(Fault::HoldLost);
+        }
+        // The transaction's release of its earlier hold has not arrived.
+        if own.is_some() {
+            shard.holds.take(op.hash).into_iter().for_each(|hold| hold.discard(&shared.total));
+        }
+        if is_closed || !shard.holds.has_room(context.info.number) {
+            return Err(Fault::HoldLost);
+        }
+        shard.holds.check_free(op.hash, context.turn, now_ms)?;
+        self.stage(context, shard, op).map(|(staged, _)| staged)
+    }
+
+    fn commit(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        step: TransactionStep<'_>,
+        waits: &mut Waits<'_>,
+    ) -> Result<Outcome, Fault> {
+        let (shared, id) = (&self.shared, step.id);
+        let shard = &mut *self.shard_of(op.hash).lock();
+        let part = context.check_serves(self, shard, op)?;
+        if let Some(known) = context.admit_commit(self, &mut shard.parts[part], id)? {
+            waits.on_key(&mut shard.parts[part], op.hash);
+            return Ok(known);
+        }
+        let hold = shard.holds.get(op.hash).filter(|hold| step.continues(hold, op)).ok_or(Fault::HoldLost)?;
+        if hold.staged.has_effect() {
+            context.check_copies(&shard.parts[part].range)?;
+        }
+        let Hold { mut staged, reserved, is_invalidated, .. } = shard.holds.take(op.hash).ok_or(Fault::HoldLost)?;
+        let found = shard.find_current(context.info.number, op.hash, op.key.as_bytes());
+        let existing =
+            found.filter(|at| staged.base.is_some() || shard.is_live(shard.slots.get(*at), context.now.mono_ms));
+        if existing.is_none() && staged.base.is_some() {
+            // A clear or an invalidation has removed the record. The transaction is ordered before that removal, which then takes the
+            // staged record too, unless that is a new item which it does not match.
+            let survives = !is_invalidated && matches!(staged.difference, Difference::Whole);
+            staged = if survives { Staged { base: None, ..staged } } else { Staged::of(None) };
+        }
+        let is_unchanged = existing.map(|at| shard.slots.get(at).bytes().version()) == staged.base;
+        let growth = self.growth(context, shard, &staged, existing);
+        let covers = |reserved: &Reservation| {
+            std::sync::Arc::ptr_eq(&reserved.pool, &growth.pool)
+                && reserved.items >= growth.items
+                && reserved.bytes >= growth.bytes
+        };
+        match reserved {
+            Some(reserved) if is_unchanged && covers(&reserved) => {
+                reserved.release_but(&shared.total, growth.items, growth.bytes)
+            }
+            reserved => {
+                reserved.into_iter().for_each(|reserved| reserved.release_but(&shared.total, 0, 0));
+                if !is_unchanged || self.reserve(&growth.pool, growth.items, growth.bytes, Margin::None).is_err() {
+                    return Err(Fault::HoldLost);
+                }
+            }
+        }
+        let has_written = staged.has_effect();
+        if existing.is_none() && has_written {
+            // Its removal takes a version, so it has to come before the one that the result names.
+            shard.free_hidden(shared, (context.info.number, op.hash), op.key.as_bytes(), context.now.mono_ms);
+        }
+        let next = shard.parts[part].range.next_version();
+        let version = if has_written { staged.record.as_ref().map(|_| next) } else { staged.base };
+        let ready = Ready { staged, existing, id, result: OpResult::Committed { version, has_written } };
+        self.apply_staged(context, shard, op, ready, waits).map_err(|_| Fault::HoldLost)?;
+        Ok(Outcome::Committed { version, has_written })
+    }
+}
+
+const fn is_access(step: &Step<'_>) -> bool {
+    match step {
+        Step::Read { is_access, .. } => *is_access,
+        Step::Run(program) => program.is_access,
+        _ => false,
+    }
+}
+
+impl Stage<'_> {
+    /// Applies a step to the staged record.
+    fn take(mut self, step: &Step<'_>) -> Result<Outcome, Fault> {
+        let when = match step {
+            Step::Set(record) | Step::Increment { record, .. } => &record.when[..],
+            Step::Edit(edit) => &edit.when[..],
+            Step::Delete(when) => &when[..],
+            _ => &[],
+        };
+        check_conditions(when)?;
+        if let Some(at) = Condition::first_unmet(when, self.staged.version()) {
+            return Ok(Outcome::Conflict(Conflict::Unmet { at, version: self.staged.version() }));
+        }
+        let (version, found) = (Version::default(), self.staged.record.is_some());
+        match step {
+            Step::Hold | Step::Commit | Step::Release => Ok(Outcome::Miss),
+            Step::Name(names) => {
+                self.staged.add_names(*names);
+                Ok(Outcome::Miss)
+            }
+            Step::Read { .. } => Ok(self.item().map_or(Outcome::Miss, Outcome::Hit)),
+            Step::Run(program) => Ok(Outcome::Ran { replies: self.run(program)?.into(), has_written: false }),
+            Step::Set(record) => {
+                self.set(record)?;
+                let strategy = self.context.info.strategy(record.strategy);
+                Ok(Outcome::Stored { version, ttl_ms: self.ttl_ms(), strategy, copies: 0 })
+            }
+            Step::Increment { by, initial, record } => self.increment(*by, *initial, record),
+            Step::Edit(edit) => {
+                let edited = match self.edit(edit)? {
+                    Ok(edited) => edited,
+                    Err(conflict) => return Ok(Outcome::Conflict(conflict)),
+                };
+                edit.ttl.into_iter().for_each(|ttl| self.touch(ttl));
+                let length = self.item().and_then(|item| Some(item.block.structure()?.len() as u32)).unwrap_or(0);
+                let (added, changed, removed) = (edited.added, edited.changed, edited.removed);
+                Ok(Outcome::Edited { version, added, changed, removed, length, copies: 0 })
+            }
+            Step::Touch(ttl) => {
+                self.touch(*ttl);
+                Ok(if found { Outcome::Touched { version, ttl_ms: self.ttl_ms() } } else { Outcome::Miss })
+            }
+            Step::Delete(_) => {
+                self.staged.replace(None);
+                Ok(Outcome::Deleted { found })
+            }
+        }
+    }
+
+    fn ttl_ms(&self) -> Option<u64> {
+        self.item().map_or(Some(0), |item| item.ttl_ms)
+    }
+
+    fn increment(mut self, by: i64, initial: i64, record: &NewRecord<'_>) -> Result<Outcome, Fault> {
+        let there = self.item().map(|item| item.block);
+        if let Some(block) = there.as_ref().filter(|block| block.structure().is_some()) {
+            return Ok(Outcome::Conflict(Conflict::OtherKind { version: block.version() }));
+        }
+        let there = there.map(|block| self.engine.opened(self.context.info.key(), &block)).transpose()?;
+        let (value, digits) = match incremented_value(there.as_ref(), by, initial, record.data_type) {
+            Ok(sum) => sum,
+            Err(conflict) => return Ok(Outcome::Conflict(conflict)),
+        };
+        match there {
+            Some(block) => self.update(block.data_type(), digits.as_bytes())?,
+            None => self.set(&NewRecord {
+                value: digits.as_bytes(),
+                data_type: Kind::Number,
+                history: None,
+                ..record.clone()
+            })?,
+        }
+        Ok(Outcome::Counted { value, version: Version::default(), ttl_ms: self.ttl_ms(), copies: 0 })
+    }
+}

@@ -1,0 +1,333 @@
+//! Writes of single keys: conditions, room, effect, result; all under the shard's lock.
+//!
+//! An operation is decided on the record as it is under the lock, and becomes an effect with a version of its own. What its
+//! answer needs is remembered under its id, refusals by the record's state included, so that a write that is sent again is
+//! answered as it was the first time.
+
+use ringhold_model::{
+    OpId,
+    value::{self, Form},
+    wire::{Conflict, Edit, Fault, NewRecord, PointOp},
+};
+
+use super::{
+    check::{check_write, unmet},
+    context::{RequestContext, Waits},
+    draft::{Decided, Draft, Made},
+    naming::describe_put,
+    room::Shortfall,
+    stub_write::incremented_value,
+};
+use crate::{
+    records::{Block, Margin, Slot, charge, clamped},
+    replica::OpResult,
+    table::{Engine, Incoming, Item, Outcome, Record, Shard},
+};
+
+/// What a write that stores a record answers, and where its value comes from.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Kind<'a> {
+    /// The value is given.
+    Set,
+    /// The same; the answer holds what was there.
+    Swap,
+    /// The value is a sum.
+    Increment {
+        /// What is added.
+        by: i64,
+        /// To what, where nothing is there.
+        initial: i64,
+    },
+    /// The value is what is there, with other members.
+    Edit(&'a Edit<'a>),
+}
+
+/// A write on its way.
+struct Write<'a> {
+    id: OpId,
+    record: &'a NewRecord<'a>,
+    kind: Kind<'a>,
+    /// What will be stored; what depends on the record that is there is made anew in every attempt.
+    draft: Option<Draft>,
+    /// How much of the limits is left to copies.
+    margin: Margin,
+    /// Whether it was counted as a use of what it overwrites.
+    is_counted: bool,
+}
+
+/// A stamped record on its way into the table.
+pub(crate) struct Fresh<'a> {
+    pub(crate) hash: u64,
+    pub(crate) block: Block,
+    pub(crate) ttl_ms: Option<u64>,
+    pub(crate) accessed_at_ms: u64,
+    pub(crate) access_count: u64,
+    pub(crate) tick: u64,
+    /// See [`Incoming::is_new`].
+    pub(crate) is_new: bool,
+    /// What makes it of the structure that is there.
+    pub(crate) edit: Option<&'a Edit<'a>>,
+}
+
+impl Engine {
+    /// Stores a record, given or counted up.
+    pub(crate) fn store(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        n: u64,
+        record: &NewRecord<'_>,
+        kind: Kind<'_>,
+        waits: &mut Waits<'_>,
+    ) -> Result<Outcome, Fault> {
+        check_write(context, op, record)?;
+        let stub = context.stub_write.map(|write| NewRecord { value: write.value, form: write.form, ..record.clone() });
+        let record = stub.as_ref().unwrap_or(record);
+        let id = OpId { router: context.router, n };
+        let mut write = Write { id, record, kind, draft: None, margin: Margin::Copies, is_counted: false };
+        if matches!(kind, Kind::Set | Kind::Swap) && !record.ttl.is_kept() {
+            write.draft = Some(self.draft(context, op, record, Made::Nothing)?);
+        }
+        self.with_room(context, op, |margin| {
+            write.margin = margin;
+            self.attempt(context, op, &mut write, waits)
+        })
+    }
+
+    /// One attempt under the lock; the inner error says whose room is short.
+    fn attempt(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        write: &mut Write<'_>,
+        waits: &mut Waits<'_>,
+    ) -> Result<Result<Outcome, Shortfall>, Fault> {
+        let (shared, now, id) = (&self.shared, context.now, write.id);
+        let mut shard = self.shard_of(op.hash).lock();
+        let part = shard.part_index(shared, op.hash);
+        if let Some(known) = context.admit(self, &mut shard, op, id)? {
+            waits.on_key(&mut shard.parts[part], op.hash);
+            return Ok(Ok(known));
+        }
+        let tick = shared.tick();
+        let existing = shard.find_live(shared, context.info.number, op.hash, op.key.as_bytes(), now.mono_ms);
+        let there = existing.map(|at| shard.slots.get(at));
+        context.check_former(there)?;
+        match self.decide(context, &shard, op, write, there)? {
+            None => {}
+            Some(Decided::Stored(draft)) => write.draft = Some(draft),
+            Some(Decided::Same(result)) => {
+                // Members were removed from an absent key. Like any removal, that ends its lease.
+                if matches!(result, OpResult::Missed) {
+                    shard.claims.end((context.info.number, op.hash), &mut Default::default(), None);
+                }
+                return self.refuse(&mut shard, op, (id, result), waits).map(Ok);
+            }
+            Some(Decided::Gone(result)) => {
+                let at = existing.expect("its last member went");
+                let (outcome, removed) = self.apply_delete(context, &mut shard, op, at, (id, result), waits);
+                drop(shard);
+                drop(removed);
+                return Ok(Ok(outcome));
+            }
+        }
+        let charge = write.draft.as_ref().map_or(0, |draft| draft.charge);
+        let old_charge = there.map(|slot| (shared.charge)(slot.bytes()));
+        let (items, bytes) = (u64::from(existing.is_none()), charge.saturating_sub(old_charge.unwrap_or(0)));
+        let counted = there.map_or(0, |slot| charge::items(slot.bytes()));
+        let has_changed_pool = there.is_none_or(Slot::has_changed_pool);
+        if existing.is_none() && shard.slots.is_full() {
+            return Err(Fault::Overloaded);
+        }
+        if let (Kind::Swap, Some(slot)) = (write.kind, there) {
+            if context.stub_write.is_none() && shard.lacks_value(shared, slot) {
+                // The value that is to be answered has to be brought first.
+                return Err(Fault::Busy);
+            }
+            let former = context.stub_write.and_then(|stub_write| stub_write.former);
+            let item = former.map_or_else(|| Item::of(slot, context.info, now), Item::clone);
+            shared.stored_replies.keep(
+                id,
+                context.lowest_open,
+                context.info.namespace,
+                item,
+                old_charge.unwrap_or(0),
+                now.mono_ms,
+            )?;
+        }
+        // However often it is tried, a write is one use.
+        if let Some(at) = existing.filter(|_| !std::mem::replace(&mut write.is_counted, true)) {
+            shard.touch(at, tick);
+        }
+        let margin = if shard.parts[part].range.has_peers() { write.margin } else { Margin::None };
+        // The shard's word on limits counts, not the frame's: the namespace may have got others since.
+        let space = shard.space(shared, context.info);
+        if let Some(allowance) = &space.allowance {
+            allowance.check_room(items, bytes)?;
+        }
+        let pool = space.pool_by(has_changed_pool);
+        let counts = write.draft.as_ref().map_or(1, |draft| charge::items(&draft.block));
+        if let Err(short) = self.reserve(pool, counts.saturating_sub(counted), bytes, margin) {
+            pool.common.expect(op.hash);
+            let needs = matches!(write.kind, Kind::Edit(_)).then_some((items, bytes));
+            return Ok(Err(Shortfall { pool: pool.clone(), short, charge, needs }));
+        }
+        if existing.is_none() {
+            shard.free_hidden(shared, (context.info.number, op.hash), op.key.as_bytes(), now.mono_ms);
+        }
+        let draft = write.draft.take().expect("a write that has room is done once");
+        let (outcome, replaced) = self.put(context, &mut shard, op, (write, draft), (existing, tick), waits);
+        drop(shard);
+        replaced.into_iter().for_each(Block::recycle);
+        Ok(Ok(outcome))
+    }
+
+    /// What a write makes of the record that is there. `None`: the draft that it has takes its place.
+    fn decide(
+        &self,
+        context: &RequestContext<'_>,
+        shard: &Shard,
+        op: &PointOp<'_>,
+        write: &Write<'_>,
+        there: Option<&Slot>,
+    ) -> Result<Option<Decided>, Fault> {
+        if !write.record.when.is_empty()
+            && let Some(conflict) = unmet(&write.record.when, there, context.token(shard, op))
+        {
+            return Ok(Some(Decided::Same(OpResult::Conflict(conflict))));
+        }
+        match write.kind {
+            Kind::Set | Kind::Swap if write.record.ttl.is_kept() => {
+                let record = context.with_kept_ttl(op.key, write.record, there)?;
+                Ok(Some(Decided::Stored(self.draft(context, op, &record, Made::Nothing)?)))
+            }
+            Kind::Set | Kind::Swap => Ok(None),
+            Kind::Increment { by, initial } => self.count_up(context, op, write.record, there, (by, initial)).map(Some),
+            Kind::Edit(edit) => self.edited(context, op, edit, there).map(Some),
+        }
+    }
+
+    /// Orders a write that has room, and puts it into the table.
+    fn put(
+        &self,
+        context: &RequestContext<'_>,
+        shard: &mut Shard,
+        op: &PointOp<'_>,
+        (write, draft): (&Write<'_>, Draft),
+        (existing, tick): (Option<u32>, u64),
+        waits: &mut Waits<'_>,
+    ) -> (Outcome, Option<Block>) {
+        let (shared, id) = (&self.shared, write.id);
+        let Draft { mut block, ttl_ms, accessed_at_ms, access_count, made, .. } = draft;
+        let part = shard.part_index(shared, op.hash);
+        let strategy = context.info.strategy(block.strategy());
+        let version = shard.parts[part].range.next_version();
+        block.stamp(version);
+        let result = match (write.kind, made) {
+            (Kind::Swap, _) => OpResult::Swapped { version, ttl_ms, strategy, found: existing.is_some() },
+            (_, Made::Sum(value)) => OpResult::Counted { value, version, ttl_ms },
+            (_, Made::Members(members)) => OpResult::Edited { version, members },
+            (_, Made::Nothing) => OpResult::Stored { version, ttl_ms, strategy },
+        };
+        let is_new = matches!(write.kind, Kind::Set | Kind::Swap);
+        let edit = if let Kind::Edit(edit) = write.kind { Some(edit) } else { None };
+        let fresh = Fresh { hash: op.hash, block, ttl_ms, accessed_at_ms, access_count, tick, is_new, edit };
+        let replaced = self.apply_put(context, shard, fresh, existing, (id, result), waits);
+        let copies = shard.parts[part].range.copies();
+        (self.outcome(id, result, copies), replaced)
+    }
+
+    /// Orders a stamped record, puts it into the table and remembers the result. Returns what it replaced.
+    #[inline(always)]
+    pub(crate) fn apply_put(
+        &self,
+        context: &RequestContext<'_>,
+        shard: &mut Shard,
+        fresh: Fresh<'_>,
+        existing: Option<u32>,
+        (id, result): (OpId, OpResult),
+        waits: &mut Waits<'_>,
+    ) -> Option<Block> {
+        let (shared, now, info) = (&self.shared, context.now, context.info);
+        let Fresh { hash, block, ttl_ms, accessed_at_ms, access_count, tick, is_new, edit } = fresh;
+        let deadline_ms = ttl_ms.map(|ttl| now.mono_ms.saturating_add(ttl));
+        let record = || Record {
+            block: block.clone(),
+            deadline_ms: deadline_ms.map_or(0, clamped),
+            accessed_at_ms,
+            access_count: u32::try_from(access_count).unwrap_or(u32::MAX),
+        };
+        let submitted =
+            shard.order_store(shared, info, hash, record, existing, (|| context.op_record(id, result), edit));
+        let part = shard.part_index(shared, hash);
+        let part = &mut shard.parts[part];
+        part.range.operations.remember(id, result);
+        waits.on(part, (!submitted.is_committed).then_some(submitted.version.seq));
+        shard.space(shared, info).count_set(hash, block.key_bytes(), now.mono_ms);
+        if shared.ranges.feed.is_recording() && !context.is_restored {
+            let change =
+                describe_put(context.event_names.get(), (id, result), edit, (existing.is_none(), ttl_ms.is_some()));
+            shard.report_change(shared, (info.number, hash), block.key(), change);
+        }
+        let incoming =
+            Incoming { hash, info, block, deadline_ms, accessed_at_ms, access_count, tick, is_new, has_row: true };
+        let Some(at) = existing else {
+            shard.insert(shared, incoming);
+            return None;
+        };
+        let items = charge::items(shard.slots.get(at).bytes()).saturating_sub(charge::items(&incoming.block));
+        let (replaced, freed) = shard.replace(shared, at, incoming);
+        if freed + items > 0 {
+            let has_changed_pool = shard.slots.get(at).has_changed_pool();
+            shard.space(shared, info).pool_by(has_changed_pool).release(&shared.total, items, freed);
+        }
+        replaced
+    }
+
+    /// What an increment makes of the record that is there.
+    fn count_up(
+        &self,
+        context: &RequestContext<'_>,
+        op: &PointOp<'_>,
+        record: &NewRecord<'_>,
+        there: Option<&Slot>,
+        (by, initial): (i64, i64),
+    ) -> Result<Decided, Fault> {
+        if let Some(block) = there.map(Slot::bytes).filter(|block| block.structure().is_some()) {
+            let conflict = Conflict::OtherKind { version: block.version() };
+            return Ok(Decided::Same(OpResult::Conflict(conflict)));
+        }
+        if context.stub_write.is_none() && there.is_some_and(|slot| slot.bytes().is_in_tiers()) {
+            // Its backend has to be told first.
+            return Err(Fault::Busy);
+        }
+        let former = match (context.stub_write.and_then(|stub_write| stub_write.former), there) {
+            (Some(item), _) => Some(item.block.clone()),
+            (None, Some(slot)) => Some(self.opened(context.info.key(), slot.bytes())?),
+            (None, None) => None,
+        };
+        let (sum, digits) = match incremented_value(former.as_ref(), by, initial, record.data_type) {
+            Ok(sum) => sum,
+            Err(conflict) => return Ok(Decided::Same(OpResult::Conflict(conflict))),
+        };
+        let kept = context.stub_write.map_or((Form::default(), digits.as_bytes()), |write| (write.form, write.value));
+        Ok(Decided::Stored(match there {
+            None => {
+                let ((form, value), data_type) = (kept, value::Kind::Number);
+                let record = NewRecord { value, form, data_type, history: None, ..record.clone() };
+                self.draft(context, op, &record, Made::Sum(sum))?
+            }
+            Some(slot) => {
+                let block = self.holding(context.info, slot.bytes(), kept)?;
+                Draft {
+                    charge: self.fitting(context, &block)?,
+                    block,
+                    ttl_ms: slot.ttl_ms(context.now.mono_ms),
+                    accessed_at_ms: context.now.wall_ms,
+                    access_count: u64::from(slot.access_count),
+                    made: Made::Sum(sum),
+                }
+            }
+        }))
+    }
+}

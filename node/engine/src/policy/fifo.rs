@@ -1,0 +1,35 @@
+//! Exact FIFO: the oldest item goes first. The rank is the tick at which it was written.
+//!
+//! A write that replaces an item makes a new one, as its `created_at` tells; counting up and a new time to live do not.
+
+use super::{chain::Chain, common::Common, order::Policy};
+use crate::records::Slab;
+
+/// From the oldest to the newest item.
+#[derive(Debug, Default)]
+pub(super) struct Fifo(Chain);
+
+impl Policy for Fifo {
+    fn insert(&mut self, slots: &mut Slab, _: &Common, at: u32, tick: u64) {
+        self.0.push(slots, at, tick);
+    }
+
+    fn chain(&self, queue: usize) -> Option<&Chain> {
+        (queue == 0).then_some(&self.0)
+    }
+
+    fn touch(&mut self, _: &mut Slab, _: &Common, _: u32, _: u64) -> bool {
+        false
+    }
+
+    fn renew(&mut self, slots: &mut Slab, _: &Common, at: u32, tick: u64, is_new: bool) -> bool {
+        if is_new {
+            self.0.move_back(slots, at, tick);
+        }
+        is_new
+    }
+
+    fn remove(&mut self, slots: &mut Slab, _: &Common, at: u32) {
+        self.0.unlink(slots, at);
+    }
+}

@@ -1,0 +1,104 @@
+//! GDSF (Cherkasova, 1998): the item of the lowest *priority* goes first, of equals the one that has had it for longest. The priority is
+//! the uses for each byte that the item takes, plus the *age* of the pool, which is the highest priority that was the lowest. So one
+//! large item makes room for many small ones, and what is used no more falls behind, however small it is.
+//!
+//! Uses are only noted, so that a read costs next to nothing: an item that was used gets its new place when it comes first, and is spared
+//! then. Exact over the shards of a pool.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use super::{
+    column::Column,
+    common::Common,
+    order::{Look, Policy},
+    rank::Rank,
+    treap::{Major, Treap},
+};
+use crate::records::{Slab, charge};
+
+/// Uses that are told apart.
+const USES: u8 = 15;
+/// It was used since it got its place.
+const USED: u8 = USES + 1;
+/// Priority of one use of an item of one byte: that of the largest item is not zero.
+const ONE: u64 = 1 << 26;
+
+/// The GDSF eviction policy.
+#[derive(Debug, Default)]
+pub(super) struct Gdsf(Treap<Column<u64>>);
+
+impl Major for Column<u64> {
+    fn of(&self, _: &Slab, at: u32) -> u64 {
+        self.get(at)
+    }
+}
+
+impl Gdsf {
+    /// Gives an item its place by its uses and its size.
+    fn place(&mut self, slots: &mut Slab, common: &Common, at: u32, uses: u8, tick: u64) {
+        slots.get_mut(at).set_mark(uses);
+        let priority = u64::from(uses) * ONE / charge::full(slots.get(at).bytes());
+        self.0.major.set(at, common.gdsf_age.load(Relaxed).saturating_add(priority));
+        slots.set_rank(at, tick);
+        self.0.insert(slots, at);
+    }
+}
+
+impl Policy for Gdsf {
+    fn insert(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64) {
+        let uses = slots.get(at).access_count.saturating_add(1).min(u32::from(USES)) as u8;
+        self.place(slots, common, at, uses, tick);
+    }
+
+    fn touch(&mut self, slots: &mut Slab, _: &Common, at: u32, _: u64) -> bool {
+        let slot = slots.get_mut(at);
+        slot.set_mark(USED | ((slot.mark() & USES) + 1).min(USES));
+        false
+    }
+
+    fn renew(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64, _: bool) -> bool {
+        let uses = slots.get(at).mark() & USES;
+        self.0.remove(slots, at);
+        self.place(slots, common, at, uses, tick);
+        true
+    }
+
+    fn remove(&mut self, slots: &mut Slab, _: &Common, at: u32) {
+        self.0.remove(slots, at);
+        if self.0.len() == 0 {
+            *self = Self::default();
+        }
+    }
+
+    fn first(&self, _: usize) -> Option<u32> {
+        self.0.first()
+    }
+
+    fn rank(&self, _: usize) -> Rank {
+        self.0.rank()
+    }
+
+    fn rank_of(&self, slots: &Slab, at: u32) -> Rank {
+        self.0.rank_of(slots, at)
+    }
+
+    fn len(&self, queue: usize) -> u64 {
+        if queue == 0 { self.0.len() } else { 0 }
+    }
+
+    fn after(&self, slots: &Slab, at: u32) -> Option<u32> {
+        self.0.after(slots, at)
+    }
+
+    fn look(&mut self, slots: &mut Slab, common: &Common, _: usize, ticks: &AtomicU64) -> Look {
+        let Some(at) = self.0.first() else { return Look::Empty };
+        common.gdsf_age.fetch_max(self.0.rank().major, Relaxed);
+        let mark = slots.get(at).mark();
+        if mark & USED == 0 {
+            return Look::Victim(at);
+        }
+        self.0.remove(slots, at);
+        self.place(slots, common, at, mark & USES, ticks.fetch_add(1, Relaxed));
+        Look::Spared
+    }
+}

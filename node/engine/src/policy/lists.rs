@@ -1,0 +1,206 @@
+//! A shard's part of the lists of eviction, of all pools and strategies; every change is published to the pool.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use super::{
+    LISTS, POOL_LISTS,
+    order::{Look, Policy},
+    pool::{Pool, PoolCharge},
+    queue_of, queues_of,
+    rank::Rank,
+};
+use crate::records::Slab;
+
+/// One list a strategy and that of records without a cached value, made at their first use.
+type Own = [Option<Box<dyn Policy>>; POOL_LISTS];
+
+/// One shard's eviction lists, for every pool and strategy.
+#[derive(Debug)]
+pub(crate) struct Lists {
+    /// Number of the shard.
+    shard: usize,
+    /// By the pool's number.
+    pools: Vec<Option<Box<Own>>>,
+}
+
+impl Lists {
+    pub(crate) fn new(shard: usize) -> Self {
+        Self { shard, pools: Vec::new() }
+    }
+
+    /// Adds an item, whose slot is filled, to a list.
+    pub(crate) fn add(&mut self, slots: &mut Slab, pool_charge: PoolCharge<'_>, at: u32, list: usize, tick: u64) {
+        let PoolCharge { pool, bytes } = pool_charge;
+        let number = usize::from(pool.number);
+        if self.pools.len() <= number {
+            self.pools.resize_with(number + 1, || None);
+        }
+        let own = self.pools[number].get_or_insert_with(Box::default);
+        let policy = own[list].get_or_insert_with(|| (LISTS[list].open)()).as_mut();
+        if policy.is_empty() {
+            pool.opened(list);
+        }
+        slots.get_mut(at).set_list(list);
+        policy.insert(slots, &pool.common, at, tick);
+        pool.publish(self.shard, list, policy, |held| held + bytes);
+        pool.count_listed(list, None, Some(bytes));
+    }
+
+    /// The item was read or is being overwritten.
+    pub(crate) fn touch(&mut self, slots: &mut Slab, pool: &Pool, at: u32, tick: u64) {
+        let (shard, list) = (self.shard, slots.get(at).list());
+        let policy = self.policy_mut(pool, list);
+        if policy.touch(slots, &pool.common, at, tick) {
+            pool.publish_ranks(shard, list, policy);
+        }
+    }
+
+    /// The item's deadline is about to change, and perhaps the list that it belongs to; [`Lists::renew`] follows. `pool_charge` tells what
+    /// it was charged.
+    pub(crate) fn prepare(&mut self, slots: &mut Slab, pool_charge: PoolCharge<'_>, at: u32, next: usize) {
+        let list = slots.get(at).list();
+        if list == next {
+            self.policy_mut(pool_charge.pool, list).prepare(slots, at);
+        } else {
+            self.take(slots, pool_charge, at);
+        }
+    }
+
+    /// The item, which was touched and [prepared](Lists::prepare) and was charged `was` before, has other bytes or another
+    /// deadline, or belongs to another list.
+    pub(crate) fn renew(
+        &mut self,
+        slots: &mut Slab,
+        pool_charge: PoolCharge<'_>,
+        was: u64,
+        at: u32,
+        next: usize,
+        (tick, is_new): (u64, bool),
+    ) {
+        let list = slots.get(at).list();
+        if list != next {
+            return self.add(slots, pool_charge, at, next, tick);
+        }
+        let shard = self.shard;
+        let policy = self.policy_mut(pool_charge.pool, list);
+        if policy.renew(slots, &pool_charge.pool.common, at, tick, is_new) || pool_charge.bytes != was {
+            pool_charge.pool.publish(shard, list, policy, |held| held + pool_charge.bytes - was);
+            pool_charge.pool.count_listed(list, Some(was), Some(pool_charge.bytes));
+        }
+    }
+
+    /// Takes an item out.
+    pub(crate) fn take(&mut self, slots: &mut Slab, pool_charge: PoolCharge<'_>, at: u32) {
+        let PoolCharge { pool, bytes } = pool_charge;
+        let (shard, list) = (self.shard, slots.get(at).list());
+        let policy = self.policy_mut(pool, list);
+        let round = policy.rank(0).major;
+        policy.remove(slots, &pool.common, at);
+        let (is_empty, passes) = (policy.is_empty(), policy.rank(0).major != round);
+        pool.publish(shard, list, policy, |held| held - bytes);
+        pool.count_listed(list, Some(bytes), None);
+        if passes && LISTS[list].has_hand {
+            // Perhaps it was the last one ahead of the hand.
+            let round = pool.lowest(queues_of(list).start).map_or(0, |(_, rank)| rank.major);
+            pool.common.round.fetch_max(round, Relaxed);
+        }
+        if is_empty {
+            pool.closed(list);
+        }
+    }
+
+    /// Looks at the first item of a queue because room is needed.
+    pub(crate) fn look(
+        &mut self,
+        slots: &mut Slab,
+        pool: &Pool,
+        (list, queue): (usize, usize),
+        ticks: &AtomicU64,
+    ) -> Look {
+        if self.policy(pool, list).is_none() {
+            return Look::Empty;
+        }
+        let shard = self.shard;
+        let policy = self.policy_mut(pool, list);
+        let look = policy.look(slots, &pool.common, queue - queues_of(list).start, ticks);
+        if look == Look::Spared {
+            pool.publish_ranks(shard, list, policy);
+        }
+        look
+    }
+
+    /// The first item of a queue.
+    pub(crate) fn first(&self, pool: &Pool, (list, queue): (usize, usize)) -> Option<u32> {
+        self.policy(pool, list)?.first(queue - queues_of(list).start)
+    }
+
+    /// The items that a queue gives up next, at most three. Of a tree only the first: to find the second takes many looks.
+    pub(crate) fn next(&self, slots: &Slab, pool: &Pool, queue: (usize, usize)) -> impl Iterator<Item = u32> {
+        let known = if LISTS[queue.0].is_tree { 1 } else { 3 };
+        std::iter::successors(self.first(pool, queue), |at| self.after(slots, pool, *at)).take(known)
+    }
+
+    /// The item that goes after `at`, if it is one of the same queue.
+    pub(crate) fn after(&self, slots: &Slab, pool: &Pool, at: u32) -> Option<u32> {
+        self.policy(pool, slots.get(at).list())?.after(slots, at)
+    }
+
+    /// The items of a list in the order in which its queues hold them, the queue that gives up an item next first.
+    pub(crate) fn walk<'a>(
+        &'a self,
+        slots: &'a Slab,
+        pool: &Pool,
+        list: usize,
+    ) -> impl Iterator<Item = (Rank, u32)> + 'a {
+        let policy = self.policy(pool, list);
+        let (next, queues) = (queue_of(list, |queue| pool.items(queue)), queues_of(list));
+        let others = queues.clone().filter(move |queue| *queue != next);
+        let first = move |queue| policy.and_then(|policy| policy.first(queue - queues.start));
+        std::iter::once(next).chain(others).flat_map(move |queue| {
+            let after = move |at: &u32| policy.and_then(|policy| policy.after(slots, *at));
+            std::iter::successors(first(queue), after)
+                .map(move |at| (policy.map_or(Rank::NONE, |p| p.rank_of(slots, at)), at))
+        })
+    }
+
+    /// Rank of the item that goes after `at`; `NONE`: there is none.
+    pub(crate) fn rank_after(&self, slots: &Slab, pool: &Pool, at: u32) -> Rank {
+        let policy = self.policy(pool, slots.get(at).list());
+        policy.and_then(|policy| Some(policy.rank_of(slots, policy.after(slots, at)?))).unwrap_or(Rank::NONE)
+    }
+
+    /// How often the first item of a queue was used lately.
+    pub(crate) fn uses(&self, slots: &Slab, pool: &Pool, (list, queue): (usize, usize)) -> Option<u64> {
+        let policy = self.policy(pool, list)?;
+        policy.first(queue - queues_of(list).start).map(|at| policy.uses(slots, at))
+    }
+
+    /// The first item of a list's first queue contended and won.
+    pub(crate) fn admit(&mut self, slots: &mut Slab, pool: &Pool, list: usize, ticks: &AtomicU64) {
+        let shard = self.shard;
+        let policy = self.policy_mut(pool, list);
+        policy.admit(slots, &pool.common, ticks);
+        pool.publish_ranks(shard, list, policy);
+    }
+
+    /// The item is evicted and taken out next.
+    pub(crate) fn evict(&mut self, slots: &Slab, pool: &Pool, at: u32) {
+        self.policy_mut(pool, slots.get(at).list()).evict(slots, &pool.common, at);
+    }
+
+    fn policy(&self, pool: &Pool, list: usize) -> Option<&dyn Policy> {
+        self.pools.get(usize::from(pool.number))?.as_ref()?[list].as_deref()
+    }
+
+    fn policy_mut(&mut self, pool: &Pool, list: usize) -> &mut dyn Policy {
+        let own = self.pools[usize::from(pool.number)].as_mut().expect("a listed slot's pool has lists");
+        own[list].as_deref_mut().expect("a listed slot's list is there")
+    }
+
+    /// All lists there are, with their numbers.
+    #[cfg(test)]
+    pub(crate) fn all(&self) -> impl Iterator<Item = (usize, &dyn Policy)> {
+        let own = self.pools.iter().flatten();
+        own.flat_map(|own| own.iter().enumerate().filter_map(|(list, policy)| Some((list, policy.as_deref()?))))
+    }
+}

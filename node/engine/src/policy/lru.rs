@@ -1,0 +1,28 @@
+//! Exact LRU: the least recently used item goes first. The rank is the tick of the last access.
+
+use super::{chain::Chain, common::Common, order::Policy};
+use crate::records::Slab;
+
+/// From the least to the most recently used item.
+#[derive(Debug, Default)]
+pub(super) struct Lru(Chain);
+
+impl Policy for Lru {
+    fn insert(&mut self, slots: &mut Slab, _: &Common, at: u32, tick: u64) {
+        self.0.push(slots, at, tick);
+    }
+
+    fn chain(&self, queue: usize) -> Option<&Chain> {
+        (queue == 0).then_some(&self.0)
+    }
+
+    fn touch(&mut self, slots: &mut Slab, _: &Common, at: u32, tick: u64) -> bool {
+        let is_first = self.0.first() == Some(at);
+        self.0.move_back(slots, at, tick);
+        is_first
+    }
+
+    fn remove(&mut self, slots: &mut Slab, _: &Common, at: u32) {
+        self.0.unlink(slots, at);
+    }
+}

@@ -1,0 +1,391 @@
+//! One item's immutable bytes: a single refcounted allocation with key, metadata, tags and value.
+//!
+//! ```text
+//! | refcount 8 | length 8 | head 24 | key | metadata | tags (length byte + text, each)
+//! | time that it is stale 5, if any | stub 25, if it has a row | value |
+//! ```
+//!
+//! The members of a small hash or set are packed at the end of the block. Those of any other structure lie in a tree that the head points to.
+//! Either way the block has no value; for a response, a copy of the block gets the members as its value.
+//!
+//! A read clones the pointer under the shard's lock and copies the bytes out after it; what changes with every access
+//! lives in the slot, not here.
+
+use std::borrow::Cow;
+
+use ringhold_model::{
+    Version,
+    config::Strategy,
+    text::utf8,
+    value::{Form, Kind},
+    wire::{History, NewRecord, Ttl},
+};
+use smallvec::SmallVec;
+
+use super::{
+    Contents, ContentsRef, Structure,
+    allocation::Allocation,
+    head::{FREE, GETS_STALE, HAS_ROW, Head, IS_PACKED, IS_SEALED, Kept, LOW_48, STALE_BYTES, Shape},
+    spare, stub,
+};
+use crate::seal;
+
+/// Longest time that an item is stale.
+const STALE_MS_MAX: u64 = (1 << (8 * STALE_BYTES)) - 1;
+
+/// An item's bytes; cloning counts a reference and copies nothing.
+#[derive(Clone, Debug)]
+pub struct Block(Allocation);
+
+const WORDS_CHECKED: &str = "the words of a block were checked when it was made";
+
+impl Block {
+    /// Copies a record into one allocation. `None`: a part is longer than the protocol allows. The version is stamped later.
+    pub fn build(key: &str, record: &NewRecord<'_>, created_at_ms: u64) -> Option<Self> {
+        let metadata = record.metadata.unwrap_or_default();
+        let shape =
+            Shape { key: key.len(), metadata: metadata.len(), tags: record.tags.iter().map(|tag| tag.len() + 1).sum() };
+        let mut head = Head::new(shape, (record.data_type, record.strategy), created_at_ms)?;
+        let stale_ms = record.ttl.stale_ms();
+        let mut more = SmallVec::<[u8; 128]>::new();
+        for tag in &record.tags {
+            more.push(u8::try_from(tag.len()).ok()?);
+            more.extend_from_slice(tag.as_bytes());
+        }
+        if stale_ms > 0 {
+            head.0[0] |= GETS_STALE;
+            more.extend_from_slice(&stale_ms.min(STALE_MS_MAX).to_le_bytes()[..STALE_BYTES]);
+        }
+        let before = [key.as_bytes(), metadata, &more];
+        if record.data_type.is_structure() {
+            return Some(Self::holding(head, Contents::read(record.data_type, record.value)?, &before.concat()));
+        }
+        Some(Self::finished(head, before, record.form, record.value))
+    }
+
+    /// Builds a structure's block. `before` is everything that precedes the value.
+    #[inline]
+    fn holding(mut head: Head, contents: Contents, before: &[u8]) -> Self {
+        head.0[0] = head.0[0] & !IS_PACKED | if matches!(contents, Contents::Packed(_)) { IS_PACKED } else { 0 };
+        Self(match contents {
+            Contents::Packed(members) => spare::filled(head.into(), [before, &members]),
+            Contents::Tree(structure) => Allocation::new(Kept::Structure(Box::new((head, structure))), [before]),
+        })
+    }
+
+    /// A structure without metadata or tags. Returns `None` if the key is too long.
+    #[inline]
+    pub(crate) fn of_members(key: &str, kind: Kind, contents: Contents, created_at_ms: u64) -> Option<Self> {
+        let head = Head::new(Shape { key: key.len(), metadata: 0, tags: 0 }, (kind, None), created_at_ms)?;
+        Some(Self::holding(head, contents, key.as_bytes()))
+    }
+
+    /// The same record with other members. The version is stamped later.
+    #[inline]
+    pub(crate) fn with_members(&self, contents: Contents) -> Self {
+        Self::holding(self.head(), contents, &self.0.bytes()[..self.value_at()])
+    }
+
+    /// Its members, if it is a structure.
+    #[inline]
+    pub(crate) fn structure(&self) -> Option<ContentsRef<'_>> {
+        let packed = || self.0.head().has(IS_PACKED).then(|| ContentsRef::Packed(&self.0.bytes()[self.value_at()..]));
+        self.tree().map(ContentsRef::Tree).or_else(packed)
+    }
+
+    /// Its members, if they lie outside the block.
+    #[inline]
+    pub(super) fn tree(&self) -> Option<&Structure> {
+        if let Kept::Structure(held) = self.0.head() { Some(&held.1) } else { None }
+    }
+
+    /// Whether the value has to be put in its place before it is told.
+    #[inline]
+    pub fn is_apart(&self) -> bool {
+        self.is_sealed() || self.structure().is_some()
+    }
+
+    /// The same record with another value. The version is stamped later.
+    #[inline]
+    pub fn with_value(&self, value: &[u8]) -> Self {
+        self.with(Form::default(), value)
+    }
+
+    /// The same where the value is held in a certain form.
+    #[inline]
+    pub(crate) fn with(&self, form: Form, value: &[u8]) -> Self {
+        Self::finished(self.head(), [&self.0.bytes()[..self.value_at()], &[], &[]], form, value)
+    }
+
+    /// A block of all that comes before the value, and the value.
+    #[inline(always)]
+    fn finished(mut head: Head, [key, metadata, more]: [&[u8]; 3], form: Form, value: &[u8]) -> Self {
+        head.0[0] &= !(HAS_ROW | IS_SEALED | IS_PACKED);
+        let stub = form.stub.map(stub::to_bytes);
+        if stub.is_some() {
+            head.0[0] |= HAS_ROW;
+        }
+        if form.is_sealed {
+            head.0[0] |= IS_SEALED;
+        }
+        Self(spare::filled(head.into(), [key, metadata, more, stub.as_ref().map_or(&[], |stub| stub), value]))
+    }
+
+    /// What is known of the item, as a new record.
+    pub fn record(&self) -> NewRecord<'_> {
+        let created_at_ms = self.created_at_ms();
+        NewRecord {
+            metadata: self.metadata(),
+            tags: self.tags().collect(),
+            strategy: self.strategy(),
+            ttl: match self.stale_ms() {
+                0 => Ttl::Default,
+                stale_ms => Ttl::ThenStale { ttl_ms: None, stale_ms },
+            },
+            history: Some(History { created_at_ms, accessed_at_ms: created_at_ms, access_count: 0 }),
+            ..NewRecord::new(self.value(), self.data_type())
+        }
+    }
+
+    /// The same bytes in an allocation of their own, to be stamped with another version.
+    #[inline]
+    pub(crate) fn copied(&self) -> Self {
+        Self(Allocation::new(self.0.head().clone(), [self.0.bytes()]))
+    }
+
+    /// A block from what [`Block::head_words`] and [`Block::payload`] gave. `None`: the head does not fit the bytes, which may be
+    /// anything.
+    pub(crate) fn from_parts(head: [u64; 3], bytes: &[u8]) -> Option<Self> {
+        let mut head = Head(head);
+        let (shape, kind, value_at) = (head.shape(), head.kind()?, head.value_at());
+        head.strategy()?;
+        let value = bytes.get(value_at..)?;
+        let tags_at = shape.key + shape.metadata;
+        let mut tags = &bytes[tags_at..tags_at + shape.tags];
+        while let Some((&length, rest)) = tags.split_first() {
+            let tag;
+            (tag, tags) = rest.split_at_checked(usize::from(length))?;
+            utf8(tag)?;
+        }
+        if kind.is_json() {
+            head.0[0] = head.0[0] & !(HAS_ROW | IS_SEALED) | form_of_json(value);
+        }
+        let is_sound = head.0[0] & FREE == 0 && (head.0[0] & HAS_ROW == 0 || stub::read(value).is_some());
+        let key = utf8(&bytes[..shape.key])?;
+        if !is_sound || key.is_empty() || (kind.is_structure() && head.0[0] & (HAS_ROW | IS_SEALED) != 0) {
+            return None;
+        }
+        if kind.is_structure() {
+            return Some(Self::holding(head, Contents::read(kind, value)?, &bytes[..value_at]));
+        }
+        Some(Self(spare::filled(head.into(), [bytes])))
+    }
+
+    /// Another record has taken its place: its memory may serve the next one.
+    #[inline]
+    pub fn recycle(self) {
+        spare::keep(self.0);
+    }
+
+    /// What other nodes are told of the block besides its bytes. In what form JSON text is held they see by its first byte, as commit
+    /// 1168c6a does.
+    #[inline]
+    pub(crate) fn head_words(&self) -> [u64; 3] {
+        let Head([first, second, third]) = self.head();
+        let told = if self.data_type().is_json() { !(HAS_ROW | IS_SEALED) } else { !IS_PACKED };
+        [first & told, second, third]
+    }
+
+    /// Where it lies.
+    #[inline]
+    pub(crate) fn address(&self) -> *const u8 {
+        self.0.address()
+    }
+
+    /// Key, metadata, tags and value.
+    #[inline]
+    pub(crate) fn payload(&self) -> Cow<'_, [u8]> {
+        match self.tree() {
+            None => Cow::Borrowed(self.0.bytes()),
+            Some(structure) => [self.0.bytes(), &structure.value()].concat().into(),
+        }
+    }
+
+    /// Sets the version of a block that nobody else holds yet.
+    #[inline]
+    pub(crate) fn stamp(&mut self, version: Version) {
+        self.0.head_mut().expect("a new block has one owner").stamp(version);
+    }
+
+    /// Sets the version, on a copy of the block if it is shared.
+    pub(crate) fn restamp(&mut self, version: Version) {
+        if self.0.head_mut().is_none() {
+            *self = self.copied();
+        }
+        self.stamp(version);
+    }
+
+    /// The version of the record.
+    #[inline]
+    pub fn version(&self) -> Version {
+        self.read(Head::version)
+    }
+
+    /// When the item was written first or, if imported, where it came from; wall clock, milliseconds since 1970.
+    #[inline]
+    pub fn created_at_ms(&self) -> u64 {
+        self.read(|head| head.0[2] & LOW_48)
+    }
+
+    /// What the value is.
+    #[inline]
+    pub fn data_type(&self) -> Kind {
+        self.read(Head::kind).expect(WORDS_CHECKED)
+    }
+
+    /// The item's own strategy; `None`: the config's.
+    #[inline]
+    pub fn strategy(&self) -> Option<Strategy> {
+        self.read(Head::strategy).expect(WORDS_CHECKED)
+    }
+
+    /// The key's bytes.
+    #[inline]
+    pub fn key_bytes(&self) -> &[u8] {
+        &self.0.bytes()[..self.read(|head| head.shape().key)]
+    }
+
+    /// The key.
+    #[inline]
+    pub fn key(&self) -> &str {
+        std::str::from_utf8(self.key_bytes()).expect("the key was copied from a str")
+    }
+
+    /// The metadata: text of a JSON object; `None`: null.
+    #[inline]
+    pub fn metadata(&self) -> Option<&[u8]> {
+        let shape = self.shape();
+        (shape.metadata > 0).then(|| &self.0.bytes()[shape.key..shape.key + shape.metadata])
+    }
+
+    /// What memory has of the value; empty: nothing.
+    #[inline]
+    pub fn value(&self) -> &[u8] {
+        let stored = self.stored();
+        if self.has_row() { &stored[stub::STUB_BYTES..] } else { stored }
+    }
+
+    /// The same after the stub, if there is one.
+    #[inline]
+    pub(crate) fn stored(&self) -> &[u8] {
+        if self.0.head().has(IS_PACKED) { &[] } else { &self.0.bytes()[self.value_at()..] }
+    }
+
+    /// Whether a backend has a row of the value.
+    #[inline]
+    pub(crate) fn has_row(&self) -> bool {
+        self.0.head().has(HAS_ROW)
+    }
+
+    /// Whether the value has to be opened before it is told.
+    #[inline]
+    pub fn is_sealed(&self) -> bool {
+        self.0.head().has(IS_SEALED)
+    }
+
+    /// The tags.
+    #[inline]
+    pub fn tags(&self) -> impl Iterator<Item = &str> {
+        self.each_tag().map(|tag| utf8(tag).expect("tags were copied from strs"))
+    }
+
+    /// The bytes of each.
+    pub(super) fn each_tag(&self) -> impl Iterator<Item = &[u8]> {
+        let mut rest = self.tag_bytes();
+        std::iter::from_fn(move || {
+            let (&length, after) = rest.split_first()?;
+            let (tag, after) = after.split_at(usize::from(length));
+            rest = after;
+            Some(tag)
+        })
+    }
+
+    /// The tags as they are kept.
+    #[inline]
+    pub(super) fn tag_bytes(&self) -> &[u8] {
+        let shape = self.shape();
+        &self.0.bytes()[shape.key + shape.metadata..][..shape.tags]
+    }
+
+    /// For how many milliseconds after its time the item is kept, as a stale one.
+    pub fn stale_ms(&self) -> u64 {
+        if !self.0.head().has(GETS_STALE) {
+            return 0;
+        }
+        let (mut bytes, end) = ([0; 8], self.value_at());
+        bytes[..STALE_BYTES].copy_from_slice(&self.0.bytes()[end - STALE_BYTES..end]);
+        u64::from_le_bytes(bytes)
+    }
+
+    /// True when the record has a tag.
+    #[inline]
+    pub fn is_tagged(&self) -> bool {
+        self.read(|head| head.shape().tags > 0)
+    }
+
+    /// Length of all parts together.
+    #[inline]
+    pub(crate) fn payload_bytes(&self) -> usize {
+        self.0.bytes().len() + self.tree().map_or(0, |structure| structure.size() as usize)
+    }
+
+    /// Length of those that lie here.
+    #[inline]
+    pub(super) fn own_bytes(&self) -> usize {
+        self.0.bytes().len()
+    }
+
+    #[inline]
+    fn head(&self) -> Head {
+        self.read(|head| head)
+    }
+
+    #[inline(always)]
+    fn read<T>(&self, part: impl FnOnce(Head) -> T) -> T {
+        self.0.head().read(part)
+    }
+
+    #[inline]
+    fn shape(&self) -> Shape {
+        self.read(Head::shape)
+    }
+
+    #[inline]
+    fn value_at(&self) -> usize {
+        self.read(Head::value_at)
+    }
+}
+
+/// In which form JSON text is held: neither a stub nor what is sealed begins as JSON does.
+#[inline]
+fn form_of_json(value: &[u8]) -> u64 {
+    let row = stub::read(value).map_or(0, |_| HAS_ROW);
+    let held = if row == 0 { value } else { &value[stub::STUB_BYTES..] };
+    row | if held.is_empty() || seal::is_plain(held) { 0 } else { IS_SEALED }
+}
+
+#[cfg(test)]
+impl Block {
+    /// A small record, where it does not matter which.
+    pub(crate) fn any() -> Self {
+        Self::build("key", &NewRecord::new(b"1", Kind::Number), 0).expect("it is within all bounds")
+    }
+
+    /// The same with bytes that are no text.
+    pub(crate) fn any_bytes() -> Self {
+        Self::build("key", &NewRecord::new(b"\xff", Kind::Bytes), 0).expect("it is within all bounds")
+    }
+}
+
+#[cfg(test)]
+mod tests;

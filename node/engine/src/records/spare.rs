@@ -1,0 +1,162 @@
+//! The memory of records that were overwritten, kept by the thread for the next ones of the same size class.
+//!
+//! The allocator's next free block has not been near the processor for long, and it reads that block before it gives it out: a wait for
+//! memory in every write. Records that go without a successor are not kept: their pages are to empty, for other sizes or for the system.
+
+use std::cell::RefCell;
+
+use super::{
+    allocation::{Allocation, ROOMY_BYTES_MAX, length_of, room_for},
+    head::Kept,
+    prefetch::fetch_lines,
+};
+
+/// Most bytes that a thread keeps.
+const BYTES_MAX: usize = 256 << 10;
+/// Size classes are multiples of this.
+const STEP: usize = 16;
+/// Cache lines that are prefetched of a block; the processor sees by itself that more follow.
+const LINES_MAX: usize = 8;
+
+#[derive(Default)]
+struct Spares {
+    /// By size class, up to the largest that there was.
+    stacks: Vec<Vec<Allocation>>,
+    bytes: usize,
+}
+
+thread_local! {
+    static SPARES: RefCell<Spares> = const { RefCell::new(Spares { stacks: Vec::new(), bytes: 0 }) };
+}
+
+/// Gives back the memory that this thread keeps for records. For threads that write to call about once a second: each block keeps a
+/// whole page of the allocator from going back to the system.
+pub fn free_spare_blocks() {
+    SPARES.take();
+}
+
+/// Memory with this content.
+#[inline]
+pub(super) fn filled<const N: usize>(head: Kept, parts: [&[u8]; N]) -> Allocation {
+    let Some(mut memory) = take(room_for(length_of(parts))) else { return Allocation::new(head, parts) };
+    memory.refill(head, parts);
+    memory
+}
+
+fn take(room: usize) -> Option<Allocation> {
+    SPARES.with_borrow_mut(|spares| spares.take(room))
+}
+
+/// Keeps it, unless somebody still reads it, or it is so large that the wait is a small part of its write.
+pub(super) fn keep(mut memory: Allocation) {
+    if matches!(memory.head_mut(), Some(Kept::Value { .. })) && memory.room() <= ROOMY_BYTES_MAX {
+        SPARES.with_borrow_mut(|spares| spares.put(memory));
+    }
+}
+
+impl Spares {
+    fn take(&mut self, room: usize) -> Option<Allocation> {
+        let stack = self.stacks.get_mut(room.div_ceil(STEP))?;
+        let memory = stack.pop()?;
+        self.bytes -= room;
+        stack.last().into_iter().for_each(|next| fetch(next, room));
+        Some(memory)
+    }
+
+    fn put(&mut self, memory: Allocation) {
+        let room = memory.room();
+        if self.bytes + room > BYTES_MAX {
+            if self.stacks.get(room / STEP).is_some_and(|stack| stack.len() * room > BYTES_MAX / 2) {
+                // Records go in bursts where they wait for copies, and as many come in the next.
+                return;
+            }
+            // Most have sizes that nobody writes any more.
+            self.stacks.iter_mut().for_each(Vec::clear);
+            self.bytes = 0;
+        }
+        if self.stacks.len() <= room / STEP {
+            self.stacks.resize_with(room / STEP + 1, Vec::new);
+        }
+        let stack = &mut self.stacks[room / STEP];
+        if stack.is_empty() {
+            fetch(&memory, room);
+        }
+        stack.push(memory);
+        self.bytes += room;
+    }
+}
+
+fn fetch(memory: &Allocation, room: usize) {
+    fetch_lines(memory.address(), LINES_MAX.min(room.div_ceil(64)));
+}
+
+/// What this thread keeps.
+#[doc(hidden)]
+pub fn kept_bytes() -> usize {
+    SPARES.with_borrow(|spares| {
+        assert_eq!(spares.bytes, spares.stacks.iter().flatten().map(Allocation::room).sum::<usize>());
+        spares.bytes
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use ringhold_model::{value::Kind, wire::NewRecord};
+
+    use super::{super::Block, *};
+
+    fn block(key: &str, value: &[u8]) -> Block {
+        Block::build(key, &NewRecord::new(value, Kind::String), key.len() as u64).unwrap()
+    }
+
+    #[test]
+    fn the_next_record_of_the_same_class_has_the_memory_and_nothing_else_of_the_old_one() {
+        let old = block("a", &[b'1'; 215]);
+        let address = old.address();
+        old.recycle();
+        let _larger = block("a", &[b'2'; 216]);
+        assert_eq!(kept_bytes(), 256);
+        let new = block("bcd", &[b'3'; 190]);
+        assert_eq!((new.address(), kept_bytes()), (address, 0));
+        assert_eq!((new.key(), new.value(), new.created_at_ms()), ("bcd", &[b'3'; 190][..], 3));
+    }
+
+    #[test]
+    fn a_record_that_somebody_still_reads_stays_as_it_is() {
+        let old = block("a", b"1");
+        old.clone().recycle();
+        assert_eq!((block("b", b"2").value(), old.key(), old.value()), (&b"2"[..], "a", &b"1"[..]));
+    }
+
+    #[test]
+    fn records_of_any_length_follow_each_other() {
+        for length in (1..ROOMY_BYTES_MAX + 100).chain((1..ROOMY_BYTES_MAX + 100).rev()) {
+            let value = vec![length as u8; length];
+            let new = block("a", &value);
+            assert_eq!(new.value(), value);
+            new.recycle();
+        }
+    }
+
+    #[test]
+    fn a_burst_of_one_size_leaves_all_that_fits_until_another_size_comes() {
+        let burst: Vec<_> = (0..BYTES_MAX / 256 + 10).map(|_| block("a", &[b'1'; 215])).collect();
+        burst.into_iter().for_each(Block::recycle);
+        assert_eq!(kept_bytes(), BYTES_MAX);
+        block("a", &[b'1'; 87]).recycle();
+        assert_eq!(kept_bytes(), 128);
+    }
+
+    #[test]
+    fn what_is_kept_is_bounded_and_given_back() {
+        block("a", &[b'1'; ROOMY_BYTES_MAX]).recycle();
+        assert_eq!(kept_bytes(), 0);
+        let blocks: Vec<_> = (1..2_000).map(|length| block("a", &vec![b'1'; length])).collect();
+        for block in blocks {
+            block.recycle();
+            assert!((1..=BYTES_MAX).contains(&kept_bytes()));
+        }
+        free_spare_blocks();
+        assert_eq!(kept_bytes(), 0);
+    }
+}

@@ -1,0 +1,147 @@
+//! What a primary mostly says: the next effect of a range, which stores a record that there is room for. A copy takes such messages shard by
+//! shard, with one hold of its lock. All others it takes one by one (`follow`), which makes room and tells what is wrong.
+
+use std::ops::Range;
+
+use ringhold_model::{fail_point::FailPoint, key::range_of};
+use smallvec::SmallVec;
+
+use super::follow::{Said, Scratch, Visit, keep};
+use crate::{
+    records::{Block, Margin},
+    replica::{
+        Disposition, Entry, Refusal,
+        message::{Answer, Body, ChangeRef, EffectRef, Message},
+    },
+    table::{Access, Change, Effect, Effects, Engine, Incoming, Now, ROUND, Shard, View, Wanted},
+};
+
+/// Records that are copied with the lock held.
+const RECORD_BYTES_MAX: usize = 16 << 10;
+
+impl Engine {
+    /// Takes the messages of a round. Those about one range stay in order.
+    pub(super) fn take_round(
+        &self,
+        (visit, view): (&Visit<'_>, &View),
+        round: Range<usize>,
+        scratch: &mut Scratch<'_>,
+        said: &mut [Result<Said, Refusal>],
+    ) {
+        let messages = &visit.messages[round.clone()];
+        let wanted: SmallVec<[_; ROUND]> = (0..messages.len()).map(|at| self.wanted(view, messages, at)).collect();
+        for (shard, mut own) in self.look_ahead(messages.len(), |at| wanted[at]).each() {
+            let mut next = own.next();
+            while next.is_some() {
+                let mut shard = self.shards[shard].lock();
+                while let Some(at) = next
+                    && let Some(applied) = self.take_plain(&mut shard, (view, visit.now), &messages[at], scratch)
+                {
+                    said[round.start + at] = Ok(Said::Plain(Answer::Acked { applied }));
+                    next = own.next();
+                }
+                drop(shard);
+                scratch.gone.drain(..).for_each(Block::recycle);
+                scratch.woken.tell();
+                if let Some(at) = next {
+                    said[round.start + at] = self.handle_message(visit, round.start + at, scratch);
+                    next = own.next();
+                }
+            }
+        }
+    }
+
+    /// What the message at a place will have looked at; always of the range that it names.
+    fn wanted(&self, view: &View, messages: &[Message<'_>], at: usize) -> Wanted {
+        let Message { range, ref body, .. } = messages[at];
+        let (effect, committed) = match *body {
+            Body::Append { ref effect, committed } => (Some(effect), committed),
+            Body::Committed { seq } => (None, seq),
+            _ => (None, 0),
+        };
+        // Those of a range follow each other, and mostly say the same of what is committed.
+        let is_first = at == 0 || messages[at - 1].range != range;
+        let effects = if is_first { Effects::Until(committed) } else { Effects::None };
+        let inside = effect.filter(|effect| range_of(effect.hash, self.shared.range_bits as u8) == range);
+        match inside.and_then(|effect| Some((view.space(effect.namespace, effect.backend)?, effect.hash))) {
+            Some((info, hash)) => Wanted { effects, ..Wanted::key(Access::Copy, info.number, hash) },
+            None => Wanted::effects(self.start_of(range), effects),
+        }
+    }
+
+    /// Takes an effect, or the word that effects are committed; says up to which one the range has all. `None`: it is something else, or
+    /// something is in its way, and nothing was done.
+    fn take_plain(
+        &self,
+        shard: &mut Shard,
+        (view, now): (&View, Now),
+        message: &Message<'_>,
+        scratch: &mut Scratch<'_>,
+    ) -> Option<u64> {
+        let part = shard.part_checked(&self.shared, self.start_of(message.range))?;
+        let range = &shard.parts[part].range;
+        if range.id() != message.range || range.check_sender(message.epoch, message.membership).is_err() {
+            return None;
+        }
+        let committed = match &message.body {
+            Body::Committed { seq } if *seq <= range.applied() => *seq,
+            Body::Append { effect, committed } => {
+                scratch.gone.extend(self.append(shard, part, (view, now), effect)?);
+                *committed
+            }
+            _ => return None,
+        };
+        let part = &mut shard.parts[part];
+        part.range.learn_committed(committed, &mut scratch.outputs);
+        part.act(&self.shared.ranges, &mut scratch.outputs, &mut scratch.woken);
+        Some(part.range.applied())
+    }
+
+    /// Puts the record of an effect into the table and the effect into the history. Returns what it replaced, to be dropped after unlocking.
+    fn append(
+        &self,
+        shard: &mut Shard,
+        part: usize,
+        (view, now): (&View, Now),
+        effect: &EffectRef<'_>,
+    ) -> Option<Option<Block>> {
+        let (shared, hash) = (&self.shared, effect.hash);
+        let info = view.space(effect.namespace, effect.backend)?;
+        let is_next = shard.part_checked(shared, hash) == Some(part)
+            && shard.parts[part].range.disposition(effect.version.seq, hash) == Ok(Disposition::Apply)
+            && effect.generation >= shard.generation(info);
+        let is_small = matches!(&effect.change, ChangeRef::Store(record) if record.bytes.len() <= RECORD_BYTES_MAX);
+        let is_usual = !info.is_removed() && !shard.parts[part].is_listed && !FailPoint::RestampVersions.is_set();
+        if !(is_next && is_small && is_usual) || shard.slots.is_full() {
+            return None;
+        }
+        let arrived = Effect::from_ref(effect, now.mono_ms)?;
+        let Change::Store(record) = &arrived.change else { return None };
+        let existing = shard.find(info.number, hash, record.block.key_bytes());
+        let there = existing.map(|at| shard.slots.get(at));
+        let is_kept_elsewhere = there.is_some_and(|slot| shard.is_stale(slot) || slot.bytes().is_in_tiers());
+        let charges = [there.map_or(0, |slot| (shared.charge)(slot.bytes())), (shared.charge)(&record.block)];
+        let space = shard.space(shared, info);
+        if is_kept_elsewhere || record.block.is_in_tiers() || space.former_pool.is_some() {
+            return None;
+        }
+        let more = charges[1].saturating_sub(charges[0]);
+        self.reserve(&space.pool, u64::from(existing.is_none()), more, Margin::None).ok()?;
+        let incoming = Incoming::at_copy(record.clone(), (info, hash), shared.tick());
+        let replaced = match existing {
+            None => {
+                shard.insert(shared, incoming);
+                None
+            }
+            Some(at) => {
+                let (replaced, freed) = shard.replace(shared, at, incoming);
+                if freed > 0 {
+                    shard.space(shared, info).pool.release(&shared.total, 0, freed);
+                }
+                replaced
+            }
+        };
+        keep(shared, shard, part, Entry { version: effect.version, effect: arrived }, now);
+        Some(replaced)
+    }
+}

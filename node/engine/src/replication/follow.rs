@@ -1,0 +1,323 @@
+//! What a member does at a primary's word.
+
+use std::cell::Cell;
+
+use ringhold_model::{fail_point::FailPoint, key::range_of};
+
+use super::plan::Plan;
+use crate::{
+    records::Block,
+    replica::{
+        Disposition, Entry, Output, Refusal,
+        message::{Answer, Body, ChunkRef, Digest, Message},
+    },
+    table::{Effect, Engine, Now, Record, Shard, Shared, Shortage, Woken},
+};
+
+/// About how many bytes of effects one promise brings; a single effect may be larger.
+const PROMISE_BYTES: usize = 1 << 20;
+/// The same of all promises in one reply, which has to fit a frame and to arrive in time. The others bring nothing, and are asked again.
+const PROMISES_BYTES: usize = 16 << 20;
+
+/// A request on its way through the engine.
+pub(super) struct Visit<'a> {
+    pub(super) messages: &'a [Message<'a>],
+    pub(super) now: Now,
+    /// Bytes that promises may still bring.
+    promises: Cell<usize>,
+}
+
+impl<'a> Visit<'a> {
+    pub(super) const fn new(messages: &'a [Message<'a>], now: Now) -> Self {
+        Self { messages, now, promises: Cell::new(PROMISES_BYTES) }
+    }
+}
+
+/// An effect that arrived.
+struct Arrived {
+    entry: Entry<Effect>,
+    committed: u64,
+}
+
+/// Scratch buffers, reused between replication messages to avoid allocation. They are empty in between.
+pub(super) struct Scratch<'a> {
+    plan: Plan<'a>,
+    run: Vec<Arrived>,
+    pub(super) gone: Vec<Block>,
+    pub(super) outputs: Vec<Output>,
+    pub(super) woken: Woken,
+}
+
+impl<'a> Scratch<'a> {
+    pub(super) fn new(plan: Plan<'a>) -> Self {
+        Self { plan, run: Vec::new(), gone: Vec::new(), outputs: Vec::new(), woken: Woken::default() }
+    }
+}
+
+/// An answer that borrows nothing.
+pub(super) enum Said {
+    Plain(Answer<'static>),
+    Promise { applied: u64, committed: u64, entries: Vec<Entry<Effect>> },
+}
+
+impl Engine {
+    /// Takes one message.
+    pub(super) fn handle_message(
+        &self,
+        visit: &Visit<'_>,
+        at: usize,
+        scratch: &mut Scratch<'_>,
+    ) -> Result<Said, Refusal> {
+        let message = &visit.messages[at];
+        if u32::from(message.range.0) >> self.shared.range_bits != 0 {
+            return Err(Refusal::NotMine);
+        }
+        let first = self.start_of(message.range);
+        match &message.body {
+            Body::Append { .. } => return self.take_effect(visit, at, scratch),
+            Body::Chunk(chunk) => return self.take_chunk(visit, (message, chunk), scratch),
+            &Body::Evict { space, items, bytes } => {
+                return self.evict_for_member(visit, message, Shortage { space, items, bytes });
+            }
+            _ => {}
+        }
+        let mut shard = self.shard_of(first).lock();
+        let part = shard.part_of(message.range);
+        let part = &mut shard.parts[part];
+        part.range.check_sender(message.epoch, message.membership)?;
+        let range = &mut part.range;
+        Ok(Said::Plain(match &message.body {
+            &Body::Take { applied } => return promise(range, applied, &visit.promises),
+            &Body::Begin { start } => Answer::Begun { start: range.begin(start, first)? },
+            // It overtook the effect. What is committed would not be known here until the next one comes.
+            &Body::Committed { seq } if seq > range.applied() => return Err(Refusal::Gap { applied: range.applied() }),
+            &Body::Committed { seq } => {
+                range.learn_committed(seq, &mut scratch.outputs);
+                let applied = range.applied();
+                part.act(&self.shared.ranges, &mut scratch.outputs, &mut scratch.woken);
+                drop(shard);
+                scratch.woken.tell();
+                Answer::Acked { applied }
+            }
+            Body::Compare { at, digest } => {
+                Answer::Compared { is_equal: compare(part.sums.digest(), range, *at, *digest)? }
+            }
+            Body::Retire => {
+                range.retire();
+                Answer::Retired
+            }
+            Body::Append { .. } | Body::Chunk(_) | Body::Evict { .. } => return Err(Refusal::Damaged),
+        }))
+    }
+
+    /// Takes an effect; if there is no room for it, together with later ones of the request that make room.
+    fn take_effect(&self, visit: &Visit<'_>, at: usize, scratch: &mut Scratch<'_>) -> Result<Said, Refusal> {
+        let message = &visit.messages[at];
+        scratch.run.clear();
+        scratch.run.push(self.arrived(message, visit.now)?);
+        let refusal = match self.take_run(visit, message, scratch) {
+            Err(refusal @ Refusal::NoRoom { .. }) => refusal,
+            taken => return taken,
+        };
+        let of_range = |other: &&Message<'_>| {
+            other.range == message.range && other.epoch == message.epoch && other.membership == message.membership
+        };
+        let later = visit.messages[at + 1..].iter().filter(of_range);
+        scratch.run.extend(later.map_while(|message| self.arrived(message, visit.now).ok()));
+        if scratch.run.len() > 1 { self.take_run(visit, message, scratch) } else { Err(refusal) }
+    }
+
+    /// Makes an effect of a message, outside the lock.
+    fn arrived(&self, message: &Message<'_>, now: Now) -> Result<Arrived, Refusal> {
+        let Body::Append { effect, committed } = &message.body else { return Err(Refusal::Damaged) };
+        if range_of(effect.hash, self.shared.range_bits as u8) != message.range {
+            return Err(Refusal::Damaged);
+        }
+        let mut version = effect.version;
+        let mut effect = Effect::from_ref(effect, now.mono_ms).ok_or(Refusal::Damaged)?;
+        if FailPoint::RestampVersions.is_set() {
+            version.epoch = message.epoch;
+            effect.stamp(version);
+        }
+        Ok(Arrived { entry: Entry { version, effect }, committed: *committed })
+    }
+
+    /// Takes consecutive effects: the first, and as many more as it takes until they fit as a whole. If they do not, they stay at hand.
+    fn take_run(&self, visit: &Visit<'_>, message: &Message<'_>, scratch: &mut Scratch<'_>) -> Result<Said, Refusal> {
+        let Scratch { plan, run, gone, outputs, woken } = scratch;
+        let mut shard = self.shard_of(self.start_of(message.range)).lock();
+        let part = shard.part_of(message.range);
+        shard.parts[part].range.check_sender(message.epoch, message.membership)?;
+        let count = fit_run(plan, &shard, part, run)?;
+        plan.execute(&mut shard, gone);
+        let mut learned = run[0].committed;
+        for arrived in run.drain(..).take(count) {
+            learned = learned.max(arrived.committed);
+            keep(&self.shared, &mut shard, part, arrived.entry, visit.now);
+        }
+        let part = &mut shard.parts[part];
+        part.range.learn_committed(learned, outputs);
+        part.act(&self.shared.ranges, outputs, woken);
+        let applied = part.range.applied();
+        drop(shard);
+        gone.clear();
+        woken.tell();
+        Ok(Said::Plain(Answer::Acked { applied }))
+    }
+
+    fn take_chunk(
+        &self,
+        visit: &Visit<'_>,
+        (message, chunk): (&Message<'_>, &ChunkRef<'_>),
+        Scratch { plan, gone, .. }: &mut Scratch<'_>,
+    ) -> Result<Said, Refusal> {
+        let records = self.check_chunk(message, chunk, visit.now).ok_or(Refusal::Damaged)?;
+        let mut shard = self.shard_of(self.start_of(message.range)).lock();
+        let part = shard.part_of(message.range);
+        let range = &mut shard.parts[part].range;
+        range.check_sender(message.epoch, message.membership)?;
+        if !range.expects_chunk(chunk.from, chunk.at)? {
+            return Ok(Said::Plain(Answer::ChunkTaken { cursor: range.fill_cursor() }));
+        }
+        let applied = range.applied();
+        plan.clear();
+        for (from, record) in chunk.records.iter().zip(records) {
+            plan.add_record(&shard, (from.namespace, from.backend), from.generation, from.hash, record);
+        }
+        plan.reserve(&shard).map_err(|shortage| no_room(applied, shortage))?;
+        plan.execute(&mut shard, gone);
+        let range = &mut shard.parts[part].range;
+        for operation in &chunk.operations {
+            range.operations.absorb(*operation, visit.now.mono_ms);
+        }
+        range.chunk_applied(chunk.next);
+        let cursor = range.fill_cursor();
+        drop(shard);
+        gone.clear();
+        Ok(Said::Plain(Answer::ChunkTaken { cursor }))
+    }
+
+    /// A member needs room, and only this node orders the end of the range's records.
+    fn evict_for_member(&self, visit: &Visit<'_>, message: &Message<'_>, shortage: Shortage) -> Result<Said, Refusal> {
+        let first = self.start_of(message.range);
+        let member = {
+            let shard = self.shard_of(first).lock();
+            let part = shard.part_of(message.range);
+            shard.parts[part].range.check_member(message.epoch, message.membership)?
+        };
+        // Removals of expired records count as room that is on its way.
+        self.free_some(visit.now.mono_ms);
+        if !self.make_room_at(member, None, shortage, visit.now) {
+            self.evict_in_range(message.range, shortage, u64::MAX, visit.now);
+        }
+        Ok(Said::Plain(Answer::Evicted))
+    }
+
+    /// The records of a chunk; `None`: it does not add up.
+    fn check_chunk(&self, message: &Message<'_>, chunk: &ChunkRef<'_>, now: Now) -> Option<Vec<Record>> {
+        let range_bits = self.shared.range_bits as u8;
+        let is_inside = |hash: u64| {
+            range_of(hash, range_bits) == message.range
+                && hash >= chunk.from
+                && chunk.next.is_none_or(|next| hash < next)
+        };
+        let goes_on = chunk.next.is_none_or(|next| next > chunk.from && range_of(next, range_bits) == message.range);
+        if chunk.sum() != chunk.checksum || !goes_on {
+            return None;
+        }
+        let record = |from: &crate::replica::message::ChunkRecord<'_>| {
+            is_inside(from.hash).then(|| Record::from_ref(&from.record, now.mono_ms)).flatten()
+        };
+        chunk.records.iter().map(record).collect()
+    }
+}
+
+impl Said {
+    pub(super) fn to_answer(&self, now: Now) -> Answer<'_> {
+        match self {
+            Self::Plain(answer) => answer.clone(),
+            Self::Promise { applied, committed, entries } => Answer::Promise {
+                applied: *applied,
+                committed: *committed,
+                effects: entries.iter().map(|entry| entry.effect.to_ref(entry.version, false, now.mono_ms)).collect(),
+            },
+        }
+    }
+}
+
+/// How many effects of a run fit together: `plan` does what they do, and its room is reserved. 0: the first is in the table already.
+fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [Arrived]) -> Result<usize, Refusal> {
+    plan.clear();
+    let range = &shard.parts[part].range;
+    let applied = range.applied();
+    let (mut count, all) = (0, run.len());
+    for (at, arrived) in run.iter_mut().enumerate() {
+        let Entry { version, effect } = &mut arrived.entry;
+        if at > 0 && version.seq != applied + 1 + at as u64 {
+            break;
+        }
+        // Where chunks have come to does not change on the way.
+        let seq = if at == 0 { version.seq } else { applied + 1 };
+        let makes_room = match range.disposition(seq, effect.hash)? {
+            Disposition::Known => return Ok(0),
+            Disposition::Keep => false,
+            Disposition::Apply if plan.complete(shard, *version, effect) => plan.add(shard, effect),
+            Disposition::Apply if at == 0 => return Err(Refusal::Unfounded { applied }),
+            Disposition::Apply => break,
+        };
+        count = at + 1;
+        if (at == 0 || makes_room) && count < all && plan.reserve(shard).is_ok() {
+            return Ok(count);
+        }
+    }
+    // What is short is what the whole run lacks, so that enough is freed for all of it.
+    plan.reserve(shard).map(|()| count).map_err(|shortage| no_room(applied, shortage))
+}
+
+/// Adds an effect that is in the table to the history, and what became of its operation to what is known of operations.
+pub(crate) fn keep(shared: &Shared, shard: &mut Shard, part: usize, entry: Entry<Effect>, now: Now) {
+    let range = &mut shard.parts[part].range;
+    if let Some(op) = entry.effect.op.filter(|_| !FailPoint::KeepOperationsLocal.is_set()) {
+        range.operations.absorb(op, now.mono_ms);
+        if let Some(reply) = &entry.effect.reply {
+            shared.stored_replies.keep_reply(
+                op.id,
+                op.lowest_open,
+                entry.effect.namespace,
+                (**reply).clone(),
+                now.mono_ms,
+            );
+        }
+    }
+    range.push(entry);
+}
+
+/// What a range's new primary lacks, as far as `left` bytes of the reply allow.
+fn promise(range: &crate::replica::Range<Effect>, asked: u64, left: &Cell<usize>) -> Result<Said, Refusal> {
+    let mut room = left.get().min(PROMISE_BYTES);
+    let is_in_bounds = |entry: &&Entry<Effect>| {
+        let (bytes, fits) = (crate::replica::Keyed::bytes(&entry.effect), room > 0);
+        if fits {
+            room = room.saturating_sub(bytes);
+            left.set(left.get().saturating_sub(bytes));
+        }
+        fits
+    };
+    let entries = range.promise(asked)?.take_while(is_in_bounds).cloned().collect();
+    Ok(Said::Promise { applied: range.applied(), committed: range.committed(), entries })
+}
+
+/// Whether a copy is equal to its primary at the same place of the history.
+fn compare(own: Digest, range: &crate::replica::Range<Effect>, at: u64, digest: Digest) -> Result<bool, Refusal> {
+    if range.applied() < at {
+        return Err(Refusal::Gap { applied: range.applied() });
+    }
+    if range.applied() > at || range.fill_cursor().is_some() {
+        return Err(Refusal::Misplaced);
+    }
+    Ok(own == digest || FailPoint::SkipDigests.is_set())
+}
+
+fn no_room(applied: u64, shortage: Shortage) -> Refusal {
+    Refusal::NoRoom { applied, space: shortage.space, bytes: shortage.bytes, items: shortage.items }
+}

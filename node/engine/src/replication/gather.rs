@@ -1,0 +1,288 @@
+//! What a primary has to say to a peer: as much of it as fits into one message.
+
+use std::{
+    cell::Cell,
+    mem,
+    ops::{ControlFlow, Deref},
+    sync::atomic::Ordering::SeqCst,
+};
+
+use ringhold_model::{NodeId, RangeId, cluster::Member, wire::encode};
+
+use crate::{
+    replica::{
+        Addressee, Entry, Next,
+        message::{Body, Message},
+    },
+    table::{Demand, Effects, Engine, Now, ROUND, Shard, Shared, Shortage, Wake, Wanted},
+};
+
+/// Most bytes of what comes before the messages: the view and their number.
+const HEAD_BYTES: usize = 20;
+/// What a message with a small record takes, about.
+const MESSAGE_BYTES: usize = 512;
+
+/// The largest buffer that a thread keeps for the next batch. It fits a value of the default maximum size.
+const SPARE_BYTES_MAX: usize = 2 << 20;
+
+/// Bounds of one batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct GatherLimits {
+    /// Stop after about this many bytes; one record may be larger, and so may be what a full copy has to be sent at once.
+    pub bytes_max: usize,
+    /// Stop sending records to copies that are being filled after about this many bytes; 0: send none.
+    pub fill_bytes_max: usize,
+    /// Tell of commits, too.
+    pub tells: bool,
+}
+
+/// A message to one peer.
+#[derive(Debug)]
+pub struct Batch {
+    /// The encoded [`Request`](crate::replica::message::Request).
+    pub body: EncodedBatch,
+    /// Bytes of records for copies that are being filled, in `body`.
+    pub fill_bytes: u64,
+    /// Some of it was only to tell of commits.
+    pub tells: bool,
+    pub(crate) sent: Vec<Sent>,
+}
+
+/// Encoded messages, and before them room that their head did not need. Their memory is used again: so much at once would go back to the
+/// system, and each of its pages would come with a fault.
+#[derive(Clone, Debug, Default)]
+pub struct EncodedBatch {
+    bytes: Vec<u8>,
+    start: usize,
+}
+
+thread_local! {
+    static SPARE: Cell<Vec<u8>> = const { Cell::new(Vec::new()) };
+}
+
+impl Deref for EncodedBatch {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.bytes[self.start..]
+    }
+}
+
+impl Drop for EncodedBatch {
+    fn drop(&mut self) {
+        // A batch whose body was sent has an empty one, which must not take the place of the spare.
+        if (1..=SPARE_BYTES_MAX).contains(&self.bytes.capacity()) {
+            SPARE.set(mem::take(&mut self.bytes));
+        }
+    }
+}
+
+/// What one message of a batch was, for its answer.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sent {
+    pub(crate) range: RangeId,
+    pub(crate) to: Addressee,
+    /// Records and bytes of a chunk.
+    pub(crate) chunk: (u64, u64),
+    /// It only told of a commit.
+    pub(crate) is_tell: bool,
+}
+
+/// A batch being made. What ranges say is written at once, while it is near the processor; a record is copied once, under its shard's lock.
+struct Draft {
+    limits: GatherLimits,
+    now: Now,
+    /// Room for the head, and the messages.
+    bytes: Vec<u8>,
+    fill_bytes: usize,
+    tells: bool,
+    sent: Vec<Sent>,
+}
+
+impl Engine {
+    /// What `wake` is called with: each node that there is something to be sent to. Called under a shard's lock, so it must be
+    /// cheap and call nothing of the engine. To be set once, before the first state is applied.
+    pub fn set_wake(&self, wake: Wake) {
+        self.shared.ranges.outbox.set_wake(wake);
+    }
+
+    /// The next batch for a peer; `None`: there is nothing now. To be called until it says `None` after every wake; what could
+    /// not be taken for lack of `fill_bytes_max` is there at the next call, without a wake.
+    pub fn gather(&self, to: NodeId, now: Now, limits: GatherLimits) -> Option<Batch> {
+        let outbox = &self.shared.ranges.outbox;
+        let mut waiting = outbox.look(to);
+        let mut draft = Draft::new(limits, now, waiting);
+        while waiting > 0 && !draft.is_full() {
+            let ranges = outbox.pop(to, waiting.min(ROUND));
+            waiting = if ranges.is_empty() { 0 } else { waiting - ranges.len() };
+            self.gather_round(to, &ranges, &mut draft);
+        }
+        while limits.tells && !draft.is_full() {
+            let ranges = outbox.pop_tells(to, ROUND);
+            if ranges.is_empty() {
+                break;
+            }
+            self.gather_round(to, &ranges, &mut draft);
+            draft.tells = true;
+        }
+        if let Some(demand) = outbox.take_demand(to) {
+            draft.add_demand(&demand);
+        }
+        // Read after the ranges: what they say may be by a state that is being applied just now.
+        draft.finish(self.acting.load(SeqCst))
+    }
+
+    /// Takes what ranges have to say, shard by shard. Those that have more to say than fits are in the queue again.
+    fn gather_round(&self, to: NodeId, ranges: &[RangeId], draft: &mut Draft) {
+        let wanted = |at| Wanted::effects(self.start_of(ranges[at]), Effects::Unsent(to));
+        for (shard, own) in self.look_ahead(ranges.len(), wanted).each() {
+            let mut shard = self.shards[shard].lock();
+            for range in own.map(|at| ranges[at]) {
+                let part = shard.part_of(range);
+                shard.parts[part].unqueue(to);
+                shard.parts[part].told(to);
+                let Some(addressee) = shard.parts[part].range.addressee(to) else { continue };
+                let flow = match draft.is_full() {
+                    true => ControlFlow::Break(()),
+                    false => draft.fill(&self.shared, &mut shard, part, addressee),
+                };
+                let part = &mut shard.parts[part];
+                if flow.is_break() || part.range.wants_to_fill(to) {
+                    part.requeue(&self.shared.ranges.outbox, to);
+                }
+            }
+        }
+    }
+}
+
+impl Draft {
+    fn new(limits: GatherLimits, now: Now, ranges: usize) -> Self {
+        let mut bytes = SPARE.take();
+        bytes.clear();
+        bytes.reserve(HEAD_BYTES + (ranges * MESSAGE_BYTES).min(limits.bytes_max));
+        bytes.resize(HEAD_BYTES, 0);
+        Self { limits, now, bytes, fill_bytes: 0, tells: false, sent: Vec::with_capacity(ranges) }
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes.len() - HEAD_BYTES >= self.limits.bytes_max
+    }
+
+    /// Takes what a range has to say; breaks when that does not fit.
+    fn fill(&mut self, shared: &Shared, shard: &mut Shard, part: usize, to: Addressee) -> ControlFlow<()> {
+        // A copy without room has to see the removals that make it, in one message with what has none.
+        let is_whole = shard.parts[part].range.refusals(to.member.node) > 0;
+        loop {
+            if self.is_full() && !is_whole {
+                return ControlFlow::Break(());
+            }
+            let (node, may_fill) = (to.member.node, !self.is_full() && self.fill_bytes < self.limits.fill_bytes_max);
+            let next = match shard.parts[part].range.next(node, false) {
+                None if may_fill && shard.is_chunk_here(shared, part, node, self.now) => {
+                    shard.parts[part].range.next(node, true)
+                }
+                next => next,
+            };
+            let Some(next) = next else { return ControlFlow::Continue(()) };
+            self.say(shared, shard, part, to, next);
+        }
+    }
+
+    fn say(&mut self, shared: &Shared, shard: &mut Shard, at: usize, to: Addressee, next: Next) {
+        let now_ms = self.now.mono_ms;
+        let part = &mut shard.parts[at];
+        let sent = Sent { range: part.range.id(), to, chunk: (0, 0), is_tell: matches!(next, Next::Committed { .. }) };
+        let body = match next {
+            Next::Take { applied } => Body::Take { applied },
+            Next::Begin { start } => {
+                part.fills.begin(to.member.node, now_ms);
+                Body::Begin { start }
+            }
+            Next::Append { seq, committed, is_whole } => {
+                let Some(Entry { version, effect }) = part.range.entry(seq) else {
+                    debug_assert!(false, "effect {seq} is to be sent and not kept");
+                    return;
+                };
+                Body::Append { effect: effect.to_ref(*version, is_whole, now_ms), committed }
+            }
+            Next::Committed { seq } => Body::Committed { seq },
+            Next::Chunk { from, at: seq } => {
+                let chunk = shard.read_chunk(shared, at, from, seq);
+                self.fill_bytes += chunk.bytes;
+                let sent = Sent { chunk: (chunk.len() as u64, chunk.bytes as u64), ..sent };
+                return self.add(sent, Body::Chunk(chunk.to_ref(now_ms)));
+            }
+            Next::Compare { at } => Body::Compare { at, digest: part.sums.digest() },
+            Next::Retire => Body::Retire,
+        };
+        self.add(sent, body);
+    }
+
+    /// Asks the primary of a range that this node has a copy of. The message names this node's membership, not the receiver's.
+    fn add_demand(&mut self, demand: &Demand) {
+        let member = Member { node: NodeId(0), membership: demand.membership };
+        let to = Addressee { member, epoch: demand.epoch };
+        let Shortage { space, items, bytes } = demand.shortage;
+        self.add(Sent { range: demand.range, to, chunk: (0, 0), is_tell: false }, Body::Evict { space, items, bytes });
+    }
+
+    fn add(&mut self, sent: Sent, body: Body<'_>) {
+        let Sent { range, to, .. } = sent;
+        let message = Message { range, epoch: to.epoch, membership: to.member.membership, body };
+        message.write(&mut self.bytes).expect("a message has nothing that cannot be written");
+        self.sent.push(sent);
+    }
+
+    /// Puts the head before the messages: it is known last.
+    fn finish(mut self, view: u64) -> Option<Batch> {
+        if self.sent.is_empty() {
+            SPARE.set(self.bytes);
+            return None;
+        }
+        let head = encode(&(view, self.sent.len())).expect("numbers can be written");
+        let start = HEAD_BYTES - head.len();
+        self.bytes[start..HEAD_BYTES].copy_from_slice(&head);
+        let body = EncodedBatch { bytes: self.bytes, start };
+        Some(Batch { body, fill_bytes: self.fill_bytes as u64, tells: self.tells, sent: self.sent })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringhold_model::{Epoch, MembershipId, wire::decode};
+
+    use super::*;
+    use crate::replica::message::Request;
+
+    #[test]
+    fn the_buffer_of_a_sent_batch_serves_the_next_one() {
+        let mut in_batch = EncodedBatch { bytes: vec![0; 100_000], start: 0 };
+        drop(mem::take(&mut in_batch));
+        drop(in_batch);
+        let limits = GatherLimits { bytes_max: 100, fill_bytes_max: 0, tells: false };
+        assert_eq!(Draft::new(limits, Now::default(), 1).bytes.capacity(), 100_000);
+    }
+
+    #[test]
+    fn a_batch_is_the_request_that_nodes_have_always_read() {
+        let to = Addressee { member: Member { node: NodeId(2), membership: MembershipId(300) }, epoch: Epoch(7) };
+        let sent = |range| Sent { range: RangeId(range), to, chunk: (0, 0), is_tell: true };
+        for count in [1, 127, 128, 1_000] {
+            for view in [0, 200, u64::MAX] {
+                let limits = GatherLimits { bytes_max: 100, fill_bytes_max: 0, tells: false };
+                let mut draft = Draft::new(limits, Now::default(), count);
+                (0..count).for_each(|range| draft.add(sent(range as u16), Body::Committed { seq: 9 }));
+                let body = draft.finish(view).expect("it has messages").body;
+                let message = |range| Message {
+                    range: RangeId(range as u16),
+                    epoch: Epoch(7),
+                    membership: MembershipId(300),
+                    body: Body::Committed { seq: 9 },
+                };
+                let request = Request { view, messages: (0..count).map(message).collect() };
+                assert_eq!(decode::<Request<'_>>(&body).as_ref(), Ok(&request));
+                assert_eq!(*body, *encode(&request).unwrap());
+            }
+        }
+    }
+}

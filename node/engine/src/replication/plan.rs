@@ -1,0 +1,341 @@
+//! Changes that another node ordered, put into the table together or not at all.
+//!
+//! A copy cannot make room for itself. What it is told fits as a whole, or nothing of it is done; so removals that come after
+//! a record that has no room can make it. Nobody sees what is between: all is done in one hold of the lock.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use ringhold_model::{Generation, NamespaceId, Version, config::Backend, value::Tier};
+
+use super::needs::{Need, Needs};
+use crate::{
+    records::{Block, Reason, RecordLocation, charge},
+    table::{Change, Effect, Incoming, Name, Record, Shard, Shared, Shortage, SpaceInfo, View},
+};
+
+/// Keys that are searched one by one; more are found by their hashes.
+const SEARCHED_MAX: usize = 8;
+
+/// Replicated changes that are applied atomically.
+///
+/// Empty again once it was executed, for the next: what it allocated is kept.
+pub(crate) struct Plan<'a> {
+    shared: &'a Shared,
+    view: &'a View,
+    keys: Vec<Planned<'a>>,
+    /// By hash the last of `keys` with it, once there are many.
+    positions: HashMap<u64, usize>,
+    needs: Needs,
+    /// Changes so far; the last one of a key gives it its place in the order of arrival.
+    changes: usize,
+}
+
+/// What becomes of one key.
+struct Planned<'a> {
+    info: &'a SpaceInfo,
+    hash: u64,
+    key: Name,
+    existing: Option<Existing>,
+    record: Option<Record>,
+    /// What is charged after the changes so far.
+    charge: Option<Need>,
+    /// Number of the last change.
+    last: usize,
+    /// Another key with the same hash.
+    before: Option<usize>,
+}
+
+#[derive(Clone, Copy)]
+struct Existing {
+    at: u32,
+    version: Version,
+    is_stale: bool,
+    /// See `Slot::has_changed_pool`.
+    has_changed_pool: bool,
+}
+
+impl<'a> Plan<'a> {
+    pub(crate) fn new(shared: &'a Shared, view: &'a View) -> Self {
+        Self { shared, view, keys: Vec::new(), positions: HashMap::new(), needs: Needs::default(), changes: 0 }
+    }
+
+    /// Adds an effect. True: it gave room back. What is of no namespace that this node knows, or of an older generation, changes
+    /// nothing.
+    pub(crate) fn add(&mut self, shard: &Shard, effect: &Effect) -> bool {
+        let Some(info) = self.space(shard, (effect.namespace, effect.backend), effect.generation) else { return false };
+        match &effect.change {
+            Change::Store(record) => self.store(shard, info, effect.hash, record.clone()),
+            Change::Edit(_) => false,
+            Change::Remove { key, version, .. } => self.remove(shard, info, (effect.hash, key), *version),
+            Change::DropCachedValue { key, version } => {
+                self.drop_cached_value(shard, info, (effect.hash, key), *version)
+            }
+            Change::Clean { key, version } => self.clean(shard, info, (effect.hash, key), *version),
+        }
+    }
+
+    /// Makes a whole record of a change of members. False: what it builds on is not there.
+    pub(crate) fn complete(&mut self, shard: &Shard, version: Version, effect: &mut Effect) -> bool {
+        let Change::Edit(edit) = &effect.change else { return true };
+        let Some(info) = self.space(shard, (effect.namespace, effect.backend), effect.generation) else {
+            // It changes nothing here, nor where it may still be sent.
+            let (key, version) = (Name::Key(edit.key.clone()), edit.delta.base);
+            effect.change = Change::Remove { key, version, reason: Reason::Deleted };
+            return true;
+        };
+        let at = self.key(shard, info, effect.hash, Name::Key(edit.key.clone()));
+        let planned = &self.keys[at];
+        let existing = planned.existing.filter(|existing| planned.charge.is_some() && !existing.is_stale);
+        let there = match (&planned.record, existing) {
+            (Some(record), _) => Some(&record.block),
+            (None, existing) => existing.map(|existing| shard.slots.get(existing.at).bytes()),
+        };
+        let Some(record) = there.and_then(|there| edit.apply(there, version)) else { return false };
+        effect.delta = Some(edit.delta.clone());
+        effect.change = Change::Store(record);
+        true
+    }
+
+    /// Adds a record of a chunk.
+    pub(crate) fn add_record(
+        &mut self,
+        shard: &Shard,
+        space: (NamespaceId, Backend),
+        generation: Generation,
+        hash: u64,
+        record: Record,
+    ) {
+        if let Some(info) = self.space(shard, space, generation) {
+            self.store(shard, info, hash, record);
+        }
+    }
+
+    fn space(
+        &self,
+        shard: &Shard,
+        (namespace, backend): (NamespaceId, Backend),
+        generation: Generation,
+    ) -> Option<&'a SpaceInfo> {
+        let info: &SpaceInfo = self.view.space(namespace, backend)?;
+        (!info.is_removed() && generation >= shard.generation(info)).then_some(info)
+    }
+
+    fn store(&mut self, shard: &Shard, info: &'a SpaceInfo, hash: u64, mut record: Record) -> bool {
+        if record.block.is_cached() && self.shared.local.has_tiers(info.backend) {
+            record.block = record.block.in_tier(Tier::Passing);
+        }
+        let charge = self.need_of(&record.block);
+        let at = self.key(shard, info, hash, Name::Record(record.block.clone()));
+        self.keys[at].record = Some(record);
+        self.charge(shard, at, Some(charge))
+    }
+
+    fn remove(&mut self, shard: &Shard, info: &'a SpaceInfo, (hash, key): (u64, &Name), version: Version) -> bool {
+        let at = self.key(shard, info, hash, key.clone());
+        let planned = &mut self.keys[at];
+        let is_there = planned.charge.is_some();
+        let there = match &planned.record {
+            Some(record) => Some(record.block.version()),
+            None => planned.existing.filter(|existing| is_there && !existing.is_stale).map(|existing| existing.version),
+        };
+        if there != Some(version) {
+            return false;
+        }
+        planned.record = None;
+        self.charge(shard, at, None)
+    }
+
+    /// Lets go of a record's value, unless it is in memory alone until this node's disk has taken it.
+    fn drop_cached_value(
+        &mut self,
+        shard: &Shard,
+        info: &'a SpaceInfo,
+        (hash, key): (u64, &str),
+        version: Version,
+    ) -> bool {
+        let location = RecordLocation { namespace: info.namespace, backend: info.backend, hash };
+        let is_local = self.shared.local.has_tiers(info.backend);
+        let at = self.key(shard, info, hash, Name::Key(key.into()));
+        let planned = &mut self.keys[at];
+        let record = match (&planned.record, planned.existing) {
+            (Some(record), _) if !is_local => record.clone(),
+            (None, Some(existing)) if planned.charge.is_some() && !existing.is_stale => {
+                if self.shared.local.is_unwritten(location) {
+                    return false;
+                }
+                Record::of(shard.slots.get(existing.at))
+            }
+            _ => return false,
+        };
+        if record.block.version() != version || !record.block.is_cached() {
+            return false;
+        }
+        let block = record.block.without_value();
+        let charge = self.need_of(&block);
+        self.keys[at].record = Some(Record { block, ..record });
+        self.charge(shard, at, Some(charge))
+    }
+
+    fn clean(&mut self, shard: &Shard, info: &'a SpaceInfo, (hash, key): (u64, &str), version: Version) -> bool {
+        let at = self.key(shard, info, hash, Name::Key(key.into()));
+        let planned = &self.keys[at];
+        let record = match (&planned.record, planned.existing) {
+            (Some(record), _) => record.clone(),
+            (None, Some(existing)) if planned.charge.is_some() && !existing.is_stale => {
+                Record::of(shard.slots.get(existing.at))
+            }
+            _ => return false,
+        };
+        if record.block.version() == version && record.block.is_dirty() {
+            let block = record.block.in_tier(Tier::Both);
+            let charge = self.need_of(&block);
+            self.keys[at].record = Some(Record { block, ..record });
+            self.charge(shard, at, Some(charge));
+        }
+        false
+    }
+
+    fn need_of(&self, block: &Block) -> Need {
+        Need { items: charge::items(block) as i64, bytes: (self.shared.charge)(block) as i64 }
+    }
+
+    /// Notes what a key is charged from now on. True: it is less than before.
+    fn charge(&mut self, shard: &Shard, at: usize, charge: Option<Need>) -> bool {
+        self.changes += 1;
+        let planned = &mut self.keys[at];
+        // What is replaced keeps its pool; what is stale goes, and the new one is where the space is by now.
+        let has_changed = planned.existing.is_none_or(|existing| existing.is_stale || existing.has_changed_pool);
+        let had_changed = match planned.existing {
+            Some(existing) if planned.last == 0 => existing.has_changed_pool,
+            _ => has_changed,
+        };
+        planned.last = self.changes;
+        let former = std::mem::replace(&mut planned.charge, charge).unwrap_or_default();
+        let change = charge.unwrap_or_default().minus(former);
+        // The shard's word on the pool counts: it is what is given back to.
+        let space = shard.space_at(planned.info.number);
+        let pool = |has_changed| space.map_or(&planned.info.pool, |space| space.pool_by(has_changed));
+        if has_changed == had_changed {
+            self.needs.add(pool(has_changed), change);
+        } else {
+            self.needs.add(pool(had_changed), Need::default().minus(former));
+            self.needs.add(pool(has_changed), charge.unwrap_or_default());
+        }
+        change.items < 0 || change.bytes < 0
+    }
+
+    /// The place of a key in the plan.
+    fn key(&mut self, shard: &Shard, info: &'a SpaceInfo, hash: u64, key: Name) -> usize {
+        let is_it = |planned: &Planned<'_>| {
+            planned.hash == hash && planned.info.number == info.number && planned.key.bytes() == key.bytes()
+        };
+        let mut before = None;
+        if self.keys.len() <= SEARCHED_MAX {
+            if let Some(at) = self.keys.iter().position(is_it) {
+                return at;
+            }
+        } else {
+            before = self.positions.get(&hash).copied();
+            let mut next = before;
+            while let Some(at) = next {
+                if is_it(&self.keys[at]) {
+                    return at;
+                }
+                next = self.keys[at].before;
+            }
+        }
+        let existing = shard.find(info.number, hash, key.bytes()).map(|at| {
+            let slot = shard.slots.get(at);
+            let (version, has_changed_pool) = (slot.bytes().version(), slot.has_changed_pool());
+            (Existing { at, version, is_stale: shard.is_stale(slot), has_changed_pool }, slot)
+        });
+        let charge = existing.map(|(_, slot)| self.need_of(slot.bytes()));
+        let existing = existing.map(|(existing, _)| existing);
+        self.keys.push(Planned { info, hash, key, existing, record: None, charge, last: 0, before });
+        self.index();
+        self.keys.len() - 1
+    }
+
+    /// Notes where keys are, once they are too many to be searched.
+    fn index(&mut self) {
+        let count = self.keys.len();
+        let new = if count == SEARCHED_MAX + 1 { 0 } else { count - 1 };
+        if count > SEARCHED_MAX {
+            for at in new..count {
+                let former = self.positions.insert(self.keys[at].hash, at);
+                self.keys[at].before = former;
+            }
+        }
+    }
+
+    /// Reserves the room that all changes so far need together.
+    pub(crate) fn reserve(&self, shard: &Shard) -> Result<(), Shortage> {
+        if self.needs.has_new_items() && shard.slots.is_full() {
+            return Err(Shortage { space: None, items: 1, bytes: 0 });
+        }
+        self.needs.reserve(&self.shared.total).map_err(|(pool, (items, bytes))| {
+            let space = pool.and_then(|pool| self.view.spaces.iter().find(|info| Arc::ptr_eq(&info.pool, &pool)));
+            Shortage { space: space.map(|info| info.key()), items, bytes }
+        })
+    }
+
+    /// Takes the room although it is not there.
+    pub(crate) fn overdraw(&self) {
+        let (items, bytes) = self.needs.overdraw(&self.shared.total);
+        self.shared.overdrawn_items.fetch_add(items, Relaxed);
+        self.shared.overdrawn_bytes.fetch_add(bytes, Relaxed);
+    }
+
+    /// Does it, after the room was reserved. What went is added to `gone`, to be dropped after unlocking.
+    pub(crate) fn execute(&mut self, shard: &mut Shard, gone: &mut Vec<Block>) {
+        if self.keys.len() > 1 {
+            self.keys.sort_by_key(|planned| planned.last);
+        }
+        for planned in self.keys.drain(..).filter(|planned| planned.last > 0) {
+            gone.extend(planned.execute(self.shared, shard));
+        }
+        self.needs.release(&self.shared.total);
+        self.clear();
+    }
+
+    /// Nothing of it is to be done.
+    pub(crate) fn clear(&mut self) {
+        self.keys.clear();
+        self.positions.clear();
+        self.needs.clear();
+        self.changes = 0;
+    }
+}
+
+impl Planned<'_> {
+    /// Room is accounted for by the plan.
+    fn execute(self, shared: &Shared, shard: &mut Shard) -> Option<Block> {
+        let mut existing = self.existing;
+        let mut gone = None;
+        if let Some(Existing { at, is_stale, .. }) = existing
+            && (is_stale || self.record.is_none())
+        {
+            let unlinked = shard.unlink(shared, at);
+            shard.drop_row(shared, (unlinked.space, self.hash), &unlinked.record.block, (Reason::Deleted, 0));
+            if is_stale && let Some(space) = shard.spaces[usize::from(unlinked.space)].as_mut() {
+                space.purged(unlinked.generation, unlinked.record.deadline_ms, unlinked.part);
+            }
+            gone = Some(unlinked.record.block);
+            existing = None;
+        }
+        let Some(record) = self.record else { return gone };
+        let tick = shared.tick();
+        let incoming = Incoming::at_copy(record, (self.info, self.hash), tick);
+        let Some(Existing { at, .. }) = existing else {
+            shard.insert(shared, incoming);
+            return gone;
+        };
+        if shard.parts[shard.part_index(shared, self.hash)].is_listed {
+            shard.touch(at, tick);
+        }
+        shard.replace(shared, at, incoming).0
+    }
+}

@@ -1,0 +1,129 @@
+//! Making room at a copy in other ranges than the one that is short of it.
+//!
+//! Where ranges hold few records, the first of one may be among the newest of all, or the very one that was just written. So the
+//! primary evicts what goes first of all that it leads and that copy has, unless removals that are on their way make the room. That is
+//! told before what had no room is sent again.
+
+use std::sync::Arc;
+
+use ringhold_model::{NamespaceId, NodeId, RangeId, config::Backend};
+
+use super::in_range::pools_of;
+use crate::{
+    eviction::{Cause, most_over_its_share},
+    policy::{POOL_LISTS, Pool},
+    records::charge,
+    table::{Engine, Now, Shard, Shared, Shortage},
+};
+
+/// With so many records the first of a range is old enough to go for a new one.
+pub(crate) const RECORDS_MIN: u64 = 32;
+/// After so many refusals in a row room for the same record is not made elsewhere any more.
+pub(crate) const REFUSALS_MAX: u8 = 4;
+/// Records of a shard that are looked at for one that the copy has.
+const LOOKS_MAX: usize = 64;
+/// Evictions for one refusal.
+const EVICTIONS_MAX: usize = 64;
+
+/// What may go.
+struct Wanted {
+    member: NodeId,
+    /// Number of the space; `None`: of any.
+    only: Option<u16>,
+    /// What counts no items makes no room for any.
+    counts_items: bool,
+}
+
+impl Engine {
+    /// Evicts of all that this node leads and a member has what goes first, until what that is short of is covered. `range`: where it is
+    /// short of it; the shortage is what is left after the effects of this range. False: nothing makes room there.
+    pub(crate) fn make_room_at(&self, member: NodeId, range: Option<RangeId>, shortage: Shortage, now: Now) -> bool {
+        let view = self.view.load_full();
+        let given = self.given_back_at(member, range, shortage.space);
+        let (mut items, mut bytes) = (shortage.items.saturating_sub(given.0), shortage.bytes.saturating_sub(given.1));
+        if (items, bytes) == (0, 0) {
+            return true;
+        }
+        let (mut without, mut evicted) = ([false; POOL_LISTS], 0);
+        while (items, bytes) != (0, 0) && evicted < EVICTIONS_MAX {
+            // Asked each time: a namespace may have come within its reservation.
+            let Some((only, pools)) = self.pools_short(&view, shortage.space) else { break };
+            let Some(list) = most_over_its_share(&pools, items > 0, without) else { break };
+            let wanted = Wanted { member, only, counts_items: bytes == 0 };
+            match self.evict_first_at(&wanted, &pools, list, now) {
+                Some(freed) => {
+                    items = items.saturating_sub(freed.0);
+                    bytes = bytes.saturating_sub(freed.1);
+                    evicted += 1;
+                }
+                None => without[list] = true,
+            }
+        }
+        evicted > 0
+    }
+
+    /// Items and bytes that what a member has not taken yet gives back there, in all ranges but `except`.
+    fn given_back_at(
+        &self,
+        member: NodeId,
+        except: Option<RangeId>,
+        space: Option<(NamespaceId, Backend)>,
+    ) -> (u64, u64) {
+        let (mut items, mut bytes) = (0, 0);
+        for shard in &self.shards {
+            for part in shard.lock().parts.iter().filter(|part| Some(part.range.id()) != except) {
+                for effect in part.range.untaken(member) {
+                    if space.is_none_or(|space| space == (effect.namespace, effect.backend)) {
+                        let needed = effect.room(self.shared.charge);
+                        (items, bytes) = (items - needed.0, bytes - needed.1);
+                    }
+                }
+            }
+        }
+        (items.try_into().unwrap_or(0), bytes.try_into().unwrap_or(0))
+    }
+
+    /// Items and bytes of what was evicted; `None`: nothing in the list may go.
+    fn evict_first_at(&self, wanted: &Wanted, pools: &[Arc<Pool>], list: usize, now: Now) -> Option<(u64, u64)> {
+        for together in pools_of(&self.shared, pools, list) {
+            let first = |shard| together.iter().map(|pool| pool.first_rank(shard, list)).min();
+            let mut shards: Vec<_> = (0..self.shards.len()).filter_map(|shard| Some((first(shard)?, shard))).collect();
+            shards.sort_unstable();
+            for (_, number) in shards {
+                let mut shard = self.shards[number].lock();
+                let Some(at) = shard.first_at(&self.shared, wanted, &together, list) else { continue };
+                let at =
+                    shard.substitute(pools, at, |other| shard.may_go_at(&self.shared, wanted, other)).unwrap_or(at);
+                let block = shard.slots.get(at).bytes();
+                let freed = (charge::items(block), (self.shared.charge)(block));
+                let gone = shard.evict_listed(&self.shared, at, Cause::Copies, now.mono_ms);
+                drop(shard);
+                drop(gone);
+                return Some(freed);
+            }
+        }
+        None
+    }
+}
+
+impl Shard {
+    /// The record that goes first of those that a member has.
+    fn first_at(&self, shared: &Shared, wanted: &Wanted, pools: &[Arc<Pool>], list: usize) -> Option<u32> {
+        let may_go = |at: u32| self.may_go_at(shared, wanted, at);
+        let first =
+            |pool: &Arc<Pool>| self.lists.walk(&self.slots, pool, list).take(LOOKS_MAX).find(|(_, at)| may_go(*at));
+        pools.iter().filter_map(first).min().map(|(_, at)| at)
+    }
+
+    /// Whether a record may be evicted now, and that makes room at the member.
+    fn may_go_at(&self, shared: &Shared, wanted: &Wanted, at: u32) -> bool {
+        let slot = self.slots.get(at);
+        let range = &self.parts[self.part_index(shared, slot.hash)].range;
+        range.has_taken(wanted.member, slot.bytes().version().seq)
+            && self.may_remove(shared, slot.hash)
+            && wanted.only.is_none_or(|only| only == slot.space)
+            && !(wanted.counts_items && charge::items(slot.bytes()) == 0)
+            && !self.is_stale(slot)
+            && !self.is_pinned(shared, slot)
+    }
+}

@@ -1,0 +1,147 @@
+//! What a node does that has no room for a copy: it lets go of cached values, and then of what it leads itself, as long as that is more
+//! than its share of what it holds. Where all that is there are copies, their primaries are asked to make room.
+
+use std::{
+    borrow::Cow,
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use ringhold_model::{Epoch, MembershipId, NodeId, RangeId, config::Strategy};
+
+use crate::{
+    eviction::{Cause, Short},
+    policy::{Pool, list_of},
+    records::Block,
+    replica::Role,
+    table::{Demand, Engine, Now, Shard, Shared, Shortage},
+};
+
+/// Values that one hold of a shard's lock lets go of for copies, and records that it looks at to find them.
+const DROPPED_MAX: usize = 4;
+const LOOKS_MAX: usize = 64;
+
+/// What this node holds of a primary's records: all, and the range with most of them.
+#[derive(Clone, Copy, Debug, Default)]
+struct Held {
+    items: u64,
+    largest: Option<(u64, RangeId, Epoch, MembershipId)>,
+}
+
+impl Engine {
+    /// Lets go of values that this node leads, for records of which it is to hold copies: those have no other place. False: there are
+    /// none, or too much waits for copies.
+    pub(crate) fn drop_cached_values_for_copies(&self, shortage: Shortage, now: Now) -> bool {
+        if !self.shared.has_tiers.load(Relaxed) {
+            return false;
+        }
+        let view = self.view.load();
+        let own = shortage.space.map(|(namespace, backend)| view.space(namespace, backend));
+        let own: Option<Vec<_>> = own.map(|info| info.map(|info| info.pool.clone()).into_iter().collect());
+        let (mut items, mut bytes, mut gone) = (shortage.items, shortage.bytes, Vec::new());
+        let first = self.shared.tick() as usize;
+        for at in 0..self.shards.len() {
+            let pools = own.as_deref().map_or_else(|| view.evictable(&self.shared), Cow::Borrowed);
+            let mut shard = self.shards[(first + at) % self.shards.len()].lock();
+            for block in pools.iter().flat_map(|pool| shard.drop_some_cached_values(&self.shared, pool, now.mono_ms)) {
+                items = items.saturating_sub(1);
+                bytes = bytes.saturating_sub((self.shared.charge)(&block));
+                gone.push(block);
+            }
+            if items == 0 && bytes == 0 {
+                break;
+            }
+        }
+        !gone.is_empty()
+    }
+
+    /// Evicts of what this node leads for a copy, where it leads more than its share, or the copy's primary has nothing here that could
+    /// go, or had nothing when it was told of the same before. False: nothing was evicted.
+    pub(crate) fn make_room_for_replica(&self, range: RangeId, shortage: Shortage, now: Now) -> bool {
+        let view = self.view.load();
+        let only = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
+        let first = self.start_of(range);
+        let (primary, copies, is_again) = {
+            let mut shard = self.shard_of(first).lock();
+            let part = shard.part_of(range);
+            let part = &mut shard.parts[part];
+            let applied = Some(part.range.applied());
+            let is_again = std::mem::replace(&mut part.short_after, applied) == applied;
+            (part.range.primary(), u64::from(part.range.copies()), is_again)
+        };
+        let (mut led, mut held, mut of_primary) = (0, 0, 0);
+        let protection = view.protection(&self.shared);
+        for shard in &self.shards {
+            for part in &shard.lock().parts {
+                let items = protection.evictable_items(part, only.map(|info| info.number));
+                led += if part.range.is_primary() { items } else { 0 };
+                held += items;
+                of_primary += if part.range.primary() == primary { items } else { 0 };
+            }
+        }
+        if led * copies <= held && of_primary > 0 && !is_again {
+            return false;
+        }
+        let is_made = self.evict_for(&view, shortage, now);
+        if !is_made {
+            let (pool, short) = only.map_or((&view.pools[0], Short::Total), |info| (&info.pool, Short::Pool));
+            self.ask_for_room(pool, short, (shortage.items, shortage.bytes), now.mono_ms);
+        }
+        is_made
+    }
+
+    /// Asks a primary to evict so many items and bytes here: the one of whose records this node holds most, so that what it gives up
+    /// is not what it has just written.
+    pub(crate) fn ask_for_room(
+        &self,
+        pool: &Arc<Pool>,
+        short: Short,
+        (items_short, bytes_short): (u64, u64),
+        now_ms: u64,
+    ) {
+        let view = self.view.load();
+        let only = view.spaces.iter().find(|info| short == Short::Pool && Arc::ptr_eq(&info.pool, pool));
+        // A primary evicts from a protected namespace only when the demand names it.
+        let protection = view.protection(&self.shared);
+        let only = only.or(protection.crowded_out.filter(|_| short == Short::Total).map(|reserved| &reserved.info));
+        let mut primaries: BTreeMap<NodeId, Held> = BTreeMap::new();
+        for shard in &self.shards {
+            let shard = shard.lock();
+            for part in shard.parts.iter().filter(|part| part.range.role() == Role::Copy) {
+                let items = protection.evictable_items(part, only.map(|info| info.number));
+                let (Some(primary), Some(me)) = (part.range.primary(), part.range.member()) else { continue };
+                if items == 0 {
+                    continue;
+                }
+                let held = primaries.entry(primary).or_default();
+                held.items += items;
+                if held.largest.is_none_or(|(most, ..)| most < items) {
+                    held.largest = Some((items, part.range.id(), part.range.epoch(), me.membership));
+                }
+            }
+        }
+        let most = primaries.into_iter().max_by_key(|(_, held)| held.items);
+        let Some((primary, Held { largest: Some((_, range, epoch, membership)), .. })) = most else { return };
+        let shortage = Shortage { space: only.map(|info| info.key()), items: items_short, bytes: bytes_short };
+        self.shared.ranges.outbox.demand(primary, Demand { range, epoch, membership, shortage }, now_ms);
+    }
+}
+
+impl Shard {
+    /// Lets go of a few values of a pool, those that were not used for longest.
+    fn drop_some_cached_values(&mut self, shared: &Shared, pool: &Pool, now_ms: u64) -> Vec<Block> {
+        let listed = self.lists.walk(&self.slots, pool, list_of(Strategy::Lru)).take(LOOKS_MAX);
+        let is_cached = |at: &u32| {
+            let block = self.slots.get(*at).bytes();
+            block.is_cached() && !block.is_dirty()
+        };
+        let cached: Vec<u32> = listed.map(|(_, at)| at).filter(is_cached).take(DROPPED_MAX).collect();
+        let mut gone = Vec::new();
+        for at in cached {
+            if self.may_remove(shared, self.slots.get(at).hash) {
+                gone.push(self.give_way(shared, at, Cause::Copies, now_ms));
+            }
+        }
+        gone
+    }
+}

@@ -1,0 +1,60 @@
+//! The bytes of a sealed value.
+//!
+//! ```text
+//! | mark 1 | how 1 | length of the plain text 4 | checksum 8                | compressed text      |     compressed only
+//! | mark 1 | how 1 | length of the plain text 4 | mark of key 4 | nonce 12  | ciphertext | tag 16  |     encrypted
+//! ```
+
+use super::sealer::Unsealable;
+
+/// First byte of a sealed value. Neither it nor a byte that differs from it in one bit begins a JSON text or a stub.
+pub(super) const MARK: u8 = 0x0e;
+/// Bytes that all sealed values begin with.
+pub(super) const HEAD_BYTES: usize = 6;
+/// Longest text that is opened: the largest value that may be allowed, with what a row says of its item.
+pub(super) const PLAIN_BYTES_MAX: usize = 65 << 20;
+
+const COMPRESSED: u8 = 1;
+const ENCRYPTED: u8 = 2;
+
+/// What a sealed value says of itself before anything is opened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Head {
+    pub(super) is_compressed: bool,
+    pub(super) is_encrypted: bool,
+    pub(super) plain_bytes: u32,
+}
+
+impl Head {
+    pub(super) fn to_bytes(self) -> [u8; HEAD_BYTES] {
+        let how = u8::from(self.is_compressed) * COMPRESSED + u8::from(self.is_encrypted) * ENCRYPTED;
+        let [a, b, c, d] = self.plain_bytes.to_le_bytes();
+        [MARK, how, a, b, c, d]
+    }
+
+    pub(super) fn read(value: &[u8]) -> Result<Self, Unsealable> {
+        let (&[MARK, how @ 1..=3, a, b, c, d], _) = value.split_first_chunk().ok_or(Unsealable::Damaged)? else {
+            return Err(Unsealable::Damaged);
+        };
+        Ok(Self {
+            is_compressed: how & COMPRESSED != 0,
+            is_encrypted: how & ENCRYPTED != 0,
+            plain_bytes: u32::from_le_bytes([a, b, c, d]),
+        })
+    }
+}
+
+/// True for JSON text, which is kept as it is; false for everything that is not, sealed values among it.
+#[inline]
+pub fn is_plain(value: &[u8]) -> bool {
+    matches!(value.first(), Some(b'"' | b'{' | b'[' | b'-' | b'0'..=b'9' | b't' | b'f' | b'n'))
+}
+
+/// Length of the value's JSON text; `None`: it is not sealed.
+#[inline]
+pub fn plain_bytes(value: &[u8]) -> Option<u64> {
+    if value.first() != Some(&MARK) {
+        return None;
+    }
+    Head::read(value).ok().map(|head| head.plain_bytes.into())
+}

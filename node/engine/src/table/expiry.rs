@@ -1,0 +1,127 @@
+//! Records that are over: due, or of an older generation of their space.
+
+use ringhold_model::Generation;
+
+use super::{
+    report::Described,
+    shard::{Shard, Shared},
+};
+use crate::records::{ORDINAL_MAX, Reason};
+
+/// A record that is due but cannot go yet, because too many effects wait for copies, is looked at again after this time.
+const DEFER_MS: u64 = 100;
+
+impl Shard {
+    /// The slot of a live record, at its range's primary. One that is over or of an older generation is freed on the way.
+    pub(crate) fn find_live(
+        &mut self,
+        shared: &Shared,
+        number: u16,
+        hash: u64,
+        key: &[u8],
+        now_ms: u64,
+    ) -> Option<u32> {
+        let at = self.find(number, hash, key)?;
+        let slot = self.slots.get(at);
+        if self.is_live(slot, now_ms) {
+            return Some(at);
+        }
+        // What is due stays for a while, hidden, when its end cannot be ordered now, or when somebody may still take it.
+        if self.is_stale(slot) || (slot.end_ms() <= now_ms && self.may_remove(shared, hash)) {
+            self.remove(shared, at, Reason::Expired, now_ms);
+        }
+        None
+    }
+
+    /// Frees the record of a key that has no live one: it makes way for another, or is not to be there any more.
+    pub(crate) fn free_hidden(&mut self, shared: &Shared, (number, hash): (u16, u64), key: &[u8], now_ms: u64) {
+        if let Some(at) = self.find(number, hash, key) {
+            self.remove(shared, at, Reason::Expired, now_ms);
+        }
+    }
+
+    /// Frees records whose time is over; each look costs one of `budget`. Returns how many it freed.
+    pub(crate) fn expire(&mut self, shared: &Shared, now_ms: u64, budget: &mut u32) -> u64 {
+        let mut freed = 0;
+        #[cfg(test)]
+        let before = *budget;
+        while let Some(at) = self.wheel.pop_due(&mut self.slots, now_ms, budget) {
+            let slot = self.slots.get(at);
+            let (hash, end_ms) = (slot.hash, slot.end_ms());
+            if end_ms > now_ms {
+                // Its stale window begins. Nothing is removed yet, but ordinary reads miss from now on.
+                if shared.ranges.feed.is_recording()
+                    && !self.is_stale(slot)
+                    && self.parts[self.part_index(shared, hash)].range.may_order()
+                {
+                    let (space, block) = (slot.space, slot.bytes().clone());
+                    self.report_change(shared, (space, hash), block.key(), Described::removal(Reason::Expired));
+                }
+                self.keep_expired(at, end_ms);
+            } else if self.may_remove(shared, hash) {
+                self.remove(shared, at, Reason::Expired, now_ms);
+                freed += 1;
+            } else {
+                self.keep_expired(at, now_ms + DEFER_MS);
+            }
+        }
+        self.next_due = self.wheel.next_due_ms().unwrap_or(u64::MAX);
+        #[cfg(test)]
+        self.note_looks(before - *budget);
+        freed
+    }
+
+    /// Puts an expired record back into the wheel, to be looked at again at `until_ms`.
+    fn keep_expired(&mut self, at: u32, until_ms: u64) {
+        self.wheel.defer(&mut self.slots, at, until_ms);
+        if let Some(space) = &mut self.spaces[usize::from(self.slots.get(at).space)] {
+            space.keeps_expired_until_ms = space.keeps_expired_until_ms.max(until_ms);
+        }
+    }
+
+    /// Begins a generation of a space.
+    pub(crate) fn clear(&mut self, shared: &Shared, number: u16, generation: Generation, now_ms: u64) {
+        let Some(Some(space)) = self.spaces.get_mut(usize::from(number)) else { return };
+        if space.ordinal == ORDINAL_MAX && space.stale > 0 {
+            // Two generations would share an ordinal: free the older one first, however long it takes.
+            self.purge(shared, number, now_ms, &mut u32::MAX.clone());
+        }
+        let mut led = vec![0; self.parts.len().div_ceil(64)];
+        for (at, _) in self.parts.iter().enumerate().filter(|(_, part)| part.led_at(generation.0)) {
+            led[at / 64] |= 1 << (at % 64);
+        }
+        if let Some(Some(space)) = self.spaces.get_mut(usize::from(number)) {
+            space.clear(generation, led, now_ms);
+        }
+        self.claims.end_all(|(space, _)| space == number);
+        self.holds.invalidate(number, &[], |_| true);
+        for at in 0..self.parts.len() {
+            let held = self.parts[at].sums.of(number);
+            self.count_led(at, number, |led| led.release(held.items, held.bytes));
+            self.parts[at].sums.clear(number);
+            self.parts[at].unreported.iter_mut().for_each(|unreported| unreported.forget_space(number));
+        }
+    }
+
+    /// Frees records of older generations; each look costs one of `budget`.
+    pub(crate) fn purge(&mut self, shared: &Shared, number: u16, now_ms: u64, budget: &mut u32) {
+        while *budget > 0 {
+            let Some(space) = self.space_at(number) else { return };
+            if space.stale == 0 {
+                return;
+            }
+            let from = space.purge_from.max(self.first_hash(shared));
+            let bucket = space.index.bucket_of(from);
+            let stale = |at: &u32| self.slots.get(*at).generation() != space.ordinal;
+            let doomed: Vec<u32> = space.index.chain(&self.slots, bucket).filter(stale).collect();
+            let next = space.index.bucket_end(from, bucket).unwrap_or(0);
+            *budget = budget.saturating_sub(1 + doomed.len() as u32);
+            for at in doomed {
+                self.remove(shared, at, Reason::Invalidated, now_ms);
+            }
+            if let Some(Some(space)) = self.spaces.get_mut(usize::from(number)) {
+                space.purge_from = next;
+            }
+        }
+    }
+}

@@ -1,0 +1,271 @@
+//! The node's part of the change feed: a bounded log of committed changes for each namespace that has listeners.
+//!
+//! Entries get the node's *stamp*. It rises to the feed index of a new cluster state once that state has been applied and all changes in the
+//! ranges that the node has handed over are committed. Changes that already belong to the new state are held back until then. So a former
+//! primary's changes of a range always have lower stamps than its successor's.
+//!
+//! The lock is taken within a shard's lock or alone.
+
+mod log;
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    task::{Poll, Waker},
+};
+
+use parking_lot::Mutex;
+use ringhold_model::{
+    Incarnation, NamespaceId, NodeId,
+    cluster::ClusterState,
+    wire::{ChangeEvent, ChangesPage, ChangesRequest, Fault, LogCursor},
+};
+
+use self::log::{Log, entry_bytes};
+
+/// The most bytes of one log, and of the changes that are held back.
+const LOG_BYTES_MAX: usize = if cfg!(test) { 64 * 1024 } else { 8 << 20 };
+/// The most bytes of all logs together. Beyond that, the largest log loses its oldest entries.
+const TOTAL_BYTES_MAX: usize = 4 * LOG_BYTES_MAX;
+/// The most logs. Listeners may name namespaces that do not exist.
+const LOGS_MAX: usize = 4_096;
+/// How long a log is kept after its last read.
+const KEPT_MS: u64 = 30_000;
+/// A node that joins a cluster logs all namespaces for this long. It may become a primary before the routers have first asked it.
+const JOIN_MS: u64 = 5_000;
+
+/// A change on its way into a log.
+#[derive(Debug)]
+pub(crate) struct Report {
+    pub namespace: Arc<str>,
+    /// The lowest stamp that it may have: the log index of its epoch, of its generation and of its namespace.
+    pub stamp_min: u64,
+    pub event: ChangeEvent,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Feed {
+    /// Whether any namespace is logged. Relaxed: writers read it under a shard's lock, and a new reader takes each of those after setting it.
+    is_on: AtomicBool,
+    logs: Mutex<Logs>,
+}
+
+#[derive(Debug, Default)]
+struct Logs {
+    by_name: BTreeMap<Arc<str>, Log>,
+    names: BTreeMap<NamespaceId, Arc<str>>,
+    run: Incarnation,
+    /// Above every offset that any log of this run has had.
+    unused_offset: u64,
+    bytes: usize,
+    stamp: u64,
+    /// The feed index of the state that is being applied, or was last.
+    next_stamp: u64,
+    is_applying: bool,
+    /// The number of ranges that have changed their primary and still have uncommitted changes of this node.
+    unsettled_ranges: usize,
+    held: Vec<Report>,
+    held_bytes: usize,
+    /// Whether the node is the primary of any range.
+    leads: bool,
+    deposed_at: u64,
+    /// While the node is joining: until when, and from which stamp on no earlier process of this node made changes.
+    joining: Option<(u64, u64)>,
+}
+
+impl Feed {
+    /// Whether any namespace is logged. This is all that a write pays while nobody listens.
+    #[inline(always)]
+    pub(crate) fn is_recording(&self) -> bool {
+        self.is_on.load(Relaxed)
+    }
+
+    /// The name of a namespace, if its changes are logged.
+    pub(crate) fn logged_name(&self, namespace: NamespaceId) -> Option<Arc<str>> {
+        let logs = self.logs.lock();
+        logs.names.get(&namespace).filter(|name| logs.joining.is_some() || logs.by_name.contains_key(*name)).cloned()
+    }
+
+    /// Logs committed changes. `has_settled`: they are the last ones of a range that [`Feed::note_unsettled`] has counted.
+    pub(crate) fn publish_reports(&self, reports: impl Iterator<Item = Report>, has_settled: bool) {
+        let mut logs = self.logs.lock();
+        reports.for_each(|report| logs.hold_or_append(report));
+        if has_settled {
+            logs.unsettled_ranges -= 1;
+            logs.raise_stamp();
+        }
+    }
+
+    /// Keeps the stamp from rising until the uncommitted changes of a range that has a new primary are published.
+    pub(crate) fn note_unsettled(&self) {
+        self.logs.lock().unsettled_ranges += 1;
+    }
+
+    /// Drops all logs because changes cannot be reported. Their readers find entries missing.
+    pub(crate) fn break_logs(&self) {
+        self.logs.lock().drop_all();
+    }
+
+    /// Called before a state is applied. Returns whether the node has been a primary until now, or is one from now on.
+    pub(crate) fn begin_state(&self, state: &ClusterState, me: NodeId, now_ms: u64) -> bool {
+        let mut logs = self.logs.lock();
+        logs.deposed_at = state.deposed_at.get(&me).copied().unwrap_or(0);
+        if logs.next_stamp == 0 {
+            logs.run = state.nodes.get(&me).and_then(|node| node.incarnation).unwrap_or_default();
+            if state.ranges.iter().any(|range| (1..logs.run.0).contains(&range.epoch.0)) {
+                logs.joining = Some((now_ms + JOIN_MS, logs.deposed_at));
+                self.is_on.store(true, Relaxed);
+            }
+        }
+        for (id, namespace) in &state.namespaces {
+            logs.names.entry(*id).or_insert_with(|| namespace.name.as_str().into());
+        }
+        (logs.next_stamp, logs.is_applying) = (state.feed_index().max(logs.next_stamp), true);
+        logs.leads |= state.primaries_of(me).next().is_some();
+        logs.leads
+    }
+
+    /// Called after a state has been applied.
+    pub(crate) fn finish_state(&self, state: &ClusterState, me: NodeId) {
+        let mut logs = self.logs.lock();
+        logs.names.retain(|id, _| state.namespaces.contains_key(id));
+        (logs.is_applying, logs.leads) = (false, state.primaries_of(me).next().is_some());
+        logs.raise_stamp();
+    }
+
+    /// Starts the log of a namespace if there is none, and notes its reader.
+    pub(crate) fn open_log(&self, request: &ChangesRequest, now_ms: u64) -> Result<(), Fault> {
+        let mut logs = self.logs.lock();
+        if !logs.by_name.contains_key(&*request.namespace) {
+            if logs.by_name.len() >= LOGS_MAX {
+                return Err(Fault::Overloaded);
+            }
+            logs.start_log(request.namespace.as_str().into());
+        }
+        self.is_on.store(true, Relaxed);
+        let log = logs.by_name.get_mut(&*request.namespace).expect("it was started above");
+        log.kept_until_ms = now_ms + KEPT_MS;
+        log.note_reader(request.reader, request.stamp, None, now_ms)
+    }
+
+    /// The end of a log, as a page without entries. `None` if the log has been dropped.
+    pub(crate) fn log_end(&self, namespace: &str) -> Option<ChangesPage> {
+        let logs = self.logs.lock();
+        let first = LogCursor { run: logs.run, offset: logs.by_name.get(namespace)?.next_offset() };
+        Some(ChangesPage { first, entries: Vec::new(), stamp: logs.stamp })
+    }
+
+    /// The entries from the reader's position on; `None` if some are missing. With a `waker`, it is pending while there is no news.
+    pub(crate) fn read_log(
+        &self,
+        request: &ChangesRequest,
+        cursor: Option<LogCursor>,
+        waker: Option<&Waker>,
+        now_ms: u64,
+    ) -> Poll<Option<ChangesPage>> {
+        let logs = &mut *self.logs.lock();
+        let Some(log) = logs.by_name.get_mut(&*request.namespace) else { return Poll::Ready(None) };
+        let offset = cursor.filter(|cursor| cursor.run == logs.run).map(|cursor| cursor.offset);
+        let Some(offset) = log.resume_offset(offset, request.stamp) else { return Poll::Ready(None) };
+        let (first, entries) = (LogCursor { run: logs.run, offset }, log.page_from(offset));
+        let is_cut = offset + (entries.len() as u64) < log.next_offset();
+        let stamp = entries.last().filter(|_| is_cut).map_or(logs.stamp, |(stamp, _)| *stamp);
+        let has_news = !entries.is_empty() || stamp > request.stamp || cursor != Some(first);
+        if !has_news && waker.is_some() && log.note_reader(request.reader, request.stamp, waker, now_ms).is_ok() {
+            return Poll::Pending;
+        }
+        Poll::Ready(Some(ChangesPage { first, entries, stamp }))
+    }
+
+    /// Whether the node is the primary of any range.
+    pub(crate) fn has_primaries(&self) -> bool {
+        self.logs.lock().leads
+    }
+
+    /// Whether all readers have the changes of the ranges that the node has handed over.
+    pub(crate) fn is_drained(&self) -> bool {
+        let logs = self.logs.lock();
+        logs.by_name.values().all(|log| log.is_read_until(logs.deposed_at))
+    }
+
+    /// The number of logs, and their bytes.
+    pub(crate) fn log_sizes(&self) -> (usize, usize) {
+        let logs = self.logs.lock();
+        (logs.by_name.len(), logs.bytes)
+    }
+
+    /// Drops the logs that nobody reads any more.
+    pub(crate) fn drop_unread_logs(&self, now_ms: u64) {
+        if !self.is_recording() {
+            return;
+        }
+        let logs = &mut *self.logs.lock();
+        logs.joining.take_if(|(until_ms, _)| *until_ms <= now_ms);
+        logs.by_name.retain(|_, log| log.kept_until_ms > now_ms);
+        logs.by_name.values_mut().for_each(|log| log.forget_silent_readers(now_ms));
+        logs.bytes = logs.by_name.values().map(|log| log.bytes).sum();
+        self.is_on.store(logs.joining.is_some() || !logs.by_name.is_empty(), Relaxed);
+    }
+}
+
+impl Logs {
+    fn start_log(&mut self, name: Arc<str>) {
+        let (kept_until_ms, complete_from) = match self.joining {
+            Some(joining) => joining,
+            None if self.leads => (0, self.next_stamp + 1),
+            None => (0, self.deposed_at),
+        };
+        self.unused_offset += 1;
+        self.by_name.insert(name, Log::starting_at(self.unused_offset, complete_from, kept_until_ms));
+    }
+
+    fn drop_all(&mut self) {
+        (self.by_name, self.held, self.joining) = Default::default();
+        (self.bytes, self.held_bytes) = (0, 0);
+    }
+
+    fn hold_or_append(&mut self, report: Report) {
+        if report.stamp_min <= self.stamp {
+            return self.append_report(report);
+        }
+        self.held_bytes += entry_bytes(&report.event);
+        self.held.push(report);
+        if self.held_bytes > LOG_BYTES_MAX {
+            self.drop_all();
+        }
+    }
+
+    fn append_report(&mut self, Report { namespace, stamp_min, event }: Report) {
+        if self.joining.is_some() && !self.by_name.contains_key(&namespace) {
+            self.start_log(namespace.clone());
+        }
+        let Some(log) = self.by_name.get_mut(&namespace) else { return };
+        self.unused_offset += 1;
+        self.bytes -= log.bytes;
+        log.add_entry((self.stamp.max(stamp_min), event));
+        log.trim_to(LOG_BYTES_MAX);
+        self.bytes += log.bytes;
+        if self.bytes > TOTAL_BYTES_MAX
+            && let Some(largest) = self.by_name.values_mut().max_by_key(|log| log.bytes)
+        {
+            self.bytes -= largest.bytes;
+            largest.trim_to(largest.bytes * 7 / 8);
+            self.bytes += largest.bytes;
+        }
+    }
+
+    fn raise_stamp(&mut self) {
+        if self.is_applying || self.unsettled_ranges > 0 || self.stamp == self.next_stamp {
+            return;
+        }
+        let mut held = std::mem::take(&mut self.held);
+        // The sort is stable, and `stamp_min` never falls from one change of a key to the next.
+        held.sort_by_key(|report| report.stamp_min);
+        held.into_iter().for_each(|report| self.append_report(report));
+        (self.stamp, self.held_bytes) = (self.next_stamp, 0);
+        self.by_name.values_mut().for_each(Log::wake_readers);
+    }
+}

@@ -1,0 +1,270 @@
+//! The keys of a shard that transactions hold, and the operations that wait for them.
+//!
+//! Holds exist only in the memory of a range's primary, and end with its epoch. Waiting operations queue up per key. A hold is granted only to
+//! the head of the queue, so a stream of transactions starves neither other transactions nor plain operations.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::RangeInclusive,
+    sync::Arc,
+};
+
+use ringhold_model::{RouterId, fail_point::FailPoint, wire::Fault};
+
+use super::{
+    quota::Allowance,
+    range::{Commit, Tickets, Waiters, Woken},
+    staged::Staged,
+};
+use crate::{policy::Pool, records::Budget};
+
+/// The most holds of one space in one shard, so that one namespace cannot use up the holds of another.
+const SPACE_HOLDS_MAX: usize = 4_096;
+
+/// A waiter that does not take its turn within this time loses its place: its router or its connection has stalled.
+pub(crate) const TURN_MS: u64 = 250;
+
+/// The holds of a shard.
+#[derive(Debug, Default)]
+pub(crate) struct Holds {
+    /// By the hash of the key. Every entry has a hold or a waiter.
+    keys: BTreeMap<u64, Entry>,
+    /// The number of holds of each space that has any.
+    counts: BTreeMap<u16, usize>,
+    /// Ranges that are about to be handed over, by their index in the shard, with the time until which they grant no holds.
+    pub closed: BTreeMap<usize, u64>,
+    last_turn: u64,
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    hold: Option<Box<Hold>>,
+    queue: VecDeque<Waiter>,
+    /// The head of the queue when somebody last found it in the way of a free key, and since when it has been.
+    slow_head: Option<(Turn, u64)>,
+}
+
+/// A transaction's exclusive right to a key.
+#[derive(Debug)]
+pub(crate) struct Hold {
+    /// The router and its number for the transaction.
+    pub owner: (RouterId, u64),
+    pub space: u16,
+    pub key: Box<str>,
+    /// The operation id of the last step. Steps with lower ids arrive too late, and are refused.
+    pub last_n: u64,
+    pub ends_at_ms: u64,
+    pub staged: Staged,
+    /// Whether a clear or an invalidation has begun that would remove the staged record.
+    pub is_invalidated: bool,
+    /// The room that the staged record needs beyond the live one.
+    pub reserved: Option<Reservation>,
+}
+
+/// Room that is taken from the limits and the quota, but not used by a record yet.
+#[derive(Debug)]
+pub(crate) struct Reservation {
+    pub pool: Arc<Pool>,
+    pub allowance: Option<Arc<Allowance>>,
+    pub items: u64,
+    pub bytes: u64,
+}
+
+impl Reservation {
+    /// Gives the room back, except for this much of the limits, which a record is about to use. The quota counts that record by itself.
+    pub(crate) fn release_but(self, total: &Budget, items: u64, bytes: u64) {
+        self.pool.release(total, self.items - items, self.bytes - bytes);
+        if let Some(allowance) = self.allowance {
+            allowance.led.release(self.items, self.bytes);
+        }
+    }
+}
+
+impl Hold {
+    pub(crate) fn is_over(&self, now_ms: u64) -> bool {
+        self.ends_at_ms <= now_ms && !FailPoint::KeepHoldsForever.is_set()
+    }
+
+    /// Ends the hold without a commit.
+    pub(crate) fn discard(self, total: &Budget) {
+        if let Some(reserved) = self.reserved {
+            reserved.release_but(total, 0, 0);
+        }
+    }
+}
+
+/// A place in the queue of a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Turn(u64);
+
+#[derive(Debug)]
+struct Waiter {
+    turn: Turn,
+    wants_hold: bool,
+    wake: Waiters,
+}
+
+impl Drop for Waiter {
+    fn drop(&mut self) {
+        let mut woken = Woken::default();
+        self.wake.lost(&mut woken);
+        woken.tell();
+    }
+}
+
+impl Entry {
+    /// Wakes those who can go on now: every plain operation, and a transaction at the head of the queue.
+    fn wake(&mut self) {
+        if self.hold.is_none() {
+            let mut woken = Woken::default();
+            let may_go = self.queue.iter_mut().enumerate().filter(|(at, waiter)| *at == 0 || !waiter.wants_hold);
+            may_go.for_each(|(_, waiter)| waiter.wake.lost(&mut woken));
+            woken.tell();
+        }
+    }
+}
+
+impl Holds {
+    /// Whether a key with this hash is held, perhaps by a hold whose time is over.
+    #[inline]
+    pub(crate) fn has(&self, hash: u64) -> bool {
+        !self.keys.is_empty() && self.get(hash).is_some()
+    }
+
+    /// Whether a key with one of these hashes is held.
+    pub(crate) fn has_any(&self, hashes: RangeInclusive<u64>) -> bool {
+        self.keys.range(hashes).any(|(_, entry)| entry.hold.is_some())
+    }
+
+    pub(crate) fn get(&self, hash: u64) -> Option<&Hold> {
+        self.keys.get(&hash)?.hold.as_deref()
+    }
+
+    pub(crate) fn get_mut(&mut self, hash: u64) -> Option<&mut Hold> {
+        self.keys.get_mut(&hash)?.hold.as_deref_mut()
+    }
+
+    /// Whether a plain operation on this key has to wait. A hold whose time is over ends here.
+    #[inline]
+    pub(crate) fn blocks(&mut self, total: &Budget, space: u16, hash: u64, now_ms: u64) -> bool {
+        !self.keys.is_empty() && self.live(total, hash, now_ms).is_some_and(|hold| hold.space == space)
+    }
+
+    /// The hold on a key, unless its time is over.
+    pub(crate) fn live(&mut self, total: &Budget, hash: u64, now_ms: u64) -> Option<&Hold> {
+        if self.get(hash)?.is_over(now_ms) {
+            // If the holder's router has stalled, each of its queued transactions would block the key for a whole hold. Live ones come back.
+            self.keys.get_mut(&hash)?.queue.retain(|waiter| !waiter.wants_hold);
+            self.take(hash)?.discard(total);
+        }
+        self.get(hash)
+    }
+
+    /// Checks that nobody holds the key or waits for it ahead of `turn`.
+    ///
+    /// # Errors
+    /// `Held` if somebody does, and `HoldLost` if `turn` has lost its place in the queue.
+    pub(crate) fn check_free(&mut self, hash: u64, turn: Option<Turn>, now_ms: u64) -> Result<(), Fault> {
+        let entry = self.keys.get_mut(&hash);
+        if turn
+            .is_some_and(|turn| entry.as_ref().is_none_or(|entry| entry.queue.iter().all(|waiter| waiter.turn != turn)))
+        {
+            return Err(Fault::HoldLost);
+        }
+        let Some(entry) = entry else { return Ok(()) };
+        let head = entry.queue.front().map(|head| head.turn).filter(|head| Some(*head) != turn);
+        match (&entry.hold, head, entry.slow_head) {
+            (Some(_), ..) => return Err(Fault::Held),
+            (None, None, _) => return Ok(()),
+            (None, Some(head), Some((slow, since_ms))) if slow == head => {
+                if now_ms >= since_ms + TURN_MS {
+                    self.dequeue(hash, head);
+                    return self.check_free(hash, turn, now_ms);
+                }
+            }
+            (None, Some(head), _) => entry.slow_head = Some((head, now_ms)),
+        }
+        Err(Fault::Held)
+    }
+
+    /// Whether a space may have another hold.
+    pub(crate) fn has_room(&self, space: u16) -> bool {
+        self.counts.get(&space).is_none_or(|count| *count < SPACE_HOLDS_MAX)
+    }
+
+    /// Whether a range grants no holds, because it is about to be handed over.
+    pub(crate) fn is_closed(&self, part: usize, now_ms: u64) -> bool {
+        self.closed.get(&part).is_some_and(|until_ms| now_ms < *until_ms)
+    }
+
+    /// Enters a hold on a key that has none.
+    pub(crate) fn insert(&mut self, hash: u64, hold: Hold) {
+        *self.counts.entry(hold.space).or_default() += 1;
+        let entry = self.keys.entry(hash).or_default();
+        (entry.hold, entry.slow_head) = (Some(Box::new(hold)), None);
+    }
+
+    /// Removes a hold and wakes its waiters. The caller is responsible for its reservation.
+    pub(crate) fn take(&mut self, hash: u64) -> Option<Hold> {
+        let hold = self.keys.get_mut(&hash)?.hold.take()?;
+        match self.counts.get_mut(&hold.space) {
+            Some(count @ 2..) => *count -= 1,
+            _ => _ = self.counts.remove(&hold.space),
+        }
+        self.wake_or_forget(hash);
+        Some(*hold)
+    }
+
+    /// Discards the holds with these hashes whose time is over at `now_ms`.
+    pub(crate) fn end(&mut self, total: &Budget, hashes: RangeInclusive<u64>, now_ms: u64) {
+        let held: Vec<u64> = self.keys.range(hashes).map(|(hash, _)| *hash).collect();
+        held.into_iter().for_each(|hash| _ = self.live(total, hash, now_ms));
+    }
+
+    /// Notes a clear, or an invalidation by tags or by key, at the holds of a space.
+    pub(crate) fn invalidate(&mut self, space: u16, tags: &[&str], matches: impl Fn(&str) -> bool) {
+        for hold in self.keys.values_mut().filter_map(|entry| entry.hold.as_mut()).filter(|hold| hold.space == space) {
+            let is_tagged = hold.staged.record.iter().any(|record| record.block.tags().any(|tag| tags.contains(&tag)));
+            hold.is_invalidated |= is_tagged || matches(&hold.key);
+        }
+    }
+
+    /// Queues an operation for a key, or keeps its place if it has a turn already.
+    pub(crate) fn enqueue(&mut self, hash: u64, turn: Option<Turn>, wants_hold: bool) -> Turn {
+        let is_queued = |turn: &Turn| {
+            self.keys.get(&hash).is_some_and(|entry| entry.queue.iter().any(|waiter| waiter.turn == *turn))
+        };
+        // A transaction that has lost its place starts again instead.
+        turn.filter(|turn| wants_hold || is_queued(turn)).unwrap_or_else(|| {
+            self.last_turn += 1;
+            let turn = Turn(self.last_turn);
+            self.keys.entry(hash).or_default().queue.push_back(Waiter { turn, wants_hold, wake: Waiters::default() });
+            turn
+        })
+    }
+
+    /// A future that completes when the operation with this turn may be able to go on.
+    pub(crate) fn wait(&mut self, hash: u64, turn: Turn) -> Option<Commit> {
+        let waiter = self.keys.get_mut(&hash)?.queue.iter_mut().find(|waiter| waiter.turn == turn)?;
+        waiter.wake.forget_gone();
+        let mut tickets = Tickets::default();
+        tickets.wait(&mut waiter.wake, 0, 0);
+        tickets.commit()
+    }
+
+    /// Gives up a place in a queue.
+    pub(crate) fn dequeue(&mut self, hash: u64, turn: Turn) {
+        if let Some(entry) = self.keys.get_mut(&hash) {
+            entry.queue.retain(|waiter| waiter.turn != turn);
+            self.wake_or_forget(hash);
+        }
+    }
+
+    fn wake_or_forget(&mut self, hash: u64) {
+        match self.keys.get_mut(&hash) {
+            Some(Entry { hold: None, queue, .. }) if queue.is_empty() => _ = self.keys.remove(&hash),
+            Some(entry) => entry.wake(),
+            None => {}
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Calls that wait for a write to a key, on behalf of blocking commands.
+//!
+//! Only the range's primary has them, and they are not replicated. A wake-up promises nothing: the caller looks at the key again.
+
+use std::collections::HashMap;
+
+use super::range::{Commit, Tickets, Waiters, Woken};
+
+/// The number of a space, and the hash of a key in it.
+type Place = (u16, u64);
+
+/// The waiting calls of a shard. The open calls that a connection may have bound their number.
+#[derive(Debug, Default)]
+pub(crate) struct KeyWaits(HashMap<Place, Waiters>);
+
+impl KeyWaits {
+    /// Returns a future that completes with the next wake-up of a key.
+    pub(crate) fn add(&mut self, place: Place) -> Commit {
+        let mut tickets = Tickets::default();
+        tickets.wait(self.0.entry(place).or_default(), 0, 0);
+        tickets.commit().expect("a ticket was taken")
+    }
+
+    /// Wakes the calls that wait for a key. The write need not be committed yet, because the pop that follows is ordered behind it.
+    #[inline]
+    pub(crate) fn wake(&mut self, place: Place) {
+        if !self.0.is_empty()
+            && let Some(mut waiters) = self.0.remove(&place)
+        {
+            wake(&mut waiters);
+        }
+    }
+
+    /// Wakes the calls for all keys whose hash matches.
+    pub(crate) fn wake_all(&mut self, matches: impl Fn(u64) -> bool) {
+        self.0.extract_if(|(_, hash), _| matches(*hash)).for_each(|(_, mut waiters)| wake(&mut waiters));
+    }
+
+    /// Frees the entries of calls that have ended without a wake-up.
+    pub(crate) fn forget_gone(&mut self) {
+        self.0.retain(|_, waiters| {
+            waiters.forget_gone();
+            !waiters.queue().is_empty()
+        });
+    }
+}
+
+fn wake(waiters: &mut Waiters) {
+    let mut woken = Woken::default();
+    waiters.lost(&mut woken);
+    woken.tell();
+}

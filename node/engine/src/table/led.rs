@@ -1,0 +1,47 @@
+//! What namespaces with a quota hold in the ranges that this node leads.
+
+use super::{
+    shard::{Shard, Shared},
+    space::SpaceInfo,
+};
+use crate::records::Budget;
+
+impl Shard {
+    /// Counts a change of a record of a range, where its namespace has a quota and this node leads the range.
+    pub(crate) fn count_led(&self, part: usize, space: u16, count: impl FnOnce(&Budget)) {
+        let space = self.spaces[usize::from(space)].as_ref();
+        if let Some(allowance) = space.and_then(|space| space.allowance.as_ref())
+            && self.parts[part].range.is_primary()
+        {
+            count(&allowance.led);
+        }
+    }
+
+    /// A range is led from now on, or no longer.
+    pub(crate) fn lead_changed(&self, part: usize) {
+        let range = &self.parts[part];
+        for (number, space) in self.spaces.iter().enumerate() {
+            let Some(allowance) = space.as_ref().and_then(|space| space.allowance.as_ref()) else { continue };
+            let held = range.sums.of(number as u16);
+            match range.range.is_primary() {
+                true => allowance.led.admit(held.items, held.bytes),
+                false => allowance.led.release(held.items, held.bytes),
+            }
+        }
+    }
+
+    /// A space has a quota from now on, or none.
+    pub(crate) fn change_allowance(&mut self, shared: &Shared, info: &SpaceInfo) {
+        // Made if need be: a write that planned with the old state would make it without the new allowance.
+        let before = std::mem::replace(&mut self.space(shared, info).allowance, info.allowance.clone());
+        for part in self.parts.iter().filter(|part| part.range.is_primary()) {
+            let held = part.sums.of(info.number);
+            if let Some(before) = &before {
+                before.led.release(held.items, held.bytes);
+            }
+            if let Some(now) = &info.allowance {
+                now.led.admit(held.items, held.bytes);
+            }
+        }
+    }
+}

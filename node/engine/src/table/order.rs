@@ -1,0 +1,166 @@
+//! What a primary orders: changes of records that become effects with a place in their range's history.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use ringhold_model::{fail_point::FailPoint, wire::Edit};
+
+use super::{
+    range::{
+        delta::Delta,
+        effect::{Change, Effect, Name},
+        record::Record,
+    },
+    report::Described,
+    shard::{Shard, Shared},
+    space::{Space, SpaceInfo},
+};
+use crate::{
+    records::{Block, Reason, Slot, charge},
+    replica::{Submitted, message::OpRecord},
+};
+
+/// A record that went.
+pub(crate) struct Removed {
+    /// Its bytes, to be dropped after unlocking.
+    pub block: Block,
+    /// Number of the effect, if copies still have to take it.
+    pub waits_for: Option<u64>,
+}
+
+impl Record {
+    pub(crate) fn of(slot: &Slot) -> Self {
+        Self {
+            block: slot.bytes().clone(),
+            deadline_ms: slot.deadline_ms(),
+            accessed_at_ms: slot.accessed_at_ms(),
+            access_count: slot.access_count,
+        }
+    }
+}
+
+impl Shard {
+    /// True when the end of a record may be ordered now; or needs no order, because its range is being wiped. A held record stays.
+    pub(crate) fn may_remove(&self, shared: &Shared, hash: u64) -> bool {
+        let range = &self.parts[self.part_index(shared, hash)].range;
+        range.is_wiping() || (range.may_order() && range.has_spare_room() && !self.holds.has(hash))
+    }
+
+    /// Gives a write its place in the history of its range. `record` is what it stores, its block stamped with the range's
+    /// [next version](crate::replica::Range::next_version); `existing` is the slot that it replaces.
+    pub(crate) fn order_store(
+        &mut self,
+        shared: &Shared,
+        info: &SpaceInfo,
+        hash: u64,
+        record: impl FnOnce() -> Record,
+        existing: Option<u32>,
+        (op, edit): (impl FnOnce() -> OpRecord, Option<&Edit<'_>>),
+    ) -> Submitted {
+        let part = self.part_index(shared, hash);
+        let (spaces, slots) = (&self.spaces, &self.slots);
+        let generation = || {
+            let space = spaces.get(usize::from(info.number)).and_then(Option::as_ref);
+            space.map_or(info.generation, |space| space.generation)
+        };
+        let part = &mut self.parts[part];
+        let submitted = part.submit(&shared.ranges, |_| {
+            Effect {
+                namespace: info.namespace,
+                backend: info.backend,
+                generation: generation(),
+                hash,
+                change: Change::Store(record()),
+                delta: edit.zip(existing).and_then(|(edit, at)| Delta::new(slots.get(at).bytes(), edit)),
+                op: Some(op()),
+                reply: None,
+                before: existing.map(|at| Record::of(slots.get(at))),
+            }
+            .with_reply(&shared.stored_replies)
+        });
+        let seq = (!submitted.is_committed).then_some(submitted.version.seq);
+        self.claims.end((info.number, hash), &mut part.waiters, seq);
+        self.key_waits.wake((info.number, hash));
+        if submitted.is_committed && part.wants_copies && part.range.copies() == 1 {
+            shared.ranges.single_copy_writes.fetch_add(1, Relaxed);
+        }
+        submitted
+    }
+
+    /// Removes a record, counts why, and orders it where this node does. Returns its bytes, to be dropped after unlocking.
+    pub(crate) fn remove(&mut self, shared: &Shared, at: u32, reason: Reason, now_ms: u64) -> Block {
+        self.order_remove(shared, at, reason, None, now_ms).block
+    }
+
+    /// Removes a record for an operation.
+    pub(crate) fn order_remove(
+        &mut self,
+        shared: &Shared,
+        at: u32,
+        reason: Reason,
+        op: Option<OpRecord>,
+        now_ms: u64,
+    ) -> Removed {
+        let slot = self.slots.get(at);
+        let range = &self.parts[self.part_index(shared, slot.hash)].range;
+        let is_ordered = reason != Reason::Wiped && range.may_order();
+        let gone = self.unlink(shared, at);
+        let part = &mut self.parts[gone.part];
+        let space = self.spaces[usize::from(gone.space)].as_mut().expect("a used slot's space is there");
+        space.pool_by(gone.has_changed_pool).release(&shared.total, charge::items(&gone.record.block), gone.charge);
+        let record = gone.record;
+        if gone.is_stale {
+            // Every node knows the generation, and frees such records by itself.
+            space.purged(gone.generation, record.deadline_ms, gone.part);
+        }
+        if gone.is_stale || !is_ordered {
+            // The row of an older generation says so itself.
+            let reason = if gone.is_stale { Reason::Expired } else { reason };
+            self.drop_row(shared, (gone.space, gone.hash), &record.block, (reason, 0));
+            return Removed { block: record.block, waits_for: None };
+        }
+        count(space, reason, now_ms);
+        let travels = match reason {
+            Reason::Evicted => !FailPoint::KeepEvictionsLocal.is_set(),
+            Reason::Invalidated => !FailPoint::KeepRemovalsLocal.is_set(),
+            Reason::Deleted | Reason::Expired | Reason::Wiped => true,
+        };
+        if !travels {
+            self.drop_row(shared, (gone.space, gone.hash), &record.block, (reason, 0));
+            return Removed { block: record.block, waits_for: None };
+        }
+        let submitted = part.submit(&shared.ranges, |_| {
+            Effect {
+                namespace: space.namespace,
+                backend: space.backend,
+                generation: space.generation,
+                hash: gone.hash,
+                op,
+                delta: None,
+                reply: None,
+                change: Change::Remove {
+                    key: Name::Record(record.block.clone()),
+                    version: record.block.version(),
+                    reason,
+                },
+                before: (reason != Reason::Expired).then(|| record.clone()),
+            }
+            .with_reply(&shared.stored_replies)
+        });
+        let waits_for = (!submitted.is_committed).then_some(submitted.version.seq);
+        // An operation reports its own removal, because it knows its names.
+        if op.is_none() && shared.ranges.feed.is_recording() {
+            self.report_change(shared, (gone.space, gone.hash), record.block.key(), Described::removal(reason));
+        }
+        self.drop_row(shared, (gone.space, gone.hash), &record.block, (reason, waits_for.unwrap_or(0)));
+        Removed { block: record.block, waits_for }
+    }
+}
+
+fn count(space: &mut Space, reason: Reason, now_ms: u64) {
+    match reason {
+        Reason::Deleted | Reason::Wiped => {}
+        Reason::Expired => space.tally.expired += 1,
+        Reason::Evicted => space.tally.evict(now_ms),
+        Reason::Invalidated => space.tally.invalidated += 1,
+    }
+}

@@ -1,0 +1,56 @@
+//! Turns the changes that a primary orders into events of the change feed.
+
+use ringhold_model::{
+    OpId, Version,
+    events::{EventKind, EventName, EventNames},
+    fail_point::FailPoint,
+    wire::ChangeEvent,
+};
+
+use super::{
+    feed::Report,
+    shard::{Shard, Shared},
+};
+use crate::records::Reason;
+
+/// The description of a change, apart from its key.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Described {
+    pub kind: EventKind,
+    pub names: EventNames,
+    pub is_new: bool,
+    pub origin: Option<OpId>,
+}
+
+impl Described {
+    /// A removal that no operation on the key has asked for.
+    pub(crate) fn removal(reason: Reason) -> Self {
+        let (kind, name) = match reason {
+            Reason::Expired => (EventKind::Expire, EventName::Expired),
+            Reason::Evicted => (EventKind::Evict, EventName::Evicted),
+            Reason::Deleted | Reason::Invalidated | Reason::Wiped => (EventKind::Delete, EventName::Del),
+        };
+        Self { kind, names: name.into(), is_new: false, origin: None }
+    }
+}
+
+impl Shard {
+    /// Reports a change of a key as soon as the last effect of its range is committed. The caller has checked that the feed is recording.
+    #[inline(never)]
+    pub(crate) fn report_change(&mut self, shared: &Shared, (number, hash): (u16, u64), key: &str, change: Described) {
+        let (feed, at) = (&shared.ranges.feed, self.part_index(shared, hash));
+        let Some(space) = &self.spaces[usize::from(number)] else { return };
+        let Some(namespace) = feed.logged_name(space.namespace) else { return };
+        let part = &mut self.parts[at];
+        let version = Version { epoch: part.range.epoch(), seq: part.range.applied() };
+        let Described { kind, names, is_new, origin } = change;
+        let event = ChangeEvent { kind, names, is_new, backend: space.backend, key: key.into(), version, origin };
+        let stamp_min = version.epoch.0.max(space.generation.0).max(space.namespace.0);
+        let unreported = part.unreported.get_or_insert_default();
+        unreported.add_change(version.seq, number, Report { namespace, stamp_min, event });
+        // A replica that is down must not delay the event of an expiry, for which no client waits.
+        part.range.await_commit(version.seq);
+        let committed = if FailPoint::ReportBeforeCommit.is_set() { version.seq } else { part.range.committed() };
+        unreported.publish_committed(committed, feed);
+    }
+}

@@ -1,0 +1,99 @@
+//! A private copy of a record, on which a program or a transaction collects its changes until they become one effect.
+
+use ringhold_model::{
+    Version,
+    events::EventNames,
+    members::{self, Member},
+    wire::Edit,
+};
+
+use super::range::record::Record;
+
+/// How a staged record differs from the one that it was copied from.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Difference {
+    /// It does not differ.
+    #[default]
+    None,
+    /// Only its TTL and the members with these names may differ. The names are packed as members without values.
+    Members(Vec<u8>),
+    /// It is the same item with another value.
+    Value,
+    /// It is another item, or none.
+    Whole,
+}
+
+/// A record with its staged changes. Cloning shares the record's bytes.
+#[derive(Clone, Debug)]
+pub(crate) struct Staged {
+    /// The version of the live record that it was copied from; `None` if the key was missing.
+    pub base: Option<Version>,
+    /// The record as it is now; `None` if the key is missing.
+    pub record: Option<Record>,
+    pub difference: Difference,
+    /// The names of the changes, if programs have given any.
+    pub names: EventNames,
+    /// Whether the last write removed a missing key, which is no change.
+    pub is_missed: bool,
+}
+
+impl Staged {
+    pub(crate) fn of(record: Option<Record>) -> Self {
+        let base = record.as_ref().map(|record| record.block.version());
+        Self { base, record, difference: Difference::None, names: EventNames::default(), is_missed: false }
+    }
+
+    /// Whether applying it makes an effect.
+    pub(crate) fn has_effect(&self) -> bool {
+        !matches!(self.difference, Difference::None) && (self.base.is_some() || self.record.is_some())
+    }
+
+    /// The version that conditions are checked against. A staged write has none yet, and gets one that no client can have seen.
+    pub(crate) fn version(&self) -> Option<Version> {
+        let is_unchanged = matches!(self.difference, Difference::None);
+        self.record.as_ref().map(|_| self.base.filter(|_| is_unchanged).unwrap_or_default())
+    }
+
+    /// Replaces the item, or removes it.
+    pub(crate) fn replace(&mut self, record: Option<Record>) {
+        self.is_missed = self.record.is_none() && record.is_none();
+        (self.record, self.difference) = (record, Difference::Whole);
+    }
+
+    /// Names the last write for the change feed.
+    pub(crate) fn add_names(&mut self, names: EventNames) {
+        if !std::mem::take(&mut self.is_missed) {
+            self.names = self.names.then(names);
+        }
+    }
+
+    /// Notes that the value was changed in place.
+    pub(crate) fn note_value(&mut self) {
+        if !matches!(self.difference, Difference::Whole) {
+            self.difference = Difference::Value;
+        }
+    }
+
+    /// Notes that the TTL and these members may have changed.
+    pub(crate) fn note_members<'a>(&mut self, names: impl IntoIterator<Item = &'a [u8]>) {
+        if matches!(self.difference, Difference::None) {
+            self.difference = Difference::Members(Vec::new());
+        }
+        if let Difference::Members(packed) = &mut self.difference {
+            names.into_iter().for_each(|name| members::append(packed, Member { name, value: &[] }));
+        }
+    }
+
+    /// One edit that turns the base into the staged structure, for replicas. `None`: they need the whole record.
+    pub(crate) fn edit(&self) -> Option<Edit<'_>> {
+        let (Difference::Members(packed), Some(record)) = (&self.difference, &self.record) else { return None };
+        let (structure, mut edit) = (record.block.structure()?, Edit::new(record.block.data_type()));
+        for Member { name, .. } in members::members(packed).flatten() {
+            match structure.get(name) {
+                Some(value) => edit.put.push(Member { name, value }),
+                None => edit.remove.push(name),
+            }
+        }
+        Some(edit)
+    }
+}

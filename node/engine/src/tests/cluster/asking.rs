@@ -1,0 +1,80 @@
+//! How operations look on the wire, and what came back.
+
+use std::{
+    pin::Pin,
+    task::{Context, Poll, Waker},
+};
+
+use ringhold_model::{
+    Epoch,
+    members::Member,
+    value::Kind,
+    wire::{Action, Condition, Edit, NewRecord, PointOp, Ttl},
+};
+
+use super::history::Ask;
+use crate::{Commit, Item, tests::rig::record};
+
+const NUMBER: &[u8] = b"number";
+const OTHERS: [&[u8]; 5] = [b"a", b"b", b"c", b"d", b"e"];
+
+/// True when there is nothing to wait for any more; `settle` was called with what came of it.
+pub(super) fn poll(commit: &mut Option<Commit>, settle: &mut dyn FnMut(crate::CommitOutcome)) -> bool {
+    let Some(waited) = commit else { return true };
+    match Pin::new(waited).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(outcome) => {
+            *commit = None;
+            settle(outcome);
+            true
+        }
+        Poll::Pending => false,
+    }
+}
+
+pub(super) fn number(value: &[u8]) -> i64 {
+    std::str::from_utf8(value).ok().and_then(|text| text.trim().parse().ok()).expect("all values are whole numbers")
+}
+
+/// The number that a record holds: as its value, or as a member of a structure.
+pub(super) fn number_in(item: &Item) -> i64 {
+    let member = item.block.structure().map(|structure| structure.get(NUMBER).expect("all have one"));
+    number(member.unwrap_or(item.full().value))
+}
+
+/// Whether a key holds its number in a structure, of which most stays as it is.
+pub(super) fn is_structure(key: &str) -> bool {
+    key.ends_with('3')
+}
+
+/// An operation with the number `n`.
+pub(super) fn point<'a>(
+    (ask, n): (&Ask, u64),
+    (key, hash, epoch): (&'a str, u64, Epoch),
+    value: &'a str,
+    ttl: Ttl,
+) -> PointOp<'a> {
+    let when = if matches!(*ask, Ask::SetAbsent(_)) { vec![Condition::Absent] } else { vec![] };
+    if is_structure(key) && matches!(ask, Ask::Set(_) | Ask::SetAbsent(_)) && !value.ends_with(' ') {
+        let other = Member { name: OTHERS[n as usize % OTHERS.len()], value: b"so that there is more" };
+        let put = vec![Member { name: NUMBER, value: value.as_bytes() }, other];
+        let edit = Edit { put, ttl: Some(ttl), when, ..Edit::new(Kind::Hash) };
+        return PointOp { hash, epoch, key, action: Action::Edit { n, edit } };
+    }
+    let record = NewRecord {
+        tags: if n.is_multiple_of(3) { vec!["red"] } else { vec![] },
+        ttl,
+        when,
+        // All that is done to numbers is done to other text, too.
+        data_type: if n.is_multiple_of(2) { Kind::Text } else { Kind::Number },
+        ..record(value.as_bytes())
+    };
+    let action = match ask {
+        Ask::Get | Ask::Wipe => Action::Get,
+        Ask::Set(_) | Ask::SetAbsent(_) => Action::Set { n, record },
+        Ask::Delete => Action::Delete { n, when: vec![] },
+        Ask::Increment(by) => Action::Increment { n, by: *by, initial: 0, record },
+        Ask::Swap(_) => Action::Swap { n, record },
+        Ask::Touch => Action::Touch { n, ttl, when: vec![] },
+    };
+    PointOp { hash, epoch, key, action }
+}

@@ -1,0 +1,64 @@
+//! Copies that are being filled, and large writes meanwhile.
+
+use ringhold_model::RangeId;
+
+use super::{
+    calm::{WIDE, settled},
+    pinned::single,
+};
+use crate::Outcome;
+
+/// Otherwise an item of megabytes that is written often keeps its range at one copy.
+#[test]
+fn a_copy_that_keeps_up_does_not_begin_anew_for_a_large_write() {
+    let mut world = single();
+    let (small, large) = ("1".repeat(100_000), "1".repeat(3 << 20));
+    for n in 0..40 {
+        let key = world.key_in(0, n);
+        world.put(0, &key, &small);
+    }
+    let key = world.key_in(0, 40);
+    world.put(0, &key, &large);
+    world.add_pending(0, 2);
+    world.act_all();
+    for _ in 0..60 {
+        // The write, and some of what the copy lacks.
+        world.exchange((0, 2));
+        world.exchange((0, 2));
+        if !world.promotions(0).is_empty() {
+            return;
+        }
+        drop(world.set(0, &key, &large));
+    }
+    panic!("it is never complete");
+}
+
+/// What a silent copy is to be sent is kept only up to a bound.
+#[test]
+fn a_copy_that_is_silent_while_it_is_filled_holds_up_no_large_writes() {
+    let mut world = single();
+    let (key, large) = (world.key_in(0, 0), "1".repeat(4_500_000));
+    world.put(0, &key, &large);
+    world.add_pending(0, 2);
+    world.act_all();
+    assert!(world.send((0, 2), WIDE), "the beginning");
+    for _ in 0..4 {
+        let set = settled(world.set(0, &key, &large));
+        assert!(matches!(set, Outcome::Stored { .. }), "{set:?}");
+    }
+}
+
+#[test]
+fn a_copy_that_is_silent_while_it_is_filled_holds_up_no_removal() {
+    let mut world = single();
+    let (one, other) = (world.key_in(0, 0), world.key_in(0, 1));
+    world.put(0, &one, "1");
+    world.add_pending(0, 2);
+    world.act_all();
+    assert!(world.send((0, 2), WIDE), "the beginning");
+    // More than the range keeps for copies, by the last write.
+    drop(world.set(0, &one, &"1".repeat(4_100_000)));
+    drop(world.set(0, &other, &"1".repeat(4_500_000)));
+    let removal = world.remove_all(0, &[RangeId(0)]);
+    assert!(removal.unfinished.is_empty() && removal.removed == 2, "{removal:?}");
+}

@@ -1,0 +1,37 @@
+//! A primary whose lease has ended, and which does not know yet that others lead its range.
+
+use std::thread;
+
+use ringhold_model::{
+    cluster::Reply,
+    fail_point::FailPoint,
+    wire::{Action, Fault},
+};
+
+use super::{calm::settled, pinned::single};
+use crate::{Outcome, tests::rig::New};
+
+/// The only copy of a range has lost its lease, so that the range began again elsewhere; it has not heard of that, and neither has a client. Is the
+/// client's write taken, which nobody will see?
+fn is_written_without_a_lease() -> bool {
+    let mut world = single();
+    let (key, before, n) = (world.key_in(0, 0), world.log.now().clone(), world.n());
+    world.nodes[0].set_lease(false);
+    assert_eq!(world.begin_again(0, 1), Ok(Reply::Moved(1)));
+    world.act(1, world.log.now().applied);
+    let set = Action::Set { n, record: New::value(b"1").record() };
+    let outcome = settled(world.execute_by(&before, 0, &key, set, (false, false)));
+    assert_eq!(world.get(1, &key), Ok(None));
+    assert!(matches!(outcome, Outcome::Stored { .. } | Outcome::Failed(Fault::NoLease)), "{outcome:?}");
+    matches!(outcome, Outcome::Stored { .. })
+}
+
+#[test]
+fn a_primary_without_a_lease_takes_no_write() {
+    assert!(!is_written_without_a_lease());
+    let broken = thread::spawn(|| {
+        FailPoint::WriteWithoutLease.set();
+        is_written_without_a_lease()
+    });
+    assert!(broken.join().unwrap() || !cfg!(debug_assertions), "the rule is off, and nothing came of it");
+}

@@ -1,0 +1,75 @@
+//! What comes while a node applies a state: its roles hold first, range by range, and peers answer before the rest does.
+
+use std::{
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicUsize, Ordering::SeqCst},
+        mpsc,
+    },
+    thread,
+    time::Duration,
+};
+
+use ringhold_model::{
+    cluster::Command,
+    wire::{WireError, decode, encode},
+};
+
+use super::{calm::WIDE, log::id, world::World};
+use crate::{
+    Engine, GatherLimits, Now,
+    replica::message::{Reply, Request},
+};
+
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// Says the first thing that there is to be said to a node, and takes its answer.
+fn exchange_one((from, to): (&Engine, &Engine), (from_at, to_at): (usize, usize), now: Now) {
+    assert_ne!(from_at, to_at);
+    let batch = from.gather(id(to_at), now, GatherLimits { bytes_max: 1, ..WIDE }).expect("there is something");
+    let request: Request<'_> = decode(&batch.body).expect("it was encoded here");
+    let mut said = Vec::new();
+    let write = |reply: &Reply<'_>| {
+        said = encode(reply)?;
+        Ok::<(), WireError>(())
+    };
+    to.follow(&request, now, write).expect("replies can be written");
+    from.take_answers(id(to_at), &batch, &decode(&said).expect("it was encoded here"), now);
+}
+
+/// A node that becomes primary is told by its peers while it still applies the state with the clear.
+#[test]
+fn what_a_former_primary_tells_meanwhile_is_not_lost_to_a_clear_of_the_same_state() {
+    let mut world = World::calm();
+    let (key, namespace) = (world.key_in(0, 0), world.log.namespaces()[0]);
+    world.log.propose(Command::Clear { namespace, backend: World::backend() }).expect("it is there");
+    world.act(0, world.log.now().applied);
+    // Written after the clear, and not told to the copy, which knows of neither.
+    drop(world.set(0, &key, "1"));
+    world.hand_over(0, 1);
+    // So that the new primary has something to say of its other range, too, and to another node, for which it wakes again: between both
+    // there is a moment.
+    world.hand_over(1, 2);
+    world.hand_over(1, 1);
+    world.act(0, world.log.now().applied);
+
+    let (state, now) = (world.log.now().clone(), world.now());
+    let (old, new) = (&world.nodes[0].engine, &world.nodes[1].engine);
+    let ((reached, is_reached), (resume, is_resumed)) = (mpsc::sync_channel(1), mpsc::sync_channel::<()>(1));
+    let (wakes, is_resumed) = (AtomicUsize::new(0), Mutex::new(is_resumed));
+    new.set_wake(Arc::new(move |_| {
+        if wakes.fetch_add(1, SeqCst) == 1 {
+            let _ = reached.send(());
+            let _ = is_resumed.lock().expect("nobody failed with it").recv_timeout(PATIENCE);
+        }
+    }));
+    thread::scope(|scope| {
+        scope.spawn(|| new.apply_view(&state, id(1), now));
+        is_reached.recv_timeout(PATIENCE).expect("both ranges have something to say");
+        exchange_one((new, old), (1, 0), now);
+        let _ = resume.send(());
+    });
+    world.flow();
+    assert_eq!(world.get(1, &key), Ok(Some("1".into())));
+    world.assert_equal(0);
+}

@@ -1,0 +1,84 @@
+//! Programs and commits on their way to replicas.
+
+use ringhold_model::wire::{Action, Fault, Step};
+
+use super::{
+    calm::{WIDE, settled},
+    world::World,
+};
+use crate::{
+    Outcome,
+    tests::holds::{packed, program, replies},
+};
+
+#[test]
+fn a_new_primary_answers_a_retry_with_the_reply_of_the_former_one() {
+    let long = "v".repeat(100);
+    for (commands, then) in [
+        ("hincrby KEY n 1".to_owned(), ":2"),
+        (format!("hset KEY long {long}; hincrby KEY n 1; hgetall KEY"), ":2"),
+        ("hincrby KEY n 5; hgetall KEY; hgetall KEY; del KEY".to_owned(), ":1"),
+    ] {
+        let mut world = World::calm();
+        let key = world.key_in(0, 0);
+        let run = |world: &mut World, node, n, commands: &str, retry| {
+            let code = packed(&commands.replace("KEY", &key));
+            let executed =
+                world.execute_as(node, &key, Action::Run { n, program: program(&code), when: vec![] }, false, retry);
+            world.flow();
+            replies(settled(executed))
+        };
+        let (fill, n, later) = (world.n(), world.n(), world.n());
+        assert!(run(&mut world, 0, fill, &format!("hset KEY filler {long}"), false).is_ok());
+        let first = run(&mut world, 0, n, &commands, false);
+        world.hand_over(0, 1);
+        world.act_all();
+        world.flow();
+        assert!(first.is_ok());
+        assert_eq!(run(&mut world, 1, n, &commands, true), first);
+        assert_eq!(run(&mut world, 1, later, "hincrby KEY n 1", false).as_deref(), Ok(then), "it was applied once");
+        world.assert_equal(0);
+    }
+}
+
+#[test]
+fn the_commands_of_a_program_reach_a_replica_as_one_edit() {
+    let mut world = World::calm();
+    let key = world.key_in(0, 0);
+    let members: String = (0..5_000).map(|at| format!(" {at} member{at}")).collect();
+    for (commands, bytes_max) in [
+        (format!("zadd {key}{members}"), usize::MAX),
+        (format!("zpopmin {key} 0; zrem {key} member1; zincrby {key} 1 member7; expire {key} 90"), 250),
+    ] {
+        let (n, code) = (world.n(), packed(&commands));
+        let executed = world.execute(0, &key, Action::Run { n, program: program(&code), when: vec![] }, false);
+        assert!(world.send((0, 1), WIDE));
+        assert!(world.bodies((0, 1)).iter().map(|body| body.len()).sum::<usize>() < bytes_max);
+        world.flow();
+        assert!(replies(settled(executed)).is_ok());
+    }
+    world.nudge_all();
+    let query = packed(&format!("zcard {key}; zscore {key} member7; ttl {key}"));
+    assert_eq!(
+        replies(settled(world.execute(1, &key, Action::Query(program(&query)), true))).as_deref(),
+        Ok(":4999 $1 8 :90")
+    );
+}
+
+#[test]
+fn a_read_waits_until_the_replicas_have_a_commit() {
+    let mut world = World::calm();
+    let key = world.key_in(0, 0);
+    world.put(0, &key, "1");
+    let code = packed(&format!("incr {key}"));
+    let step = |world: &mut World, acquires, step| {
+        let n = world.n();
+        world.execute(0, &key, Action::Transact { n, transaction: 1, acquires, step: Box::new(step) }, false)
+    };
+    assert!(replies(settled(step(&mut world, true, Step::Run(program(&code))))).is_ok());
+    let committed = step(&mut world, false, Step::Commit);
+    assert_eq!(world.get(0, &key), Err(Fault::Held), "other keys of the transaction may be visible already");
+    world.flow();
+    assert!(matches!(settled(committed), Outcome::Committed { has_written: true, .. }));
+    assert_eq!(world.get(0, &key), Ok(Some("2".into())));
+}

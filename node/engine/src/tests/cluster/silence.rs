@@ -1,0 +1,179 @@
+//! Members that are away (rule L9), step by step: who does not answer here is simply not spoken to.
+
+use ringhold_model::{
+    RangeId,
+    cluster::{Change, Command, Move, SettingsPatch},
+    wire::{Action, Fault, Ttl},
+};
+
+use super::{
+    calm::{WIDE, came_of, settled},
+    log::{NODES, id},
+    world::World,
+};
+use crate::{Outcome, Silences, tests::rig::New};
+
+/// Looks after which a member that does not answer is silent, and more.
+const NUDGES: usize = 50;
+
+impl World {
+    /// The leader hands the ranges of a node without a lease over, where another member holds one.
+    pub(super) fn relieve(&mut self, at: usize) {
+        let state = self.log.now().clone();
+        let moves = state.primaries_of(id(at)).filter_map(|(range, record)| {
+            let mut members = record.in_sync.iter().map(|member| member.node);
+            let to = members.find(|node| self.nodes[node.0 as usize - 1].has_lease())?;
+            Some(Move { range, epoch: record.epoch, to })
+        });
+        let moves = moves.collect();
+        drop(self.log.propose(Command::Handover { moves }));
+    }
+
+    /// Ranges of nodes with a lease go on without members that hold none, if something waits for these.
+    pub(super) fn exclude(&mut self) {
+        let (living, away): (Vec<usize>, Vec<usize>) = (0..NODES).partition(|at| self.nodes[*at].has_lease());
+        let silences: Silences = away.into_iter().map(|at| (id(at), u8::MAX)).collect();
+        for at in living {
+            let mut changes = self.nodes[at].engine.exclusions(&mut silences.clone());
+            changes.retain(|change| silences.contains_key(&change.member.node));
+            drop(self.log.propose(Command::Exclude { changes }));
+        }
+    }
+
+    /// The copies without which ranges that a node leads have to go on, after a while.
+    fn exclusions(&self, node: usize) -> Vec<Change> {
+        let engine = &self.nodes[node].engine;
+        (0..NUDGES).for_each(|_| engine.nudge());
+        engine.exclusions(&mut Silences::new())
+    }
+
+    /// How many records a listing counts in range 0, and whether it has to wait before that is told.
+    fn counted(&mut self, node: usize) -> Option<(u64, bool)> {
+        let mut selection = self.selection(node, 0);
+        selection.ranges.retain(|wanted| wanted.range == RangeId(0));
+        let count = self.nodes[node].engine.count(&selection, self.now(), &|| false).expect("the namespace is there");
+        (count.done == [RangeId(0)]).then_some((count.total, count.commit.is_some()))
+    }
+
+    /// Range 0 is led by `to`, which hears nothing of the other member.
+    fn take_over(&mut self, from: usize, to: usize) {
+        self.nodes[from].set_lease(false);
+        self.hand_over(0, to);
+        self.act(to, self.log.now().applied);
+        self.send((to, from), WIDE);
+    }
+}
+
+#[test]
+fn a_new_primary_shows_all_and_goes_on_without_the_former_one_when_somebody_writes() {
+    let mut world = World::calm();
+    let key = world.key_in(0, 0);
+    world.put(0, &key, "1");
+    world.nudge_all();
+    world.take_over(0, 1);
+    assert_eq!(world.get(1, &key), Ok(Some("1".into())));
+    assert_eq!(world.counted(1), Some((1, false)));
+    assert_eq!(world.exclusions(1), [], "nobody waits for more");
+
+    let refused = settled(world.set(1, &key, "2"));
+    assert!(matches!(refused, Outcome::Failed(Fault::Busy)), "{refused:?}");
+    let changes = world.exclusions(1);
+    assert_eq!(
+        changes.iter().map(|change| (change.range, change.member.node)).collect::<Vec<_>>(),
+        [(RangeId(0), id(0))]
+    );
+    world.log.propose(Command::Exclude { changes }).unwrap();
+    world.act(1, world.log.now().applied);
+    let stored = settled(world.set(1, &key, "2"));
+    assert!(matches!(stored, Outcome::Stored { copies: 1, .. }), "{stored:?}");
+
+    world.act_all();
+    world.grant(0);
+    assert!(matches!(world.get_copy(0, &key), Err(Fault::NotPrimary { .. })), "it is no member any more");
+}
+
+#[test]
+fn a_member_that_was_away_has_all_that_nobody_changed_when_the_other_one_is_gone() {
+    let mut world = World::calm();
+    let key = world.key_in(0, 0);
+    world.put(0, &key, "1");
+    world.nudge_all();
+    world.take_over(0, 1);
+    world.take_over(1, 0);
+    world.grant(0);
+    assert_eq!(world.get(0, &key), Ok(Some("1".into())));
+    drop(world.set(0, &key, "2"));
+    let changes = world.exclusions(0);
+    world.log.propose(Command::Exclude { changes }).unwrap();
+    world.act(0, world.log.now().applied);
+    assert!(matches!(settled(world.set(0, &key, "2")), Outcome::Stored { copies: 1, .. }));
+}
+
+#[test]
+fn what_may_not_be_committed_hides_its_key_until_the_range_has_gone_on() {
+    let mut world = World::calm();
+    let (key, other) = (world.key_in(0, 0), world.key_in(0, 1));
+    world.put(0, &key, "1");
+    world.put(0, &other, "1");
+    world.nudge_all();
+    drop(world.set(0, &key, "2"));
+    assert!(world.send((0, 1), WIDE) && world.deliver((0, 1), true));
+    world.take_over(0, 1);
+    assert_eq!(world.get(1, &key), Err(Fault::Busy), "the former primary may have told of it");
+    assert_eq!(world.get(1, &other), Ok(Some("1".into())));
+    assert_eq!(world.counted(1), None);
+    let changes = world.exclusions(1);
+    assert_eq!(changes.len(), 1, "whether or not anybody waits");
+    world.log.propose(Command::Exclude { changes }).unwrap();
+    world.act(1, world.log.now().applied);
+    assert_eq!(world.get(1, &key), Ok(Some("2".into())));
+}
+
+#[test]
+fn a_copy_is_waited_for_until_a_client_waits_and_expiry_is_none() {
+    let mut world = World::calm();
+    let (key, brief) = (world.key_in(0, 0), world.key_in(0, 1));
+    world.put(0, &key, "1");
+    let n = world.n();
+    let record = New { ttl: Ttl::Millis(100), ..New::value(b"1") };
+    let set = world.execute(0, &brief, Action::Set { n, record: record.record() }, false);
+    world.flow();
+    settled(set);
+    world.nudge_all();
+    world.nodes[1].set_lease(false);
+    world.mono_ms += 200;
+    while world.nodes[0].engine.step(world.now()) {}
+    assert_eq!(world.exclusions(0), []);
+    assert_eq!(world.counted(0), Some((1, false)), "that one expired changes nothing for readers");
+    assert_eq!(world.exclusions(0), []);
+
+    let mut written = world.set(0, &key, "2");
+    let changes = world.exclusions(0);
+    assert_eq!(changes.iter().map(|change| change.member.node).collect::<Vec<_>>(), [id(1)]);
+    assert_eq!(came_of(&mut written), None);
+    world.log.propose(Command::Exclude { changes }).unwrap();
+    world.act(0, world.log.now().applied);
+    assert_eq!(came_of(&mut written).expect("it is committed").held, [(0, 1)]);
+}
+
+#[test]
+fn nobody_is_excluded_for_a_write_that_too_few_copies_would_take() {
+    let mut world = World::calm();
+    let key = world.key_in(0, 0);
+    world.put(0, &key, "1");
+    let patch = SettingsPatch { min_in_sync: Some(2), ..SettingsPatch::default() };
+    world.log.propose(Command::PatchSettings { patch }).unwrap();
+    world.act_all();
+    world.nudge_all();
+    world.nodes[1].set_lease(false);
+    drop(world.set(0, &key, "2"));
+    assert_eq!(world.exclusions(0), []);
+    let refused = settled(world.set(0, &key, "3"));
+    assert!(matches!(refused, Outcome::Failed(Fault::NotEnoughCopies { have: 1, need: 2 })), "{refused:?}");
+    assert_eq!(world.get(0, &key), Ok(Some("1".into())));
+
+    world.grant(1);
+    world.nudge_all();
+    assert_eq!(world.get(0, &key), Ok(Some("2".into())), "it was only away");
+    world.put(0, &key, "3");
+}

@@ -1,0 +1,126 @@
+//! Policies over any number of shards: miss counts of generated traces.
+//!
+//! Protocol: get a key; on a miss, put it. Capacities count items, or bytes of a size that depends on the key alone; an item
+//! larger than the capacity is not admitted.
+
+mod aging;
+mod expected;
+mod trace;
+
+use ringhold_model::config::{CacheConfig, Strategy};
+
+use self::{
+    expected::{BYTE_CAPACITIES, Expected, FIFO, GDSF, ITEM_CAPACITIES, LFU, LRU, S3FIFO, SIEVE, TRACES},
+    trace::{Kind, size_of, trace, zipf},
+};
+use super::rig::{New, Rig, unlimited, value_only};
+use crate::{Options, Outcome};
+
+const SEED: u64 = 20_250_601;
+/// Without optimisation every third capacity has to do; all of them take minutes.
+const STRIDE: usize = if cfg!(debug_assertions) { 3 } else { 1 };
+
+fn misses(trace: &[u64], shards: usize, config: CacheConfig, size_of: impl Fn(u64) -> usize) -> u32 {
+    let mut rig = Rig::with(Options { shards, charge: value_only, ..Options::new(8) }, config);
+    let (mut misses, value) = (0, [b'1'; 8_192]);
+    for key in trace {
+        let name = key.to_string();
+        if rig.get(&name).is_none() {
+            misses += 1;
+            let outcome = rig.set(&name, &New::value(&value[..size_of(*key)]));
+            assert!(matches!(outcome, Outcome::Stored { .. } | Outcome::Failed(_)), "{outcome:?}");
+        }
+    }
+    misses
+}
+
+fn config(strategy: Strategy) -> CacheConfig {
+    CacheConfig { strategy, ..unlimited() }
+}
+
+fn check(policy: &Expected, shards: usize) {
+    let strategy = policy.strategy;
+    for (at, (kind, checksum)) in TRACES.into_iter().enumerate() {
+        let trace = trace(kind, SEED + at as u64);
+        let fold = |sum: u64, key: &u64| sum.wrapping_mul(1_099_511_628_211) ^ key;
+        assert_eq!(trace.iter().fold(0, fold), checksum, "{kind:?} is not the trace that the numbers are of");
+        for (max_items, expected) in ITEM_CAPACITIES.into_iter().zip(policy.by_items[at]).step_by(STRIDE) {
+            let config = CacheConfig { max_items, ..config(strategy) };
+            let misses = misses(&trace, shards, config, |_| 1);
+            assert_eq!(misses, expected, "{strategy}, {kind:?}, {max_items} items, {shards} shards");
+        }
+        let by_bytes = policy.by_bytes.map_or([0; 4], |by_bytes| by_bytes[at]);
+        let numbers = BYTE_CAPACITIES.into_iter().zip(by_bytes).filter(|_| policy.by_bytes.is_some());
+        for (max_memory, expected) in numbers.step_by(STRIDE) {
+            let config = CacheConfig { max_memory, ..config(strategy) };
+            let misses = misses(&trace, shards, config, size_of);
+            assert_eq!(misses, expected, "{strategy}, {kind:?}, {max_memory} bytes, {shards} shards");
+        }
+    }
+}
+
+/// One test for each policy and number of shards.
+macro_rules! exact {
+    ($($name:ident: $policy:ident, $shards:literal;)+) => {
+        $(
+            #[test]
+            #[ignore = "minutes for all policies: cargo test --workspace --lib -- --ignored _is_exact_"]
+            fn $name() { check(&$policy, $shards); }
+        )+
+    };
+}
+
+exact! {
+    lru_is_exact_with_one_shard: LRU, 1;
+    lru_is_exact_over_16_shards: LRU, 16;
+    lru_is_exact_over_64_shards: LRU, 64;
+    lfu_is_exact_with_one_shard: LFU, 1;
+    lfu_is_exact_over_16_shards: LFU, 16;
+    fifo_is_exact_with_one_shard: FIFO, 1;
+    fifo_is_exact_over_16_shards: FIFO, 16;
+    sieve_is_exact_with_one_shard: SIEVE, 1;
+    sieve_is_exact_over_16_shards: SIEVE, 16;
+    s3fifo_is_exact_with_one_shard: S3FIFO, 1;
+    s3fifo_is_exact_over_16_shards: S3FIFO, 16;
+    gdsf_is_exact_with_one_shard: GDSF, 1;
+    gdsf_is_exact_over_16_shards: GDSF, 16;
+}
+
+/// Hit ratios in percent that libCacheSim 0.3.5 gave for a million requests of 100,000 ids, with items for a hundredth and a
+/// tenth of the distinct ones: of LRU, which tells that the traces are alike, and of W-TinyLFU with its fixed window.
+const ZIPF: [(f64, u64, [f64; 2], [f64; 2]); 2] =
+    [(0.8, 96_000, [20.2, 46.1], [31.0, 54.5]), (0.99, 82_000, [47.0, 70.1], [56.6, 75.3])];
+
+#[test]
+#[cfg_attr(debug_assertions, ignore = "takes minutes without optimisation")]
+fn w_tinylfu_hits_as_often_as_in_a_reference_simulator() {
+    for (alpha, distinct, lru, w_tinylfu) in ZIPF {
+        let trace = zipf(alpha, 100_000, 1_000_000, SEED);
+        for (at, max_items) in [distinct / 100, distinct / 10].into_iter().enumerate() {
+            for (strategy, expected, shards) in
+                [(Strategy::Lru, lru, 16), (Strategy::WTinyLfu, w_tinylfu, 1), (Strategy::WTinyLfu, w_tinylfu, 16)]
+            {
+                let misses = misses(&trace, shards, CacheConfig { max_items, ..config(strategy) }, |_| 1);
+                let hits = 100.0 - 100.0 * f64::from(misses) / trace.len() as f64;
+                let off = (hits - expected[at]).abs();
+                assert!(off < 1.0, "{strategy}, zipf {alpha}, {max_items} items, {shards} shards: {hits:.2} %");
+            }
+        }
+    }
+}
+
+/// What was measured when it was made: a change of these is a change of the policy. LRU misses 29,396, 22,988 and 34,597.
+#[test]
+fn w_tinylfu_keeps_its_numbers() {
+    for (kind, at, max_items, expected) in [
+        (Kind::Skew, 1, 100, [25_101, 24_939]),
+        (Kind::SkewScan, 2, 1_000, [19_725, 19_578]),
+        (Kind::Loop, 3, 250, [31_019, 30_408]),
+    ] {
+        let trace = trace(kind, SEED + at);
+        for (shards, expected) in [1, 16].into_iter().zip(expected) {
+            let misses = misses(&trace, shards, CacheConfig { max_items, ..config(Strategy::WTinyLfu) }, |_| 1);
+            assert_eq!(misses, expected, "{kind:?}, {max_items} items, {shards} shards");
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! Programs and holds on one node: what waits, what is refused before a commit, and what a commit may find.
+
+use std::task::{Context, Poll, Waker};
+
+use ringhold_model::{
+    Epoch,
+    cluster::Quota,
+    config::CacheConfig,
+    wire::{Action, Allotted, Code, Fault, HOLD_MS, Program, Step, append_command},
+};
+
+use super::rig::{DEFAULT, EPOCH, New, Rig, unlimited};
+use crate::{Commit, Outcome};
+
+/// Packs commands, which are separated by semicolons.
+pub(super) fn packed(commands: &str) -> Vec<u8> {
+    let mut packed = Vec::new();
+    for command in commands.split(';') {
+        let words: Vec<&str> = command.split_whitespace().collect();
+        append_command(&mut packed, words[0], &words[1..]);
+    }
+    packed
+}
+
+pub(super) fn program(packed: &[u8]) -> Program<'_> {
+    Program { code: Code::Commands(packed), is_resp3: false, is_access: true, seed: 1, value_bytes_max: 1 << 20 }
+}
+
+/// The replies of a program with spaces for line ends, or its fault.
+pub(super) fn replies(outcome: Outcome) -> Result<String, Fault> {
+    match outcome {
+        Outcome::Ran { replies, .. } => Ok(String::from_utf8_lossy(&replies).trim_end().replace("\r\n", " ")),
+        Outcome::Failed(fault) => Err(fault),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn run(rig: &mut Rig, key: &str, commands: &str) -> Result<String, Fault> {
+    let n = rig.next();
+    replies(rig.run(key, Action::Run { n, program: program(&packed(commands)), when: Vec::new() }))
+}
+
+fn step(rig: &mut Rig, transaction: u64, key: &str, acquires: bool, step: Step<'_>) -> Outcome {
+    let n = rig.next();
+    rig.run(key, Action::Transact { n, transaction, acquires, step: Box::new(step) })
+}
+
+/// Acquires a key for transaction 1, and stages commands on it.
+fn stage(rig: &mut Rig, key: &str, commands: &str) -> Result<String, Fault> {
+    replies(step(rig, 1, key, true, Step::Run(program(&packed(commands)))))
+}
+
+fn commit(rig: &mut Rig, key: &str) -> Result<bool, Fault> {
+    match step(rig, 1, key, false, Step::Commit) {
+        Outcome::Committed { has_written, .. } => Ok(has_written),
+        other => Err(fault(other)),
+    }
+}
+
+fn fault(outcome: Outcome) -> Fault {
+    let Outcome::Failed(fault) = outcome else { panic!("{outcome:?}") };
+    fault
+}
+
+fn is_woken(wait: &mut Option<(Commit, u64)>) -> bool {
+    let (commit, _) = wait.as_mut().expect("it waits");
+    matches!(std::pin::Pin::new(commit).poll(&mut Context::from_waker(Waker::noop())), Poll::Ready(_))
+}
+
+fn with_quota(quota: Quota) -> Rig {
+    let mut rig = Rig::new(unlimited());
+    rig.state.namespaces.get_mut(&DEFAULT).expect("it is there").quota = quota;
+    rig.apply();
+    rig
+}
+
+#[test]
+fn a_program_that_passes_a_limit_leaves_nothing_behind() {
+    let mut rig = with_quota(Quota { max_value_size: 4, ..Quota::default() });
+    assert_eq!(
+        run(&mut rig, "h", "hset h a 1; hincrby h a 2; get h; hlen h").as_deref(),
+        Ok(":1 :3 -WRONGTYPE Operation against a key holding the wrong kind of value :1")
+    );
+    assert_eq!(run(&mut rig, "h", "hdel h a; hset h b 12345"), Err(Fault::ValueTooLarge { bytes: 5, max: 4 }));
+    assert_eq!(run(&mut rig, "h", "hgetall h").as_deref(), Ok("*2 $1 a $1 3"));
+    assert_eq!(run(&mut rig, "h", "del other"), Err(Fault::RunInRouter));
+}
+
+#[test]
+fn a_retry_gets_the_first_reply_or_hears_that_it_was_applied() {
+    let mut rig = Rig::new(unlimited());
+    for (bytes, is_kept) in [(1, true), (1_000, true), (300_000, false)] {
+        rig.put("k", format!("\"{}\"", "v".repeat(bytes)).as_bytes());
+        let (n, code) = (rig.next(), packed("getdel k"));
+        let op = rig.op("k", Action::Run { n, program: program(&code), when: Vec::new() });
+        let first = replies(rig.send(op.clone(), false, n));
+        assert!(first.as_ref().is_ok_and(|reply| reply.ends_with('v')));
+        assert_eq!(replies(rig.send(op, true, n)), if is_kept { first } else { Err(Fault::ReplyLost) });
+    }
+}
+
+#[test]
+fn a_staged_write_is_invisible_and_blocks_the_key_until_its_commit() {
+    let mut rig = Rig::new(unlimited());
+    rig.put("k", b"1");
+    assert_eq!(stage(&mut rig, "k", "incr k; incr k").as_deref(), Ok(":2 :3"));
+    assert_eq!(fault(rig.run("k", Action::Get)), Fault::Held);
+    assert_eq!(fault(rig.set("k", &New::value(b"9"))), Fault::Held);
+    assert_eq!(fault(rig.run("k", Action::Claim { n: 99, seen: None, lease_ms: 1 })), Fault::Held);
+    assert_eq!(fault(step(&mut rig, 2, "k", true, Step::Hold)), Fault::Held);
+    assert_eq!(fault(step(&mut rig, 2, "k", false, Step::Commit)), Fault::HoldLost);
+    assert_eq!(commit(&mut rig, "k"), Ok(true));
+    assert_eq!(rig.get("k").as_deref(), Some(&b"3"[..]));
+}
+
+#[test]
+fn a_hold_ends_with_its_time_or_its_epoch_and_gives_its_room_back() {
+    let ends: [fn(&mut Rig); 3] = [
+        |rig| rig.advance(HOLD_MS),
+        |rig| _ = step(rig, 1, "k", false, Step::Release),
+        |rig| {
+            rig.state.ranges.iter_mut().for_each(|range| range.epoch = Epoch(EPOCH.0 + 1));
+            rig.apply();
+        },
+    ];
+    for end in ends {
+        let mut rig = Rig::new(unlimited());
+        assert!(stage(&mut rig, "k", "set k 1").is_ok());
+        assert_eq!(rig.engine.shared.total.items(), 1);
+        end(&mut rig);
+        rig.settle();
+        assert_eq!((rig.engine.shared.total.items(), rig.engine.shared.total.bytes()), (0, 0));
+        assert!(commit(&mut rig, "k").is_err());
+        assert_eq!(rig.stats().items, 0);
+    }
+}
+
+#[test]
+fn a_step_that_may_be_a_duplicate_is_never_staged_twice() {
+    let mut rig = Rig::new(unlimited());
+    assert!(stage(&mut rig, "k", "incr k").is_ok());
+    let (n, code) = (rig.next(), packed("incr k"));
+    let op =
+        rig.op("k", Action::Transact { n, transaction: 1, acquires: false, step: Box::new(Step::Run(program(&code))) });
+    assert_eq!(replies(rig.send(op.clone(), true, n)), Err(Fault::HoldLost));
+    assert_eq!(replies(rig.send(op.clone(), false, n)).as_deref(), Ok(":2"));
+    assert_eq!(replies(rig.send(op, false, n)), Err(Fault::HoldLost));
+}
+
+#[test]
+fn staged_writes_count_against_the_quota_so_that_no_commit_is_refused() {
+    let mut rig = with_quota(Quota { max_items: 2, ..Quota::default() });
+    assert!(stage(&mut rig, "a", "set a 1").is_ok() && stage(&mut rig, "b", "set b 1").is_ok());
+    assert_eq!(stage(&mut rig, "c", "set c 1"), Err(Fault::OverQuota(Allotted::Items)));
+    assert_eq!(fault(rig.set("d", &New::value(b"1"))), Fault::OverQuota(Allotted::Items));
+    assert_eq!((commit(&mut rig, "a"), commit(&mut rig, "b")), (Ok(true), Ok(true)));
+    assert!(rig.delete("a"));
+    rig.put("d", b"1");
+}
+
+#[test]
+fn a_held_record_is_neither_evicted_nor_expired() {
+    let mut rig = Rig::new(CacheConfig { max_items: 4, ..unlimited() });
+    assert!(run(&mut rig, "held", "set held 1 px 100").is_ok());
+    assert!(stage(&mut rig, "held", "incr held").is_ok());
+    (0..20).for_each(|at| rig.put(&format!("other:{at}"), b"1"));
+    rig.advance(200);
+    rig.settle();
+    assert!(replies(step(&mut rig, 1, "held", false, Step::Run(program(&packed("persist held"))))).is_ok());
+    assert_eq!(commit(&mut rig, "held"), Ok(true));
+    assert_eq!(rig.get("held").as_deref(), Some(&b"2"[..]));
+    assert_eq!((rig.stats().items, rig.engine.shared.total.items()), (4, 4));
+}
+
+#[test]
+fn a_commit_does_not_bring_back_what_was_invalidated_or_cleared_under_the_hold() {
+    let removals: [fn(&mut Rig) -> u64; 2] = [|rig| rig.remove(Some("k"), &[]), Rig::clear];
+    for remove in removals {
+        let mut rig = Rig::new(unlimited());
+        rig.put("k", b"1");
+        assert!(stage(&mut rig, "k", "append k 123456789012345678901234567890").is_ok());
+        assert_eq!(remove(&mut rig), 1);
+        assert_eq!(commit(&mut rig, "k"), Ok(false));
+        assert_eq!((rig.get("k"), rig.engine.shared.total.bytes()), (None, 0));
+    }
+}
+
+#[test]
+fn an_invalidation_of_the_former_tags_spares_the_item_that_a_transaction_puts_in_its_place() {
+    for (commands, left) in [("set k 2", Some(b"2".to_vec())), ("incr k", None)] {
+        let mut rig = Rig::new(unlimited());
+        rig.set("k", &New { tags: vec!["old"], ..New::value(b"1") });
+        assert!(stage(&mut rig, "k", commands).is_ok());
+        assert_eq!(rig.remove(None, &["old"]), 1);
+        assert_eq!((commit(&mut rig, "k"), rig.get("k")), (Ok(left.is_some()), left));
+    }
+}
+
+#[test]
+fn waiters_get_a_key_in_their_order_and_newcomers_do_not_overtake_them() {
+    let mut rig = Rig::new(unlimited());
+    assert!(stage(&mut rig, "k", "set k 1").is_ok());
+    let hash = rig.hash("k");
+    let mut reader = rig.engine.queue_for(hash, None, false, rig.now);
+    let mut next = rig.engine.queue_for(hash, None, true, rig.now);
+    assert!(!is_woken(&mut reader.wait));
+    assert_eq!(commit(&mut rig, "k"), Ok(true));
+    assert!(is_woken(&mut reader.wait) && !is_woken(&mut next.wait));
+    assert_eq!(fault(step(&mut rig, 3, "k", true, Step::Hold)), Fault::Held);
+    assert!(rig.get("k").is_some());
+    rig.engine.leave_queue(hash, reader.turn);
+    assert!(is_woken(&mut next.wait));
+    let acquire = Action::Transact { n: rig.next(), transaction: 2, acquires: true, step: Box::new(Step::Hold) };
+    let executed = rig.engine.execute_in_turn(&rig.request(rig.op("k", acquire), false, 1), next.turn, rig.now);
+    assert!(matches!(executed.outcomes[..], [Outcome::Miss]));
+}
+
+#[test]
+fn only_a_renewal_extends_a_hold() {
+    for (next, is_extended) in [(Step::Hold, true), (Step::Read { pick: None, is_access: false }, false)] {
+        let mut rig = Rig::new(unlimited());
+        assert!(stage(&mut rig, "k", "set k 1").is_ok());
+        rig.advance(HOLD_MS - 1);
+        step(&mut rig, 1, "k", false, next);
+        rig.advance(1);
+        assert_eq!(matches!(step(&mut rig, 2, "k", true, Step::Hold), Outcome::Failed(Fault::Held)), is_extended);
+    }
+}
+
+#[test]
+fn the_queued_transactions_of_a_stalled_router_do_not_block_a_key_one_after_the_other() {
+    let mut rig = Rig::new(unlimited());
+    assert!(stage(&mut rig, "k", "set k 1").is_ok());
+    let mut stalled = rig.engine.queue_for(rig.hash("k"), None, true, rig.now);
+    rig.advance(HOLD_MS);
+    assert!(rig.get("k").is_none() && is_woken(&mut stalled.wait));
+    let acquire = Action::Transact { n: rig.next(), transaction: 2, acquires: true, step: Box::new(Step::Hold) };
+    let executed = rig.engine.execute_in_turn(&rig.request(rig.op("k", acquire), false, 1), stalled.turn, rig.now);
+    assert!(matches!(executed.outcomes[..], [Outcome::Failed(Fault::HoldLost)]));
+
+    rig.engine.queue_for(rig.hash("k"), None, false, rig.now);
+    assert_eq!(stage(&mut rig, "k", "set k 1"), Err(Fault::Held));
+    rig.advance(250);
+    assert!(stage(&mut rig, "k", "set k 1").is_ok(), "a waiter that never takes its turn loses it");
+}
+
+#[test]
+fn a_range_that_is_to_be_handed_over_finishes_its_holds_and_grants_no_new_ones() {
+    let mut rig = Rig::new(unlimited());
+    let ranges = [rig.range_of("k")];
+    assert!(stage(&mut rig, "k", "set k 1").is_ok());
+    assert!(!rig.engine.close_to_holds(&ranges, rig.now));
+    assert_eq!(commit(&mut rig, "k"), Ok(true));
+    assert!(rig.engine.close_to_holds(&ranges, rig.now));
+    assert_eq!(stage(&mut rig, "k", "set k 2"), Err(Fault::HoldLost));
+    rig.advance(1_000);
+    assert!(stage(&mut rig, "k", "set k 2").is_ok(), "the handover has not come");
+}

@@ -1,0 +1,29 @@
+//! Tests of the engine as a whole.
+
+mod analytics;
+mod atomic;
+mod changes;
+mod claims;
+mod cluster;
+mod expiry;
+mod golden;
+mod holds;
+mod limits;
+mod lists;
+mod model;
+mod overhead;
+mod policies;
+mod pools;
+mod quota;
+mod ranges;
+mod reads;
+mod reservations;
+mod retries;
+pub(super) mod rig;
+mod scripts;
+mod sharing;
+mod stale;
+mod structures;
+mod tiers;
+mod walks;
+mod writes;

@@ -1,0 +1,146 @@
+//! A namespace that gets limits of its own, while it has many records.
+
+use ringhold_model::{
+    cluster::ConfigRecord,
+    config::{Backend, CacheConfig, Strategy},
+};
+
+use super::{
+    policies::check_lists,
+    rig::{LISTS, New, OTHER, Rig, unlimited, value_only},
+};
+use crate::{Options, eviction::switch::Target};
+
+const RECORDS: u64 = 1_800;
+
+/// Records `k0`, `k1`, … of a namespace without a config, `k0` used last; `strategy` is that of all.
+fn filled(strategy: Strategy) -> Rig {
+    let options = Options { shards: 2, charge: value_only, ..Options::new(6) };
+    let mut rig = Rig::with(options, CacheConfig { strategy, ..unlimited() });
+    rig.put("of another namespace", b"1");
+    rig.namespace = OTHER;
+    for n in 0..RECORDS {
+        rig.put(&format!("k{n}"), b"1");
+        rig.advance(1);
+    }
+    rig.get("k0");
+    rig
+}
+
+fn limit(rig: &mut Rig, strategy: Strategy, max_items: u64) {
+    let config = CacheConfig { strategy, max_items, ..unlimited() };
+    rig.state.configs.insert((OTHER, Backend::Memory), ConfigRecord { config, version: rig.state.applied + 1 });
+}
+
+fn own_items(rig: &Rig) -> u64 {
+    let view = rig.engine.view.load();
+    let info = view.space(OTHER, Backend::Memory).expect("the namespace is there");
+    info.pool.budget.as_ref().expect("it has limits of its own").items()
+}
+
+#[test]
+fn records_follow_in_bounded_steps_and_go_in_their_order() {
+    for strategy in [Strategy::Lru, Strategy::Fifo] {
+        let mut rig = filled(Strategy::Lru);
+        limit(&mut rig, strategy, RECORDS);
+        rig.engine.shards.iter().for_each(|shard| shard.lock().looks = (0, 0));
+        rig.begin();
+        assert_eq!(own_items(&rig), 0, "nobody waits for them: a lease would end meanwhile");
+        check_lists(&rig);
+        rig.engine.finish_switches();
+        assert_eq!(own_items(&rig), RECORDS);
+        for shard in &rig.engine.shards {
+            let (most, holds) = shard.lock().looks;
+            assert!((1..=256).contains(&most) && holds >= 6, "{most} looks, {holds} holds");
+        }
+        check_lists(&rig);
+        (0..3).for_each(|n| rig.put(&format!("new{n}"), b"1"));
+        let gone: Vec<_> = (0..RECORDS).filter(|n| rig.peek(&format!("k{n}")).is_none()).collect();
+        let expected = if strategy == Strategy::Lru { [1, 2, 3] } else { [0, 1, 2] };
+        assert_eq!(gone, expected, "{strategy}");
+    }
+}
+
+#[test]
+fn until_they_follow_records_are_read_written_and_cleared_as_ever() {
+    let mut rig = filled(Strategy::Lru);
+    limit(&mut rig, Strategy::Lru, 10);
+    rig.begin();
+    rig.put("k1", b"longer");
+    rig.put("new", b"1");
+    assert!(rig.delete("k2"));
+    assert_eq!((rig.get("k1"), rig.peek("k2"), own_items(&rig)), (Some(b"longer".to_vec()), None, 1));
+    check_lists(&rig);
+    rig.engine.finish_switches();
+    assert_eq!(own_items(&rig), RECORDS);
+    rig.settle();
+    assert_eq!((own_items(&rig), rig.stats().items), (10, 10), "then the new limit holds");
+    assert!(rig.peek("k1").is_some() && rig.peek("new").is_some(), "what was used last stays");
+    check_lists(&rig);
+
+    let mut rig = filled(Strategy::Lru);
+    limit(&mut rig, Strategy::Lru, 10);
+    rig.begin();
+    assert_eq!(rig.clear(), RECORDS);
+    rig.put("new", b"1");
+    rig.settle();
+    assert_eq!((own_items(&rig), rig.engine.shared.total.items()), (1, 2));
+    check_lists(&rig);
+}
+
+#[test]
+fn what_is_used_or_changed_while_records_follow_is_not_left_behind_and_goes_last() {
+    for before in [Strategy::Lru, Strategy::Fifo] {
+        for after in [Strategy::Lru, Strategy::Fifo] {
+            let mut rig = filled(before);
+            limit(&mut rig, after, RECORDS);
+            rig.begin();
+            let view = rig.engine.view.load_full();
+            let info = view.space(OTHER, Backend::Memory).expect("the namespace is there");
+            let (target, shards) = (Target { info, ages: false }, 0..rig.engine.shards.len());
+            let moves = rig.engine.note_all(shards.clone(), target);
+            rig.put("k0", b"2");
+            rig.put("k1", b"2");
+            rig.set("k2", &New { strategy: Some(Strategy::Lfu), ..New::value(b"2") });
+            rig.engine.move_noted(shards, &moves, target);
+            assert_eq!(own_items(&rig), RECORDS, "{before} to {after}");
+            check_lists(&rig);
+            (0..2).for_each(|n| rig.put(&format!("new{n}"), b"1"));
+            let gone: Vec<_> = (0..RECORDS).filter(|n| rig.peek(&format!("k{n}")).is_none()).collect();
+            assert_eq!(gone, [3, 4], "{before} to {after}");
+        }
+    }
+}
+
+#[test]
+fn a_second_config_while_records_follow_has_them_go_in_its_own_order() {
+    let mut rig = filled(Strategy::Lru);
+    (1..RECORDS / 2).rev().for_each(|n| drop(rig.get(&format!("k{n}"))));
+    limit(&mut rig, Strategy::Lru, RECORDS);
+    rig.begin();
+    limit(&mut rig, Strategy::Fifo, RECORDS);
+    rig.apply();
+    check_lists(&rig);
+    (0..3).for_each(|n| rig.put(&format!("new{n}"), b"1"));
+    let gone: Vec<_> = (0..RECORDS).filter(|n| rig.peek(&format!("k{n}")).is_none()).collect();
+    assert_eq!(gone, [0, 1, 2], "the oldest, not the least recently used");
+}
+
+#[test]
+fn what_comes_before_older_records_follow_does_not_go_before_them() {
+    for strategy in LISTS {
+        let mut rig = filled(strategy);
+        limit(&mut rig, strategy, RECORDS + 1);
+        rig.begin();
+        rig.put("new", b"1");
+        if matches!(strategy, Strategy::S3Fifo | Strategy::WTinyLfu) {
+            // They keep nothing that came once.
+            (0..3).for_each(|_| drop(rig.get("new")));
+        }
+        rig.engine.finish_switches();
+        check_lists(&rig);
+        (0..RECORDS / 2).for_each(|n| rig.put(&format!("later{n}"), b"1"));
+        assert!(rig.peek("new").is_some(), "{strategy}");
+        check_lists(&rig);
+    }
+}

@@ -1,0 +1,41 @@
+//! Frames of reads.
+
+use ringhold_model::{
+    config::{CacheConfig, Strategy},
+    wire::Action,
+};
+
+use super::rig::{LISTS, Rig, unlimited};
+use crate::Outcome;
+
+const ITEMS: u64 = 300;
+
+/// The value and how often it was read; `None`: there is none.
+fn told(outcome: Outcome) -> Option<(Vec<u8>, u64)> {
+    match outcome {
+        Outcome::Hit(item) => Some((item.full().value.to_vec(), item.access_count)),
+        Outcome::Miss => None,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_frame_of_reads_is_the_same_reads_one_by_one_and_what_goes_next_is_the_same() {
+    // More than a round; some keys twice, some not there.
+    let keys: Vec<String> = (0..2 * ITEMS).map(|n| format!("k{}", n * n % (ITEMS + 50))).collect();
+    // The segments of W-TinyLFU are balanced over all shards with every use, so their order tells there.
+    for strategy in LISTS.into_iter().filter(|strategy| *strategy != Strategy::WTinyLfu) {
+        let read = |at_once: bool| {
+            let mut rig = Rig::new(CacheConfig { strategy, max_items: ITEMS, ..unlimited() });
+            (0..ITEMS).for_each(|n| rig.put(&format!("k{n}"), n.to_string().as_bytes()));
+            let told: Vec<_> = if at_once {
+                rig.get_all(&keys).into_iter().map(told).collect()
+            } else {
+                keys.iter().map(|key| told(rig.run(key, Action::Get))).collect()
+            };
+            (0..ITEMS / 2).for_each(|n| rig.put(&format!("new{n}"), b"1"));
+            (told, rig.keys(None, 1_000), rig.stats().hits, rig.stats().misses)
+        };
+        assert_eq!(read(true), read(false), "{strategy}");
+    }
+}

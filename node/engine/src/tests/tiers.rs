@@ -1,0 +1,212 @@
+//! Records in two tiers: memory lets go of values, never of what there is.
+
+use ringhold_model::{
+    Epoch, Version,
+    config::{Backend, CacheConfig},
+    value::{Stub, Tier},
+    wire::{Action, Fault, RemoveRequest},
+};
+
+use super::rig::{DEFAULT, New, OTHER, Rig, unlimited};
+use crate::{
+    Item, Outcome, RecordLocation, Rows,
+    records::{reason::Reason, stub::to_bytes},
+};
+
+pub(super) const TEXT: &str = "\"a value that is longer than the stub that stands for it\"";
+
+/// A record's value whose row has the number `n`, as text.
+pub(super) fn written(n: u64) -> String {
+    with_row(n, Tier::Both)
+}
+
+fn with_row(n: u64, tier: Tier) -> String {
+    let stub = Stub { stamp: Version { epoch: Epoch(5), seq: n }, size: TEXT.len() as u64, tier };
+    String::from_utf8([&to_bytes(stub), TEXT.as_bytes()].concat()).expect("small numbers are text")
+}
+
+fn item(rig: &Rig, key: &str) -> Option<Item> {
+    match rig.run(key, Action::Get) {
+        Outcome::Hit(item) => Some(item),
+        _ => None,
+    }
+}
+
+fn cached(rig: &Rig, keys: &[String]) -> Vec<usize> {
+    let is_in_memory = |key: &String| match rig.run(key, Action::Peek) {
+        Outcome::Hit(item) => item.block.is_cached(),
+        other => panic!("{key}: {other:?}"),
+    };
+    (0..keys.len()).filter(|at| is_in_memory(&keys[*at])).collect()
+}
+
+#[test]
+fn memory_lets_go_of_what_was_not_used_for_longest_and_takes_it_back() {
+    let mut rig = Rig::new(CacheConfig { max_items: 3, ..unlimited() });
+    let keys: Vec<String> = (0..8).map(|n| format!("k{n}")).collect();
+    for (n, key) in keys.iter().enumerate() {
+        rig.put(key, written(n as u64).as_bytes());
+        assert!(rig.engine.shared.total.items() <= 3);
+    }
+    assert_eq!(cached(&rig, &keys), [5, 6, 7]);
+    let stats = rig.stats();
+    assert_eq!((stats.items, stats.evictions), (8, 5), "nothing is gone");
+    let uncached = item(&rig, &keys[1]).expect("it is there");
+    assert_eq!((uncached.info().size, uncached.block.is_uncached()), (TEXT.len() as u64, true));
+    let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash(&keys[1]) };
+    let whole = rig.engine.whole(location, &uncached.block, TEXT.as_bytes()).unwrap();
+    rig.engine.cache_value(location, &whole, rig.now);
+    assert_eq!(cached(&rig, &keys), [1, 6, 7]);
+    assert_eq!(item(&rig, &keys[1]).expect("it is there").full().value, TEXT.as_bytes());
+    assert_eq!(item(&rig, &keys[1]).expect("it is there").block.version(), uncached.block.version());
+    // One that was written meanwhile is not the one that was read.
+    rig.put(&keys[1], b"1");
+    rig.engine.cache_value(location, &whole, rig.now);
+    assert_eq!(rig.get(&keys[1]).as_deref(), Some(&b"1"[..]));
+    for key in &keys {
+        assert!(rig.delete(key));
+    }
+    assert_eq!((rig.engine.shared.total.items(), rig.engine.shared.total.bytes()), (0, 0));
+}
+
+#[test]
+fn what_only_says_where_values_are_gets_half_of_the_memory() {
+    let max_memory = 20_000;
+    let mut rig = Rig::new(CacheConfig { max_memory, ..unlimited() });
+    for n in 0..1_000 {
+        rig.put(&format!("k{n}"), written(n % 100).as_bytes());
+        assert!(rig.engine.shared.total.bytes() <= max_memory);
+    }
+    let keys = rig.keys(None, 100);
+    let cached = cached(&rig, &keys).len();
+    assert!(cached > 20 && keys.len() - cached > 40, "{cached} of {}", keys.len());
+    assert!(
+        rig.engine.take_dropped(Backend::Memory, 10_000).len() == 1_000 - keys.len(),
+        "the rows of the others go too"
+    );
+}
+
+#[test]
+fn it_is_known_where_rows_are_left_until_they_are_gone() {
+    let mut rig = Rig::new(unlimited());
+    rig.put("k", written(1).as_bytes());
+    let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash("k") };
+    assert!(!rig.engine.has_dropped(Backend::Memory, location));
+    assert!(rig.delete("k"));
+    let rows = rig.engine.take_dropped(Backend::Memory, 10);
+    assert!(rig.engine.has_dropped(Backend::Memory, location), "they are on their way");
+    rig.engine.rows_gone(Backend::Memory, &rows);
+    assert!(!rig.engine.has_dropped(Backend::Memory, location));
+}
+
+/// Otherwise items that are not in memory fill `max_items` for ever.
+#[test]
+fn a_record_that_comes_without_its_value_counts_no_item() {
+    let mut rig = Rig::new(CacheConfig { max_items: 2, ..unlimited() });
+    let uncached = to_bytes(Stub { stamp: Version { epoch: Epoch(5), seq: 1 }, size: 1_000, tier: Tier::Both });
+    for n in 0..10 {
+        rig.put(&format!("k{n}"), &uncached);
+    }
+    assert_eq!(rig.engine.shared.total.items(), 0);
+    rig.put("k1", written(2).as_bytes());
+    rig.put("k2", written(3).as_bytes());
+    assert_eq!(rig.engine.shared.total.items(), 2);
+    rig.put("k1", &uncached);
+    assert_eq!((rig.engine.shared.total.items(), rig.stats().items, rig.stats().evictions), (1, 10, 0));
+    assert!((0..10).all(|n| rig.delete(&format!("k{n}"))));
+    assert_eq!((rig.engine.shared.total.items(), rig.engine.shared.total.bytes()), (0, 0));
+}
+
+/// The same of a record that its backend does not have yet.
+pub(super) fn unwritten(n: u64) -> String {
+    with_row(n, Tier::Dirty)
+}
+
+#[test]
+fn the_first_record_that_a_backend_lacks_waits_since_it_was_written() {
+    let mut rig = Rig::new(unlimited());
+    rig.now.mono_ms += 3_600_000;
+    rig.engine.step(rig.now);
+    rig.put("k", unwritten(1).as_bytes());
+    rig.now.mono_ms += 700;
+    let lags = rig.engine.lags(rig.now);
+    assert_eq!((lags.len(), lags[0].records, lags[0].oldest_ms), (1, 1, 700), "{lags:?}");
+}
+
+#[test]
+fn what_a_backend_lacks_stays_in_memory_until_it_has_it() {
+    let mut rig = Rig::new(CacheConfig { max_items: 3, ..unlimited() });
+    let keys: Vec<String> = (0..4).map(|n| format!("k{n}")).collect();
+    for (n, key) in keys[..3].iter().enumerate() {
+        rig.put(key, unwritten(n as u64).as_bytes());
+    }
+    let value = written(9);
+    assert!(matches!(rig.set(&keys[3], &New::value(value.as_bytes())), Outcome::Failed(Fault::Overloaded)));
+    let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash(&keys[1]) };
+    assert_eq!((rig.engine.dirty_count(), rig.engine.lacks_journal(location)), (3, true));
+    let record = rig.engine.dirty(location, rig.now).pop().expect("it waits");
+    assert_eq!((record.block.value(), record.row.seq), (TEXT.as_bytes(), 1));
+    // One that was written meanwhile is another one.
+    rig.put(&keys[1], unwritten(7).as_bytes());
+    assert!(rig.engine.clean(location, &record.block) && rig.engine.is_dirty(location));
+    let record = rig.engine.dirty(location, rig.now).pop().expect("it waits");
+    assert!(rig.engine.clean(location, &record.block) && !rig.engine.is_dirty(location));
+    rig.put(&keys[3], value.as_bytes());
+    assert_eq!(cached(&rig, &keys), [0, 2, 3], "the one that its backend has made room");
+    assert!(rig.delete(&keys[0]));
+    let dropped = rig.engine.take_dropped(Rows::Journal, 10);
+    let numbers: Vec<u64> = dropped.iter().map(|row| row.stamp.seq).collect();
+    assert_eq!((numbers, rig.engine.dirty_count()), (vec![7, 0], 1));
+}
+
+#[test]
+fn the_write_behind_backlog_of_one_namespace_leaves_a_reserve_to_the_others() {
+    let mut rig = Rig::new(unlimited());
+    let accepted = [DEFAULT, OTHER].map(|namespace| {
+        rig.namespace = namespace;
+        let mut count = 0;
+        while rig.engine.has_room_behind(namespace, 300) {
+            rig.put(&format!("k{count}"), unwritten(1).as_bytes());
+            count += 1;
+        }
+        count
+    });
+    assert_eq!(accepted, [300, 3]);
+    let newcomer = ringhold_model::NamespaceId(9);
+    assert!(rig.engine.has_room_behind(newcomer, 300) && !rig.engine.has_room_behind(newcomer, 275), "it is bounded");
+}
+
+/// A removal that is answered while rows are left brings items back after a restart of all nodes.
+#[test]
+fn a_removal_stops_where_too_many_rows_wait_to_be_removed_and_forgets_none() {
+    let count = 70_000;
+    let make: [fn(u64) -> String; 2] = [written, unwritten];
+    for (make, rows) in make.into_iter().zip([Rows::Of(Backend::Memory), Rows::Journal]) {
+        let mut rig = Rig::new(unlimited());
+        (0..count).for_each(|n| rig.put(&format!("k{n}"), make(n % 100).as_bytes()));
+        let request = RemoveRequest { selection: rig.selection(Some("*")), tags: Vec::new() };
+        let removal = rig.engine.remove(&request, rig.now, &|| false).unwrap();
+        let dropped = rig.engine.take_dropped(rows, 2 * count as usize).len() as u64;
+        assert_eq!((dropped, dropped + rig.stats().items), (removal.removed, count));
+        assert!(!removal.unfinished.is_empty());
+    }
+}
+
+#[test]
+fn rows_that_are_too_many_to_be_kept_in_mind_are_gone_when_a_sweep_has_looked_for_them() {
+    let mut rig = Rig::new(unlimited());
+    rig.put("k", written(1).as_bytes());
+    let (block, of) = (item(&rig, "k").expect("it is there").block, Rows::Of(Backend::Memory));
+    let location = RecordLocation { namespace: DEFAULT, backend: Backend::Memory, hash: rig.hash("k") };
+    let drop_one = |reason| rig.engine.shared.drop_one(of, location, (&block, block.version()), (reason, 0));
+    (0..300_000).for_each(|_| drop_one(Reason::Wiped));
+    assert!(rig.engine.are_rows_gone(of, u64::MAX), "nobody waits for these");
+    (0..300_000).for_each(|_| drop_one(Reason::Deleted));
+    let lost = rig.engine.lost_rows(of).expect("more than there is room for");
+    let kept = rig.engine.take_dropped(of, usize::MAX);
+    rig.engine.rows_gone(of, &kept);
+    assert!(!rig.engine.are_rows_gone(of, 0));
+    drop_one(Reason::Deleted);
+    rig.engine.rows_swept(of, lost);
+    assert!(rig.engine.are_rows_gone(of, kept.len() as u64) && !rig.engine.are_rows_gone(of, u64::MAX));
+}

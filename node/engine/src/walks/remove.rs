@@ -1,0 +1,204 @@
+//! Removal of many records: by tag, by pattern, by clear.
+
+use std::{collections::BTreeSet, ops::ControlFlow};
+
+use parking_lot::MutexGuard;
+use ringhold_model::{
+    Generation, RangeId, Version,
+    config::Backend,
+    wire::{Fault, RemoveRequest, Selection},
+};
+
+use super::selection::{LOOKS_PER_HOLD, Selected, Served, Stop};
+use crate::{
+    records::{Reason, Rows},
+    table::{Commit, CommitOutcome, Engine, Now, Shard, Shared},
+};
+
+/// How far a removal got.
+#[derive(Debug)]
+pub struct Removal {
+    /// Records removed.
+    pub removed: u64,
+    /// Ranges in which every matching record was removed.
+    pub done: Vec<RangeId>,
+    /// Ranges in which there may be more: too many removals wait for copies, or rows for a backend. When those are done, ask again for
+    /// these.
+    pub unfinished: Vec<RangeId>,
+    /// To be waited for before this is told, and to be settled with it; `None`: it may be told at once.
+    pub commit: Option<Commit>,
+}
+
+impl Removal {
+    /// Leaves out the ranges that were lost meanwhile.
+    pub fn settle(&mut self, outcome: &CommitOutcome) {
+        let lost = outcome.lost_ranges();
+        self.done.retain(|range| !lost.contains(range));
+    }
+
+    /// Adds what was done in the ranges that were unfinished.
+    pub fn add(&mut self, more: Self) {
+        self.removed += more.removed;
+        self.done.extend(more.done);
+        self.done.sort_unstable();
+        self.unfinished = more.unfinished;
+    }
+}
+
+/// What a clear removed.
+#[derive(Debug)]
+pub struct Purge {
+    /// Records that the clear removed on this node, also those freed before this call.
+    pub removed: u64,
+    /// The generation that holds now.
+    pub generation: Generation,
+    /// The ranges that are served in the wanted epoch.
+    pub done: Vec<RangeId>,
+}
+
+/// What a removal did, and where it could not go on.
+#[derive(Debug, Default)]
+struct Sweep {
+    removed: u64,
+    /// Ranges in which too many effects wait for copies, or too many rows for a backend.
+    full: BTreeSet<RangeId>,
+    /// Ranges in which nothing could be ordered for want of a lease.
+    idle: BTreeSet<RangeId>,
+}
+
+/// Last version of each range of a shard when a removal began with it: later records survive.
+struct Horizon(Vec<Version>);
+
+impl Engine {
+    /// Removes the records that match the selection's pattern, if it has one, or carry any of the tags. Records
+    /// written after the engine began with their shard survive. Stopped, it says which ranges it was through with.
+    pub fn remove(&self, request: &RemoveRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Removal, Fault> {
+        let mut selected = self.select(&request.selection, stop)?;
+        selected.copies_min = self.view.load().min_in_sync;
+        let mut sweep = Sweep::default();
+        for number in self.shards_of(&selected) {
+            let is_cut = selected.go_on().is_break()
+                || self.remove_in(number, request, &mut selected, &mut sweep, now).is_break();
+            if is_cut {
+                selected.lose_all(&self.shards[number].lock());
+            }
+        }
+        let Sweep { removed, mut full, idle } = sweep;
+        full.extend(idle.iter().copied());
+        full.iter().for_each(|range| selected.lose(*range));
+        let (done, commit) = self.done(&mut selected);
+        full.retain(|range| !idle.contains(range));
+        Ok(Removal { removed, done, unfinished: full.into_iter().collect(), commit })
+    }
+
+    /// Removes what is to go in one shard; breaks off when it is stopped.
+    fn remove_in(
+        &self,
+        number: usize,
+        request: &RemoveRequest<'_>,
+        selected: &mut Selected<'_>,
+        sweep: &mut Sweep,
+        now: Now,
+    ) -> ControlFlow<()> {
+        let (horizon, tagged) = self.begin_removal(number, selected, request);
+        for slots in tagged.chunks(LOOKS_PER_HOLD) {
+            selected.go_on()?;
+            let mut shard = self.shards[number].lock();
+            let served = selected.serve(&mut shard);
+            for at in slots {
+                if shard.still_tagged(*at, selected.info.number, &request.tags).is_some()
+                    && horizon.covers(&shard, &self.shared, &served, *at)
+                    && shard.is_kept(shard.slots.get(*at), now.mono_ms)
+                {
+                    sweep.remove(&self.shared, &mut shard, *at, now);
+                }
+            }
+            MutexGuard::unlock_fair(shard);
+        }
+        if request.selection.pattern.is_none() {
+            return ControlFlow::Continue(());
+        }
+        self.walk_shard(number, selected, 0, now, &mut |shard, served, found, _| {
+            for at in found {
+                if horizon.covers(shard, &self.shared, served, *at) {
+                    sweep.remove(&self.shared, shard, *at, now);
+                }
+            }
+            ControlFlow::Continue(())
+        })
+    }
+
+    /// Frees the records of generations before the one in force and says how many the clear at `selection.view` removed. Stopped, it
+    /// says in which ranges none is left.
+    pub fn purge(&self, selection: &Selection<'_>, now: Now, stop: Stop<'_>) -> Result<Purge, Fault> {
+        let mut selected = self.select(selection, stop)?;
+        let (number, generation) = (selected.info.number, selected.info.generation);
+        let mut removed = 0;
+        for shard in &self.shards {
+            loop {
+                let mut budget = LOOKS_PER_HOLD as u32;
+                let mut shard = shard.lock();
+                shard.purge(&self.shared, number, now.mono_ms, &mut budget);
+                let is_through = budget > 0;
+                if !is_through && !stop() {
+                    MutexGuard::unlock_fair(shard);
+                    continue;
+                }
+                if !is_through {
+                    selected.lose_all(&shard);
+                }
+                let space = shard.space_at(number);
+                removed += space.map_or(0, |space| space.removed_by(Generation(selection.view)));
+                break;
+            }
+        }
+        Ok(Purge { removed, generation, done: self.done(&mut selected).0 })
+    }
+
+    fn begin_removal(
+        &self,
+        number: usize,
+        selected: &Selected<'_>,
+        RemoveRequest { selection, tags }: &RemoveRequest<'_>,
+    ) -> (Horizon, Vec<u32>) {
+        let mut shard = self.shards[number].lock();
+        let is_matched = |key: &str| selection.pattern.is_some() && selected.matches_key(key);
+        shard.claims.invalidate(selected.info.number, tags, is_matched);
+        shard.holds.invalidate(selected.info.number, tags, is_matched);
+        let horizon =
+            shard.parts.iter().map(|part| Version { epoch: part.range.epoch(), seq: part.range.applied() }).collect();
+        (Horizon(horizon), shard.tagged_slots(selected.info.number, tags))
+    }
+}
+
+impl Sweep {
+    /// Removes a record, if its range takes the order now.
+    fn remove(&mut self, shared: &Shared, shard: &mut Shard, at: u32, now: Now) {
+        let slot = shard.slots.get(at);
+        let part = shard.part_index(shared, slot.hash);
+        let backend = shard.spaces[usize::from(slot.space)].as_ref().map_or(Backend::Memory, |space| space.backend);
+        let block = slot.bytes();
+        let has_row = backend != Backend::Memory || block.is_in_tiers();
+        let has_room = (!has_row || shared.dropped.has_room(backend))
+            && (!block.is_dirty() || shared.dropped.has_room(Rows::Journal));
+        let range = &mut shard.parts[part].range;
+        if !shared.lease.holds_now() {
+            self.idle.insert(range.id());
+        } else if !range.has_room() || !has_room {
+            self.full.insert(range.id());
+        } else {
+            let was_shown = !slot.is_due(now.mono_ms);
+            shard.remove(shared, at, Reason::Invalidated, now.mono_ms);
+            self.removed += u64::from(was_shown);
+        }
+    }
+}
+
+impl Horizon {
+    /// True when the record was there when the removal began and its range is still served in the same epoch.
+    fn covers(&self, shard: &Shard, shared: &Shared, served: &Served, at: u32) -> bool {
+        let Some(slot) = shard.slots.live(at) else { return false };
+        let range = shard.part_index(shared, slot.hash);
+        served.holds(shared, slot.hash) && slot.bytes().version() <= self.0[range]
+    }
+}

@@ -1,0 +1,204 @@
+//! Reads over many records: a page in hash order, the first keys in key order, a count.
+
+use std::{collections::BinaryHeap, ops::ControlFlow};
+
+use parking_lot::Mutex;
+use ringhold_model::{
+    NamespaceId, RangeId,
+    config::Backend,
+    key::range_of,
+    pattern::Pattern,
+    wire::{Fault, FirstKeysRequest, ScanContent, ScanRequest, Selection, TaggedKeysRequest},
+};
+
+use super::selection::{Selected, Stop};
+use crate::{
+    records::{Block, Slot},
+    table::{Commit, CommitOutcome, Engine, Item, Now, Shard},
+};
+
+/// A page of records in hash order.
+#[derive(Debug)]
+pub struct Page {
+    /// The records, in the order of their hashes.
+    pub items: Vec<Item>,
+    /// All matching records of the `done` ranges with a hash below this were returned; `None`: all of them.
+    pub next_hash: Option<u64>,
+    /// The ranges that were served in the wanted epoch through the whole page.
+    pub done: Vec<RangeId>,
+    /// To be waited for before this is told, and to be settled with it; `None`: it may be told at once.
+    pub commit: Option<Commit>,
+}
+
+impl Page {
+    /// Leaves out the ranges that were lost meanwhile; `range_bits` as the engine was made.
+    pub fn settle(&mut self, outcome: &CommitOutcome, range_bits: u8) {
+        let lost = outcome.lost_ranges();
+        if !lost.is_empty() {
+            self.done.retain(|range| !lost.contains(range));
+            self.items.retain(|item| !lost.contains(&range_of(item.hash, range_bits)));
+        }
+    }
+}
+
+/// The first keys in key order.
+#[derive(Debug)]
+pub struct FirstKeys {
+    /// Ascending, bytewise.
+    pub keys: Vec<Box<str>>,
+    /// How many match in all.
+    pub total: u64,
+    /// The ranges that were served in the wanted epoch.
+    pub done: Vec<RangeId>,
+    /// To be waited for before this is told; `None`: it may be told at once. When it says that anything was lost, this is not
+    /// true for any set of ranges and has to be asked for again.
+    pub commit: Option<Commit>,
+}
+
+/// How many records match.
+#[derive(Debug)]
+pub struct Count {
+    /// Live records that match.
+    pub total: u64,
+    /// The ranges that were served in the wanted epoch.
+    pub done: Vec<RangeId>,
+    /// To be waited for before this is told; `None`: it may be told at once. When it says that anything was lost, this is not
+    /// true for any set of ranges and has to be asked for again.
+    pub commit: Option<Commit>,
+}
+
+impl Engine {
+    /// About how many records of a space this node holds, copies and due ones too. Never waits: shards that somebody holds are left out.
+    pub fn records_about(&self, namespace: NamespaceId, backend: Backend) -> u64 {
+        let view = self.view.load();
+        let Some(info) = view.space(namespace, backend) else { return 0 };
+        let records = |shard: &Mutex<Shard>| {
+            let shard = shard.try_lock()?;
+            shard.space_at(info.number).map(|space| space.index.len() as u64)
+        };
+        self.shards.iter().filter_map(records).sum()
+    }
+
+    /// A page of records. Locks are held briefly, whatever the page; the records are shared, not copied. Stopped, it is as long as it got.
+    pub fn scan(&self, request: &ScanRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Page, Fault> {
+        let mut selected = self.select(&request.selection, stop)?;
+        let info = selected.info.clone();
+        let (mut items, mut bytes, mut next_hash) = (Vec::<Item>::new(), 0u64, None);
+        let is_full = |items: &[Item], bytes: u64| {
+            items.len() >= request.records_max.max(1) as usize || bytes >= u64::from(request.bytes_max)
+        };
+        self.walk(&mut selected, request.from_hash, now, &mut |shard, _, found, beyond| {
+            for at in found {
+                let slot = shard.slots.get(*at);
+                if items.last().is_some_and(|last| last.hash != slot.hash) && is_full(&items, bytes) {
+                    next_hash = Some(slot.hash);
+                    return ControlFlow::Break(());
+                }
+                let item = Item::of(slot, &info, now);
+                bytes += match request.content {
+                    ScanContent::Info => item.block.key_bytes().len() as u64,
+                    ScanContent::Described => {
+                        (item.block.key_bytes().len() + item.block.metadata().map_or(0, <[u8]>::len)) as u64
+                    }
+                    ScanContent::Full | ScanContent::Exported => {
+                        item.block.payload_bytes() as u64 + item.hidden_bytes()
+                    }
+                };
+                items.push(item);
+            }
+            if is_full(&items, bytes) {
+                next_hash = beyond;
+                return ControlFlow::Break(());
+            }
+            ControlFlow::Continue(())
+        });
+        let next_hash = next_hash.or(selected.stopped_at);
+        let (done, commit) = self.done(&mut selected);
+        if done.len() < request.selection.ranges.len() {
+            let bits = self.shared.range_bits as u8;
+            items.retain(|item| done.binary_search(&range_of(item.hash, bits)).is_ok());
+        }
+        Ok(Page { items, next_hash, done, commit })
+    }
+
+    /// The first keys in key order and how many there are. Memory is bounded by `keys_max`.
+    pub fn first_keys(&self, request: &FirstKeysRequest<'_>, now: Now, stop: Stop<'_>) -> Result<FirstKeys, Fault> {
+        let mut selected = self.select(&request.selection, stop)?;
+        self.first_of(&mut selected, request.keys_max, |selected, add| self.walk_each(selected, now, add))
+    }
+
+    /// The first keys of records with tags, and how many there are. Only the union with a pattern has to look at other records.
+    pub fn tagged_keys(&self, request: &TaggedKeysRequest<'_>, now: Now, stop: Stop<'_>) -> Result<FirstKeys, Fault> {
+        let TaggedKeysRequest { selection, tags, is_union, keys_max } = request;
+        let Some(pattern) = selection.pattern.filter(|_| *is_union) else {
+            let mut selected = self.select(selection, stop)?;
+            return self.first_of(&mut selected, *keys_max, |selected, add| self.walk_tagged(selected, tags, now, add));
+        };
+        let pattern = Pattern::parse(pattern).map_err(|_| Fault::Malformed)?;
+        let is_meant = |block: &Block| block.tags().any(|tag| tags.contains(&tag)) || pattern.matches(block.key());
+        let mut selected = self.select(&Selection { pattern: None, ..selection.clone() }, stop)?;
+        self.first_of(&mut selected, *keys_max, |selected, add| {
+            self.walk_each(selected, now, &mut |slot| {
+                if is_meant(slot.bytes()) {
+                    add(slot);
+                }
+            });
+        })
+    }
+
+    fn walk_each(&self, selected: &mut Selected<'_>, now: Now, visit: &mut dyn FnMut(&Slot)) {
+        self.walk(selected, 0, now, &mut |shard, _, found, _| {
+            found.iter().for_each(|at| visit(shard.slots.get(*at)));
+            ControlFlow::Continue(())
+        });
+    }
+
+    /// The first keys, and the count, of the records that `walk` passes on.
+    fn first_of(
+        &self,
+        selected: &mut Selected<'_>,
+        keys_max: u32,
+        walk: impl Fn(&mut Selected<'_>, &mut dyn FnMut(&Slot)),
+    ) -> Result<FirstKeys, Fault> {
+        let keys_max = keys_max as usize;
+        let ((first, total), done, commit) = self.settle_on(selected, |selected| {
+            let (mut first, mut total) = (BinaryHeap::<Box<str>>::new(), 0);
+            walk(selected, &mut |slot| {
+                total += 1;
+                let key = slot.bytes().key();
+                if first.len() < keys_max {
+                    first.push(key.into());
+                } else if let Some(mut last) = first.peek_mut()
+                    && key < &**last
+                {
+                    *last = key.into();
+                }
+            });
+            (first, total)
+        });
+        selected.whole(FirstKeys { keys: first.into_sorted_vec(), total, done, commit })
+    }
+
+    /// How many live records match. Without a pattern this usually looks at no record.
+    pub fn count(&self, selection: &Selection<'_>, now: Now, stop: Stop<'_>) -> Result<Count, Fault> {
+        let mut selected = self.select(selection, stop)?;
+        let (total, done, commit) = self.settle_on(&mut selected, |selected| {
+            let mut total = 0;
+            for number in self.shards_of(selected) {
+                if let Some(count) = self.count_by_sums(number, selected, now) {
+                    total += count;
+                    continue;
+                }
+                let walked = self.walk_shard(number, selected, 0, now, &mut |_, _, found, _| {
+                    total += found.len() as u64;
+                    ControlFlow::Continue(())
+                });
+                if walked.is_break() {
+                    break;
+                }
+            }
+            total
+        });
+        selected.whole(Count { total, done, commit })
+    }
+}

@@ -1,0 +1,371 @@
+//! Walks over many records: in hash order, in holds of a shard's lock that are short whatever the number of records.
+
+use std::{ops::ControlFlow, sync::Arc, thread};
+
+use parking_lot::MutexGuard;
+use ringhold_model::{
+    Epoch, RangeId,
+    pattern::Pattern,
+    wire::{Fault, RangeRef, Selection},
+};
+
+use crate::{
+    records::{Reason, Slot},
+    table::{Change, Commit, Effect, Engine, Now, Shard, Shared, SpaceInfo, Tickets},
+};
+
+/// Looks at slots and buckets in one hold of a shard's lock.
+pub(crate) const LOOKS_PER_HOLD: usize = 256;
+/// After so many holds, a fraction of a time slice, a walk offers its processor to others. It would be interrupted inside a hold else,
+/// and whoever needs the shard would wait until it runs again.
+const HOLDS_IN_A_ROW: u32 = 32;
+
+/// Asked before each hold of a lock but the first: whether a walk is to stop, as nobody waits for it any more or its time is over.
+pub type Stop<'a> = &'a dyn Fn() -> bool;
+
+/// What a walk calls under the lock: the shard, the wanted ranges that it serves, slots of live and matching records in the
+/// order of their hashes, and the lowest hash that comes after them (`None`: there is none).
+pub(crate) type Visit<'a> = dyn FnMut(&mut Shard, &Served, &[u32], Option<u64>) -> ControlFlow<()> + 'a;
+
+/// Which records a walk wants, and which ranges it could not serve.
+pub(crate) struct Selected<'a> {
+    stop: Stop<'a>,
+    /// Where the walk would have gone on when it was stopped.
+    pub stopped_at: Option<u64>,
+    /// Holds of a lock so far.
+    holds: u32,
+    pub info: Arc<SpaceInfo>,
+    pattern: Option<Pattern>,
+    /// Ascending, one entry a range.
+    ranges: Vec<RangeRef>,
+    /// Ranges that were not served in the wanted epoch at some moment of the walk; ascending.
+    lost: Vec<RangeId>,
+    /// In-sync members without which a range is not served; 0 for reads.
+    pub copies_min: u8,
+}
+
+/// The wanted ranges of one shard that it serves at this moment.
+pub(crate) struct Served {
+    first: usize,
+    /// Per range of the shard the epoch, if it is wanted and served.
+    epochs: Vec<Option<Epoch>>,
+}
+
+impl Served {
+    /// True when the hash is in one of the ranges.
+    pub(crate) fn holds(&self, shared: &Shared, hash: u64) -> bool {
+        self.epochs[(hash >> (64 - shared.range_bits)) as usize - self.first].is_some()
+    }
+}
+
+impl Engine {
+    pub(crate) fn select<'a>(&self, selection: &Selection<'_>, stop: Stop<'a>) -> Result<Selected<'a>, Fault> {
+        let view = self.view.load();
+        let info = view.space(selection.namespace, selection.backend).ok_or(Fault::UnknownNamespace)?;
+        let pattern = selection.pattern.map(Pattern::parse).transpose().map_err(|_| Fault::Malformed)?;
+        let mut ranges = selection.ranges.clone();
+        ranges.retain(|wanted| u32::from(wanted.range.0) >> self.shared.range_bits == 0);
+        ranges.sort_unstable_by_key(|wanted| wanted.range);
+        ranges.dedup_by_key(|wanted| wanted.range);
+        Ok(Selected {
+            stop,
+            stopped_at: None,
+            holds: 0,
+            info: info.clone(),
+            pattern: pattern.filter(|pattern| !pattern.matches_all()),
+            ranges,
+            lost: Vec::new(),
+            copies_min: 0,
+        })
+    }
+
+    /// The wanted ranges that were served through the whole walk and still are, under a lease that holds after it; and what is
+    /// to be waited for before this is told, because the walk may have seen it: all that is not committed in these ranges.
+    pub(crate) fn done(&self, selected: &mut Selected<'_>) -> (Vec<RangeId>, Option<Commit>) {
+        let mut tickets = Tickets::default();
+        for number in self.shards_of(selected) {
+            let mut shard = self.shards[number].lock();
+            let served = selected.serve(&mut shard);
+            if !self.shared.lease.holds_now() {
+                selected.lose_all(&shard);
+                continue;
+            }
+            for (part, _) in shard.parts.iter_mut().zip(&served.epochs).filter(|(_, epoch)| epoch.is_some()) {
+                if let Some(seq) = part.range.last_uncommitted(changes_what_is_shown) {
+                    let id = part.range.id();
+                    tickets.wait(&mut part.waiters, seq, u32::from(id.0));
+                    part.range.await_commit(seq);
+                }
+            }
+        }
+        let is_lost = |range: RangeId| selected.lost.binary_search(&range).is_ok();
+        let done = selected.ranges.iter().map(|wanted| wanted.range).filter(|range| !is_lost(*range)).collect();
+        (done, tickets.commit())
+    }
+
+    /// Runs a walk whose result has to be that of the `done` ranges exactly: if one was lost on the way, again without it.
+    pub(crate) fn settle_on<T>(
+        &self,
+        selected: &mut Selected<'_>,
+        mut walk: impl FnMut(&mut Selected<'_>) -> T,
+    ) -> (T, Vec<RangeId>, Option<Commit>) {
+        let mut held = self.done(selected).0;
+        loop {
+            selected.ranges.retain(|wanted| held.binary_search(&wanted.range).is_ok());
+            let result = walk(selected);
+            let (done, commit) = self.done(selected);
+            if done.len() == held.len() {
+                return (result, done, commit);
+            }
+            held = done;
+        }
+    }
+
+    /// Numbers of the shards that have wanted ranges, ascending.
+    pub(crate) fn shards_of(&self, selected: &Selected<'_>) -> Vec<usize> {
+        let shard =
+            |wanted: &RangeRef| usize::from(wanted.range.0) >> (self.shared.range_bits - self.shared.shard_bits);
+        let mut shards: Vec<usize> = selected.ranges.iter().map(shard).collect();
+        shards.dedup();
+        shards
+    }
+
+    /// Gives `visit` the live, matching records with a hash of at least `from_hash`, bucket by bucket. Records that stay
+    /// through the whole walk come exactly once, whatever others do meanwhile.
+    pub(crate) fn walk(&self, selected: &mut Selected<'_>, from_hash: u64, now: Now, visit: &mut Visit<'_>) {
+        for number in self.shards_of(selected) {
+            if self.walk_shard(number, selected, from_hash, now, visit).is_break() {
+                return;
+            }
+        }
+    }
+
+    /// The same within one shard.
+    pub(crate) fn walk_shard(
+        &self,
+        number: usize,
+        selected: &mut Selected<'_>,
+        from_hash: u64,
+        now: Now,
+        visit: &mut Visit<'_>,
+    ) -> ControlFlow<()> {
+        let mut next = Some(from_hash);
+        while let Some(from) = next {
+            let mut shard = self.shards[number].lock();
+            if from > shard.last_hash(&self.shared) {
+                break;
+            }
+            let from = from.max(shard.first_hash(&self.shared));
+            selected.begin_hold(from)?;
+            let held = self.walk_hold(selected, &mut shard, from, now, visit);
+            // To whoever waits for it. A walk that takes it again at once would leave them none for half a millisecond, and the one who
+            // acts by a new state needs it a thousand times.
+            MutexGuard::unlock_fair(shard);
+            if selected.holds.is_multiple_of(HOLDS_IN_A_ROW) {
+                thread::yield_now();
+            }
+            next = held?;
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Gives `visit` the live, matching records that carry any of `tags`, in no order. The index of tags finds them, so other records
+    /// cost nothing.
+    pub(crate) fn walk_tagged(
+        &self,
+        selected: &mut Selected<'_>,
+        tags: &[&str],
+        now: Now,
+        visit: &mut dyn FnMut(&Slot),
+    ) {
+        for number in self.shards_of(selected) {
+            let tagged = self.shards[number].lock().tagged_slots(selected.info.number, tags);
+            for slots in tagged.chunks(LOOKS_PER_HOLD) {
+                let mut shard = self.shards[number].lock();
+                if selected.begin_hold(shard.first_hash(&self.shared)).is_break() {
+                    return;
+                }
+                let served = selected.serve(&mut shard);
+                let slots = slots.iter().filter_map(|at| shard.still_tagged(*at, selected.info.number, tags));
+                let is_shown = |slot: &&Slot| served.holds(&self.shared, slot.hash) && shard.is_live(slot, now.mono_ms);
+                slots.filter(is_shown).filter(|slot| selected.matches(slot)).for_each(&mut *visit);
+                MutexGuard::unlock_fair(shard);
+            }
+        }
+    }
+
+    /// The number of a shard's live, matching records, from the sums of its ranges. `None`: only a walk can tell, because there is a
+    /// pattern or the sums may include expired records.
+    pub(crate) fn count_by_sums(&self, number: usize, selected: &mut Selected<'_>, now: Now) -> Option<u64> {
+        if selected.pattern.is_some() {
+            return None;
+        }
+        let mut shard = self.shards[number].lock();
+        if shard.next_due <= now.mono_ms {
+            shard.expire(&self.shared, now.mono_ms, &mut (LOOKS_PER_HOLD as u32));
+        }
+        let space = selected.info.number;
+        let keeps_expired = shard.space_at(space).is_some_and(|space| space.keeps_expired_until_ms > now.mono_ms);
+        if shard.next_due <= now.mono_ms || keeps_expired {
+            return None;
+        }
+        selected.begin_hold(shard.first_hash(&self.shared)).continue_value()?;
+        let served = selected.serve(&mut shard);
+        let parts = shard.parts.iter().zip(&served.epochs).filter(|(_, epoch)| epoch.is_some());
+        // The records of a range that is not listed are not in the wheel.
+        parts.map(|(part, _)| part.is_listed.then(|| part.items(Some(space)))).sum()
+    }
+
+    /// One hold of the lock. Continues with the hash where the next one begins, `None` at the end of the shard.
+    fn walk_hold(
+        &self,
+        selected: &mut Selected<'_>,
+        shard: &mut Shard,
+        from_hash: u64,
+        now: Now,
+        visit: &mut Visit<'_>,
+    ) -> ControlFlow<(), Option<u64>> {
+        let served = selected.serve(shard);
+        let number = selected.info.number;
+        let (mut looks, mut from) = (0, from_hash);
+        let mut found = Vec::new();
+        #[cfg(test)]
+        let mut buckets = 0;
+        while looks < LOOKS_PER_HOLD {
+            let Some(space) = shard.space_at(number) else { return ControlFlow::Continue(None) };
+            let bucket = space.index.bucket_of(from);
+            let after = space.index.bucket_end(from, bucket);
+            looks += 1;
+            found.clear();
+            for at in space.index.chain(&shard.slots, bucket) {
+                looks += 1;
+                let slot = shard.slots.get(at);
+                let is_wanted = slot.hash >= from && served.holds(&self.shared, slot.hash);
+                // Who removes records takes also those that only few are shown.
+                let is_there = match selected.copies_min {
+                    0 => shard.is_live(slot, now.mono_ms),
+                    _ => shard.is_kept(slot, now.mono_ms),
+                };
+                if is_wanted && is_there && selected.matches(slot) {
+                    found.push(at);
+                }
+            }
+            #[cfg(test)]
+            {
+                buckets += 1;
+                shard.note_looks((looks - buckets) as u32);
+            }
+            if found.len() > 1 {
+                found.sort_unstable_by_key(|at| shard.slots.get(*at).hash);
+            }
+            if !found.is_empty() {
+                let beyond = after.or_else(|| shard.last_hash(&self.shared).checked_add(1));
+                visit(shard, &served, &found, beyond)?;
+            }
+            match after {
+                Some(after) => from = after,
+                None => return ControlFlow::Continue(None),
+            }
+        }
+        ControlFlow::Continue(Some(from))
+    }
+}
+
+impl Shard {
+    /// The slots of a space's records that carry any of the tags, each once.
+    pub(crate) fn tagged_slots(&self, space: u16, tags: &[&str]) -> Vec<u32> {
+        let Some(space) = self.space_at(space) else { return Vec::new() };
+        let mut slots: Vec<u32> = tags.iter().flat_map(|tag| space.tags.slots(tag)).collect();
+        slots.sort_unstable();
+        slots.dedup();
+        slots
+    }
+
+    /// The slot, if it still holds a record of the space with any of the tags: it may have been freed and used again.
+    pub(crate) fn still_tagged(&self, at: u32, space: u16, tags: &[&str]) -> Option<&Slot> {
+        self.slots.live(at).filter(|slot| slot.space == space && slot.bytes().tags().any(|tag| tags.contains(&tag)))
+    }
+}
+
+/// What has expired is hidden by its deadline already, and where a value lies is nobody's business.
+fn changes_what_is_shown(effect: &Effect) -> bool {
+    !matches!(
+        effect.change,
+        Change::Remove { reason: Reason::Expired, .. } | Change::DropCachedValue { .. } | Change::Clean { .. }
+    )
+}
+
+impl Selected<'_> {
+    /// Breaks off what is to stop.
+    pub(crate) fn go_on(&self) -> ControlFlow<()> {
+        if (self.stop)() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
+
+    /// Counts a hold of a lock, or breaks off a walk that is to stop. The first hold always happens, so a walk gets on however little time it has.
+    fn begin_hold(&mut self, from_hash: u64) -> ControlFlow<()> {
+        let goes_on = if self.holds > 0 { self.go_on() } else { ControlFlow::Continue(()) };
+        self.stopped_at = goes_on.is_break().then_some(from_hash);
+        self.holds = self.holds.wrapping_add(u32::from(goes_on.is_continue()));
+        goes_on
+    }
+
+    /// The result of a walk that was to see all; a fault if it was stopped.
+    pub(crate) fn whole<T>(&self, result: T) -> Result<T, Fault> {
+        if self.stopped_at.is_some() { Err(Fault::DeadlinePassed) } else { Ok(result) }
+    }
+
+    /// True when the pattern matches the record's key, which is looked at only if there is a pattern.
+    fn matches(&self, slot: &Slot) -> bool {
+        self.pattern.is_none() || self.matches_key(slot.bytes().key())
+    }
+
+    /// The same of a key.
+    pub(crate) fn matches_key(&self, key: &str) -> bool {
+        self.pattern.as_ref().is_none_or(|pattern| pattern.matches(key))
+    }
+
+    /// The wanted ranges that a shard serves now; the others are lost. Under the shard's lock.
+    pub(crate) fn serve(&mut self, shard: &mut Shard) -> Served {
+        let first = usize::from(shard.parts[0].range.id().0);
+        let mut served = Served { first, epochs: vec![None; shard.parts.len()] };
+        let from = self.ranges.partition_point(|wanted| usize::from(wanted.range.0) < first);
+        for at in from..self.ranges.len() {
+            let wanted = self.ranges[at];
+            let Some(part) = shard.parts.get_mut(usize::from(wanted.range.0) - first) else { break };
+            let range = &mut part.range;
+            let is_served = match self.copies_min {
+                // While a clear is under way its purge is served, which looks at no records.
+                0 if !self.info.is_silent || self.holds == 0 => range.shows_all(wanted.epoch),
+                copies_min => range.serves(wanted.epoch) && range.answering() >= copies_min,
+            };
+            if !is_served && self.copies_min > 0 {
+                range.want();
+            }
+            if is_served && !self.info.is_removed() {
+                served.epochs[usize::from(wanted.range.0) - first] = Some(wanted.epoch);
+            } else {
+                self.lose(wanted.range);
+            }
+        }
+        served
+    }
+
+    /// True when the range is one of those that are wanted still.
+    pub(crate) fn wants(&self, range: RangeId) -> bool {
+        self.ranges.binary_search_by_key(&range, |wanted| wanted.range).is_ok()
+    }
+
+    /// A range is not served, or not all that was to be done in it was done.
+    pub(crate) fn lose(&mut self, range: RangeId) {
+        if let Err(place) = self.lost.binary_search(&range) {
+            self.lost.insert(place, range);
+        }
+    }
+
+    /// The same for all ranges of a shard.
+    pub(crate) fn lose_all(&mut self, shard: &Shard) {
+        for part in &shard.parts {
+            self.lose(part.range.id());
+        }
+    }
+}

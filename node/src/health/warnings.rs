@@ -1,0 +1,49 @@
+//! Problems with a node's machine and settings that do not stop it from serving.
+
+use ringhold_model::{config::Backend, key::DEFAULT_NAMESPACE};
+use ringhold_raft::Handle;
+use ringhold_rpc::tls::certificate_warnings;
+
+use crate::options::{IgnoredSettings, MachineWarnings};
+
+/// The checks that the program which runs the node provides.
+#[derive(Clone)]
+pub(crate) struct Warnings {
+    pub(crate) machine: MachineWarnings,
+    pub(crate) settings: IgnoredSettings,
+}
+
+impl Warnings {
+    /// All warnings that apply now.
+    pub(super) fn current(&self, control: &Handle) -> Vec<String> {
+        let state = control.state();
+        let (config, _) = state.config_of(state.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default(), Backend::Memory);
+        let foreign = control.foreign_peers().into_iter().map(|address| {
+            format!(
+                "{address} in RINGHOLD_SEEDS or RINGHOLD_JOIN is ignored, because it belongs to another cluster than this node's data \
+                 folder. To join that cluster, start this node with an empty data folder"
+            )
+        });
+        let settings = self.ignored_settings(control).unwrap_or_default();
+        [(self.machine)(config.max_memory), certificate_warnings(), settings, foreign.collect()].concat()
+    }
+
+    /// Waits until the node has joined its cluster, and logs the settings that have no effect there.
+    pub(super) async fn log_ignored_settings(&self, control: &Handle) {
+        let mut states = control.watch();
+        loop {
+            if let Some(warnings) = self.ignored_settings(control) {
+                return warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
+            }
+            if states.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// `None` until the node has applied its own start. Before that, it may still be replaying outdated configurations from its log.
+    fn ignored_settings(&self, control: &Handle) -> Option<Vec<String>> {
+        control.incarnation()?;
+        Some((self.settings)(&control.state(), control.node_id()?))
+    }
+}

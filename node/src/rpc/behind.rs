@@ -1,0 +1,34 @@
+//! How it stands with what is written behind, and what is to be done with what backends refused.
+
+use std::sync::Arc;
+
+use ringhold_model::wire::{BehindReply, BehindRequest, Fault, Letters, decode, encode};
+use ringhold_rpc::{Call, Handled};
+
+use super::Node;
+use crate::tiering::behind::{drop_refused, queues};
+
+/// Most dead letters in one answer.
+const LETTERS_MAX: usize = 10_000;
+
+/// Answers `Method::Behind`.
+pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
+    let (node, body, deadline) = (node.clone(), call.body, call.deadline);
+    Handled::later(async move {
+        let BehindRequest { namespace, letters } = decode(&body).map_err(|_| Fault::Malformed)?;
+        let engine = node.engine().ok_or(Fault::NotFormed)?;
+        let (refused, mut reply) = (&node.stores.behind.refused, BehindReply::default());
+        match letters {
+            Letters::Leave => {}
+            Letters::List { max } => {
+                reply.letters = refused.list(engine, namespace, LETTERS_MAX.min(max as usize));
+            }
+            Letters::Replay { key } => reply.done = refused.replay(engine, namespace, key.as_deref()),
+            Letters::Drop { key } => {
+                reply.done = drop_refused(&node, engine, (namespace, key.as_deref()), deadline).await?;
+            }
+        }
+        reply.queues = queues(&node);
+        encode(&reply).map_err(|_| Fault::Malformed)
+    })
+}

@@ -1,0 +1,47 @@
+//! Serves the node's logs of changes to the routers.
+
+use std::{future::poll_fn, sync::Arc, time::Duration};
+
+use ringhold_engine::Engine;
+use ringhold_model::wire::{CHANGES_WAIT_MS, ChangesPage, ChangesRequest, ChangesStart, Fault, LogCursor};
+use ringhold_rpc::{Call, Deadline, Handled};
+use tokio::time::timeout;
+
+use super::{Node, found::write, many::read};
+
+/// Answers `Method::Changes`.
+pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
+    let (node, request, deadline) = (node.clone(), read::<ChangesRequest>(&call.body), call.deadline);
+    Handled::later(async move {
+        let request = request?;
+        let engine = node.caught_up(request.stamp, deadline).await?;
+        engine.open_changes(&request, node.clock.now())?;
+        match request.start {
+            ChangesStart::End => write(&Some(end(engine, &request, deadline).await?)),
+            ChangesStart::From(cursor) => write(&next_page(&node, engine, &request, cursor).await?),
+        }
+    })
+}
+
+/// The end of the log, once no write is left that could commit without being logged.
+async fn end(engine: &Engine, request: &ChangesRequest, deadline: Deadline) -> Result<ChangesPage, Fault> {
+    if let Some(commit) = engine.earlier_writes()?
+        && !timeout(deadline.remaining(), commit).await.is_ok_and(|outcome| outcome.lost.is_empty())
+    {
+        return Err(Fault::Busy);
+    }
+    engine.end_of_changes(&request.namespace).filter(|page| page.stamp >= request.stamp).ok_or(Fault::Busy)
+}
+
+async fn next_page(
+    node: &Node,
+    engine: &Engine,
+    request: &ChangesRequest,
+    cursor: Option<LogCursor>,
+) -> Result<Option<ChangesPage>, Fault> {
+    let news = poll_fn(|context| engine.poll_changes(request, cursor, Some(context.waker()), node.clock.now()));
+    match timeout(Duration::from_millis(CHANGES_WAIT_MS), news).await {
+        Ok(page) => page,
+        Err(_) => poll_fn(|_| engine.poll_changes(request, cursor, None, node.clock.now())).await,
+    }
+}

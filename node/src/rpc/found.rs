@@ -1,0 +1,130 @@
+//! What a call over many keys found, until it may be told.
+
+use bytes::Bytes;
+use ringhold_engine::{Commit, CommitOutcome, Count, Engine, FirstKeys, Page, Purge, Removal, Surveyed};
+use ringhold_model::{
+    NamespaceId,
+    config::Backend,
+    wire::{
+        CountReply, Fault, FirstKeysReply, PurgeReply, RemoveReply, ScanContent, ScanEntry, ScanReply, ScanRequest,
+        Selection, SurveyReply, encode,
+    },
+};
+use serde::Serialize;
+
+use super::many::read;
+
+/// Most bytes of keys in one reply; a walk by cursor has no such bound.
+const KEYS_BYTES_MAX: usize = 48 * 1024 * 1024;
+
+/// See the module.
+pub(super) enum Found {
+    /// What to tell of each record, too.
+    Page(Page, ScanContent),
+    FirstKeys(FirstKeys),
+    Count(Count),
+    Removal(Removal),
+    Purge(Purge),
+    Survey(Box<Surveyed>),
+}
+
+/// A page whose values a backend outside keeps.
+pub(super) struct Outside<'a> {
+    pub(super) page: &'a mut Page,
+    pub(super) namespace: NamespaceId,
+    pub(super) backend: Backend,
+}
+
+impl Found {
+    /// What has to be waited for first.
+    pub(super) fn take_commit(&mut self) -> Option<Commit> {
+        match self {
+            Self::Page(page, _) => page.commit.take(),
+            Self::FirstKeys(first) => first.commit.take(),
+            Self::Count(count) => count.commit.take(),
+            Self::Removal(removal) => removal.commit.take(),
+            Self::Survey(survey) => survey.commit.take(),
+            Self::Purge(_) => None,
+        }
+    }
+
+    /// The page some of whose values a backend keeps; `None`: there is none. `body`: what was asked.
+    pub(super) fn needs_rows(&mut self, body: &Bytes) -> Result<Option<Outside<'_>>, Fault> {
+        let Self::Page(page, ScanContent::Full | ScanContent::Exported) = self else { return Ok(None) };
+        let Selection { namespace, backend, .. } = read::<ScanRequest<'_>>(body)?.selection;
+        let is_outside = backend != Backend::Memory || page.items.iter().any(|item| item.block.is_uncached());
+        Ok(is_outside.then_some(Outside { page, namespace, backend }))
+    }
+
+    /// Leaves out what did not come to be.
+    ///
+    /// # Errors
+    /// `Busy`, on which the caller asks again: what is left cannot be told apart from what is not.
+    pub(super) fn settle(&mut self, outcome: &CommitOutcome, range_bits: u8) -> Result<(), Fault> {
+        match self {
+            Self::Page(page, _) => page.settle(outcome, range_bits),
+            Self::Removal(removal) => removal.settle(outcome),
+            Self::FirstKeys(_) | Self::Count(_) | Self::Survey(_) if !outcome.lost.is_empty() => {
+                return Err(Fault::Busy);
+            }
+            Self::FirstKeys(_) | Self::Count(_) | Self::Survey(_) | Self::Purge(_) => {}
+        }
+        Ok(())
+    }
+
+    /// Gives the page's sealed values back their texts. `body`: what was asked.
+    ///
+    /// # Errors
+    /// One of them cannot be read. The page is refused then: it would hide that there is an item.
+    pub(super) fn open(&mut self, engine: &Engine, body: &Bytes) -> Result<(), Fault> {
+        let Self::Page(page, ScanContent::Full | ScanContent::Exported) = self else { return Ok(()) };
+        if !page.items.iter().any(|item| item.block.is_apart()) {
+            return Ok(());
+        }
+        let Selection { namespace, backend, .. } = read::<ScanRequest<'_>>(body)?.selection;
+        page.items.iter_mut().try_for_each(|item| engine.open((namespace, backend), item))
+    }
+
+    /// The encoded reply.
+    pub(super) fn encode(self, view: u64) -> Result<Vec<u8>, Fault> {
+        match self {
+            Self::Page(page, content) => encode_page(view, &page, content),
+            Self::FirstKeys(first) => encode_keys(view, &first),
+            Self::Count(count) => write(&CountReply { view, total: count.total, done: count.done }),
+            Self::Removal(removal) => write(&RemoveReply { view, removed: removal.removed, done: removal.done }),
+            Self::Survey(found) => write(&SurveyReply { view, survey: found.survey, done: found.done }),
+            Self::Purge(Purge { removed, generation, done }) => write(&PurgeReply { view, removed, generation, done }),
+        }
+    }
+}
+
+fn encode_page(view: u64, page: &Page, content: ScanContent) -> Result<Vec<u8>, Fault> {
+    let entries = page.items.iter().map(|item| ScanEntry {
+        hash: item.hash,
+        key: item.block.key(),
+        item: match content {
+            ScanContent::Info => item.info(),
+            ScanContent::Full | ScanContent::Exported => item.full(),
+            ScanContent::Described => item.described(),
+        },
+    });
+    let reply = ScanReply { view, entries: entries.collect(), next_hash: page.next_hash, done: page.done.clone() };
+    match content {
+        ScanContent::Exported => {
+            write(&(reply, page.items.iter().map(|item| item.block.stale_ms()).collect::<Vec<_>>()))
+        }
+        _ => write(&reply),
+    }
+}
+
+fn encode_keys(view: u64, first: &FirstKeys) -> Result<Vec<u8>, Fault> {
+    if first.keys.iter().map(|key| key.len()).sum::<usize>() > KEYS_BYTES_MAX {
+        return Err(Fault::ReplyFull { max: KEYS_BYTES_MAX as u64 });
+    }
+    let keys = first.keys.iter().map(|key| &**key).collect();
+    write(&FirstKeysReply { view, keys, total: first.total, done: first.done.clone() })
+}
+
+pub(super) fn write<T: Serialize>(message: &T) -> Result<Vec<u8>, Fault> {
+    encode(message).map_err(|_| Fault::Malformed)
+}

@@ -1,0 +1,137 @@
+//! The last hour by minute, for what cannot be counted: how much was held, and how long operations took. The node looks at itself
+//! when a minute ends, whatever its load.
+
+use std::{collections::VecDeque, iter};
+
+use parking_lot::Mutex;
+use ringhold_engine::Now;
+use ringhold_model::{
+    NamespaceId,
+    config::Backend,
+    stats::MINUTES_KEPT,
+    wire::{AnalyticsRequest, HistogramParts, MinuteEnd},
+};
+
+use super::Node;
+
+/// How a node was when each minute ended, the last one last.
+#[derive(Debug, Default)]
+pub(crate) struct History(Mutex<VecDeque<Look>>);
+
+/// A node at one moment.
+#[derive(Debug, Default)]
+struct Look {
+    /// The minute that ends, since 1970.
+    minute: u64,
+    ranges: u64,
+    /// Live items of these ranges, by (namespace, backend).
+    items: Vec<((NamespaceId, Backend), u64)>,
+    /// Bytes, and their limit.
+    held: (u64, u64),
+    /// Since the process began.
+    times_us: HistogramParts,
+}
+
+impl History {
+    /// Whether a minute has ended since the last look.
+    pub(crate) fn is_due(&self, now: Now) -> bool {
+        self.0.lock().back().is_none_or(|last| last.minute + 1 != minute(now))
+    }
+
+    /// Notes how the node is as a minute ends.
+    pub(crate) fn note(&self, node: &Node) {
+        let ended = minute(node.clock.now()).saturating_sub(1);
+        if let Some(look) = Look::at(node, None, ended) {
+            self.keep(look);
+        }
+    }
+
+    /// How the minutes of the last hour ended, and how the present one is. `None`: the node is no member of a cluster yet.
+    pub(crate) fn tell(&self, node: &Node, asked: &AnalyticsRequest) -> Option<Vec<MinuteEnd>> {
+        let now = Look::at(node, Some(asked.namespace), minute(node.clock.now()))?;
+        Some(self.until(&now, (asked.namespace, asked.backend)))
+    }
+
+    fn keep(&self, look: Look) {
+        let mut looks = self.0.lock();
+        // What is yet to come, after the clock was set back, is told anew when it comes.
+        looks.retain(|known| known.minute < look.minute && known.minute + MINUTES_KEPT > look.minute);
+        looks.push_back(look);
+    }
+
+    fn until(&self, now: &Look, space: (NamespaceId, Backend)) -> Vec<MinuteEnd> {
+        let looks = self.0.lock();
+        let known = looks.iter().filter(|look| look.minute < now.minute && look.minute + MINUTES_KEPT >= now.minute);
+        let ends = known.clone().skip(1).chain(iter::once(now));
+        let told = known.zip(ends).map(|(before, end)| MinuteEnd {
+            minute: end.minute,
+            ranges: end.ranges,
+            items: end.items.iter().find(|(known, _)| *known == space).map_or(0, |(_, items)| *items),
+            fullest: end.held,
+            times_us: end.times_us.since(&before.times_us),
+        });
+        told.collect()
+    }
+}
+
+impl Look {
+    fn at(node: &Node, namespace: Option<NamespaceId>, minute: u64) -> Option<Self> {
+        let engine = node.engine()?;
+        let counts = engine.counts(namespace, node.clock.now());
+        let spaces = counts.spaces.iter().filter(|space| space.items > 0);
+        Some(Self {
+            minute,
+            ranges: counts.primary_ranges.into(),
+            items: spaces.map(|space| ((space.namespace, space.backend), space.items)).collect(),
+            held: (counts.total_bytes, engine.limits().1),
+            times_us: node.times.latency().unwrap_or_default(),
+        })
+    }
+}
+
+fn minute(now: Now) -> u64 {
+    now.wall_ms / 60_000
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SPACE: (NamespaceId, Backend) = (NamespaceId(1), Backend::Memory);
+
+    fn look(minute: u64) -> Look {
+        // One more operation a minute, and one more item.
+        let times_us = HistogramParts(vec![(40, minute), (90, 7)]);
+        Look { minute, ranges: 4, items: vec![(SPACE, minute)], held: (minute * 100, 9_000), times_us }
+    }
+
+    fn told(history: &History, now: u64) -> Vec<(u64, u64, u64)> {
+        let ends = history.until(&look(now), SPACE);
+        ends.iter().map(|end| (end.minute, end.items, end.times_us.total())).collect()
+    }
+
+    #[test]
+    fn an_hour_is_told_and_times_are_those_of_each_minute() {
+        let history = History::default();
+        assert_eq!(told(&history, 5), [], "nobody knows how the minute began");
+        (100..300).for_each(|minute| history.keep(look(minute)));
+        let expected: Vec<_> = (241..=300).map(|minute| (minute, minute, 1)).collect();
+        assert_eq!(told(&history, 300), expected);
+        assert!(history.0.lock().len() as u64 <= MINUTES_KEPT);
+        let other = history.until(&look(300), (NamespaceId(2), Backend::Memory));
+        assert!(other.iter().all(|end| end.items == 0 && end.fullest.1 == 9_000), "{other:?}");
+    }
+
+    #[test]
+    fn a_clock_that_is_set_shows_no_minute_twice() {
+        let history = History::default();
+        (10..20).for_each(|minute| history.keep(look(minute)));
+        history.keep(look(15));
+        assert_eq!(told(&history, 16).last(), Some(&(16, 16, 1)));
+        assert!(told(&history, 16).is_sorted_by(|one, next| one.0 < next.0));
+        history.keep(look(400));
+        assert_eq!(told(&history, 401), [(401, 401, 1)], "what is older than an hour is forgotten");
+        let at = |minute: u64| Now { mono_ms: 0, wall_ms: minute * 60_000 };
+        assert!(!history.is_due(at(401)) && history.is_due(at(402)) && history.is_due(at(400)));
+    }
+}

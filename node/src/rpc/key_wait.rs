@@ -1,0 +1,26 @@
+//! Waits until a key holds a structure, on behalf of the blocking commands.
+
+use std::{sync::Arc, time::Duration};
+
+use ringhold_model::wire::{KEY_WAIT_MS, KeyWaitRequest};
+use ringhold_rpc::{Call, Handled};
+use tokio::time::{Instant, timeout_at};
+
+use super::{Node, found::write, many::read};
+
+/// Answers `Method::KeyWait`.
+pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
+    // A copy, so that the wait does not keep the connection's read buffer alive.
+    let (node, body, deadline) = (node.clone(), bytes::Bytes::copy_from_slice(&call.body), call.deadline);
+    Handled::later(async move {
+        let request: KeyWaitRequest<'_> = read(&body)?;
+        let engine = node.caught_up(request.view, deadline).await?;
+        let end = Instant::now() + Duration::from_millis(KEY_WAIT_MS);
+        while let Some(written) = engine.key_wait(&request, node.clock.now())? {
+            if timeout_at(end, written).await.is_err() {
+                return write(&false);
+            }
+        }
+        write(&true)
+    })
+}

@@ -1,0 +1,300 @@
+//! Messages on their way from who publishes to the feeds of routers. Nothing is kept: a feed that does not take its messages, or whose node
+//! could not serve for a moment, ends, and its router tells its clients.
+//!
+//! A namespace that publishes faster than a router takes its messages is slowed down: the node refuses the message, and the publishing
+//! router sends it again. The feed stays open, so the subscribers of other namespaces notice nothing.
+
+mod feed;
+
+use std::{
+    collections::{HashMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use ringhold_model::{
+    RouterId,
+    key::key_text,
+    wire::{Fault, FeedReply, Message, MovableFeedReply, PubSubRequest, PublishReply, Topic, decode, encode},
+};
+use ringhold_raft::Lease;
+use ringhold_rpc::{Call, Handled};
+use tokio::time::Instant;
+
+use self::feed::{Feed, Published};
+use super::Node;
+
+/// Most feeds: one a worker of a router.
+const FEEDS_MAX: usize = 4_096;
+/// A full feed that nobody listens to for so long is over, so that a stopped router does not hold up publishers. Its router has given it
+/// up by then.
+const FEED_STALL: Duration = Duration::from_secs(2);
+/// A feed that nobody listens to for so long is over.
+const FEED_SILENCE: Duration = Duration::from_secs(5);
+/// Messages that are remembered, so that one that is sent again is given once.
+const RECENT_MAX: usize = 16_384;
+/// Longest wait of a router: often enough to notice that the lease was interrupted.
+const WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// All feeds of this node.
+#[derive(Debug, Default)]
+pub(crate) struct PubSub(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    feeds: HashMap<u64, Feed>,
+    recent: HashMap<(RouterId, u64), u64>,
+    /// The same, the oldest first.
+    order: VecDeque<(RouterId, u64)>,
+    /// Until when the lease was known to hold, by the clock of leases.
+    covered_until_ms: u64,
+}
+
+/// Answers `Method::PubSub`.
+pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
+    let Ok(request) = decode::<PubSubRequest<'_>>(&call.body) else { return Handled::Failed(Fault::Malformed) };
+    let (pubsub, lease) = (&node.pubsub, node.control.lease());
+    let written = match request {
+        PubSubRequest::Publish { id, message } => {
+            let mut state = pubsub.0.lock();
+            if !state.make_room(id, &message) {
+                return Handled::Failed(Fault::Busy);
+            }
+            let receivers = state.publish(&lease, id, message);
+            drop(state);
+            call.reply.write(&PublishReply { view: *node.applied_index().borrow(), receivers })
+        }
+        PubSubRequest::Subscribe { feed, is_new, topics } => {
+            let is_open = !(is_new && node.is_leaving()) && pubsub.0.lock().subscribe(&lease, (feed, is_new), topics);
+            call.reply.write(&FeedReply { is_open, messages: Vec::new() })
+        }
+        PubSubRequest::Close { feed } => {
+            pubsub.0.lock().feeds.remove(&feed);
+            call.reply.write(&FeedReply::default())
+        }
+        PubSubRequest::Survey => call.reply.write(&pubsub.0.lock().survey(None)),
+        PubSubRequest::SurveyNamespace { namespace } => call.reply.write(&pubsub.0.lock().survey(Some(&namespace))),
+        PubSubRequest::Listen { feed, from, wait_ms } => return listen(node, (feed, from), wait_ms, false),
+        PubSubRequest::ListenMovable { feed, from, wait_ms } => return listen(node, (feed, from), wait_ms, true),
+    };
+    written.map_or(Handled::Failed(Fault::Malformed), |()| Handled::Replied)
+}
+
+fn listen(node: &Arc<Node>, (feed, from): (u64, u64), wait_ms: u32, is_movable: bool) -> Handled {
+    let (node, wait) = (node.clone(), Duration::from_millis(wait_ms.into()).min(WAIT_MAX));
+    node.pubsub.0.lock().feeds.entry(feed).and_modify(|feed| feed.is_movable = is_movable);
+    Handled::later(async move {
+        let messages = node.pubsub.listen(&node.control.lease(), (feed, from), wait).await;
+        let all = || messages.iter().flatten().map(|published| &**published);
+        let borrowed = all().map(|(_, message)| Message {
+            namespace: (&*message.namespace).into(),
+            channel: (&*message.channel).into(),
+            payload: (&*message.payload).into(),
+        });
+        let feed = FeedReply { is_open: messages.is_some(), messages: borrowed.collect() };
+        let encoded = match is_movable {
+            true => encode(&MovableFeedReply {
+                feed,
+                ids: all().map(|(id, _)| *id).collect(),
+                is_leaving: node.is_leaving(),
+            }),
+            false => encode(&feed),
+        };
+        encoded.map_err(|_| Fault::Malformed)
+    })
+}
+
+impl PubSub {
+    /// Whether a router has yet to move its subscribers away from this node.
+    pub(crate) fn has_movable_feeds(&self) -> bool {
+        let is_awaited =
+            |feed: &Feed| feed.is_movable && feed.has_subscribers() && feed.heard_at.elapsed() < FEED_STALL;
+        self.0.lock().feeds.values().any(is_awaited)
+    }
+
+    /// Waits for messages of a feed; `None`: it is over.
+    async fn listen(&self, lease: &Lease, (feed, from): (u64, u64), wait: Duration) -> Option<Vec<Arc<Published>>> {
+        let news = self.0.lock().hear(lease, feed, from)?.news.clone();
+        let end = Instant::now() + wait;
+        loop {
+            let notified = news.notified();
+            let messages = self.0.lock().hear(lease, feed, from)?.next();
+            if !messages.is_empty() || tokio::time::timeout_at(end, notified).await.is_err() {
+                return Some(messages);
+            }
+        }
+    }
+}
+
+impl State {
+    /// Whether this node may serve. Who published while it might not have left it out, so its feeds are over then.
+    fn serves(&mut self, lease: &Lease) -> bool {
+        let (until_ms, remaining_ms) = (lease.until_ms(), lease.remaining_ms());
+        if remaining_ms == 0 || until_ms - remaining_ms > self.covered_until_ms {
+            self.feeds.drain().for_each(|(_, feed)| feed.news.notify_one());
+        }
+        if remaining_ms > 0 {
+            self.covered_until_ms = until_ms;
+        }
+        remaining_ms > 0
+    }
+
+    /// Ends the stalled feeds that have no room for a message. False: a live feed has none, and the message has to be sent again later.
+    fn make_room(&mut self, id: (RouterId, u64), message: &Message<'_>) -> bool {
+        let mut has_room = true;
+        self.feeds.retain(|_, feed| {
+            let is_full = !feed.has_room(message) && feed.clients_of(message, &key_text(&message.channel)) > 0;
+            let is_stalled = is_full && feed.heard_at.elapsed() >= FEED_STALL;
+            has_room &= !is_full || is_stalled;
+            !is_stalled
+        });
+        has_room || self.recent.contains_key(&id)
+    }
+
+    fn publish(&mut self, lease: &Lease, id: (RouterId, u64), message: Message<'_>) -> Option<u64> {
+        if !self.serves(lease) {
+            return None;
+        }
+        if let Some(receivers) = self.recent.get(&id) {
+            return Some(*receivers);
+        }
+        let now = Instant::now();
+        let text = key_text(&message.channel).into_owned();
+        let published = Arc::new((
+            id,
+            Message {
+                namespace: message.namespace.into_owned().into(),
+                channel: message.channel.into_owned().into(),
+                payload: message.payload.into_owned().into(),
+            },
+        ));
+        let mut receivers = 0;
+        self.feeds.retain(|_, feed| {
+            let wanted = feed.clients_of(&published.1, &text);
+            receivers += wanted;
+            let is_alive = now - feed.heard_at < FEED_SILENCE;
+            if wanted > 0 {
+                feed.push(&published);
+            }
+            if wanted > 0 || !is_alive {
+                feed.news.notify_one();
+            }
+            is_alive
+        });
+        self.recent.insert(id, receivers);
+        self.order.push_back(id);
+        if self.order.len() > RECENT_MAX
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.recent.remove(&oldest);
+        }
+        Some(receivers)
+    }
+
+    fn subscribe(&mut self, lease: &Lease, (id, is_new): (u64, bool), topics: Vec<(Topic, u64)>) -> bool {
+        if !self.serves(lease) || (is_new && self.feeds.len() >= FEEDS_MAX) {
+            return false;
+        }
+        if is_new {
+            self.feeds.entry(id).or_insert_with(Feed::begin);
+        }
+        let Some(feed) = self.feeds.get_mut(&id) else { return false };
+        topics.into_iter().for_each(|(topic, clients)| feed.set(topic, clients));
+        true
+    }
+
+    /// A feed whose router is there, without the messages that have arrived.
+    fn hear(&mut self, lease: &Lease, id: u64, from: u64) -> Option<&mut Feed> {
+        if !self.serves(lease) {
+            return None;
+        }
+        let feed = self.feeds.get_mut(&id)?;
+        feed.heard_at = Instant::now();
+        feed.acknowledge(from)?;
+        Some(feed)
+    }
+
+    /// The topics of all feeds, in one namespace or in all, each with its number of clients.
+    fn survey(&self, namespace: Option<&str>) -> Vec<(Topic, u64)> {
+        let mut all: HashMap<Topic, u64> = HashMap::new();
+        for (topic, clients) in self.feeds.values().flat_map(|feed| feed.topics(namespace)) {
+            *all.entry(topic).or_default() += clients;
+        }
+        all.into_iter().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn topic(name: &str, pattern: Option<&str>) -> Topic {
+        Topic { namespace: "default".into(), name: name.into(), pattern: pattern.map(str::to_owned) }
+    }
+
+    fn message(channel: &str) -> Message<'_> {
+        Message { namespace: "default".into(), channel: channel.as_bytes().into(), payload: b"p"[..].into() }
+    }
+
+    const fn id(n: u64) -> (RouterId, u64) {
+        (RouterId(1), n)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_message_goes_once_to_each_feed_that_wants_it() {
+        let (pubsub, lease) = (PubSub::default(), Lease::always());
+        {
+            let mut state = pubsub.0.lock();
+            state.covered_until_ms = u64::MAX;
+            assert!(state.subscribe(&lease, (1, true), vec![(topic("a", None), 2), (topic("a*", Some("a*")), 1)]));
+            assert!(state.subscribe(&lease, (2, true), vec![(topic("b", None), 1)]));
+            assert!(!state.subscribe(&lease, (3, false), Vec::new()), "it was never opened");
+            assert_eq!(state.publish(&lease, id(1), message("a")), Some(3));
+            assert_eq!(state.publish(&lease, id(1), message("a")), Some(3), "sent again");
+            assert_eq!(state.publish(&lease, id(2), message("c")), Some(0));
+        }
+        let heard = pubsub.listen(&lease, (1, 0), WAIT_MAX).await.expect("it is open");
+        assert_eq!(heard.len(), 1);
+        assert_eq!(pubsub.listen(&lease, (1, 1), WAIT_MAX).await.map(|more| more.len()), Some(0));
+        assert_eq!(pubsub.listen(&lease, (2, 0), WAIT_MAX).await.map(|none| none.len()), Some(0));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_feed_ends_when_messages_may_have_passed_it_by() {
+        let (pubsub, lease) = (PubSub::default(), Lease::always());
+        let open = |feed| {
+            let mut state = pubsub.0.lock();
+            state.covered_until_ms = u64::MAX;
+            assert!(state.subscribe(&lease, (feed, true), vec![(topic("a", None), 1)]));
+        };
+        open(1);
+        assert_eq!(pubsub.0.lock().publish(&Lease::never(), id(1), message("a")), None);
+        assert!(pubsub.listen(&lease, (1, 0), WAIT_MAX).await.is_none(), "the lease was interrupted");
+        open(2);
+        tokio::time::advance(FEED_SILENCE).await;
+        pubsub.0.lock().publish(&lease, id(2), message("a"));
+        assert!(pubsub.listen(&lease, (2, 0), WAIT_MAX).await.is_none(), "nobody listened");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_feed_holds_up_only_the_namespace_that_filled_it() {
+        let (pubsub, lease) = (PubSub::default(), Lease::always());
+        pubsub.0.lock().covered_until_ms = u64::MAX;
+        let topics = vec![(topic("a", None), 1), (Topic { namespace: "calm".into(), ..topic("a", None) }, 1)];
+        assert!(pubsub.0.lock().subscribe(&lease, (1, true), topics));
+        let payload = vec![0; feed::SHARED_BYTES_MAX / 2];
+        let is_taken = |n, namespace: &str| {
+            let large = Message { namespace: namespace.into(), payload: (&payload[..]).into(), ..message("a") };
+            let mut state = pubsub.0.lock();
+            state.make_room(id(n), &large) && state.publish(&lease, id(n), large).is_some()
+        };
+        assert_eq!([is_taken(1, "default"), is_taken(2, "default"), is_taken(3, "calm")], [true, false, true]);
+        assert!(is_taken(1, "default"), "a message that is sent again needs no room");
+        assert!(pubsub.listen(&lease, (1, 1), WAIT_MAX).await.is_some());
+        assert_eq!([is_taken(2, "default"), is_taken(4, "default")], [true, false]);
+        tokio::time::advance(FEED_STALL).await;
+        assert!(is_taken(4, "default"));
+        assert!(pubsub.listen(&lease, (1, 1), WAIT_MAX).await.is_none(), "it did not take its messages");
+    }
+}

@@ -1,0 +1,100 @@
+//! Lets operations wait for keys that transactions hold.
+
+use std::{
+    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    time::Duration,
+};
+
+use ringhold_engine::{Commit, Engine, Executed, Outcome, Turn};
+use ringhold_model::wire::{Action, Fault, PointOp, PointRequest};
+
+use super::point::Terms;
+use crate::clock::Clock;
+
+/// The most requests that wait on a node. It is well below the calls that a connection may have open, so that waiters cannot keep out the
+/// commit that they wait for. Further requests are answered with `Held`, and their routers retry after a pause.
+const WAITING_MAX: usize = 512;
+/// A wait ends this long before the request's deadline, so that the router still learns that nothing was applied.
+const REPLY_TIME: Duration = Duration::from_millis(100);
+
+/// Counts the requests that wait.
+#[derive(Debug, Default)]
+pub(crate) struct Waiting(AtomicUsize);
+
+/// One waiting request, with its place in the queue of a key.
+struct Waiter<'a> {
+    all: &'a Waiting,
+    engine: &'a Engine,
+    place: Option<(u64, Turn)>,
+}
+
+impl Waiter<'_> {
+    fn leave_queue(&mut self) {
+        if let Some((hash, turn)) = self.place.take() {
+            self.engine.leave_queue(hash, turn);
+        }
+    }
+}
+
+impl Drop for Waiter<'_> {
+    fn drop(&mut self) {
+        self.leave_queue();
+        self.all.0.fetch_sub(1, Relaxed);
+    }
+}
+
+pub(crate) fn is_held(outcome: &Outcome) -> bool {
+    matches!(outcome, Outcome::Failed(Fault::Held))
+}
+
+impl Waiting {
+    /// Repeats the operations that met a hold, each time the first of them has its turn. Returns the outcomes of the whole request once the
+    /// replicas have acknowledged its writes.
+    pub(crate) async fn finish(
+        &self,
+        engine: &Engine,
+        clock: &Clock,
+        request: &PointRequest<'_>,
+        Executed { mut outcomes, commit }: Executed,
+        Terms { deadline, waits, .. }: Terms,
+    ) -> Vec<Outcome> {
+        let mut later: Vec<(Vec<usize>, Commit)> = Vec::new();
+        // Requests that only wait for replicas give their count back before they do.
+        let may_wait = self.0.fetch_add(1, Relaxed) < WAITING_MAX && waits;
+        let mut waiter = Waiter { all: self, engine, place: None };
+        while let Some(first) = outcomes.iter().position(is_held).filter(|_| may_wait) {
+            let (op, left) = (&request.ops[first], deadline.remaining().saturating_sub(REPLY_TIME));
+            if left.is_zero() {
+                break;
+            }
+            if waiter.place.is_some_and(|(hash, _)| hash != op.hash) {
+                waiter.leave_queue();
+            }
+            let wants_hold = matches!(op.action, Action::Transact { .. });
+            let queued = engine.queue_for(op.hash, waiter.place.map(|(_, turn)| turn), wants_hold, clock.now());
+            waiter.place = Some((op.hash, queued.turn));
+            match queued.wait {
+                Some((woken, wait_ms)) => {
+                    _ = tokio::time::timeout(left.min(Duration::from_millis(wait_ms)), woken).await
+                }
+                None => tokio::task::yield_now().await,
+            }
+            let places: Vec<usize> = (first..outcomes.len()).filter(|at| is_held(&outcomes[*at])).collect();
+            let ops: Vec<PointOp<'_>> = places.iter().map(|at| request.ops[*at].clone()).collect();
+            let executed = engine.execute_in_turn(&request.with_ops(ops), queued.turn, clock.now());
+            places.iter().zip(executed.outcomes).for_each(|(at, outcome)| outcomes[*at] = outcome);
+            later.extend(executed.commit.map(|commit| (places, commit)));
+        }
+        drop(waiter);
+        if let Some(commit) = commit {
+            commit.await.settle(&mut outcomes);
+        }
+        for (places, commit) in later {
+            let mut settled = commit.await;
+            let tags = settled.lost.iter_mut().chain(settled.held.iter_mut().map(|(tag, _)| tag));
+            tags.for_each(|tag| *tag = places[*tag as usize] as u32);
+            settled.settle(&mut outcomes);
+        }
+        outcomes
+    }
+}

@@ -1,0 +1,150 @@
+//! The threads that serve data connections. What goes on to copies is sent from there, too.
+
+use std::{io, sync::Arc, thread, time::Duration};
+
+use ringhold_engine::free_spare_blocks;
+use ringhold_raft::DataConnection;
+use ringhold_rpc::{ServeLimits, Service, for_role, serve_connection};
+use tokio::{
+    runtime,
+    sync::{Mutex, mpsc},
+};
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+
+use super::turns::TURNS_MAX;
+use crate::housekeeping::END_MAX;
+
+/// For how long the memory of overwritten records waits for others.
+const SPARES_KEPT: Duration = Duration::from_secs(1);
+
+/// Threads of one worker for what blocks: those that look at many records leave some for disks and large replies.
+const BLOCKING_THREADS_MAX: usize = TURNS_MAX + 4;
+
+/// Connections on their way to the workers. The lock is fair, so waiting workers take connections in turn.
+type Queue = Arc<Mutex<mpsc::Receiver<DataConnection>>>;
+
+/// The running threads.
+#[derive(Debug)]
+pub(crate) struct Workers {
+    threads: Vec<thread::JoinHandle<()>>,
+    runtimes: Vec<runtime::Handle>,
+    /// Closed when all have drained their connections.
+    draining: mpsc::Receiver<()>,
+    end: CancellationToken,
+}
+
+impl Workers {
+    /// Where the threads run tasks, until the [end](Workers::end).
+    pub(crate) fn runtimes(&self) -> Vec<runtime::Handle> {
+        self.runtimes.clone()
+    }
+
+    /// Waits until all have drained their connections, after the cancellation.
+    pub(crate) async fn drained(&mut self) {
+        // Nobody ever sends anything.
+        let _ = self.draining.recv().await;
+    }
+
+    /// Ends the threads and all that still runs there.
+    pub(crate) fn end(self) -> io::Result<()> {
+        self.end.cancel();
+        let join =
+            |worker: thread::JoinHandle<()>| worker.join().map_err(|_| io::Error::other("a data worker panicked"));
+        self.threads.into_iter().map(join).fold(Ok(()), Result::and)
+    }
+}
+
+/// Starts `count` workers that serve what comes out of `connections`, within the limits, until `cancel`.
+pub(crate) fn spawn_workers(
+    count: usize,
+    connections: mpsc::Receiver<DataConnection>,
+    (service, limits): (Arc<dyn Service>, ServeLimits),
+    cancel: &CancellationToken,
+) -> io::Result<Workers> {
+    let queue: Queue = Arc::new(Mutex::new(connections));
+    let (drained, draining) = mpsc::channel(1);
+    let mut workers = Workers { threads: Vec::new(), runtimes: Vec::new(), draining, end: CancellationToken::new() };
+    for at in 0..count.max(1) {
+        let runtime =
+            runtime::Builder::new_current_thread().enable_all().max_blocking_threads(BLOCKING_THREADS_MAX).build()?;
+        workers.runtimes.push(runtime.handle().clone());
+        let (queue, service, cancel) = (queue.clone(), service.clone(), cancel.clone());
+        let (drained, end) = (drained.clone(), workers.end.clone());
+        workers.threads.push(thread::Builder::new().name(format!("data-{at}")).spawn(move || {
+            runtime.block_on(end.run_until_cancelled(async {
+                tokio::select! {
+                    () = work(&queue, (&service, limits), &cancel) => {}
+                    () = free_spares() => {}
+                }
+                drop(drained);
+                std::future::pending::<()>().await;
+            }));
+            runtime.shutdown_timeout(END_MAX);
+        })?);
+    }
+    Ok(workers)
+}
+
+async fn work(queue: &Queue, (service, limits): (&Arc<dyn Service>, ServeLimits), cancel: &CancellationToken) {
+    let tracker = TaskTracker::new();
+    loop {
+        let next = tokio::select! {
+            () = cancel.cancelled() => break,
+            next = async { queue.lock().await.recv().await } => next,
+        };
+        let Some(DataConnection { stream, hello, role }) = next else { break };
+        match stream.resume() {
+            Ok(stream) => {
+                let (service, cancel) = (for_role(service.clone(), role), cancel.clone());
+                tracker.spawn(async move {
+                    if let Err(error) = serve_connection(stream, hello, service, limits, cancel).await {
+                        tracing::debug!(%error, "a data connection ended early");
+                    }
+                });
+            }
+            Err(error) => tracing::warn!(%error, "could not take over a data connection"),
+        }
+    }
+    tracker.close();
+    tracker.wait().await;
+}
+
+async fn free_spares() {
+    loop {
+        tokio::time::sleep(SPARES_KEPT).await;
+        free_spare_blocks();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringhold_engine::{Block, kept_bytes};
+    use ringhold_model::{value::Kind, wire::NewRecord};
+    use ringhold_rpc::{Call, Handled};
+
+    use super::*;
+
+    struct Unasked;
+
+    impl Service for Unasked {
+        fn call(&self, _: Call<'_>) -> Handled {
+            unreachable!("there is no connection")
+        }
+    }
+
+    #[tokio::test]
+    async fn a_quiet_worker_gives_its_spare_blocks_back() {
+        let (_open, connections) = mpsc::channel(1);
+        let served = (Arc::new(Unasked) as _, ServeLimits::default());
+        let workers = spawn_workers(1, connections, served, &CancellationToken::new()).unwrap();
+        let freed = workers.runtimes()[0].spawn(async {
+            Block::build("key", &NewRecord::new(b"1", Kind::Number), 0).unwrap().recycle();
+            assert!(kept_bytes() > 0);
+            while kept_bytes() > 0 {
+                tokio::time::sleep(SPARES_KEPT / 20).await;
+            }
+        });
+        tokio::time::timeout(30 * SPARES_KEPT, freed).await.expect("they are kept for ever").unwrap();
+        workers.end().unwrap();
+    }
+}

@@ -1,0 +1,172 @@
+//! Gives a backend the rows that it lacks, by the primary of each range.
+
+use std::time::Duration;
+
+use ringhold_backends::{Error, Put, Row};
+use ringhold_engine::{Engine, RecordLocation, Unwritten};
+use ringhold_model::{
+    config::Backend,
+    value::{Stub, Tier},
+    wire::{Action, Condition, History, NewRecord, PointOp, Ttl},
+};
+use ringhold_rpc::{Backoff, Deadline};
+
+use crate::{
+    rpc::Node,
+    tiering::{Store, local::row_of},
+};
+
+/// How often it is looked for what waits.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// How long a record waits before it is given to the backend, so that writes of one key that follow each other become one.
+const GATHER_MS: u64 = 500;
+/// Pauses after a failure.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+const WAIT: Duration = Duration::from_secs(2);
+/// Locations in one look, and bytes of values in one call, where there are several.
+const LOCATIONS_MAX: usize = 256;
+const BYTES_MAX: usize = 4 << 20;
+/// How long a node that stops waits for a backend that takes what it is given, and for one that does not.
+const DRAIN_MAX: Duration = Duration::from_secs(20);
+const STALL_MAX: Duration = Duration::from_secs(2);
+
+pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &Store)) {
+    let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
+    loop {
+        node.pace.next(LOOK_EVERY).await;
+        let Some(engine) = node.engine().filter(|engine| engine.has_behind()) else { continue };
+        match pass(node, engine, (backend, store)).await {
+            Ok(()) => backoff.reset(),
+            Err(error) => {
+                node.stores.behind.count_retry(backend);
+                tracing::debug!(%backend, %error, "pending write-behind items cannot be written yet");
+                tokio::time::sleep(backoff.pause()).await;
+            }
+        }
+    }
+}
+
+/// One look at all that waits for a backend. Stops at the first failure that is the backend's, not that of an item or of one of several
+/// servers.
+async fn pass(node: &Node, engine: &Engine, (backend, store): (Backend, &Store)) -> Result<(), Error> {
+    let now = node.clock.now();
+    let until_ms = if node.is_leaving() { u64::MAX } else { now.mono_ms.saturating_sub(GATHER_MS) };
+    let (state, me, mut after) = (node.control.state(), node.control.node_id(), None);
+    let mut failure = None;
+    let is_mine =
+        |location: &RecordLocation| state.range(state.range_of(location.hash)).is_some_and(|range| range.primary == me);
+    loop {
+        let locations = engine.dirty_locations(backend, after, (until_ms, LOCATIONS_MAX));
+        let Some(last) = locations.last() else { return failure.map_or(Ok(()), Err) };
+        after = Some(*last);
+        let led: Vec<RecordLocation> = locations.into_iter().filter(is_mine).collect();
+        let mut rest = &led[..];
+        while !rest.is_empty() {
+            let (done, lost) = flush(node, engine, (backend, store), rest).await;
+            rest = &rest[done..];
+            failure = lost.or(failure);
+            if let Some(error) = failure.take_if(|_| !store.is_partly_away()) {
+                return Err(error);
+            }
+        }
+    }
+}
+
+/// Gives the backend the records at the first of these locations. Says at how many, and why some of them were lost.
+async fn flush(
+    node: &Node,
+    engine: &Engine,
+    (backend, store): (Backend, &Store),
+    locations: &[RecordLocation],
+) -> (usize, Option<Error>) {
+    let behind = &node.stores.behind;
+    // Nobody removes rows of these keys meanwhile: one that arrives late would be there again.
+    let _order = node.stores.lock_rows(locations.iter().map(|location| location.hash)).await;
+    let (mut records, mut bytes, mut done) = (Vec::new(), 0, 0);
+    for location in locations {
+        if bytes >= BYTES_MAX {
+            break;
+        }
+        for record in
+            engine.dirty(*location, node.clock.now()).into_iter().filter(|record| behind.refused.may_go(record))
+        {
+            bytes += record.block.value().len();
+            records.push(record);
+        }
+        done += 1;
+    }
+    let row = |record: Unwritten| row_of(node, &record, false).map(|row| (record, row));
+    let (records, rows): (Vec<Unwritten>, Vec<Row>) = records.into_iter().filter_map(row).unzip();
+    if rows.is_empty() {
+        return (done, None);
+    }
+    let puts = match store.put(&rows, Deadline::after(WAIT)).await {
+        Ok(puts) => puts,
+        Err(error) => return (done, Some(error)),
+    };
+    let mut failure = None;
+    for (record, put) in records.iter().zip(puts) {
+        match put {
+            Put::Stored => {
+                behind.refused.remove(record);
+                behind.count_written(backend, 1);
+                // Where copies cannot be told now, it is written once more.
+                engine.clean(record.location, &record.block);
+            }
+            Put::Outdated => write_anew(node, engine, record),
+            Put::Refused(error) if error.is_outage() => failure = Some(error),
+            Put::Refused(error) => {
+                if behind.refused.add(record, &error, node.clock.now().wall_ms) {
+                    tracing::warn!(%backend, %error, "the backend rejects a write-behind item");
+                }
+            }
+        }
+    }
+    (done, failure)
+}
+
+/// The backend has a newer row of the key, of a write that did not come to be. The record gets a number above it.
+fn write_anew(node: &Node, engine: &Engine, record: &Unwritten) {
+    let state = node.control.state();
+    let (location, block) = (record.location, &record.block);
+    let Some(epoch) = state.range(state.range_of(location.hash)).map(|range| range.epoch) else { return };
+    let stub = Stub { stamp: node.stores.next_row(epoch), size: block.value().len() as u64, tier: Tier::Dirty };
+    let (operation, now) = (node.stores.operations.begin(), node.clock.now());
+    let history = History { created_at_ms: block.created_at_ms(), accessed_at_ms: now.wall_ms, access_count: 0 };
+    let new = NewRecord {
+        form: stub.into(),
+        ttl: record.ttl_ms.map_or(Ttl::Never, Ttl::Millis),
+        history: Some(history),
+        when: vec![Condition::OneOf(vec![block.version()])],
+        ..block.record()
+    };
+    let action = Action::Set { n: operation.n, record: new };
+    let ops = vec![PointOp { hash: location.hash, epoch, key: block.key(), action }];
+    let space = (location.namespace, location.backend);
+    let request = node.stores.operations.request(state.applied, space, operation.lowest_open, ops);
+    // If it fails, it is tried again.
+    drop(engine.execute(&request, now));
+}
+
+/// Before this node stops: waits until backends have what it leads, as long as they take it.
+pub(crate) async fn drain(node: &Node) {
+    let Some(engine) = node.engine() else { return };
+    let waiting = || engine.lags(node.clock.now()).iter().map(|lag| lag.records).sum::<u64>();
+    let (began, mut before) = (tokio::time::Instant::now(), waiting());
+    let mut moved_at = began;
+    while before > 0 && began.elapsed() < DRAIN_MAX && moved_at.elapsed() < STALL_MAX {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let now = waiting();
+        if now < before {
+            moved_at = tokio::time::Instant::now();
+        }
+        before = now;
+    }
+    if before > 0 {
+        tracing::warn!(
+            items = before,
+            "these write-behind items are not in their backends yet; replicas and journals hold them"
+        );
+    }
+}

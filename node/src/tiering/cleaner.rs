@@ -1,0 +1,186 @@
+//! Looks through the backends now and then for rows that no record names, and asks them whether they work.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use ringhold_backends::{
+    error::Error,
+    row::{RowKey, Stamp, is_removal},
+};
+use ringhold_engine::{Outcome, Rows};
+use ringhold_model::{
+    NamespaceId,
+    config::Backend,
+    key::key_hash,
+    wire::{Action, PointOp},
+};
+use ringhold_rpc::Deadline;
+use tokio::time::MissedTickBehavior;
+
+use super::{
+    behind,
+    index_rebuild::{self, Index},
+    local, removals,
+    store::Store,
+};
+use crate::rpc::Node;
+
+/// How often a backend is asked whether it works.
+const CHECK_EVERY: Duration = Duration::from_secs(2);
+const WAIT: Duration = Duration::from_secs(2);
+/// When this node's own disk is swept first.
+const FIRST_SWEEP_AFTER: Duration = Duration::from_secs(5);
+/// Shortest time between two sweeps.
+const PAUSE: Duration = Duration::from_secs(1);
+const ROWS_MAX: usize = 256;
+
+/// Runs until it is dropped; at once over where there is no backend.
+pub(crate) async fn clean(node: &Node) {
+    if node.stores.all().next().is_none() {
+        return;
+    }
+    let served = node.stores.served().map(|(backend, store)| (backend.into(), store));
+    let served = served.chain(node.stores.journal.iter().map(|journal| (Rows::Journal, journal)));
+    let removing = join_all(served.map(|served| removals::run(node, served)));
+    let behind = node.stores.served().filter(|(_, store)| store.is_shared());
+    let flushing = join_all(behind.map(|served| behind::run(node, served)));
+    let rebuilding = node.stores.served().filter(|(_, store)| store.can_rebuild_index());
+    let rebuilding = join_all(rebuilding.map(|served| index_rebuild::run(node, served)));
+    let rest = async { tokio::join!(check(node), sweep(node), local::run(node)) };
+    tokio::join!(removing, rebuilding, flushing, rest);
+}
+
+/// Finds out by itself that a backend is away or back, so that health is true without traffic.
+async fn check(node: &Node) {
+    let mut ticks = tokio::time::interval(CHECK_EVERY);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        ticks.tick().await;
+        for store in node.stores.all().chain(&node.stores.journal) {
+            // What is wrong is noted by the store.
+            let _ = store.check(Deadline::after(WAIT)).await;
+        }
+    }
+}
+
+/// Looks through the backends for rows that nobody names: of writes that were lost with their node, of removals that were.
+///
+/// This node's own disk is looked at soon after the start: all that a former run left there is in the way.
+async fn sweep(node: &Node) {
+    let mut is_first = true;
+    loop {
+        let state = node.control.state();
+        let configs = state.configs.values().map(|record| record.config.cleanup_interval);
+        let interval = Duration::from_secs(configs.min().unwrap_or(300).max(1));
+        let interval = if is_first { interval.min(FIRST_SWEEP_AFTER) } else { interval };
+        let asked = async {
+            tokio::time::sleep(PAUSE).await;
+            node.stores.sweep.notified().await;
+        };
+        let is_asked = tokio::time::timeout(interval, asked).await.is_ok();
+        let began = Instant::now();
+        let mut removed = 0;
+        let is_due = |store: &&Store| is_asked || !is_first || !store.is_shared();
+        for store in node.stores.all().chain(&node.stores.journal).filter(is_due) {
+            removed += sweep_store(node, store).await;
+        }
+        is_first = false;
+        if removed > 0 {
+            tracing::info!(
+                removed,
+                elapsed_ms = began.elapsed().as_millis() as u64,
+                "removed orphaned rows from the backend"
+            );
+        }
+    }
+}
+
+async fn sweep_store(node: &Node, store: &Store) -> u64 {
+    let lost = |rows| Some((rows, node.engine()?.lost_rows(rows)?));
+    let lost: Vec<(Rows, u64)> = node.stores.rows_in(store).filter_map(lost).collect();
+    let (mut removed, mut is_whole) = (0, true);
+    for (&namespace, record) in &node.control.state().namespaces {
+        for (backend, folder) in node.stores.folders(store, &record.name) {
+            is_whole &= sweep_folder(node, store, (namespace, backend, &folder), &mut removed).await.is_some();
+        }
+    }
+    if let Some(engine) = node.engine().filter(|_| is_whole) {
+        lost.into_iter().for_each(|(rows, lost)| engine.rows_swept(rows, lost));
+    }
+    store.removed.notify_waiters();
+    removed
+}
+
+/// `None`: it could not look at all rows. The next sweep begins anew.
+async fn sweep_folder(
+    node: &Node,
+    store: &Store,
+    folder: (NamespaceId, Backend, &str),
+    removed: &mut u64,
+) -> Option<()> {
+    let (mut after, mut is_whole) = (None::<String>, true);
+    loop {
+        let page = store.scan(folder.2, after.as_deref(), ROWS_MAX, Deadline::after(WAIT)).await.ok()?;
+        for rows in page.rows.chunks(ROWS_MAX) {
+            let swept = sweep_rows(node, store, folder, rows).await;
+            is_whole &= swept.is_some();
+            *removed += swept.unwrap_or(0);
+        }
+        match page.next {
+            Some(next) => after = Some(next),
+            None => return is_whole.then_some(()),
+        }
+    }
+}
+
+/// Removes those of the rows whose range this node leads and that no stub names. `None`: it could not.
+async fn sweep_rows(
+    node: &Node,
+    store: &Store,
+    (namespace, backend, name): (NamespaceId, Backend, &str),
+    rows: &[(Box<str>, Stamp)],
+) -> Option<u64> {
+    if !store.is_shared() {
+        return local::sweep_rows(node, store, (namespace, backend, name), rows, Deadline::after(WAIT)).await;
+    }
+    let (engine, state) = (node.engine()?, node.control.state());
+    let (me, cluster) = (node.control.node_id()?, node.control.cluster_id());
+    let op = |key: &'_ str| {
+        let hash = key_hash(state.hash_seed, namespace, key);
+        let record = state.range(state.range_of(hash)).filter(|record| record.primary == Some(me))?;
+        Some((hash, record.epoch))
+    };
+    let mine = rows.iter().filter(|(_, stamp)| stamp.cluster == cluster);
+    let mut mine: Vec<_> = mine.filter_map(|(key, stamp)| Some((key, stamp, op(key)?))).collect();
+    // What the index lacks until it is whole is no waste.
+    let ranges = mine.iter().map(|(_, _, (hash, _))| state.range_of(*hash));
+    let open = Index::of(node, engine, backend).map(|index| index.open(ranges)).unwrap_or_default();
+    mine.retain(|(_, _, (hash, _))| !open.contains_key(&state.range_of(*hash)));
+    // No write to them is between its row and its stub.
+    let _order = node.stores.lock(mine.iter().map(|(_, _, (hash, _))| *hash)).await;
+    let ops = mine.iter().map(|&(key, _, (hash, epoch))| PointOp { hash, epoch, key, action: Action::Peek });
+    let request = node.stores.operations.request(state.applied, (namespace, backend), 0, ops.collect());
+    let outcomes = engine.execute(&request, node.clock.now()).outcomes;
+    let is_nobodys = |outcome: &Outcome, stamp: &Stamp| match outcome {
+        Outcome::Miss => true,
+        Outcome::Hit(item) => item.block.stub().map_or(backend == Backend::Memory, |stub| stamp.number < stub.stamp),
+        _ => false,
+    };
+    let doomed: Vec<(RowKey, Stamp)> = mine
+        .iter()
+        .zip(&outcomes)
+        .filter(|((_, stamp, _), outcome)| is_nobodys(outcome, stamp))
+        .map(|((key, stamp, _), _)| (RowKey { namespace: name.into(), key: (*key).clone() }, **stamp))
+        .collect();
+    let keys: Vec<RowKey> = doomed.iter().map(|(key, _)| key.clone()).collect();
+    let bodies = store.get_each(&keys, Deadline::after(WAIT)).await;
+    // What stands for a removal goes by its time. What cannot be read may be an item all the same, for nodes that have its key.
+    let is_waste =
+        |body: &Result<Option<Bytes>, _>| matches!(body, Ok(body) if !body.as_deref().is_some_and(is_removal));
+    let doomed = doomed.into_iter().zip(&bodies).filter(|(_, body)| is_waste(body));
+    let doomed: Vec<(RowKey, Stamp)> = doomed.map(|(row, _)| row).collect();
+    let are_known = bodies.iter().all(|body| !body.as_ref().is_err_and(Error::is_outage));
+    let removed = if doomed.is_empty() { 0 } else { store.remove(&doomed, Deadline::after(WAIT)).await.ok()? };
+    are_known.then_some(removed)
+}

@@ -1,0 +1,266 @@
+//! How rows look in a backend: as JSON or MessagePack, and sealed where the config of their space says so. Whatever a node writes, it
+//! reads all forms; drivers and callers know none of them.
+//!
+//! ```text
+//! {"ver":"   stamp 48   ",…}                 JSON
+//! 8? a3 ver da 00 30   stamp 48   …          MessagePack
+//! sealed1:   stamp 48   sealed bytes         one of the two, compressed or encrypted as a whole
+//! ```
+
+use std::{borrow::Cow, collections::HashMap, fmt, str::FromStr, sync::Arc};
+
+use arc_swap::ArcSwap;
+use bytes::Bytes;
+use ringhold_backends::{
+    error::Error,
+    packed::{is_head, packed, unpacked},
+    row::{HEAD_BYTES, Row, RowKey, SEALED_HEAD},
+};
+use ringhold_engine::{
+    Engine, Sealing,
+    seal::{AssociatedData, Sealer, Wants},
+};
+use ringhold_model::{
+    cluster::{ClusterState, Namespace},
+    config::{Backend, UnknownWord},
+};
+
+use super::folder::apart;
+
+/// The notation of rows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Format {
+    /// JSON.
+    #[default]
+    Json,
+    /// MessagePack.
+    Msgpack,
+}
+
+impl FromStr for Format {
+    type Err = UnknownWord;
+
+    fn from_str(text: &str) -> Result<Self, UnknownWord> {
+        match text {
+            "json" => Ok(Self::Json),
+            "msgpack" => Ok(Self::Msgpack),
+            _ => Err(UnknownWord),
+        }
+    }
+}
+
+/// See the module. One a node.
+#[derive(Default)]
+pub(crate) struct Forms {
+    format: Format,
+    sealer: Arc<Sealer>,
+    /// Replaced with the configs, before the node says that it acts by them.
+    sealings: ArcSwap<Sealings>,
+}
+
+/// How rows of each namespace are sealed; empty: none is.
+#[derive(Default)]
+struct Sealings {
+    by_space: HashMap<(Backend, Box<str>), Sealing>,
+    /// For rows of namespaces that are not known: all that any config asks for.
+    otherwise: Wants,
+}
+
+impl Forms {
+    pub(crate) fn new(format: Format, sealer: Arc<Sealer>) -> Self {
+        Self { format, sealer, sealings: ArcSwap::default() }
+    }
+
+    /// Acts by the configs of a state from now on, which the engine has taken over already.
+    pub(crate) fn follow(&self, state: &ClusterState, engine: &Engine) {
+        let configs = || state.configs.values().map(|record| &record.config);
+        let otherwise = Wants {
+            compression: configs().any(|config| config.compression_enabled),
+            encryption: configs().any(|config| config.encryption_enabled),
+        };
+        if otherwise.is_nothing() && self.sealings.load().otherwise.is_nothing() {
+            return;
+        }
+        let spaces = state
+            .namespaces
+            .iter()
+            .flat_map(|(id, record)| Backend::ALL.iter().map(move |backend| (*id, record, *backend)));
+        let sealing = |(id, record, backend): (_, &Namespace, _)| {
+            let sealing = engine.sealing(id, backend)?;
+            let plain = ((backend, record.name.as_str().into()), sealing.clone());
+            Some([plain, ((backend, apart(&record.name, backend).into()), sealing)])
+        };
+        self.sealings.store(Arc::new(Sealings { by_space: spaces.filter_map(sealing).flatten().collect(), otherwise }));
+    }
+
+    /// Rows as the backend is to keep them. Also those that it is not to get, by their places, ascending: they are to be encrypted, and there
+    /// is no key.
+    pub(crate) fn outward<'a>(&self, backend: Backend, rows: &'a [Row]) -> (Cow<'a, [Row]>, Vec<(usize, Error)>) {
+        let sealings = self.sealings.load();
+        if sealings.otherwise.is_nothing() && self.format == Format::Json {
+            return (Cow::Borrowed(rows), Vec::new());
+        }
+        let (mut sent, mut refused) = (Vec::with_capacity(rows.len()), Vec::new());
+        for (at, row) in rows.iter().enumerate() {
+            match self.one_outward(&sealings, backend, row) {
+                Ok(body) => sent.push(Row { body, ..row.clone() }),
+                Err(error) => refused.push((at, error)),
+            }
+        }
+        (Cow::Owned(sent), refused)
+    }
+
+    fn one_outward(&self, sealings: &Sealings, backend: Backend, row: &Row) -> Result<Bytes, Error> {
+        let body = match self.format {
+            Format::Json => row.body.clone(),
+            Format::Msgpack => packed(&row.body).map_or_else(|| row.body.clone(), Bytes::from),
+        };
+        // What a node notes for itself holds no values, and is read before it is known which keys are needed.
+        if row.key.namespace.is_empty() {
+            return Ok(body);
+        }
+        let of = |backend: Backend| sealings.by_space.get(&(backend, (*row.key.namespace).into()));
+        // Whichever store has them, rows of memory have names of their own.
+        let sealing = of(backend).or_else(|| of(Backend::Memory));
+        let (wants, stamp) = (sealing.map_or(sealings.otherwise, |sealing| sealing.wants), row.stamp.to_text());
+        let sealed = self
+            .sealer
+            .seal(&body, wants, associated_data(&stamp, &row.key))
+            .map_err(|why| Error::Refused(why.to_string()))?;
+        if let Some(sealing) = sealing {
+            sealing.note(body.len(), sealed.len());
+        }
+        Ok(match sealed {
+            Cow::Borrowed(_) => body,
+            Cow::Owned(sealed) => [SEALED_HEAD, stamp.as_bytes(), &sealed].concat().into(),
+        })
+    }
+
+    /// A row as JSON, from whatever form the backend has it in.
+    ///
+    /// # Errors
+    /// `Unreadable`.
+    pub(crate) fn inward(&self, key: &RowKey, body: Bytes) -> Result<Bytes, Error> {
+        if !body.starts_with(SEALED_HEAD) {
+            return Ok(as_json(body));
+        }
+        let damaged = || Error::Unreadable("the row is cut off".into());
+        let (head, sealed) = body.split_at_checked(HEAD_BYTES).ok_or_else(damaged)?;
+        let stamp = std::str::from_utf8(&head[SEALED_HEAD.len()..]).map_err(|_| damaged())?;
+        let opened =
+            self.sealer.open(sealed, associated_data(stamp, key)).map_err(|why| Error::Unreadable(why.to_string()))?;
+        Ok(as_json(opened.into()))
+    }
+}
+
+impl fmt::Debug for Forms {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Forms").field("format", &self.format).finish_non_exhaustive()
+    }
+}
+
+fn associated_data<'a>(stamp: &'a str, key: &'a RowKey) -> AssociatedData<'a> {
+    AssociatedData::Row { stamp, namespace: &key.namespace, key: &key.key }
+}
+
+/// What is no row in either notation is left to who reads rows.
+fn as_json(body: Bytes) -> Bytes {
+    match body.first_chunk() {
+        Some(head) if is_head(head) => unpacked(&body).map_or(body, Bytes::from),
+        _ => body,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringhold_model::{ClusterId, Epoch, Version};
+
+    use super::*;
+    use ringhold_backends::{Envelope, Stamp};
+    use ringhold_engine::seal::{Keys, Settings};
+
+    const VALUE: &str = r#"{"canary":12345678901234567890123,"n":1.50,"list":["ä",null,1E5]}"#;
+
+    fn forms(format: Format, wants: Wants) -> Forms {
+        let keys = Keys::parse(&"07".repeat(32)).unwrap();
+        let forms = Forms::new(format, Arc::new(Sealer::new(&Settings { keys, threshold: 10 }).unwrap()));
+        forms.sealings.store(Arc::new(Sealings { by_space: HashMap::new(), otherwise: wants }));
+        forms
+    }
+
+    fn row() -> Row {
+        let stamp = Stamp { cluster: ClusterId(7), number: Version { epoch: Epoch(8), seq: 8 } };
+        let body = format!(
+            r#"{{"ver":"{}","key":"k","data_type":"Dictionary","strategy":"Lfu","created_at_ms":2199023255552,
+            "expires_at_ms":null,"tags":["canary"],"metadata":{{"canary":[1.0]}},"value":{VALUE}}}"#,
+            stamp.to_text()
+        );
+        let key = RowKey { namespace: "tenant".into(), key: "k".into() };
+        Row { key, stamp, ttl_ms: Some(5), body: body.into() }
+    }
+
+    fn shown(body: &Bytes) -> String {
+        let envelope: Envelope<'_> = serde_json::from_slice(body).unwrap();
+        assert_eq!(envelope.value.get(), VALUE);
+        format!("{envelope:?}")
+    }
+
+    #[test]
+    fn every_form_shows_its_stamp_and_is_read_whatever_is_written() {
+        let row = row();
+        let all = [false, true]
+            .into_iter()
+            .flat_map(|compression| [false, true].map(|encryption| Wants { compression, encryption }));
+        let all: Vec<_> = all.flat_map(|wants| [(Format::Json, wants), (Format::Msgpack, wants)]).collect();
+        for (format, wants) in &all {
+            let outward = forms(*format, *wants).outward(Backend::Redis, std::slice::from_ref(&row)).0.into_owned();
+            let body = &outward[0].body;
+            assert_eq!(Stamp::of(body), Some(row.stamp), "{format:?} {wants:?}");
+            let has_canary = body.windows(6).any(|part| part == b"canary");
+            // Compression may tear it apart.
+            assert!(
+                if wants.encryption { !has_canary } else { has_canary || wants.compression },
+                "{format:?} {wants:?}"
+            );
+            for (format, wants) in &all {
+                let inward = forms(*format, *wants).inward(&row.key, body.clone()).unwrap();
+                assert_eq!(shown(&inward), shown(&row.body));
+            }
+        }
+    }
+
+    #[test]
+    fn what_a_node_notes_for_itself_is_read_without_a_key() {
+        let row = Row { key: RowKey { namespace: "".into(), key: "ranges".into() }, ..row() };
+        let forms = forms(Format::Json, Wants { compression: false, encryption: true });
+        assert_eq!(forms.outward(Backend::File, std::slice::from_ref(&row)).0[0].body, row.body);
+    }
+
+    #[test]
+    fn what_cannot_be_encrypted_keeps_nobody_from_the_others() {
+        let other = Row { key: RowKey { namespace: "".into(), key: "ranges".into() }, ..row() };
+        let forms = Forms::default();
+        forms.sealings.store(Arc::new(Sealings {
+            otherwise: Wants { compression: false, encryption: true },
+            ..Sealings::default()
+        }));
+        let rows = [row(), other.clone(), row()];
+        let (sent, refused) = forms.outward(Backend::Redis, &rows);
+        assert_eq!((&*sent, refused.iter().map(|(at, _)| *at).collect::<Vec<_>>()), (&[other][..], vec![0, 2]));
+    }
+
+    #[test]
+    fn a_sealed_row_opens_under_its_key_and_stamp_only() {
+        let (row, forms) = (row(), forms(Format::Json, Wants { compression: false, encryption: true }));
+        let body = forms.outward(Backend::Redis, std::slice::from_ref(&row)).0[0].body.clone();
+        let other = RowKey { key: "l".into(), ..row.key.clone() };
+        assert!(matches!(forms.inward(&other, body.clone()), Err(Error::Unreadable(_))));
+        let mut newer = body.to_vec();
+        newer[HEAD_BYTES - 1] += 1;
+        assert!(Stamp::of(&newer).is_some_and(|stamp| row.stamp.is_older_than(stamp)));
+        assert!(matches!(forms.inward(&row.key, newer.into()), Err(Error::Unreadable(_))));
+        for length in SEALED_HEAD.len()..body.len() {
+            assert!(matches!(forms.inward(&row.key, body.slice(..length)), Err(Error::Unreadable(_))), "{length}");
+        }
+    }
+}

@@ -1,0 +1,141 @@
+//! Makes records of rows that are in a backend and not in the index.
+
+use bytes::Bytes;
+use ringhold_backends::{
+    error::Error,
+    row::{Envelope, Home, RowKey, Stamp, is_removal},
+};
+use ringhold_engine::{Executed, Now, Outcome, RecordLocation};
+use ringhold_model::{
+    MembershipId, NamespaceId,
+    config::Backend,
+    value::{Form, Stub, Tier},
+    wire::{Action, Condition, Fault, History, NewRecord, PointOp, Ttl},
+};
+use ringhold_rpc::Deadline;
+
+use super::{Index, Open};
+use crate::tiering::stores::fault_of;
+
+/// A key with its hash.
+pub(crate) type Key<'a> = (u64, &'a str);
+
+impl Index<'_> {
+    /// Takes in what the backend has of these keys and the index lacks, where ranges are `open`. Keys are distinct; the caller holds
+    /// their locks. Says how many there were.
+    ///
+    /// # Errors
+    /// It is not known of all of them.
+    pub(crate) async fn adopt(
+        &self,
+        namespace: NamespaceId,
+        keys: &[Key<'_>],
+        open: &Open,
+        deadline: Deadline,
+    ) -> Result<u64, Fault> {
+        let space = (namespace, self.backend);
+        let peek = |&(hash, key)| {
+            let epoch = open.get(&self.state.range_of(hash)).copied()?;
+            Some(PointOp { hash, epoch, key, action: Action::Peek })
+        };
+        let keys: Vec<PointOp<'_>> = keys.iter().filter_map(peek).collect();
+        let mut lacking = Vec::new();
+        for (op, outcome) in keys.iter().zip(self.execute(space, 0, keys.clone()).outcomes) {
+            match outcome {
+                Outcome::Miss => lacking.push(op),
+                Outcome::Failed(fault) => return Err(fault),
+                _ => {}
+            }
+        }
+        let name = self.node.stores.name_of(namespace, &self.state).ok_or(Fault::UnknownNamespace)?;
+        let name = self.folder(&name);
+        let names: Vec<RowKey> =
+            lacking.iter().map(|op| RowKey { namespace: name.clone(), key: op.key.into() }).collect();
+        if names.is_empty() {
+            return Ok(0);
+        }
+        let mut found: Vec<(&PointOp<'_>, Bytes)> = Vec::new();
+        for (op, body) in lacking.into_iter().zip(self.store.get_each(&names, deadline).await) {
+            match body {
+                Ok(body) => found.extend(body.map(|body| (op, body))),
+                Err(Error::Unreadable(why)) => {
+                    tracing::error!(backend = %space.1, why, "an item that cannot be read is left out after a restart of all nodes");
+                }
+                Err(error) => return Err(fault_of(space.1, error, false)),
+            }
+        }
+        self.take_in(space.0, &found).await
+    }
+
+    async fn take_in(&self, namespace: NamespaceId, found: &[(&PointOp<'_>, Bytes)]) -> Result<u64, Fault> {
+        let now = self.node.clock.now();
+        let stub = |row: &Envelope<'_>, stamp: Stamp| {
+            // Of an item in two tiers memory gets the value when somebody reads it.
+            let in_tiers =
+                self.backend == Backend::Memory || row.strategy.is_some_and(|strategy| strategy.is_in_tiers());
+            let tier = if in_tiers { Tier::Both } else { Tier::Backend };
+            Some(Stub { stamp: stamp.number, size: row.plain()?.len() as u64, tier })
+        };
+        let rows = found.iter().filter_map(|(op, body)| Some((*op, self.current(namespace, op.hash, body, now)?)));
+        let rows: Vec<_> = rows.filter_map(|(op, (row, stamp))| Some((op, stub(&row, stamp)?, row))).collect();
+        let operations: Vec<_> = rows.iter().map(|_| self.node.stores.operations.begin()).collect();
+        let Some(first) = operations.first() else { return Ok(0) };
+        let ops = rows
+            .iter()
+            .zip(&operations)
+            .map(|((op, stub, row), operation)| {
+                let record = record_of(row, ((*stub).into(), &[]), vec![Condition::Absent], now);
+                PointOp { action: Action::Set { n: operation.n, record }, ..(*op).clone() }
+            })
+            .collect();
+        let Executed { mut outcomes, commit } = self.execute((namespace, self.backend), first.lowest_open, ops);
+        if let Some(commit) = commit {
+            commit.await.settle(&mut outcomes);
+        }
+        let mut count = 0;
+        for outcome in outcomes {
+            match outcome {
+                Outcome::Failed(fault) if fault.is_retryable() || matches!(fault, Fault::Unknown) => return Err(fault),
+                Outcome::Stored { .. } => count += 1,
+                // There is no room for it any more, as if it had been evicted.
+                _ => {}
+            }
+        }
+        Ok(count)
+    }
+
+    /// A row that counts: it is an item of this very namespace, was not cleared, and its time is not over.
+    fn current<'b>(
+        &self,
+        namespace: NamespaceId,
+        hash: u64,
+        body: &'b Bytes,
+        now: Now,
+    ) -> Option<(Envelope<'b>, Stamp)> {
+        let stamp = Stamp::of(body).filter(|stamp| stamp.cluster == self.state.cluster && !is_removal(body))?;
+        let location = RecordLocation { namespace, backend: self.backend, hash };
+        let home = Home { namespace, generation: self.engine.generation(location)?, since: MembershipId(0) };
+        let row: Envelope<'_> = serde_json::from_slice(body).ok()?;
+        let is_current = row.home == Some(home) && row.expires_at_ms.is_none_or(|at| at > now.wall_ms);
+        is_current.then_some((row, stamp))
+    }
+}
+
+/// The record of a row, with what memory is to hold of the value.
+pub(crate) fn record_of<'a>(
+    row: &'a Envelope<'_>,
+    (form, value): (Form, &'a [u8]),
+    when: Vec<Condition>,
+    now: Now,
+) -> NewRecord<'a> {
+    NewRecord {
+        metadata: row.metadata.map(|text| text.get().as_bytes()),
+        tags: row.tags.iter().map(AsRef::as_ref).collect(),
+        form,
+        strategy: row.strategy,
+        ttl: row.expires_at_ms.map_or(Ttl::Never, |at| Ttl::Millis(at.saturating_sub(now.wall_ms).max(1))),
+        history: Some(History { created_at_ms: row.created_at_ms, accessed_at_ms: now.wall_ms, access_count: 0 }),
+        when,
+        ..NewRecord::new(value, row.data_type)
+    }
+}

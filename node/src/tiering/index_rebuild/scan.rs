@@ -1,0 +1,157 @@
+//! The look through a backend for all that the index lacks.
+
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
+
+use futures_util::{StreamExt as _, stream};
+use ringhold_backends::driver::ScanPage;
+use ringhold_model::{NamespaceId, config::Backend, key::key_hash, wire::Fault};
+use ringhold_rpc::Deadline;
+
+use super::{Index, Open, adopt::Key};
+use crate::{
+    rpc::Node,
+    tiering::{local::note_tiers, store::Store, stores::fault_of},
+};
+
+/// How often it is looked whether a range began again.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The same while nothing changes.
+const REST: Duration = Duration::from_secs(2);
+/// How long is waited after a failure, which is mostly that of a backend or a range that changes hands.
+const PAUSE: Duration = Duration::from_millis(250);
+/// How often the same rows are tried before all is begun anew.
+const ATTEMPTS: u32 = 20;
+const WAIT: Duration = Duration::from_secs(2);
+const NAMES_MAX: usize = 512;
+/// Rows that are read at once: their values may be large.
+const ROWS_MAX: usize = 32;
+/// So many times at the same time.
+const READS: usize = 4;
+
+pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &Store)) {
+    let mut whole: Option<(u64, Instant)> = None;
+    loop {
+        node.pace.next(LOOK_EVERY).await;
+        let lacking_since = node.stores.lacking_since();
+        let Some(engine) = node.engine() else { continue };
+        let applied_index = engine.applied_index();
+        let Some(index) = Index::of(node, engine, backend) else { continue };
+        if backend == Backend::Memory && engine.has_tiers() {
+            note(node).await;
+        }
+        if backend == Backend::Memory {
+            index.check_replicas(applied_index);
+        }
+        // What was whole stays so until the state says that a range began again or came here, or a mark was evicted.
+        if whole.is_some_and(|(applied, at)| applied == index.state.applied && at.elapsed() < REST) {
+            continue;
+        }
+        let mut open = index.open(index.ranges());
+        if backend == Backend::Memory && !open.is_empty() && !node.stores.may_lack_items() {
+            // Nothing was ever there. Of ranges that the node does not act by yet that is not known.
+            open.retain(|_, epoch| epoch.0 <= applied_index);
+            index.close(&open).await;
+            continue;
+        }
+        store.set_rebuilding(backend, !open.is_empty());
+        if open.is_empty() {
+            if backend == Backend::Memory && index.state.applied >= lacking_since {
+                node.stores.lacks_nothing(lacking_since);
+            }
+            whole = Some((index.state.applied, Instant::now()));
+            continue;
+        }
+        let began = Instant::now();
+        match index.look_through(&open).await {
+            Ok(items) => {
+                index.close(&open).await;
+                let elapsed_ms = began.elapsed().as_millis() as u64;
+                tracing::info!(%backend, items, ranges = open.len(), elapsed_ms, "rebuilt the index from the backend");
+            }
+            Err(fault) => {
+                tracing::debug!(%backend, %fault, "the scan of a backend restarts");
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+}
+
+/// Writes down that memory has items that are in a store too, once. Says whether that is so.
+pub(crate) async fn note(node: &Node) -> bool {
+    let Some(journal) = node.stores.journal.as_ref().filter(|_| !node.stores.had_tiers()) else { return true };
+    let is_noted = note_tiers(journal, node.control.cluster_id()).await;
+    if is_noted {
+        node.stores.set_had_tiers(true);
+    }
+    is_noted
+}
+
+impl Index<'_> {
+    /// Returns the node's replicas to the fast path once all have their marks. `applied_index` is the engine's: until it has applied a
+    /// reset, it still shows the marks from before.
+    fn check_replicas(&self, applied_index: u64) {
+        let since = self.node.stores.replicas_lacking_since();
+        let is_current = (1..=applied_index.min(self.state.applied)).contains(&since);
+        if is_current && self.open_replicas(self.ranges()).is_empty() {
+            self.node.stores.replicas_lack_nothing(since);
+        }
+    }
+
+    /// Takes in all items of these ranges. Says how many there were.
+    async fn look_through(&self, open: &Open) -> Result<u64, Fault> {
+        let mut items = 0;
+        // A namespace that is made meanwhile has no older rows that count.
+        for (&namespace, record) in &self.state.namespaces {
+            let (folder, mut after) = (self.folder(&record.name.as_str().into()), None::<String>);
+            loop {
+                let page = self.page(&folder, after.as_deref()).await?;
+                let own = page.rows.iter().filter(|(_, stamp)| stamp.cluster == self.state.cluster);
+                let keys = own.map(|(key, _)| (key_hash(self.state.hash_seed, namespace, key), &**key));
+                let keys = keys.filter(|(hash, _)| open.contains_key(&self.state.range_of(*hash)));
+                // One may come twice while others write.
+                let keys: Vec<Key<'_>> = keys.collect::<BTreeSet<_>>().into_iter().collect();
+                let takes: Vec<_> = keys.chunks(ROWS_MAX).map(|keys| self.take(namespace, keys, open)).collect();
+                let mut taken = stream::iter(takes).buffer_unordered(READS);
+                while let Some(count) = taken.next().await {
+                    items += count?;
+                }
+                match page.next {
+                    Some(next) => after = Some(next),
+                    None => break,
+                }
+            }
+        }
+        Ok(items)
+    }
+
+    async fn page(&self, namespace: &str, after: Option<&str>) -> Result<ScanPage, Fault> {
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            match self.store.scan(namespace, after, NAMES_MAX, Deadline::after(WAIT)).await {
+                Ok(page) => return Ok(page),
+                Err(error) if attempts == ATTEMPTS => return Err(fault_of(self.store.backend(), error, false)),
+                Err(_) => tokio::time::sleep(PAUSE).await,
+            }
+        }
+    }
+
+    async fn take(&self, namespace: NamespaceId, keys: &[Key<'_>], open: &Open) -> Result<u64, Fault> {
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let order = self.node.stores.lock(keys.iter().map(|(hash, _)| *hash)).await;
+            let taken = self.adopt(namespace, keys, open, Deadline::after(WAIT)).await;
+            drop(order);
+            match taken {
+                // They went to another node, which looks for itself.
+                Err(Fault::WrongEpoch { .. } | Fault::NotPrimary { .. }) | Ok(_) => return taken,
+                Err(_) if attempts == ATTEMPTS => return taken,
+                Err(_) => tokio::time::sleep(PAUSE).await,
+            }
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Reads the values that copies are to be sent, before the engine makes the messages that carry them.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures_util::future::join_all;
+use ringhold_backends::row::value_in;
+use ringhold_engine::{Block, Engine, WantedRow};
+use ringhold_model::{RangeId, Version, config::Backend};
+use ringhold_rpc::Deadline;
+
+use super::LocalKey;
+use crate::rpc::Node;
+
+/// Pauses between looks for what is wanted: short while copies are filled.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+/// How long a disk that does not answer is left alone.
+const PAUSE: Duration = Duration::from_millis(500);
+const WAIT: Duration = Duration::from_secs(5);
+
+pub(super) async fn run(node: &Node) {
+    let mut pause = PAUSE_MAX;
+    loop {
+        tokio::time::sleep(pause).await;
+        pause = (pause * 2).min(PAUSE_MAX);
+        let Some(engine) = node.engine() else { continue };
+        let wanted: Vec<_> = std::iter::from_fn(|| engine.wanted_rows()).collect();
+        if !wanted.is_empty() {
+            pause = PAUSE_MIN;
+            join_all(wanted.into_iter().map(|(range, rows)| read(node, engine, range, rows))).await;
+        }
+    }
+}
+
+async fn read(node: &Node, engine: &Engine, range: RangeId, wanted: Vec<WantedRow>) {
+    let mut by_backend = BTreeMap::<Backend, Vec<WantedRow>>::new();
+    for row in wanted {
+        by_backend.entry(row.location.backend).or_default().push(row);
+    }
+    let mut records = Vec::new();
+    for (backend, rows) in by_backend {
+        let (read, is_whole) = read_rows(node, engine, backend, &rows).await;
+        records.extend(read);
+        if !is_whole {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+    engine.loaded(range, records);
+}
+
+/// Records with their values, by the rows that they lay in. One without a row was written over since, and is looked at again; or it
+/// is lost, and found elsewhere. False: the disk did not tell of all.
+async fn read_rows(
+    node: &Node,
+    engine: &Engine,
+    backend: Backend,
+    rows: &[WantedRow],
+) -> (Vec<(Version, Block)>, bool) {
+    let Some(store) = node.stores.get(backend) else { return (Vec::new(), true) };
+    let rows: Vec<_> =
+        rows.iter().filter_map(|row| Some((row, local_key(node, engine, row).row_key(&row.block).ok()?))).collect();
+    let keys: Vec<_> = rows.iter().map(|(_, key)| key.clone()).collect();
+    let bodies = store.get_each(&keys, Deadline::after(WAIT)).await;
+    let (mut records, mut is_whole) = (Vec::new(), true);
+    for ((row, _), body) in rows.iter().zip(bodies) {
+        let Ok(body) = body else {
+            is_whole = false;
+            continue;
+        };
+        let Some(stub) = row.block.absent() else { continue };
+        let value = body.as_ref().and_then(|body| value_in(body, local_key(node, engine, row).stamp(stub.stamp)));
+        match value {
+            Some(value) => {
+                if let Ok(whole) = engine.whole(row.location, &row.block, &value) {
+                    records.push((stub.stamp, whole));
+                }
+            }
+            None => drop(local_key(node, engine, row).read(store, Deadline::after(WAIT)).await),
+        }
+    }
+    (records, is_whole)
+}
+
+fn local_key<'a>(node: &'a Node, engine: &'a Engine, row: &'a WantedRow) -> LocalKey<'a> {
+    LocalKey { node, engine, location: row.location, key: row.block.key() }
+}

@@ -1,0 +1,91 @@
+//! A value that this node's disk lost, asked of the other nodes that hold it: what was acknowledged outlives a disk.
+
+use std::time::Duration;
+
+use ringhold_engine::RecordLocation;
+use ringhold_model::{
+    Version,
+    wire::{Action, Channel, Fault, Method, PointOp, PointReply, PointRequest, PointResult, decode, encode},
+};
+use ringhold_rpc::{Caller, Callers, CallersOptions, Deadline};
+
+use super::LocalKey;
+
+/// How often a copy is asked that cannot tell yet.
+const ATTEMPTS: u32 = 10;
+/// Copies are told of commits at least this often.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// The value of this version at any other in-sync member; `None`: all of them say that they lack it.
+///
+/// # Errors
+/// One that may have it cannot be asked now.
+pub(crate) async fn value_elsewhere(
+    key: &LocalKey<'_>,
+    version: Version,
+    deadline: Deadline,
+) -> Result<Option<Vec<u8>>, Fault> {
+    let (control, hash) = (&key.node.control, key.location.hash);
+    let (state, me) = (control.state(), control.node_id());
+    let record = state.range(state.range_of(hash)).ok_or(Fault::NotFormed)?;
+    let connector = key.node.connector.get().ok_or(Fault::Busy)?.clone();
+    // Seldom needed, so nothing is kept open for it.
+    let callers = Callers::new(CallersOptions { cluster: state.cluster, from: me }, connector);
+    let mut unreachable = false;
+    let mut found = None;
+    for member in record.in_sync.iter().filter(|member| Some(member.node) != me) {
+        let Some(node) = state.nodes.get(&member.node) else { continue };
+        let caller = callers.to(&node.addresses.rpc, Channel::Data, Some(member.node));
+        match ask(key, &caller, version, deadline).await {
+            Ok(None) => {}
+            Ok(value) => {
+                tracing::warn!(backend = %key.location.backend, node.id = member.node.0, "a value that this disk lost was there");
+                found = value;
+                break;
+            }
+            Err(reason) => {
+                tracing::warn!(
+                    node.id = member.node.0,
+                    reason,
+                    "a value that this node's disk lost cannot be asked for"
+                );
+                unreachable = true;
+            }
+        }
+    }
+    callers.close().await;
+    if found.is_none() && unreachable {
+        let reason = "this node's disk lost the item, and another node that may have it does not answer".into();
+        return Err(Fault::BackendDown { backend: key.location.backend, reason });
+    }
+    Ok(found)
+}
+
+async fn ask(
+    key: &LocalKey<'_>,
+    caller: &Caller,
+    version: Version,
+    deadline: Deadline,
+) -> Result<Option<Vec<u8>>, String> {
+    let mut reason = String::new();
+    let RecordLocation { namespace, backend, hash } = key.location;
+    for _ in 0..ATTEMPTS {
+        let state = key.node.control.state();
+        let epoch = state.range(state.range_of(hash)).map_or_else(Default::default, |record| record.epoch);
+        let ops = vec![PointOp { hash, epoch, key: key.key, action: Action::Peek }];
+        let request = key.node.stores.operations.request(state.applied, (namespace, backend), 0, ops);
+        let request = PointRequest { any_copy: true, ..request };
+        let body = encode(&request).unwrap_or_default();
+        let reply = caller.call(Method::Point, &body, deadline).await.map_err(|error| error.to_string())?;
+        let reply: PointReply<'_> = decode(&reply).map_err(|error| error.to_string())?;
+        match reply.results.first() {
+            Some(PointResult::Hit(item)) if item.version == version => return Ok(Some(item.value.to_vec())),
+            Some(PointResult::Miss | PointResult::Failed(Fault::ValueLost)) => return Ok(None),
+            Some(PointResult::Hit(_)) => "it shows another version".clone_into(&mut reason),
+            Some(PointResult::Failed(fault)) if fault.is_retryable() => reason = fault.to_string(),
+            other => return Err(format!("{other:?}")),
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Err(reason)
+}

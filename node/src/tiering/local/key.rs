@@ -1,0 +1,134 @@
+//! One key of a backend on this node's disk: reads that have to look twice.
+
+use std::sync::Arc;
+
+use ringhold_backends::{RowKey, Stamp, row::value_in};
+use ringhold_engine::{Block, Engine, Executed, Item, Outcome, RecordLocation};
+use ringhold_model::{
+    Version,
+    wire::{Action, Condition, Fault, PointOp},
+};
+use ringhold_rpc::Deadline;
+use tokio::sync::MutexGuard;
+
+use super::heal::value_elsewhere;
+use crate::{
+    rpc::Node,
+    tiering::{Store, fault_of},
+};
+
+/// How often a record is looked at whose row is not there.
+const LOOKS_MAX: usize = 4;
+
+/// A key of a backend outside, as this node sees it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LocalKey<'a> {
+    pub(crate) node: &'a Node,
+    pub(crate) engine: &'a Engine,
+    pub(crate) location: RecordLocation,
+    pub(crate) key: &'a str,
+}
+
+impl LocalKey<'_> {
+    /// The item, if this node is primary of its range.
+    fn peek(&self) -> Outcome {
+        self.execute(Action::Peek, 0).map_or_else(Outcome::Failed, |mut executed| {
+            executed.outcomes.pop().unwrap_or(Outcome::Failed(Fault::Malformed))
+        })
+    }
+
+    /// The item with its value, after what its stub named was not found: it was written over since, or the disk lost it. Under
+    /// the key's lock nobody writes, so that can be told apart.
+    ///
+    /// # Errors
+    /// `Busy` when it was written over and over; else why this node cannot tell.
+    pub(crate) async fn read(&self, store: &Store, deadline: Deadline) -> Result<Outcome, Fault> {
+        let _order = self.lock(deadline).await?;
+        self.read_locked(store, deadline).await
+    }
+
+    /// True when this node holds the record and its disk lacks the value.
+    pub(crate) async fn is_lost(&self, store: &Store, deadline: Deadline) -> Result<bool, Fault> {
+        let _order = self.lock(deadline).await?;
+        let Some(block) = self.engine.settled(self.location, self.key) else { return Ok(false) };
+        Ok(self.whole(&block, store, deadline).await?.is_none())
+    }
+
+    async fn lock(&self, deadline: Deadline) -> Result<Vec<MutexGuard<'_, ()>>, Fault> {
+        let lock = self.node.stores.lock([self.location.hash].into_iter());
+        tokio::time::timeout(deadline.remaining(), lock).await.map_err(|_| Fault::Overloaded)
+    }
+
+    /// Brings its value into memory, where it stays until the key's lock, which the caller holds, is let go.
+    pub(crate) async fn bring(&self, store: &Store, deadline: Deadline) -> Result<(), Fault> {
+        let Some(block) = self.engine.settled(self.location, self.key) else { return Ok(()) };
+        match self.whole(&block, store, deadline).await? {
+            Some(whole) => self.engine.unsettle(self.location, &whole, self.node.clock.now()),
+            // It is lost here, and found elsewhere or given up.
+            None => drop(self.read_locked(store, deadline).await?),
+        }
+        Ok(())
+    }
+
+    /// A record with its value from the disk; `None`: it is not there.
+    async fn whole(&self, block: &Block, store: &Store, deadline: Deadline) -> Result<Option<Block>, Fault> {
+        let Some(stub) = block.absent() else { return Ok(Some(block.clone())) };
+        let bodies = store.get(&[self.row_key(block)?], deadline).await;
+        let body = bodies.map_err(|error| fault_of(self.location.backend, error, false))?.pop().flatten();
+        let value = body.as_ref().and_then(|body| value_in(body, self.stamp(stub.stamp)));
+        value.map(|value| self.engine.whole(self.location, block, &value)).transpose()
+    }
+
+    async fn read_locked(&self, store: &Store, deadline: Deadline) -> Result<Outcome, Fault> {
+        for _ in 0..LOOKS_MAX {
+            let found = self.peek();
+            let Outcome::Hit(item) = &found else { return Ok(found) };
+            if let Some(block) = self.whole(&item.block, store, deadline).await? {
+                return Ok(Outcome::Hit(Item { block, ..item.clone() }));
+            }
+            let version = item.block.version();
+            if let Some(value) = value_elsewhere(self, version, deadline).await? {
+                let whole = self.engine.whole(self.location, &item.block, &value)?;
+                self.engine.unsettle(self.location, &whole, self.node.clock.now());
+            } else if self.forget(version).await? {
+                tracing::error!(backend = %self.location.backend, "the disks of all replicas lost an item's value, so the item is removed");
+            }
+        }
+        Err(Fault::Busy)
+    }
+
+    /// Removes it, if it is still this version. Says whether it was.
+    pub(crate) async fn forget(&self, version: Version) -> Result<bool, Fault> {
+        let operation = self.node.stores.operations.begin();
+        let action = Action::Delete { n: operation.n, when: vec![Condition::OneOf(vec![version])] };
+        let Executed { mut outcomes, commit } = self.execute(action, operation.lowest_open)?;
+        if let Some(commit) = commit {
+            commit.await.settle(&mut outcomes);
+        }
+        match outcomes.pop() {
+            Some(Outcome::Failed(fault)) => Err(fault),
+            outcome => Ok(matches!(outcome, Some(Outcome::Deleted { found: true }))),
+        }
+    }
+
+    fn execute(&self, action: Action<'_>, lowest_open: u64) -> Result<Executed, Fault> {
+        let state = self.node.control.state();
+        let RecordLocation { namespace, backend, hash } = self.location;
+        let epoch = state.range(state.range_of(hash)).ok_or(Fault::NotFormed)?.epoch;
+        let ops = vec![PointOp { hash, epoch, key: self.key, action }];
+        let request = self.node.stores.operations.request(state.applied, (namespace, backend), lowest_open, ops);
+        Ok(self.engine.execute(&request, self.node.clock.now()))
+    }
+
+    pub(crate) fn row_key(&self, block: &Block) -> Result<RowKey, Fault> {
+        let stores = &self.node.stores;
+        let namespace = stores.name_of(self.location.namespace, &self.node.control.state());
+        let namespace: Arc<str> = namespace.ok_or(Fault::UnknownNamespace)?;
+        let namespace = stores.folder(&namespace, self.location.backend, block.is_in_tiers());
+        Ok(RowKey { namespace, key: self.key.into() })
+    }
+
+    pub(crate) fn stamp(&self, number: Version) -> Stamp {
+        Stamp { cluster: self.node.control.cluster_id(), number }
+    }
+}

@@ -1,0 +1,52 @@
+//! Finds rows on this node's disk that no record names: of a former run, or whose removal was lost.
+
+use std::sync::Arc;
+
+use ringhold_backends::{RowKey, Stamp};
+use ringhold_engine::{RecordLocation, Rows};
+use ringhold_model::{NamespaceId, config::Backend, key::key_hash};
+use ringhold_rpc::Deadline;
+
+use crate::{rpc::Node, tiering::Store};
+
+/// Removes those of the rows that nobody names. `None`: it could not.
+pub(in crate::tiering) async fn sweep_rows(
+    node: &Node,
+    store: &Store,
+    (namespace, backend, name): (NamespaceId, Backend, &str),
+    rows: &[(Box<str>, Stamp)],
+    deadline: Deadline,
+) -> Option<u64> {
+    let (state, name) = (node.control.state(), Arc::<str>::from(name));
+    let of = if node.stores.is_journal(store) { Rows::Journal } else { backend.into() };
+    let named = |(key, stamp): &(Box<str>, Stamp)| {
+        let location = RecordLocation { namespace, backend, hash: key_hash(state.hash_seed, namespace, key) };
+        (location, (RowKey { namespace: name.clone(), key: key.clone() }, *stamp))
+    };
+    sweep_named(node, (of, store), &rows.iter().map(named).collect::<Vec<_>>(), deadline).await
+}
+
+/// The same with the locations of their records.
+pub(in crate::tiering) async fn sweep_named(
+    node: &Node,
+    (of, store): (Rows, &Store),
+    rows: &[(RecordLocation, (RowKey, Stamp))],
+    deadline: Deadline,
+) -> Option<u64> {
+    let (engine, cluster) = (node.engine()?, node.control.cluster_id());
+    // No row of these keys is between the disk and its stub.
+    let _order = node.stores.lock(rows.iter().map(|(location, _)| location.hash)).await;
+    let is_nobodys = |(location, (key, stamp)): &&(RecordLocation, (RowKey, Stamp))| {
+        let is_named = match of {
+            Rows::Of(_) => engine.names_row(*location, &key.key, stamp.number),
+            Rows::Journal => engine.names_journal_row(*location, &key.key, stamp.number),
+        };
+        stamp.cluster != cluster || !is_named
+    };
+    let doomed: Vec<(RowKey, Stamp)> = rows.iter().filter(is_nobodys).map(|(_, row)| row.clone()).collect();
+    if doomed.is_empty() {
+        return Some(0);
+    }
+    let gone = store.delete(&doomed, deadline).await.ok()?;
+    Some(gone.into_iter().filter(|is_gone| *is_gone).count() as u64)
+}

@@ -1,0 +1,163 @@
+//! From whole records to rows and stubs.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use futures_util::{StreamExt as _, stream};
+use ringhold_backends::{Error, Home, Put, Row, RowKey, Stamp, row::body_of};
+use ringhold_engine::{Engine, RecordLocation, Rows, Unwritten};
+use ringhold_model::{Epoch, Version};
+use ringhold_rpc::Deadline;
+
+use crate::{rpc::Node, tiering::journal_folder};
+
+/// How often records without a row are looked for.
+const LOOK_EVERY: Duration = Duration::from_millis(25);
+/// How long a disk that refuses is left alone.
+const PAUSE: Duration = Duration::from_millis(500);
+const WAIT: Duration = Duration::from_secs(5);
+/// Locations in one look, and in one batch of it.
+const LOCATIONS_MAX: usize = 1_024;
+const BATCH_LOCATIONS: usize = 64;
+/// Batches at the same time: a disk syncs several at once.
+const BATCHES: usize = 4;
+/// Bytes of the values of one batch; a single one may be larger.
+const BATCH_BYTES: usize = 1 << 20;
+
+pub(super) async fn run(node: &Node) {
+    let mut tick = node.pace.next(LOOK_EVERY);
+    loop {
+        tick.await;
+        // Set before the work: after one that takes longer, the next begins at once.
+        tick = node.pace.next(LOOK_EVERY);
+        let Some(engine) = node.engine() else { continue };
+        let (mut after, mut is_whole) = (None, true);
+        while is_whole {
+            let locations = engine.unwritten_locations(after, LOCATIONS_MAX);
+            let Some(last) = locations.last() else { break };
+            after = Some(*last);
+            let batch = |part| write(node, engine, part, Deadline::after(WAIT));
+            let batches: Vec<_> = locations.chunks(BATCH_LOCATIONS).map(batch).collect();
+            let written = stream::iter(batches).buffer_unordered(BATCHES);
+            is_whole = written.all(async |is_whole| is_whole).await;
+        }
+        if !is_whole {
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}
+
+/// Writes the rows of the records at these locations that have none yet. Says whether the disk took all.
+pub(crate) async fn write(node: &Node, engine: &Engine, locations: &[RecordLocation], deadline: Deadline) -> bool {
+    let (mut rest, mut is_whole) = (locations, true);
+    while !rest.is_empty() {
+        let part = &rest[..rest.len().min(BATCH_LOCATIONS)];
+        let lock = node.stores.lock(part.iter().map(|location| location.hash));
+        let Ok(_order) = tokio::time::timeout(deadline.remaining(), lock).await else { return false };
+        let (mut batch, mut bytes, mut done) = (BTreeMap::<Rows, Vec<Unwritten>>::new(), 0, 0);
+        for location in part {
+            if bytes >= BATCH_BYTES {
+                break;
+            }
+            for record in engine.unwritten(*location, node.clock.now()) {
+                bytes += record.block.value().len();
+                let rows = if record.is_dirty { Rows::Journal } else { location.backend.into() };
+                batch.entry(rows).or_default().push(record);
+            }
+            done += 1;
+        }
+        for (rows, records) in batch {
+            is_whole &= write_batch(node, engine, rows, records, deadline).await;
+        }
+        rest = &rest[done..];
+    }
+    is_whole
+}
+
+async fn write_batch(node: &Node, engine: &Engine, rows_of: Rows, records: Vec<Unwritten>, deadline: Deadline) -> bool {
+    let Some(store) = node.stores.keeper_of(rows_of) else { return true };
+    let row = |record: Unwritten| row_of(node, &record, true).map(|row| (record, row));
+    let (records, rows): (Vec<Unwritten>, Vec<Row>) = records.into_iter().filter_map(row).unzip();
+    if rows.is_empty() {
+        return true;
+    }
+    let mut waiting = Waiting { engine, records };
+    let puts = match store.put(&rows, deadline).await {
+        Ok(puts) => puts,
+        Err(error) => rows.iter().map(|_| Put::Refused(error.clone())).collect(),
+    };
+    let (mut refusal, mut nobodys) = (None, Vec::new());
+    let mut refused = Vec::new();
+    for ((record, row), put) in std::mem::take(&mut waiting.records).into_iter().zip(&rows).zip(puts) {
+        let error = match put {
+            Put::Stored => {
+                if !engine.settle(&record) {
+                    nobodys.push((row.key.clone(), row.stamp));
+                }
+                continue;
+            }
+            // It stays in memory, where it is as good.
+            Put::Refused(Error::TooLarge { .. }) => {
+                refused.push((row.key.clone(), row.stamp));
+                continue;
+            }
+            Put::Refused(error) => {
+                refused.push((row.key.clone(), row.stamp));
+                error
+            }
+            // All nodes name the same rows of items in two tiers. This one is of an earlier membership, and no record names it.
+            Put::Outdated if record.in_tiers => {
+                let newest = Stamp { number: Version { epoch: Epoch(u64::MAX), seq: u64::MAX }, ..row.stamp };
+                if store.delete(&[(row.key.clone(), newest)], deadline).await.is_ok() {
+                    engine.postpone(record.location);
+                    continue;
+                }
+                Error::Refused("an older row cannot be removed".into())
+            }
+            Put::Outdated => Error::Refused(
+                "found rows that this node did not write; does it share its folder or file with another node?".into(),
+            ),
+        };
+        engine.postpone(record.location);
+        refusal = Some(error);
+    }
+    // Those whose records went meanwhile, and what refused ones were to overwrite: after a restart of all nodes it would count.
+    nobodys.append(&mut refused);
+    if !nobodys.is_empty() && store.remove(&nobodys, deadline).await.is_err() {
+        tracing::warn!(?rows_of, "this node's disk fails both writes and removals");
+    }
+    let is_whole = refusal.is_none();
+    store.set_refusal(refusal.map(|error| error.to_string()));
+    is_whole
+}
+
+/// Records whose rows are on their way. Who gives up waiting for them leaves them to be written again.
+struct Waiting<'a> {
+    engine: &'a Engine,
+    records: Vec<Unwritten>,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.records.iter().for_each(|record| self.engine.postpone(record.location));
+    }
+}
+
+/// The row of a record, on this node's own disk or in a backend that all share; `None`: it is of a namespace that is gone.
+pub(crate) fn row_of(node: &Node, record: &Unwritten, is_here: bool) -> Option<Row> {
+    let Unwritten { location, block, ttl_ms, row, generation, since, in_tiers, is_dirty } = record;
+    let namespace = node.stores.name_of(location.namespace, &node.control.state())?;
+    let namespace = match is_here && *is_dirty {
+        true => journal_folder(&namespace, location.backend),
+        false => node.stores.folder(&namespace, location.backend, *in_tiers),
+    };
+    let stamp = Stamp { cluster: node.control.cluster_id(), number: *row };
+    let home = Home { namespace: location.namespace, generation: *generation, since: *since };
+    let times = (node.clock.now().wall_ms, *ttl_ms);
+    Some(Row {
+        key: RowKey { namespace, key: block.key().into() },
+        stamp,
+        // Here the engine says when it ends, by a clock that makes no steps.
+        ttl_ms: ttl_ms.filter(|_| !is_here),
+        body: body_of((block.key(), stamp), &block.record(), (None, Some(home)), times)?,
+    })
+}

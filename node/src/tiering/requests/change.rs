@@ -1,0 +1,132 @@
+//! Writes that depend on the value that is there: increments, swaps, new times to live. Under the key's lock the row is read and the
+//! new one written; then the table is told, which refuses if the record went in between.
+
+use ringhold_backends::Row;
+use ringhold_engine::{Item, Outcome, Prepared, StubWrite, incremented_value};
+use ringhold_model::{
+    Version,
+    value::{Form, Kind},
+    wire::{Action, Fault, History, NewRecord, PointOp},
+};
+
+use super::{Serving, WritePath, fate::after_removal};
+
+impl Serving<'_> {
+    pub(super) async fn change(&self, op: &PointOp<'_>, write_path: WritePath) -> Outcome {
+        if write_path == WritePath::Memory && self.is_in_tiers(op) != Some(true) {
+            let done =
+                if self.leaves_row(op) { self.write(std::slice::from_ref(op), write_path).await.pop() } else { None };
+            return match done {
+                Some(outcome) => outcome,
+                None => self
+                    .execute_in_turn(std::slice::from_ref(op))
+                    .await
+                    .pop()
+                    .unwrap_or(Outcome::Failed(Fault::Malformed)),
+            };
+        }
+        self.try_change(op, write_path).await.unwrap_or_else(|outcome| outcome)
+    }
+
+    /// An error is an outcome too: nothing had to be done for it.
+    async fn try_change(&self, op: &PointOp<'_>, write_path: WritePath) -> Result<Outcome, Outcome> {
+        self.check_level(write_path).await.map_err(Outcome::Failed)?;
+        let _order = self.lock(std::slice::from_ref(op), write_path).await.map_err(Outcome::Failed)?;
+        self.admit(op).await?;
+        if write_path == WritePath::Behind {
+            self.check_behind(op).map_err(Outcome::Failed)?;
+        }
+        let former = match self.current(op).await.map_err(Outcome::Failed)? {
+            Outcome::Hit(item) => Some(item),
+            Outcome::Miss => None,
+            outcome => return Err(outcome),
+        };
+        // What the backend had may have been the work of this very write, whose node was lost.
+        let ttl_ms = self.admit(op).await?;
+        let stamp = self.node.stores.next_row(op.epoch);
+        let mut outcomes = [None];
+        let (mut rows, mut value) = (Vec::new(), Vec::new());
+        if let Some((row, new)) =
+            self.changed(op, former.as_ref(), stamp, (ttl_ms, write_path)).map_err(Outcome::Failed)?
+        {
+            rows.extend(write_path.has_row().then_some((0, row)));
+            value = new;
+        }
+        let kept = self.put_rows(rows, &mut outcomes).await;
+        let removed = if write_path == WritePath::Memory && self.leaves_row(op) { vec![0] } else { Vec::new() };
+        let removed = self.remove_first((std::slice::from_ref(op), write_path), &[stamp], removed, &mut outcomes).await;
+        if outcomes[0].is_none() {
+            let (form, value) = write_path.kept(stamp, &value);
+            outcomes[0] = self.write_one_stub(op, former.as_ref(), (form, value)).await;
+            if write_path == WritePath::Tiers && matches!(outcomes[0], Some(Outcome::Failed(Fault::Overloaded))) {
+                // Memory is full of what other nodes lead: the item is in the backend alone.
+                outcomes[0] = self.write_one_stub(op, former.as_ref(), (form, &[])).await;
+            }
+        }
+        removed.into_iter().for_each(|at| after_removal(&mut outcomes[at]));
+        self.clean_up((std::slice::from_ref(op), write_path), &[stamp], &kept, &mut outcomes).await;
+        let [outcome] = outcomes;
+        Ok(outcome.unwrap_or(Outcome::Failed(Fault::Unknown)))
+    }
+
+    async fn write_one_stub(
+        &self,
+        op: &PointOp<'_>,
+        former: Option<&Item>,
+        (form, value): (Form, &[u8]),
+    ) -> Option<Outcome> {
+        let stub_write = StubWrite { former, form, value };
+        let executed = self.engine.write_stub(&self.part(vec![op.clone()]), &stub_write, self.node.clock.now());
+        self.settled(executed).await.pop()
+    }
+
+    /// Whether it may be done, and how long a new record would live.
+    async fn admit(&self, op: &PointOp<'_>) -> Result<Option<u64>, Outcome> {
+        match self.engine.prepare(&self.part(vec![op.clone()]), self.node.clock.now()).pop() {
+            Some(Prepared::Go(ttl_ms)) => Ok(ttl_ms),
+            Some(Prepared::Told(outcome)) => Err(outcome),
+            Some(Prepared::Known) => Err(match (self.one(op.clone()).await, &op.action) {
+                // Done for a node that was lost, with what the answer needs.
+                (Outcome::Stored { .. }, Action::Swap { .. }) => Outcome::Failed(Fault::Unknown),
+                (outcome, _) => outcome,
+            }),
+            None => Err(Outcome::Failed(Fault::Malformed)),
+        }
+    }
+
+    /// The row that a write makes, and its value. `None`: it changes nothing, which the table finds out, too.
+    fn changed(
+        &self,
+        op: &PointOp<'_>,
+        former: Option<&Item>,
+        stamp: Version,
+        (ttl_ms, write_path): (Option<u64>, WritePath),
+    ) -> Result<Option<(Row, Vec<u8>)>, Fault> {
+        let row = |record: &NewRecord<'_>, ttl_ms| {
+            let row = self.row(op, record, stamp, (ttl_ms, write_path)).ok_or(Fault::Malformed)?;
+            Ok(Some((row, record.value.to_vec())))
+        };
+        match (&op.action, former) {
+            (Action::Swap { record, .. }, _) => row(record, ttl_ms),
+            (Action::Touch { .. }, Some(item)) => row(&with_value(item, item.block.value()), ttl_ms),
+            (Action::Increment { by, initial, record, .. }, _) => {
+                let (there, data_type) = (former.map(|item| &item.block), Kind::Number);
+                let Ok((_, digits)) = incremented_value(there, *by, *initial, record.data_type) else {
+                    return Ok(None);
+                };
+                match former {
+                    Some(item) => row(&with_value(item, digits.as_bytes()), item.ttl_ms),
+                    None => row(&NewRecord { value: digits.as_bytes(), data_type, ..record.clone() }, ttl_ms),
+                }
+            }
+            _ => Ok(None),
+        }
+    }
+}
+
+/// What is known of an item, with another value.
+fn with_value<'a>(item: &'a Item, value: &'a [u8]) -> NewRecord<'a> {
+    let Item { block, accessed_at_ms, access_count, .. } = item;
+    let (created_at_ms, accessed_at_ms, access_count) = (block.created_at_ms(), *accessed_at_ms, *access_count);
+    NewRecord { value, history: Some(History { created_at_ms, accessed_at_ms, access_count }), ..block.record() }
+}

@@ -1,0 +1,70 @@
+//! Reads of records in two tiers whose value memory has let go of: from the backend, and back into memory.
+//!
+//! Who reads holds the key's lock, so that one call loads a value, and the others find it in memory.
+
+use ringhold_backends::RowKey;
+use ringhold_engine::{Item, Outcome};
+use ringhold_model::{
+    value::Stub,
+    wire::{Action, Fault, PointOp},
+};
+
+use super::{Serving, WritePath, rows::filled};
+use crate::tiering::fault_of;
+
+impl Serving<'_> {
+    /// Puts the values into those of the outcomes that lack them.
+    pub(super) async fn load(&self, ops: &[PointOp<'_>], outcomes: &mut [Outcome]) {
+        let lacks = |outcome: &Outcome| matches!(outcome, Outcome::Hit(item) if item.block.is_uncached());
+        let positions: Vec<usize> = (0..outcomes.len()).filter(|at| lacks(&outcomes[*at])).collect();
+        if positions.is_empty() {
+            return;
+        }
+        let peek = |at: &usize| PointOp { action: Action::Peek, ..ops[*at].clone() };
+        let loaded = self.load_all(positions.iter().map(peek).collect()).await;
+        let loaded = loaded.unwrap_or_else(|fault| positions.iter().map(|_| Outcome::Failed(fault.clone())).collect());
+        for (at, loaded) in positions.into_iter().zip(loaded) {
+            outcomes[at] = match (&outcomes[at], loaded) {
+                // The read was counted, the look that followed was not.
+                (Outcome::Hit(read), Outcome::Hit(item)) if read.block.version() == item.block.version() => {
+                    Outcome::Hit(Item { block: item.block, ..read.clone() })
+                }
+                (_, loaded) => loaded,
+            };
+        }
+    }
+
+    async fn load_all(&self, ops: Vec<PointOp<'_>>) -> Result<Vec<Outcome>, Fault> {
+        let _order = self.lock(&ops, WritePath::Behind).await?;
+        let turn = tokio::time::timeout(self.deadline.remaining(), self.node.stores.loads.acquire());
+        let _turn = turn.await.map_err(|_| Fault::Overloaded)?;
+        let mut outcomes = self.engine.execute(&self.part(ops.clone()), self.node.clock.now()).outcomes;
+        let uncached = |(at, outcome): (usize, &Outcome)| match outcome {
+            Outcome::Hit(item) if item.block.is_uncached() => Some((at, item.block.absent()?)),
+            _ => None,
+        };
+        let uncached: Vec<(usize, Stub)> = outcomes.iter().enumerate().filter_map(uncached).collect();
+        let keys: Vec<RowKey> = uncached.iter().map(|(at, _)| self.key(ops[*at].key, true)).collect();
+        let bodies = if keys.is_empty() { Vec::new() } else { self.store.get_each(&keys, self.deadline).await };
+        for ((at, stub), body) in uncached.into_iter().zip(bodies) {
+            let Outcome::Hit(item) = &outcomes[at] else { continue };
+            let found = body.map(|body| body.and_then(|body| filled(item, &body, self.stamp(stub.stamp))));
+            outcomes[at] = match found {
+                Ok(Some(found)) => {
+                    self.cache_value(&ops[at], item, &found)?;
+                    Outcome::Hit(found)
+                }
+                Ok(None) => self.current(&ops[at]).await.unwrap_or_else(Outcome::Failed),
+                Err(error) => Outcome::Failed(fault_of(self.store.backend(), error, false)),
+            };
+        }
+        Ok(outcomes)
+    }
+
+    /// `uncached`: the item as it is in the table; `found`: with its value.
+    pub(super) fn cache_value(&self, op: &PointOp<'_>, uncached: &Item, found: &Item) -> Result<(), Fault> {
+        let whole = self.engine.whole(self.location(op), &uncached.block, found.block.value())?;
+        self.engine.cache_value(self.location(op), &whole, self.node.clock.now());
+        Ok(())
+    }
+}

@@ -1,0 +1,122 @@
+//! Frames on a backend whose rows lie on this node's own disk: the engine does them as it does those in memory, and the rows follow.
+
+use ringhold_engine::{Executed, Outcome, RecordLocation, Rows};
+use ringhold_model::wire::{Action, Fault, PointOp};
+
+use super::{Serving, write_path::Left};
+use crate::tiering::{
+    fault_of,
+    local::{self, LocalKey},
+    removals,
+};
+
+impl Serving<'_> {
+    pub(super) async fn write_here(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
+        let refusal = self.store.is_open().err().map(|error| fault_of(self.request.backend, error, true));
+        if let Some(fault) = refusal.filter(|_| ops.iter().any(|op| stores(&op.action))) {
+            return ops.iter().map(|_| Outcome::Failed(fault.clone())).collect();
+        }
+        let Executed { mut outcomes, commit } = match self.execute_whole(ops).await {
+            Ok(executed) => executed,
+            Err(fault) => return ops.iter().map(|_| Outcome::Failed(fault.clone())).collect(),
+        };
+        let written = ops.iter().zip(&outcomes).filter(|(_, outcome)| has_row(outcome));
+        let locations: Vec<RecordLocation> = written.map(|(op, _)| self.local_key(op).location).collect();
+        // What the disk does not take is in the memory of all copies, and tried again; but nobody is told that it is done.
+        let writing = local::write(self.node, self.engine, &locations, self.deadline);
+        if let Some(commit) = commit {
+            let (outcome, _) = tokio::join!(commit, writing);
+            outcome.settle(&mut outcomes);
+            // What had to wait, because readers were shown what it overwrites.
+            local::write(self.node, self.engine, &locations, self.deadline).await;
+        } else {
+            writing.await;
+        }
+        self.outlive(ops, &mut outcomes, Left::default()).await;
+        outcomes
+    }
+
+    /// Waits until what was done outlives a restart of all nodes: until it is on the disks of all copies, where rows or journals lie
+    /// there.
+    pub(super) async fn outlive(&self, ops: &[PointOp<'_>], outcomes: &mut [Outcome], left: Left) {
+        let (mut locations, mut is_removal) = (Vec::new(), left.rows);
+        let is_changed = |outcome: &Outcome| match outcome {
+            Outcome::Deleted { found } => *found,
+            outcome => has_row(outcome),
+        };
+        for (op, outcome) in ops.iter().zip(&*outcomes).filter(|(_, outcome)| is_changed(outcome)) {
+            locations.push(self.local_key(op).location);
+            is_removal |= !has_row(outcome);
+        }
+        if locations.is_empty() {
+            return;
+        }
+        let (node, backend) = (self.node, self.request.backend);
+        let here = async {
+            let is_written = local::write(node, self.engine, &locations, self.deadline).await;
+            if !is_written && locations.iter().any(|location| self.engine.is_unwritten(*location)) {
+                return Err(Fault::Unknown);
+            }
+            if is_removal {
+                removals::settled(node, backend, self.deadline).await?;
+            }
+            if left.journal { removals::settled(node, Rows::Journal, self.deadline).await } else { Ok(()) }
+        };
+        let copies = async {
+            if self.store.is_shared() && !self.engine.has_behind() {
+                return Ok(());
+            }
+            local::settled(node, backend, &locations, is_removal || left.journal, self.deadline).await
+        };
+        if let (Err(_), _) | (_, Err(_)) = tokio::join!(here, copies) {
+            let changed = outcomes.iter_mut().filter(|outcome| is_changed(outcome));
+            changed.for_each(|outcome| *outcome = Outcome::Failed(Fault::Unknown));
+        }
+    }
+
+    /// Executes. Operations that need the value that is there find it in memory.
+    async fn execute_whole(&self, ops: &[PointOp<'_>]) -> Result<Executed, Fault> {
+        let needy: Vec<&PointOp<'_>> = ops.iter().filter(|op| needs_value(&op.action)).collect();
+        let order = self.node.stores.lock(needy.iter().map(|op| op.hash));
+        let order = tokio::time::timeout(self.deadline.remaining(), order).await.map_err(|_| Fault::Overloaded)?;
+        for op in needy {
+            self.local_key(op).bring(self.store, self.deadline).await?;
+        }
+        let executed = self.engine.execute(&self.part(ops.to_vec()), self.node.clock.now());
+        drop(order);
+        Ok(executed)
+    }
+
+    /// Reads an item whose row was another one than its stub names.
+    pub(super) async fn read_again(&self, op: &PointOp<'_>) -> Result<Outcome, Fault> {
+        let key = self.local_key(op);
+        match key.read(self.store, self.deadline).await? {
+            // Only the primary may look elsewhere.
+            Outcome::Failed(Fault::NotPrimary { .. }) if self.request.any_copy => {
+                let is_lost = key.is_lost(self.store, self.deadline).await?;
+                Err(if is_lost { Fault::ValueLost } else { Fault::NotCommitted })
+            }
+            outcome => Ok(outcome),
+        }
+    }
+
+    pub(super) fn local_key<'a>(&'a self, op: &'a PointOp<'_>) -> LocalKey<'a> {
+        LocalKey { node: self.node, engine: self.engine, location: self.location(op), key: op.key }
+    }
+}
+
+fn has_row(outcome: &Outcome) -> bool {
+    matches!(
+        outcome,
+        Outcome::Stored { .. } | Outcome::Counted { .. } | Outcome::Swapped { .. } | Outcome::Touched { .. }
+    )
+}
+
+fn stores(action: &Action<'_>) -> bool {
+    matches!(action, Action::Set { .. } | Action::Swap { .. } | Action::Increment { .. })
+}
+
+/// An increment does not: what has a stub is longer than a number.
+fn needs_value(action: &Action<'_>) -> bool {
+    matches!(action, Action::Swap { .. } | Action::Touch { .. })
+}

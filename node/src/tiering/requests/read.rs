@@ -1,0 +1,150 @@
+//! Reads of items that a backend outside keeps, and what is done where it has another row than the stub names.
+
+use bytes::Bytes;
+use ringhold_backends::{Envelope, Maker, RowKey, Stamp, WriteKind, row::is_removal};
+use ringhold_engine::{Item, Outcome, StubWrite};
+use ringhold_model::{
+    RouterId,
+    value::Stub,
+    wire::{Action, Condition, Fault, NewRecord, PointOp, PointRequest},
+};
+
+use super::{
+    Serving, WritePath,
+    rows::{filled, stubs_of},
+};
+use crate::tiering::{fault_of, index_rebuild::record_of, local::value_elsewhere};
+
+impl Serving<'_> {
+    pub(super) async fn read(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
+        let mut outcomes = self.execute_in_turn(ops).await;
+        self.load(ops, &mut outcomes).await;
+        let stubs: Vec<(usize, Stub)> = stubs_of(&outcomes);
+        let keys: Vec<RowKey> = stubs.iter().map(|(at, _)| self.key(ops[*at].key, false)).collect();
+        if keys.is_empty() {
+            return outcomes;
+        }
+        let bodies = self.store.get_each(&keys, self.deadline).await;
+        for ((at, stub), body) in stubs.into_iter().zip(bodies) {
+            let Outcome::Hit(item) = &outcomes[at] else { continue };
+            let item = body.map(|body| body.and_then(|body| filled(item, &body, self.stamp(stub.stamp))));
+            outcomes[at] = match item {
+                Ok(Some(item)) => Outcome::Hit(item),
+                Ok(None) => self.look_again(&ops[at]).await.unwrap_or_else(Outcome::Failed),
+                Err(error) => Outcome::Failed(fault_of(self.store.backend(), error, false)),
+            };
+        }
+        outcomes
+    }
+
+    async fn look_again(&self, op: &PointOp<'_>) -> Result<Outcome, Fault> {
+        if !self.store.is_shared() {
+            return self.read_again(op).await;
+        }
+        let _order = self.lock(std::slice::from_ref(op), WritePath::Tiers).await?;
+        self.current(op).await
+    }
+
+    /// The item with its value. The caller holds the key's lock, so nobody writes: where the backend has another row than the stub
+    /// names, it is that of a write that lost its node before the stub was made, and counts from now on; or the backend has lost
+    /// the row.
+    pub(super) async fn current(&self, op: &PointOp<'_>) -> Result<Outcome, Fault> {
+        let peek = PointOp { action: Action::Peek, ..op.clone() };
+        let found = self.one(peek.clone()).await;
+        let Outcome::Hit(item) = &found else { return Ok(found) };
+        let Some(stub) = item.block.absent() else { return self.opened(item) };
+        let bodies = self.store.get(&[self.key(op.key, item.block.is_in_tiers())], self.deadline).await;
+        let mut bodies = bodies.map_err(|error| fault_of(self.store.backend(), error, false))?;
+        let body = bodies.pop().flatten();
+        if let Some(item) = body.as_ref().and_then(|body| filled(item, body, self.stamp(stub.stamp))) {
+            return Ok(Outcome::Hit(item));
+        }
+        let newer = body.as_ref().filter(|body| {
+            Stamp::of(body)
+                .is_some_and(|there| there.cluster == self.cluster && self.stamp(stub.stamp).is_older_than(there))
+                && !is_removal(body)
+        });
+        match newer {
+            Some(body) => self.adopt(op, item, body).await?,
+            None => {
+                // A disk may have lost what other nodes have on theirs.
+                let is_local = !self.store.is_shared();
+                let version = item.block.version();
+                if is_local && let Some(text) = value_elsewhere(&self.local_key(op), version, self.deadline).await? {
+                    let found = Item { block: item.block.with_value(&text), ..item.clone() };
+                    self.cache_value(op, item, &found)?;
+                    return Ok(Outcome::Hit(found));
+                }
+                let operation = self.node.stores.operations.begin();
+                let when = vec![Condition::OneOf(vec![item.block.version()])];
+                let action = Action::Delete { n: operation.n, when };
+                self.own(PointOp { action, ..op.clone() }, operation.lowest_open).await?;
+            }
+        }
+        match (self.one(peek).await, body) {
+            (Outcome::Hit(item), Some(body)) => {
+                let Some(stub) = item.block.absent() else { return self.opened(&item) };
+                let item = filled(&item, &body, self.stamp(stub.stamp));
+                Ok(item.map_or(Outcome::Miss, Outcome::Hit))
+            }
+            (Outcome::Hit(_), None) => Ok(Outcome::Miss),
+            (outcome, _) => Ok(outcome),
+        }
+    }
+
+    /// An item whose value memory has.
+    fn opened(&self, item: &Item) -> Result<Outcome, Fault> {
+        let mut item = item.clone();
+        self.engine.open((self.request.namespace, self.request.backend), &mut item)?;
+        Ok(Outcome::Hit(item))
+    }
+
+    /// Makes the stub of a row whose write was lost between the two, in the place of `item`.
+    async fn adopt(&self, op: &PointOp<'_>, item: &Item, body: &Bytes) -> Result<(), Fault> {
+        let damaged =
+            || Fault::BackendDown { backend: self.store.backend(), reason: "the item is damaged there".into() };
+        let row: Envelope<'_> = serde_json::from_slice(body).map_err(|_| damaged())?;
+        let stamp = Stamp::of(body).ok_or_else(damaged)?;
+        let now = self.node.clock.now();
+        let write_path = if item.block.is_in_tiers() { WritePath::Tiers } else { WritePath::Shared };
+        let value = row.plain().ok_or_else(damaged)?;
+        let kept = write_path.kept(stamp.number, &value);
+        let record = record_of(&row, kept, vec![Condition::OneOf(vec![item.block.version()])], now);
+        if let Some(maker) = row.maker {
+            let former = Item { block: item.block.with_value(&value), ..item.clone() };
+            if self.finish(op, maker, &former, record.clone()).await {
+                return Ok(());
+            }
+        }
+        let operation = self.node.stores.operations.begin();
+        let action = Action::Set { n: operation.n, record };
+        self.own(PointOp { action, ..op.clone() }, operation.lowest_open).await
+    }
+
+    /// Does the second half of a lost write under its own name, so that it is answered and not done again when it is sent again.
+    /// False: its router has stopped waiting for it. `former`: the item with the value of the row.
+    async fn finish(&self, op: &PointOp<'_>, maker: Maker, former: &Item, record: NewRecord<'_>) -> bool {
+        let (n, form, value, ttl) = (maker.n, record.form, record.value, record.ttl);
+        let action = match maker.kind {
+            WriteKind::Set => Action::Set { n, record },
+            // The value that is there is the sum.
+            WriteKind::Increment => Action::Increment { n, by: 0, initial: 0, record },
+            WriteKind::Touch => Action::Touch { n, ttl, when: Vec::new() },
+        };
+        let stub_write = StubWrite { former: Some(former), form, value };
+        let part = self.part(vec![PointOp { action, ..op.clone() }]);
+        let request = PointRequest { router: maker.router, lowest_open: 0, retry: false, ..part };
+        let executed = self.engine.write_stub(&request, &stub_write, self.node.clock.now());
+        !matches!(self.settled(executed).await.pop(), None | Some(Outcome::Failed(_)))
+    }
+
+    /// A write of the node's own, which is to be as its conditions expect.
+    async fn own(&self, op: PointOp<'_>, lowest_open: u64) -> Result<(), Fault> {
+        let router: RouterId = self.node.stores.operations.run();
+        let request = PointRequest { router, lowest_open, retry: false, ..self.part(vec![op]) };
+        match self.execute(&request).await.pop() {
+            Some(Outcome::Failed(fault)) => Err(fault),
+            _ => Ok(()),
+        }
+    }
+}

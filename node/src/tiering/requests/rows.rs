@@ -1,0 +1,93 @@
+//! Between stubs and the rows that they name.
+
+use bytes::Bytes;
+use ringhold_backends::{RowKey, Stamp, row::value_in};
+use ringhold_engine::{Item, Outcome, Page, RecordLocation};
+use ringhold_model::{
+    NamespaceId, Version,
+    config::Backend,
+    value::Stub,
+    wire::{Action, Fault, PointOp},
+};
+use ringhold_rpc::Deadline;
+
+use super::write_path::WritePath;
+use crate::{
+    rpc::Node,
+    tiering::{Store, fault_of, local::LocalKey},
+};
+
+/// Puts the values into a page of a scan; items whose rows are gone are left out.
+pub(crate) async fn fill(
+    node: &Node,
+    backend: Backend,
+    namespace: NamespaceId,
+    page: &mut Page,
+    deadline: Deadline,
+) -> Result<(), Fault> {
+    if page.items.is_empty() {
+        return Ok(());
+    }
+    let state = node.control.state();
+    let store = node.stores.for_use(backend)?;
+    let name = node.stores.name_of(namespace, &state).ok_or(Fault::UnknownNamespace)?;
+    let stub = |(at, item): (usize, &Item)| Some((at, item.block.absent()?));
+    let stubs: Vec<(usize, Stub)> = page.items.iter().enumerate().filter_map(stub).collect();
+    let key = |(at, _): &(usize, Stub)| {
+        let block = &page.items[*at].block;
+        RowKey { namespace: node.stores.folder(&name, backend, block.is_in_tiers()), key: block.key().into() }
+    };
+    let keys: Vec<RowKey> = stubs.iter().map(key).collect();
+    let bodies = store.get(&keys, deadline).await.map_err(|error| fault_of(store.backend(), error, false))?;
+    let mut items: Vec<Option<Item>> = std::mem::take(&mut page.items).into_iter().map(Some).collect();
+    for ((at, stub), body) in stubs.into_iter().zip(bodies) {
+        let Some(item) = items[at].take() else { continue };
+        let stamp = Stamp { cluster: state.cluster, number: stub.stamp };
+        items[at] = match body.and_then(|body| filled(&item, &body, stamp)) {
+            None if !store.is_shared() => read_again(node, store, (namespace, backend), &item, deadline).await?,
+            filled => filled,
+        };
+    }
+    page.items = items.into_iter().flatten().collect();
+    Ok(())
+}
+
+/// An item whose row on this node's disk was written over since the page was made, or is lost.
+async fn read_again(
+    node: &Node,
+    store: &Store,
+    (namespace, backend): (NamespaceId, Backend),
+    item: &Item,
+    deadline: Deadline,
+) -> Result<Option<Item>, Fault> {
+    let engine = node.engine().ok_or(Fault::NotFormed)?;
+    let location = RecordLocation { namespace, backend, hash: item.hash };
+    match (LocalKey { node, engine, location, key: item.block.key() }).read(store, deadline).await? {
+        Outcome::Hit(item) => Ok(Some(item)),
+        Outcome::Failed(fault) => Err(fault),
+        _ => Ok(None),
+    }
+}
+
+/// The item with its value, if the row is the one that its stub names.
+pub(super) fn filled(item: &Item, body: &Bytes, stamp: Stamp) -> Option<Item> {
+    let block = item.block.with_value(&value_in(body, stamp)?);
+    Some(Item { block, ..item.clone() })
+}
+
+pub(super) fn stubs_of(outcomes: &[Outcome]) -> Vec<(usize, Stub)> {
+    let stub = |(at, outcome): (usize, &Outcome)| match outcome {
+        Outcome::Hit(item) => Some((at, item.block.absent()?)),
+        _ => None,
+    };
+    outcomes.iter().enumerate().filter_map(stub).collect()
+}
+
+/// The operation as the table is told of it, when its row has this number.
+pub(super) fn staged<'a>(op: &PointOp<'a>, stamp: Version, write_path: WritePath) -> PointOp<'a> {
+    let mut staged = op.clone();
+    if let Action::Set { record, .. } = &mut staged.action {
+        (record.form, record.value) = write_path.kept(stamp, record.value);
+    }
+    staged
+}

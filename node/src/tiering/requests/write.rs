@@ -1,0 +1,210 @@
+//! Writes that store or remove whatever is there: the row, then the table, then what is not known of either.
+
+use std::collections::HashSet;
+
+use ringhold_backends::{Home, Maker, Put, Row, RowKey, Stamp, WriteKind, row::body_of};
+use ringhold_engine::{Outcome, Prepared, RecordLocation};
+use ringhold_model::{
+    MembershipId, RouterId, Version,
+    wire::{Action, Fault, NewRecord, PointOp, Ttl},
+};
+
+use super::{
+    Serving,
+    fate::{Fate, after_removal, fate},
+    rows::staged,
+    write_path::WritePath,
+};
+use crate::tiering::fault_of;
+
+impl Serving<'_> {
+    pub(super) async fn write(&self, ops: &[PointOp<'_>], write_path: WritePath) -> Vec<Outcome> {
+        let order = match self.check_level(write_path).await {
+            Ok(()) => self.lock(ops, write_path).await,
+            Err(fault) => Err(fault),
+        };
+        let _order = match order {
+            Ok(order) => order,
+            Err(fault) => return ops.iter().map(|_| Outcome::Failed(fault.clone())).collect(),
+        };
+        let stamps: Vec<Version> = ops.iter().map(|op| self.node.stores.next_row(op.epoch)).collect();
+        let mut staged: Vec<PointOp<'_>> =
+            ops.iter().zip(&stamps).map(|(op, stamp)| staged(op, *stamp, write_path)).collect();
+        let prepared = self.engine.prepare(&self.part(staged.clone()), self.node.clock.now());
+        let mut outcomes: Vec<Option<Outcome>> = ops.iter().map(|_| None).collect();
+        let (mut rows, mut removals) = (Vec::new(), Vec::new());
+        for (at, prepared) in prepared.into_iter().enumerate() {
+            match (prepared, &ops[at].action) {
+                (Prepared::Told(outcome), _) => outcomes[at] = Some(outcome),
+                (Prepared::Go(_), Action::Set { .. }) if write_path == WritePath::Behind => {
+                    outcomes[at] = self.check_behind(&ops[at]).err().map(Outcome::Failed);
+                }
+                (Prepared::Go(ttl_ms), Action::Set { record, .. }) if write_path.has_row() => {
+                    if let Action::Set { record, .. } = &mut staged[at].action
+                        && record.ttl.is_kept()
+                    {
+                        // If the old record goes while the row is written, the new one must still end with its row.
+                        record.ttl = ttl_ms.map_or(Ttl::Never, Ttl::Millis).or_keep();
+                    }
+                    match self.row(&ops[at], record, stamps[at], (ttl_ms, write_path)) {
+                        Some(row) => rows.push((at, row)),
+                        None => outcomes[at] = Some(Outcome::Failed(Fault::Malformed)),
+                    }
+                }
+                (Prepared::Go(_), _) if write_path == WritePath::Memory && !self.leaves_row(&ops[at]) => {}
+                (Prepared::Go(_), _) => removals.push(at),
+                (Prepared::Known, _) => {}
+            }
+        }
+        let kept = self.put_rows(rows, &mut outcomes).await;
+        let removed = self.remove_first((ops, write_path), &stamps, removals, &mut outcomes).await;
+        let going: Vec<usize> = (0..ops.len()).filter(|at| outcomes[*at].is_none()).collect();
+        let request = self.part(going.iter().map(|at| staged[*at].clone()).collect());
+        let mut done = self.execute(&request).await;
+        if write_path == WritePath::Tiers {
+            self.keep_uncached(&request.ops, &mut done).await;
+        }
+        for (at, outcome) in going.into_iter().zip(done) {
+            outcomes[at] = Some(outcome);
+        }
+        removed.into_iter().for_each(|at| after_removal(&mut outcomes[at]));
+        self.clean_up((ops, write_path), &stamps, &kept, &mut outcomes).await;
+        outcomes.into_iter().map(|outcome| outcome.unwrap_or(Outcome::Failed(Fault::Unknown))).collect()
+    }
+
+    /// Removes rows before the table is told, so that what went is gone for good: the rows say what there is when all nodes were restarted.
+    /// Returns the writes whose rows are gone; of the others the outcome is known.
+    pub(super) async fn remove_first(
+        &self,
+        (ops, write_path): (&[PointOp<'_>], WritePath),
+        stamps: &[Version],
+        mut removals: Vec<usize>,
+        outcomes: &mut [Option<Outcome>],
+    ) -> Vec<usize> {
+        let row = |at: &usize| (self.key(ops[*at].key, write_path != WritePath::Shared), self.stamp(stamps[*at]));
+        let removed = self.remove_rows(removals.iter().map(row).collect()).await;
+        for (at, removed) in removals.iter().zip(removed) {
+            outcomes[*at] = removed.err().map(Outcome::Failed);
+        }
+        removals.retain(|at| outcomes[*at].is_none());
+        removals
+    }
+
+    /// Where memory is full of what other nodes lead, the items are in the backend alone.
+    async fn keep_uncached(&self, ops: &[PointOp<'_>], done: &mut [Outcome]) {
+        let uncached = |(at, outcome): (usize, &Outcome)| match (&ops[at].action, outcome) {
+            (Action::Set { n, record }, Outcome::Failed(Fault::Overloaded)) => {
+                let action = Action::Set { n: *n, record: NewRecord { value: &[], ..record.clone() } };
+                Some((at, PointOp { action, ..ops[at].clone() }))
+            }
+            _ => None,
+        };
+        let uncached: Vec<(usize, PointOp<'_>)> = done.iter().enumerate().filter_map(uncached).collect();
+        if !uncached.is_empty() {
+            let request = self.part(uncached.iter().map(|(_, op)| op.clone()).collect());
+            for ((at, _), outcome) in uncached.iter().zip(self.execute(&request).await) {
+                done[*at] = outcome;
+            }
+        }
+    }
+
+    /// Removes the rows that nobody names after all, and says of writes what is not known of them. `kept`: whose rows are there.
+    pub(super) async fn clean_up(
+        &self,
+        (ops, write_path): (&[PointOp<'_>], WritePath),
+        stamps: &[Version],
+        kept: &HashSet<usize>,
+        outcomes: &mut [Option<Outcome>],
+    ) {
+        let mut gone = Vec::new();
+        for (at, outcome) in outcomes.iter_mut().enumerate().filter(|(at, _)| kept.contains(at)) {
+            if outcome.as_mut().is_some_and(|outcome| fate(outcome, || self.has_record(&ops[at])) == Fate::Goes) {
+                gone.push(at);
+            }
+        }
+        let row = |at: &usize| (self.key(ops[*at].key, write_path.is_in_tiers()), self.stamp(stamps[*at]));
+        let removed = self.remove_rows(gone.iter().map(row).collect()).await;
+        // Nobody names those that stay. The cleaner finds them, or the next nodes do when all of these are gone before.
+        for (at, _) in gone.into_iter().zip(removed).filter(|(_, removed)| removed.is_err()) {
+            outcomes[at] = Some(Outcome::Failed(Fault::Unknown));
+        }
+    }
+
+    /// Whether there is a record of the key; the caller holds its lock.
+    fn has_record(&self, op: &PointOp<'_>) -> bool {
+        let peek = PointOp { action: Action::Peek, ..op.clone() };
+        let found = self.engine.execute(&self.part(vec![peek]), self.node.clock.now()).outcomes;
+        !matches!(found[..], [Outcome::Miss])
+    }
+
+    /// One result a row.
+    async fn remove_rows(&self, rows: Vec<(RowKey, Stamp)>) -> Vec<Result<(), Fault>> {
+        let removed = self.store.remove_each(&rows, self.deadline).await;
+        let fault = |error| fault_of(self.store.backend(), error, true);
+        removed.into_iter().map(|removed| removed.map(drop).map_err(fault)).collect()
+    }
+
+    /// Gives rows to the backend. Says which are kept there; of the others the outcome.
+    pub(super) async fn put_rows(&self, rows: Vec<(usize, Row)>, outcomes: &mut [Option<Outcome>]) -> HashSet<usize> {
+        let (positions, rows): (Vec<usize>, Vec<Row>) = rows.into_iter().unzip();
+        if rows.is_empty() {
+            return HashSet::new();
+        }
+        let failed = |error| Outcome::Failed(fault_of(self.store.backend(), error, true));
+        let puts = match self.store.put(&rows, self.deadline).await {
+            Ok(puts) => puts,
+            Err(error) => rows.iter().map(|_| Put::Refused(error.clone())).collect(),
+        };
+        let mut kept = HashSet::new();
+        for (at, put) in positions.into_iter().zip(puts) {
+            match put {
+                Put::Stored => {
+                    kept.insert(at);
+                }
+                // Another node leads the range by now, and has written.
+                Put::Outdated => outcomes[at] = Some(Outcome::Failed(Fault::Busy)),
+                Put::Refused(error) => outcomes[at] = Some(failed(error)),
+            }
+        }
+        kept
+    }
+
+    pub(super) fn row(
+        &self,
+        op: &PointOp<'_>,
+        record: &NewRecord<'_>,
+        number: Version,
+        (ttl_ms, write_path): (Option<u64>, WritePath),
+    ) -> Option<Row> {
+        let (stamp, wall_ms) = (self.stamp(number), self.node.clock.now().wall_ms);
+        let location =
+            RecordLocation { namespace: self.request.namespace, backend: self.request.backend, hash: op.hash };
+        let home = self.engine.home(location).map(|(generation, since)| Home {
+            namespace: location.namespace,
+            generation,
+            since: if self.store.is_shared() { MembershipId(0) } else { since },
+        });
+        let maker = maker(self.request.router, &op.action);
+        let body = body_of((op.key, stamp), record, (maker, home), (wall_ms, ttl_ms))?;
+        Some(Row { key: self.key(op.key, write_path.is_in_tiers()), stamp, ttl_ms, body })
+    }
+}
+
+fn maker(router: RouterId, action: &Action<'_>) -> Option<Maker> {
+    let (n, kind) = match *action {
+        Action::Get
+        | Action::Peek
+        | Action::Pick(_)
+        | Action::Latest
+        | Action::Claim { .. }
+        | Action::Query(_)
+        | Action::Run { .. }
+        | Action::Transact { .. }
+        | Action::Delete { .. }
+        | Action::Edit { .. } => return None,
+        Action::Set { n, .. } | Action::Swap { n, .. } => (n, WriteKind::Set),
+        Action::Increment { n, .. } => (n, WriteKind::Increment),
+        Action::Touch { n, .. } => (n, WriteKind::Touch),
+    };
+    Some(Maker { router, n, kind })
+}

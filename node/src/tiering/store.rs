@@ -1,0 +1,397 @@
+//! One backend as a node uses it: every call with a deadline, a breaker and counts.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::{Duration, Instant},
+};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use ringhold_backends::{
+    breaker::Breaker,
+    driver::{Driver, Put, Reply, ScanPage},
+    error::Error,
+    row::{Row, RowKey, Stamp},
+};
+use ringhold_model::config::Backend;
+use ringhold_rpc::{
+    Deadline,
+    trace::{Kind, Span, Value},
+};
+use tokio::sync::Notify;
+
+use super::{deferred_ledger::DeferredLedger, form::Forms};
+
+/// How long after its beginning a call that nobody waits for any more may still be done.
+const LATE_MAX: Duration = Duration::from_secs(6);
+/// Buckets of times: doublings of 64 microseconds, the last one without bound.
+const BUCKETS: usize = 18;
+
+#[derive(Debug)]
+pub(crate) struct Store {
+    backend: Backend,
+    driver: Box<dyn Driver>,
+    forms: Arc<Forms>,
+    /// See [`Settings::answer_max`](super::Settings::answer_max).
+    answer_max: Duration,
+    state: Mutex<State>,
+    figures: Figures,
+    pub(crate) ledger: DeferredLedger,
+    /// See [`Store::removals`].
+    removals: [Notify; Backend::ALL.len()],
+    /// Rung when rows were removed.
+    pub(crate) removed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    breaker: Breaker,
+    /// What was wrong last; `None`: the last call was answered.
+    trouble: Option<String>,
+    /// Why it takes no rows, although it answers.
+    refusal: Option<String>,
+    /// Why it has nothing that says which of its rows count: after a restart of all nodes none would.
+    unlisted: Option<String>,
+    /// Until then older rows may arrive, of calls that were given up here or of a former primary.
+    late_until: Option<Instant>,
+    /// Of whose items the index is being made anew.
+    rebuilding: BTreeSet<Backend>,
+}
+
+/// Relaxed: mere counts.
+#[derive(Debug, Default)]
+struct Figures {
+    calls: AtomicU64,
+    failed: AtomicU64,
+    /// Calls that were not made because the breaker was open.
+    spared: AtomicU64,
+    sum_us: AtomicU64,
+    times: [AtomicU64; BUCKETS],
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct StoreFigures {
+    pub(crate) calls: u64,
+    pub(crate) failed: u64,
+    pub(crate) spared: u64,
+    pub(crate) damaged: u64,
+    pub(crate) breaker: &'static str,
+    /// What is wrong; `None`: nothing.
+    pub(crate) trouble: Option<String>,
+    pub(crate) sum_us: u64,
+    /// Upper bounds in microseconds (`u64::MAX`: none) and how many calls took at most that, but more than the bound before.
+    pub(crate) times: Vec<(u64, u64)>,
+}
+
+impl Store {
+    pub(crate) fn new(backend: Backend, driver: Box<dyn Driver>, forms: Arc<Forms>, answer_max: Duration) -> Self {
+        let (state, figures, ledger, removals) = Default::default();
+        Self { backend, driver, forms, answer_max, state, figures, ledger, removals, removed: Notify::new() }
+    }
+
+    pub(crate) fn backend(&self) -> Backend {
+        self.backend
+    }
+
+    /// True when all nodes reach the same rows. Else each node has its own, which are lost with it.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.driver.is_shared()
+    }
+
+    /// Whether all nodes can find again what it holds when none of them knows of it.
+    pub(crate) fn can_rebuild_index(&self) -> bool {
+        self.is_shared() && self.outlives_nodes()
+    }
+
+    /// Whether its rows say what there is when all nodes were restarted. memcached cannot list them.
+    pub(crate) fn outlives_nodes(&self) -> bool {
+        self.backend != Backend::Memcached
+    }
+
+    pub(crate) async fn get(&self, keys: &[RowKey], deadline: Deadline) -> Result<Vec<Option<Bytes>>, Error> {
+        let bodies = self.call("get", self.driver.get(keys), deadline).await?;
+        let inward = |(key, body): (&RowKey, Option<Bytes>)| body.map(|body| self.forms.inward(key, body)).transpose();
+        keys.iter().zip(bodies).map(inward).collect()
+    }
+
+    /// The same, where one that is lost or cannot be read keeps nobody from the others.
+    pub(crate) async fn get_each(&self, keys: &[RowKey], deadline: Deadline) -> Vec<Result<Option<Bytes>, Error>> {
+        let inward = |(key, body): (&RowKey, Result<Option<Bytes>, Error>)| {
+            body?.map(|body| self.forms.inward(key, body)).transpose()
+        };
+        match self.call("get", self.driver.get_each(keys), deadline).await {
+            Ok(bodies) => keys.iter().zip(bodies).map(inward).collect(),
+            Err(error) => keys.iter().map(|_| Err(error.clone())).collect(),
+        }
+    }
+
+    pub(crate) async fn put(&self, rows: &[Row], deadline: Deadline) -> Result<Vec<Put>, Error> {
+        if !self.is_shared() {
+            self.begin_use(deadline).await?;
+        }
+        self.put_now(rows, deadline).await
+    }
+
+    /// Notes that this disk holds rows, or is about to, so that its ledger must be current from now on.
+    pub(crate) async fn begin_use(&self, deadline: Deadline) -> Result<(), Error> {
+        self.ledger.settle(|rows| async move { self.put_now(&rows, deadline).await }).await
+    }
+
+    /// Writes the ledger of this disk. With `may_defer`, a disk without rows gets it just before its first row.
+    pub(crate) async fn put_ledger(&self, rows: &[Row], may_defer: bool, until: Deadline) -> Result<Vec<Put>, Error> {
+        if !may_defer {
+            self.ledger.discard().await;
+        } else if self.ledger.defer(rows).await {
+            return Ok(Vec::new());
+        }
+        self.put_now(rows, until).await
+    }
+
+    async fn put_now(&self, rows: &[Row], deadline: Deadline) -> Result<Vec<Put>, Error> {
+        let (rows, refused) = self.forms.outward(self.backend, rows);
+        if rows.is_empty() {
+            return Ok(refused.into_iter().map(|(_, error)| Put::Refused(error)).collect());
+        }
+        let mut call = GivenUp(Some(self));
+        let mut puts = self.call("put", self.driver.put(&rows), deadline).await;
+        let is_silent = |put: &Put| matches!(put, Put::Refused(Error::Silent(_)));
+        if !matches!(&puts, Err(Error::Silent(_))) && !puts.iter().flatten().any(is_silent) {
+            call.0 = None;
+        }
+        if let Ok(puts) = &mut puts {
+            refused.into_iter().for_each(|(at, error)| puts.insert(at, Put::Refused(error)));
+        }
+        puts
+    }
+
+    /// Removes rows for good. Says how many there were.
+    pub(crate) async fn remove(&self, rows: &[(RowKey, Stamp)], deadline: Deadline) -> Result<u64, Error> {
+        let gone: Vec<bool> = self.remove_each(rows, deadline).await.into_iter().collect::<Result<_, _>>()?;
+        Ok(gone.into_iter().filter(|is_gone| *is_gone).count() as u64)
+    }
+
+    /// The same with one result a row. While older ones may still arrive, something stays for a while in their place that keeps them out.
+    pub(crate) async fn remove_each(&self, rows: &[(RowKey, Stamp)], deadline: Deadline) -> Vec<Result<bool, Error>> {
+        if rows.is_empty() {
+            return Vec::new();
+        }
+        if !self.expects_late_rows() {
+            return self.delete_each(rows, deadline).await;
+        }
+        let mut newest = BTreeMap::<&RowKey, Stamp>::new();
+        for (key, stamp) in rows {
+            let known = newest.entry(key).or_insert(*stamp);
+            if known.is_older_than(*stamp) {
+                *known = *stamp;
+            }
+        }
+        let removals: Vec<Row> =
+            newest.into_iter().map(|(key, stamp)| Row::removal(key.clone(), stamp, LATE_MAX)).collect();
+        let puts = match self.put(&removals, deadline).await {
+            Ok(puts) => puts,
+            Err(error) => return rows.iter().map(|_| Err(error.clone())).collect(),
+        };
+        let (mut gone, mut refused) = (BTreeMap::new(), Vec::new());
+        for (row, put) in removals.iter().zip(puts) {
+            match put {
+                // One without room for anything takes deletions.
+                Put::Refused(error) if !error.is_outage() => refused.push((row.key.clone(), row.stamp)),
+                Put::Refused(error) => drop(gone.insert(&row.key, Err(error))),
+                put => drop(gone.insert(&row.key, Ok(put == Put::Stored))),
+            }
+        }
+        if !refused.is_empty() {
+            let deleted = self.delete_each(&refused, deadline).await;
+            gone.extend(refused.iter().map(|(key, _)| key).zip(deleted));
+        }
+        rows.iter().map(|(key, _)| gone.get(key).cloned().unwrap_or(Ok(false))).collect()
+    }
+
+    fn expects_late_rows(&self) -> bool {
+        let state = self.state.lock();
+        // Nobody knows when one that is silent does what it was told.
+        let is_silent = state.trouble.is_some() && self.is_shared();
+        is_silent || state.late_until.is_some_and(|until| until >= Instant::now())
+    }
+
+    /// Notes that a call to write may be under way that nobody here waits for.
+    pub(crate) fn expect_late_rows(&self) {
+        self.state.lock().late_until = Some(Instant::now() + LATE_MAX);
+    }
+
+    /// Notes whether the index of what it holds of a backend's items is being made anew.
+    pub(crate) fn set_rebuilding(&self, backend: Backend, is_rebuilding: bool) {
+        let rebuilding = &mut self.state.lock().rebuilding;
+        if is_rebuilding {
+            rebuilding.insert(backend)
+        } else {
+            rebuilding.remove(&backend)
+        };
+    }
+
+    /// True while that is so of any.
+    pub(crate) fn is_rebuilding(&self) -> bool {
+        !self.state.lock().rebuilding.is_empty()
+    }
+
+    /// Rung when rows of a backend's items are to be removed that somebody waits for.
+    pub(crate) fn removals(&self, backend: Backend) -> &Notify {
+        &self.removals[backend as usize]
+    }
+
+    pub(crate) async fn delete(&self, rows: &[(RowKey, Stamp)], deadline: Deadline) -> Result<Vec<bool>, Error> {
+        self.delete_each(rows, deadline).await.into_iter().collect()
+    }
+
+    async fn delete_each(&self, rows: &[(RowKey, Stamp)], deadline: Deadline) -> Vec<Result<bool, Error>> {
+        let deleted = self.call("delete", self.driver.delete(rows), deadline).await;
+        deleted.unwrap_or_else(|error| rows.iter().map(|_| Err(error.clone())).collect())
+    }
+
+    pub(crate) async fn scan(
+        &self,
+        namespace: &str,
+        after: Option<&str>,
+        rows_max: usize,
+        deadline: Deadline,
+    ) -> Result<ScanPage, Error> {
+        self.call("scan", self.driver.scan(namespace, after, rows_max), deadline).await
+    }
+
+    /// Asks whether it works, unless it is left alone for now.
+    pub(crate) async fn check(&self, deadline: Deadline) -> Result<(), Error> {
+        let checked = self.call("check", self.driver.check(), deadline).await;
+        match &checked {
+            Ok(()) => self.set_refusal(None),
+            Err(Error::Refused(reason)) => self.set_refusal(Some(reason.clone())),
+            Err(_) => {}
+        }
+        checked
+    }
+
+    /// Notes whether it takes rows. While it does not, nothing new is to be written, besides an attempt now and then.
+    pub(crate) fn set_refusal(&self, refusal: Option<String>) {
+        self.state.lock().refusal = refusal;
+    }
+
+    /// Notes whether this node's disk has what says which of its rows count. Until then it is given no new ones.
+    pub(crate) fn set_unlisted(&self, why: Option<String>) {
+        self.state.lock().unlisted = why;
+    }
+
+    /// Whether some of its servers are away, while others work.
+    pub(crate) fn is_partly_away(&self) -> bool {
+        self.driver.trouble().is_some()
+    }
+
+    /// Whether a call would be made now.
+    ///
+    /// # Errors
+    /// `Down`, with what was wrong last.
+    pub(crate) fn is_open(&self) -> Result<(), Error> {
+        let state = self.state.lock();
+        match (state.breaker, &state.trouble) {
+            (Breaker::Open { until, .. }, trouble) if Instant::now() < until => {
+                Err(Error::left_alone(trouble.as_deref()))
+            }
+            _ => state.refusal().map_or(Ok(()), |refusal| Err(Error::Refused(refusal.clone()))),
+        }
+    }
+
+    async fn call<T>(&self, name: &'static str, call: Reply<'_, T>, deadline: Deadline) -> Result<T, Error> {
+        let Some(mut span) = Span::part(Kind::Client, name) else { return self.call_guarded(call, deadline).await };
+        span.note("db.system.name", Value::Text(self.backend.as_str().into()));
+        span.note("db.operation.name", Value::Text(name.into()));
+        let outcome = self.call_guarded(call, deadline).await;
+        outcome.inspect_err(|error| span.fail(error))
+    }
+
+    async fn call_guarded<T>(&self, call: Reply<'_, T>, deadline: Deadline) -> Result<T, Error> {
+        {
+            let mut state = self.state.lock();
+            if state.breaker.admit(Instant::now()).is_err() {
+                self.figures.spared.fetch_add(1, Relaxed);
+                return Err(Error::left_alone(state.trouble.as_deref()));
+            }
+        }
+        // A disk is slow, but it is not away.
+        let max = if self.is_shared() { self.answer_max } else { Duration::MAX };
+        let (start, wait) = (Instant::now(), deadline.remaining().min(max));
+        let outcome = match tokio::time::timeout(wait, call).await {
+            Ok(outcome) => outcome,
+            Err(_) => Err(Error::Silent(format!("no answer within {} ms", wait.as_millis()))),
+        };
+        self.figures.note(start.elapsed(), outcome.is_err());
+        self.note(outcome.as_ref().err().filter(|error| error.is_outage()));
+        outcome
+    }
+
+    /// Notes how a call ended.
+    fn note(&self, outage: Option<&Error>) {
+        // Then the others are asked on.
+        let partial = self.driver.trouble();
+        let mut state = self.state.lock();
+        match outage {
+            Some(_) if partial.is_none() => state.breaker.failed(Instant::now()),
+            _ => state.breaker.succeeded(),
+        }
+        let trouble = partial.or_else(|| outage.map(ToString::to_string));
+        match (state.trouble.is_some(), &trouble) {
+            (false, Some(error)) => tracing::warn!(backend = %self.backend, error, "the backend does not answer"),
+            (true, None) => {
+                tracing::info!(backend = %self.backend, "the backend answers again");
+                state.late_until = Some(Instant::now() + LATE_MAX);
+            }
+            _ => {}
+        }
+        state.trouble = trouble;
+    }
+
+    pub(crate) fn figures(&self) -> StoreFigures {
+        let state = self.state.lock();
+        let Figures { calls, failed, spared, sum_us, times } = &self.figures;
+        let bound = |at: usize| if at + 1 == BUCKETS { u64::MAX } else { 64 << at };
+        StoreFigures {
+            calls: calls.load(Relaxed),
+            failed: failed.load(Relaxed),
+            spared: spared.load(Relaxed),
+            damaged: self.driver.damaged(),
+            breaker: state.breaker.state(),
+            trouble: state.trouble.as_ref().or(state.refusal()).cloned(),
+            sum_us: sum_us.load(Relaxed),
+            times: times.iter().enumerate().map(|(at, count)| (bound(at), count.load(Relaxed))).collect(),
+        }
+    }
+}
+
+impl State {
+    fn refusal(&self) -> Option<&String> {
+        self.refusal.as_ref().or(self.unlisted.as_ref())
+    }
+}
+
+/// A call to write that was given up, unless it is taken out.
+struct GivenUp<'a>(Option<&'a Store>);
+
+impl Drop for GivenUp<'_> {
+    fn drop(&mut self) {
+        if let Some(store) = self.0 {
+            store.expect_late_rows();
+        }
+    }
+}
+
+impl Figures {
+    fn note(&self, time: Duration, is_failed: bool) {
+        let us = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
+        let bucket = (us.saturating_sub(1) >> 6).checked_ilog2().map_or(0, |log| log as usize + 1).min(BUCKETS - 1);
+        self.calls.fetch_add(1, Relaxed);
+        self.failed.fetch_add(is_failed.into(), Relaxed);
+        self.sum_us.fetch_add(us, Relaxed);
+        self.times[bucket].fetch_add(1, Relaxed);
+    }
+}

@@ -1,0 +1,47 @@
+//! Explains to operators why a node is not in the cluster that its settings name.
+//!
+//! The log has the same facts, but people ask `/health` and `ringhold doctor` first.
+
+use parking_lot::Mutex;
+
+use crate::bootstrap::{Answers, Wait};
+
+/// The latest findings. Each is replaced as a whole by the one task that makes it.
+#[derive(Default)]
+pub(crate) struct Diagnosis {
+    /// The reason why the node's last attempt to form or join a cluster failed. Written by the lifecycle.
+    pub(crate) obstacle: Mutex<Option<String>>,
+    /// The seeds or addresses to join that belong to another cluster. Written by the announcing task.
+    pub(crate) foreign_peers: Mutex<Vec<String>>,
+}
+
+/// Describes a wait. `answers` are the responses of the other seeds, or of the addresses to join.
+pub(crate) fn describe(wait: &Wait, answers: &Answers) -> String {
+    let silent: Vec<&str> =
+        answers.iter().filter(|(_, reply)| reply.is_none()).map(|(address, _)| address.as_str()).collect();
+    match wait {
+        Wait::Seeds(_) | Wait::Proposer(_) if !silent.is_empty() => format!(
+            "a new cluster forms only when all its seeds run, and there is no response from {}; start what is missing, or correct \
+             RINGHOLD_SEEDS on every node",
+            silent.join(", ")
+        ),
+        Wait::Proposer(seed) => format!("all seeds respond, and the seed {seed} has yet to form the cluster"),
+        Wait::Seeds(_) | Wait::Founding => "the cluster is being formed".to_owned(),
+        Wait::Members(addresses) => format!(
+            "no member of a running cluster responds at {}; start that cluster, or correct RINGHOLD_JOIN",
+            addresses.join(", ")
+        ),
+        Wait::Split(clusters) => {
+            format!("the given nodes belong to {} different clusters; name the nodes of only one", clusters.len())
+        }
+    }
+}
+
+/// Describes a seed whose list of seeds differs from this node's.
+pub(crate) fn describe_mismatch(seed: &str, theirs: &[String], own: &[String]) -> String {
+    format!(
+        "RINGHOLD_SEEDS must be the same on every seed, but it is \"{}\" on this node and \"{}\" on {seed}",
+        own.join(","),
+        theirs.join(",")
+    )
+}

@@ -1,0 +1,115 @@
+//! What a caller may do.
+
+use std::sync::Arc;
+
+use ringhold_model::{cluster::Scopes, pattern::Pattern};
+
+use super::permission::{Reach, Scope};
+use crate::cache::{Failure, Reason};
+
+/// What a key or a token opens.
+#[derive(Debug, Default)]
+pub struct Grant {
+    /// Who has it, as the audit log and the accounts of callers name it.
+    pub(super) holder: Arc<str>,
+    /// Requests a minute that it is good for; 0: no limit, `None`: as many as the settings say.
+    pub per_minute: Option<u32>,
+    /// What it may be used for.
+    pub scopes: Scopes,
+    /// The namespaces that it opens; `None`: all.
+    pub namespaces: Option<Vec<String>>,
+    /// Patterns of the keys that it opens; `None`: all.
+    pub patterns: Option<Vec<Pattern>>,
+}
+
+impl Grant {
+    /// All there is.
+    #[inline]
+    pub(super) fn everything() -> Self {
+        let scopes = Scopes { read: true, write: true, admin: true };
+        Self { holder: "key of the settings".into(), scopes, ..Self::default() }
+    }
+
+    /// Refuses a call that asks for more. `namespace` is the request's; `None`: it is not legal, which the front tells.
+    pub(super) fn check(&self, scope: Scope, reach: Reach, namespace: Option<&str>) -> Result<(), Failure> {
+        if !self.has(scope) {
+            return Err(forbidden(format!("This call needs the scope {}", scope.as_str())));
+        }
+        let is_bound = self.namespaces.is_some() || self.patterns.is_some();
+        match reach {
+            Reach::Cluster if is_bound => Err(forbidden(
+                "This call concerns the whole cluster, but the credential is limited to namespaces or patterns".into(),
+            )),
+            Reach::Namespace if self.patterns.is_some() => {
+                Err(forbidden("This call concerns a whole namespace, but the credential is limited to patterns".into()))
+            }
+            Reach::Keys | Reach::Namespace if namespace.is_some_and(|name| !self.sees(name)) => {
+                Err(forbidden("The credential does not grant access to this namespace".into()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether a namespace is the caller's.
+    #[inline]
+    pub(super) fn sees(&self, namespace: &str) -> bool {
+        self.namespaces.as_ref().is_none_or(|names| names.iter().any(|name| name == namespace))
+    }
+
+    /// Whether a key of the cache is the caller's.
+    #[inline]
+    pub(super) fn opens(&self, key: &str) -> bool {
+        self.patterns.as_ref().is_none_or(|patterns| patterns.iter().any(|pattern| pattern.matches(key)))
+    }
+
+    fn has(&self, scope: Scope) -> bool {
+        let Scopes { read, write, admin } = self.scopes;
+        match scope {
+            Scope::Read => read || admin,
+            Scope::Write => write || admin,
+            Scope::ReadWrite => (read && write) || admin,
+            Scope::Admin => admin,
+        }
+    }
+}
+
+fn forbidden(detail: String) -> Failure {
+    Failure::not_applied(Reason::Forbidden(detail))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const READ: Scopes = Scopes { read: true, write: false, admin: false };
+
+    #[test]
+    fn scopes_hold_what_they_say() {
+        let grant = |read, write, admin| Grant { scopes: Scopes { read, write, admin }, ..Grant::default() };
+        let opened = |grant: &Grant| {
+            [Scope::Read, Scope::Write, Scope::ReadWrite, Scope::Admin]
+                .map(|scope| grant.check(scope, Reach::Cluster, None).is_ok())
+        };
+        assert_eq!(opened(&grant(false, false, false)), [false; 4]);
+        assert_eq!(opened(&grant(true, false, false)), [true, false, false, false]);
+        assert_eq!(opened(&grant(false, true, false)), [false, true, false, false]);
+        assert_eq!(opened(&grant(true, true, false)), [true, true, true, false]);
+        assert_eq!(opened(&grant(false, false, true)), [true; 4]);
+    }
+
+    #[test]
+    fn a_bound_grant_reaches_no_further() {
+        let bound = Grant { scopes: READ, namespaces: Some(vec!["a".into()]), ..Grant::default() };
+        let reached = |grant: &Grant, reach, namespace| grant.check(Scope::Read, reach, Some(namespace)).is_ok();
+        assert!(reached(&bound, Reach::Keys, "a") && reached(&bound, Reach::Namespace, "a"));
+        assert!(!reached(&bound, Reach::Keys, "b") && !reached(&bound, Reach::Namespace, "default"));
+        assert!(!reached(&bound, Reach::Cluster, "a") && reached(&bound, Reach::Namespaces, "b"));
+        let pattern = Pattern::parse("user:*").unwrap();
+        let narrow = Grant { scopes: READ, patterns: Some(vec![pattern]), ..Grant::default() };
+        assert!(reached(&narrow, Reach::Keys, "a") && !reached(&narrow, Reach::Namespace, "a"));
+        assert!(!reached(&narrow, Reach::Cluster, "a"));
+        assert!(narrow.opens("user:1") && !narrow.opens("admin:1"));
+        let closed = Grant { scopes: READ, namespaces: Some(Vec::new()), ..Grant::default() };
+        assert!(!reached(&closed, Reach::Keys, "default"), "an empty list opens nothing");
+    }
+}

@@ -1,0 +1,52 @@
+//! The calls to single nodes that backups and restores need.
+
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use ringhold_model::{
+    FeatureLevel, NodeId,
+    cluster::Rejection,
+    config::Backend,
+    wire::{DataKeyRequest, Fault, ForeignRowsRequest, Method, decode},
+};
+use ringhold_rpc::{CallError, Deadline};
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::{Cache, Failure, Reason};
+
+impl Cache {
+    /// Wraps or unwraps the data key of a backup, and returns the node that did it.
+    pub async fn data_key(&self, request: &DataKeyRequest, deadline: Deadline) -> Result<(NodeId, Vec<u8>), Failure> {
+        self.ask_any(Method::DataKey, request, deadline).await
+    }
+
+    /// Returns the shared backends that hold rows of this namespace which another cluster wrote.
+    pub async fn foreign_rows(&self, namespace: &str, deadline: Deadline) -> Result<Vec<Backend>, Failure> {
+        let request = ForeignRowsRequest { namespace: namespace.to_owned() };
+        Ok(self.ask_any(Method::ForeignRows, &request, deadline).await?.1)
+    }
+
+    /// Asks all nodes at once and returns the first success, so that a node which is down delays nothing.
+    async fn ask_any<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        request: &(impl Serialize + Sync),
+        deadline: Deadline,
+    ) -> Result<(NodeId, T), Failure> {
+        if !self.supports(FeatureLevel::V3, deadline).await? {
+            return Err(Failure::from_fault(&Fault::Rejected(Rejection::NeedsUpgrade)));
+        }
+        let ask = |node| async move {
+            let frame = self.dispatcher.call(node, method, request, deadline).await?;
+            Ok::<_, CallError>((node, decode(&frame)?))
+        };
+        let mut calls: FuturesUnordered<_> = self.dispatcher.view.load().active_nodes().map(ask).collect();
+        let mut failure = Failure::not_applied(Reason::NoAnswer);
+        while let Some(reply) = calls.next().await {
+            match reply {
+                Ok(reply) => return Ok(reply),
+                Err(CallError::Fault(fault)) => failure = Failure::from_fault(&fault),
+                Err(_) => {}
+            }
+        }
+        Err(failure)
+    }
+}

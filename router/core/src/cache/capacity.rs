@@ -1,0 +1,249 @@
+//! Predicts whether new items fit without evicting others.
+//!
+//! The prediction starts from the nodes' statistics, and charges each item to the nodes that hold its range. It cannot foresee the writes
+//! of other clients. It counts values as uncompressed, so it errs on the side of "does not fit".
+
+use std::sync::Arc;
+
+use ringhold_model::{
+    NamespaceId, NodeId,
+    cluster::Quota,
+    config::{Backend, CacheConfig},
+    key::DEFAULT_NAMESPACE,
+    members::members,
+    structure::{Contents, Structure, size_class},
+    value::Kind,
+    wire::{Fault, NewRecord, NodeStats, SpaceStats},
+};
+use ringhold_rpc::Deadline;
+
+use super::{Cache, Failure, Reason, view::View};
+
+// These follow the engine's accounting, which a test compares them with.
+/// The bytes of a record besides its key, metadata, tags and value.
+const HEAD_BYTES: u64 = 40;
+/// The bytes of a record's slot and its share of the index.
+const SLOT_BYTES: u64 = 60;
+/// The bytes of one tag in the index, and of the root of a structure.
+const PART_BYTES: u64 = 48;
+/// The bytes that encryption adds to a value.
+const SEAL_BYTES: u64 = 38;
+/// The bytes that stand in memory for a value that a backend holds.
+const STUB_BYTES: u64 = 25;
+/// A primary evicts when only this fraction of a limit is left, which it keeps for replicated writes.
+const MARGIN_DIVISOR: u64 = 50;
+
+/// The setting that a limit comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LimitScope {
+    /// The configuration of the namespace `default`, which bounds the whole node.
+    Node,
+    /// The namespace's own configuration.
+    Namespace,
+    /// The namespace's quota, of which each node enforces its share.
+    Quota,
+}
+
+/// One limit on one node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limit {
+    /// Whether it counts items (`max_items`) or bytes (`max_memory`).
+    pub counts_items: bool,
+    /// The setting that it comes from.
+    pub scope: LimitScope,
+    /// The node that enforces it.
+    pub node: NodeId,
+    /// The value of the setting.
+    pub setting: u64,
+    /// The most that the node holds under this setting without evicting or refusing.
+    pub usable: u64,
+    /// The amount that was in use at first.
+    pub used: u64,
+    /// The amount that the charged items add.
+    pub needed: u64,
+}
+
+/// The items and bytes that a write adds to each replica.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Footprint {
+    items: u64,
+    bytes: u64,
+}
+
+impl Footprint {
+    /// The footprint of the same write if it replaces an item whose value has `former_size` bytes.
+    #[must_use]
+    pub fn replacing(self, record: &NewRecord<'_>, former_size: u64) -> Self {
+        let is_no_larger = former_size >= record.size();
+        Self { items: 0, bytes: if is_no_larger { 0 } else { self.bytes.saturating_sub(former_size + SLOT_BYTES) } }
+    }
+}
+
+/// The room that the nodes have for one namespace on one backend.
+#[derive(Clone, Debug)]
+pub struct Capacity {
+    view: Arc<View>,
+    namespace: NamespaceId,
+    config: CacheConfig,
+    quota: Quota,
+    limits: Vec<Limit>,
+}
+
+impl Cache {
+    /// Asks the nodes how much room they have. The namespace need not exist.
+    ///
+    /// # Errors
+    /// A node that leads ranges did not answer.
+    pub async fn capacity(
+        &self,
+        namespace: NamespaceId,
+        backend: Backend,
+        deadline: Deadline,
+    ) -> Result<Capacity, Failure> {
+        // Only for memory do the nodes report the total of all namespaces.
+        let nodes = self.node_stats((backend == Backend::Memory).then_some(namespace), deadline).await;
+        let view = self.dispatcher.view.load_full();
+        let config = CacheConfig { backend, ..view.state.config_of(namespace, backend).0 };
+        let quota = view.state.namespaces.get(&namespace).map(|record| record.quota).unwrap_or_default();
+        let mut capacity = Capacity { view, namespace, config, quota, limits: Vec::new() };
+        for (node, stats) in &nodes {
+            match stats {
+                Some(stats) => capacity.add_node(stats),
+                None if capacity.view.state.primaries_of(*node).next().is_none() => {}
+                None => return Err(Failure::not_applied(Reason::NoAnswer)),
+            }
+        }
+        Ok(capacity)
+    }
+}
+
+impl Capacity {
+    /// The limits that are set, with what the charged items need of them.
+    pub fn limits(&self) -> &[Limit] {
+        &self.limits
+    }
+
+    /// The reason why a node would refuse this record however much room it has.
+    pub fn refusal(&self, record: &NewRecord<'_>) -> Option<Fault> {
+        let (backend, strategy) = (self.config.backend, record.strategy.unwrap_or(self.config.strategy));
+        let is_structure = record.data_type.is_structure();
+        if (is_structure || record.ttl.stale_ms() > 0) && (backend != Backend::Memory || strategy.is_in_tiers()) {
+            let what = if is_structure { "hashes, lists, sets and sorted sets" } else { "stale items" };
+            let text = format!("{what} are kept in memory alone, not with backend={backend} and strategy={strategy}");
+            return Some(Fault::Unsupported(text));
+        }
+        let max = self.quota.max_value_size;
+        let sizes = members(record.value).flatten().map(|member| member.name.len().max(member.value.len()) as u64);
+        let bytes = if is_structure && max != 0 { sizes.max().unwrap_or(0) } else { record.size() };
+        (max != 0 && bytes > max).then_some(Fault::ValueTooLarge { bytes, max })
+    }
+
+    /// The footprint of a record under a key that does not exist yet.
+    pub fn footprint(&self, key: &str, record: &NewRecord<'_>) -> Footprint {
+        let tags: usize = record.tags.iter().map(|tag| tag.len() + 1).sum();
+        let head = HEAD_BYTES + (key.len() + record.metadata.map_or(0, <[u8]>::len) + tags) as u64;
+        let seal = if self.config.encryption_enabled { SEAL_BYTES } else { 0 };
+        // With write-through and write-behind a full node drops only the cached value, and keeps the item.
+        let is_in_tiers = record.strategy.unwrap_or(self.config.strategy).is_in_tiers();
+        let block = match record.data_type {
+            _ if is_in_tiers => size_class(head + STUB_BYTES),
+            kind if kind.is_structure() => structure_bytes(head, record, seal),
+            _ => size_class(head + record.size() + seal),
+        };
+        Footprint { items: u64::from(!is_in_tiers), bytes: block + SLOT_BYTES + record.tags.len() as u64 * PART_BYTES }
+    }
+
+    /// The first limit that a write would exceed.
+    pub fn exceeded(&self, key: &str, footprint: Footprint) -> Option<Limit> {
+        let share = shares(&self.view, self.view.hash(self.namespace, key), footprint);
+        let is_exceeded = |limit: &&Limit| share(limit) > 0 && limit.used + limit.needed + share(limit) > limit.usable;
+        self.limits.iter().find(is_exceeded).copied()
+    }
+
+    /// Counts a write against the limits, whether it fits or not.
+    pub fn charge(&mut self, key: &str, footprint: Footprint) {
+        let share = shares(&self.view, self.view.hash(self.namespace, key), footprint);
+        for limit in &mut self.limits {
+            limit.needed += share(limit);
+        }
+    }
+
+    fn add_node(&mut self, stats: &NodeStats) {
+        let (view, backend) = (self.view.clone(), self.config.backend);
+        let default = view.namespace(DEFAULT_NAMESPACE).unwrap_or_default();
+        let has_own_config = |id: NamespaceId| id != default && view.state.configs.contains_key(&(id, backend));
+        let held = |is_counted: &dyn Fn(NamespaceId) -> bool| {
+            let spaces = stats.spaces.iter().filter(|space| space.backend == backend && is_counted(space.namespace));
+            sum(spaces, |space| [space.items + space.copy_items, space.bytes + space.copy_bytes])
+        };
+        let with_margin = |max: u64| max - max / MARGIN_DIVISOR;
+        let (shared, _) = view.state.config_of(default, backend);
+        let shared = [shared.max_items, shared.max_memory];
+        if backend == Backend::Memory {
+            self.add_limits(
+                LimitScope::Node,
+                stats.node,
+                shared,
+                [stats.total_records, stats.total_bytes],
+                with_margin,
+            );
+        } else if !has_own_config(self.namespace) {
+            self.add_limits(LimitScope::Node, stats.node, shared, held(&|id| !has_own_config(id)), with_margin);
+        }
+        let namespace = self.namespace;
+        if has_own_config(namespace) {
+            let own = [self.config.max_items, self.config.max_memory];
+            self.add_limits(LimitScope::Namespace, stats.node, own, held(&|id| id == namespace), with_margin);
+        }
+        let led =
+            sum(stats.spaces.iter().filter(|space| space.namespace == namespace), |space| [space.items, space.bytes]);
+        let (part, whole) = (u128::from(stats.primary_ranges), view.ranges().max(1) as u128);
+        let share = |max: u64| (u128::from(max) * part).div_ceil(whole) as u64;
+        self.add_limits(LimitScope::Quota, stats.node, [self.quota.max_items, self.quota.max_memory], led, share);
+    }
+
+    /// Adds the limits on items and on bytes, in that order, unless they are 0.
+    fn add_limits(
+        &mut self,
+        scope: LimitScope,
+        node: NodeId,
+        settings: [u64; 2],
+        used: [u64; 2],
+        usable: impl Fn(u64) -> u64,
+    ) {
+        for (at, setting) in settings.into_iter().enumerate().filter(|(_, setting)| *setting != 0) {
+            let (counts_items, usable, used) = (at == 0, usable(setting), used[at]);
+            self.limits.push(Limit { counts_items, scope, node, setting, usable, used, needed: 0 });
+        }
+    }
+}
+
+/// The bytes of a structure's record, if encryption adds `seal` bytes to each value.
+fn structure_bytes(head: u64, record: &NewRecord<'_>, seal: u64) -> u64 {
+    let kind = record.data_type;
+    let seal = if matches!(kind, Kind::Hash | Kind::Sequence) { seal } else { 0 };
+    let tree = match Contents::read(kind, record.value) {
+        Some(Contents::Tree(tree)) => tree,
+        Some(Contents::Packed(members)) if seal == 0 => return size_class(head + members.len() as u64),
+        // Encrypted values may be too large to be packed, and a tree takes more.
+        _ => Structure::read(kind, record.value).unwrap_or_default(),
+    };
+    // The allocator rounds up by at most a quarter.
+    size_class(head) + PART_BYTES + tree.bytes() + tree.len() * seal * 5 / 4
+}
+
+/// Returns a function that tells how much of a limit a write to the key with this hash takes.
+fn shares(view: &View, hash: u64, footprint: Footprint) -> impl Fn(&Limit) -> u64 {
+    let range = view.state.range(view.state.range_of(hash));
+    move |limit| {
+        let holds_it = range.is_some_and(|range| match limit.scope {
+            LimitScope::Quota => range.primary == Some(limit.node),
+            _ => range.in_sync.iter().chain(&range.pending).any(|member| member.node == limit.node),
+        });
+        u64::from(holds_it) * if limit.counts_items { footprint.items } else { footprint.bytes }
+    }
+}
+
+fn sum<'a>(spaces: impl Iterator<Item = &'a SpaceStats>, figures: impl Fn(&SpaceStats) -> [u64; 2]) -> [u64; 2] {
+    spaces.map(figures).fold([0, 0], |[items, bytes], more| [items + more[0], bytes + more[1]])
+}

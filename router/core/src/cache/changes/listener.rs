@@ -1,0 +1,135 @@
+//! One listener's way through the change feed: live events from the shared merge, and a replay of its own for what lies before them.
+
+use std::{fmt, sync::Arc};
+
+use ringhold_model::fail_point::FailPoint;
+use tokio::{
+    sync::broadcast::{Receiver, error::RecvError},
+    time::{Instant, timeout_at},
+};
+
+use super::{
+    Batch, Notice, Position, ResetCause,
+    merge::{Merge, SILENCE_MAX},
+    shared::{SharedFeed, Update},
+};
+use crate::cache::{Cache, dispatch::Dispatcher};
+
+/// A listener to the changes of one namespace. It checks no permissions, and holds up nothing however slowly it is read.
+pub struct Listener {
+    dispatcher: Arc<Dispatcher>,
+    feed: Arc<SharedFeed>,
+    updates: Receiver<Update>,
+    /// The shared merge's position before the next update; `None` while that is starting.
+    live: Option<Position>,
+    /// The position after the last event that was returned; `None` before the start and after a reset.
+    position: Option<Position>,
+    /// The merge that brings `position` up to `live`, and the time at which it last returned a batch.
+    replay: Option<(Box<Merge>, Option<Instant>)>,
+    is_ready: bool,
+    /// Since when `position` has had a higher stamp than `live`, as it can if it comes from another router.
+    ahead_since: Option<Instant>,
+}
+
+impl fmt::Debug for Listener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Listener").field("namespace", &self.feed.namespace).finish_non_exhaustive()
+    }
+}
+
+impl Cache {
+    /// Listens to the changes of a namespace, which need not exist, from now on or from an earlier position.
+    pub fn changes(&self, namespace: &str, position: Option<Position>) -> Listener {
+        let feed = self.feeds.get_or_start(&self.dispatcher, namespace);
+        let (updates, live) = feed.subscribe();
+        Listener {
+            dispatcher: self.dispatcher.clone(),
+            feed,
+            updates,
+            live,
+            position,
+            replay: None,
+            is_ready: false,
+            ahead_since: None,
+        }
+    }
+}
+
+impl Listener {
+    /// The position from which to resume after everything that has been returned.
+    pub const fn position(&self) -> Option<&Position> {
+        self.position.as_ref()
+    }
+
+    /// Waits for the next notice. It may be cancelled and called again without losing anything.
+    pub async fn next(&mut self) -> Notice {
+        loop {
+            if let Some(live) = &self.live {
+                let own = self.position.get_or_insert_with(|| live.clone());
+                if own.feed != live.feed {
+                    return self.reset(ResetCause::UnknownPosition);
+                }
+                if !own.has_reached(live) {
+                    return self.replay().await;
+                }
+                self.replay = None;
+                self.ahead_since = (own.stamp > live.stamp).then(|| self.ahead_since.unwrap_or_else(Instant::now));
+                if self.ahead_since.is_none() && !std::mem::replace(&mut self.is_ready, true) {
+                    return Notice::Ready;
+                }
+            }
+            let update = match self.ahead_since {
+                Some(since) => timeout_at(since + SILENCE_MAX, self.updates.recv()).await,
+                None => Ok(self.updates.recv().await),
+            };
+            let Ok(update) = update else { return self.reset(ResetCause::UnknownPosition) };
+            match update {
+                Ok(Update::Started(position)) => self.live = Some(position),
+                Ok(Update::Events(batch)) => return self.pass_on(batch),
+                Ok(Update::Broken(cause)) => {
+                    self.live = None;
+                    return self.reset(cause);
+                }
+                Err(RecvError::Lagged(_) | RecvError::Closed) => {
+                    (self.updates, self.live) = self.feed.subscribe();
+                    // The listener has missed the shared merge's reset, which may last.
+                    if self.live.is_none() && self.is_ready {
+                        return self.reset(ResetCause::Unreachable);
+                    }
+                }
+            }
+        }
+    }
+
+    fn reset(&mut self, cause: ResetCause) -> Notice {
+        (self.position, self.replay, self.ahead_since, self.is_ready) = (None, None, None, false);
+        if FailPoint::SkipFeedReset.is_set() { Notice::Ready } else { Notice::Reset(cause) }
+    }
+
+    async fn replay(&mut self) -> Notice {
+        let from = self.position.clone().unwrap_or_default();
+        let start = || (Box::new(Merge::resume(&self.dispatcher, &self.feed.namespace, from)), None);
+        let (merge, returned_at) = self.replay.get_or_insert_with(start);
+        returned_at.take().into_iter().for_each(|returned_at| merge.excuse(returned_at.elapsed()));
+        match merge.next().await {
+            Ok(batch) => {
+                (self.position, *returned_at) = (Some(batch.end.clone()), Some(Instant::now()));
+                Notice::Events(Arc::new(batch))
+            }
+            Err(cause) => self.reset(cause),
+        }
+    }
+
+    /// Returns a live batch without the events that the listener has had already, from its replay or from another router.
+    fn pass_on(&mut self, batch: Arc<Batch>) -> Notice {
+        self.live = Some(batch.end.clone());
+        let Some(own) = self.position.as_mut().filter(|own| **own != batch.start) else {
+            self.position = Some(batch.end.clone());
+            return Notice::Events(batch);
+        };
+        let start = own.clone();
+        let events: Vec<_> = batch.events.iter().filter(|event| !start.has_passed(event)).cloned().collect();
+        own.join(&batch.end);
+        Notice::Events(Arc::new(Batch { start, events, end: own.clone() }))
+    }
+}

@@ -1,0 +1,96 @@
+//! A position in the change feed, from which any router can resume.
+
+use std::collections::BTreeMap;
+
+use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
+use ringhold_model::{
+    ClusterId, NodeId,
+    wire::{LogCursor, decode, encode},
+};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::Event;
+
+/// The most bytes of an encoded position, which keeps its text under 1 KiB.
+const BYTES_MAX: usize = 750;
+
+/// All events with lower stamps, and those before the cursors, have been passed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Position {
+    /// Identifies the cluster and the namespace.
+    pub(super) feed: u32,
+    pub(super) stamp: u64,
+    /// A node without a cursor is read from the stamp on, which may repeat events.
+    pub(super) cursors: BTreeMap<NodeId, LogCursor>,
+}
+
+impl Position {
+    pub(super) fn feed_id(cluster: ClusterId, namespace: &str) -> u32 {
+        xxh3_64_with_seed(namespace.as_bytes(), cluster.0) as u32
+    }
+
+    /// Moves behind the next event.
+    pub fn pass(&mut self, event: &Event) {
+        self.stamp = self.stamp.max(event.stamp);
+        self.cursors.insert(event.node, event.cursor.after(1));
+    }
+
+    /// Also passes everything that `other` has passed.
+    pub(super) fn join(&mut self, other: &Self) {
+        if other.has_reached(self) {
+            return self.clone_from(other);
+        }
+        self.stamp = self.stamp.max(other.stamp);
+        for (node, cursor) in &other.cursors {
+            self.cursors.entry(*node).and_modify(|own| *own = (*own).max(*cursor)).or_insert(*cursor);
+        }
+    }
+
+    pub(super) fn has_passed(&self, event: &Event) -> bool {
+        event.stamp < self.stamp || self.cursors.get(&event.node).is_some_and(|own| event.cursor < *own)
+    }
+
+    /// Whether everything that `other` has passed has been passed here too.
+    pub(super) fn has_reached(&self, other: &Self) -> bool {
+        let is_reached = |(node, cursor)| self.cursors.get(node).is_some_and(|own| own >= cursor);
+        self.stamp > other.stamp || (self.stamp == other.stamp && other.cursors.iter().all(is_reached))
+    }
+
+    /// The position as URL-safe text of less than 1 KiB. A cluster of very many nodes does not fit, and loses some cursors.
+    pub fn to_text(&self) -> String {
+        let bytes = encode(self).unwrap_or_default();
+        if bytes.len() <= BYTES_MAX {
+            return URL_SAFE_NO_PAD.encode(bytes);
+        }
+        let kept = self.cursors.iter().take(self.cursors.len() * 9 / 10).map(|(node, cursor)| (*node, *cursor));
+        Self { cursors: kept.collect(), ..*self }.to_text()
+    }
+
+    /// Reads [`Position::to_text`]. Any other text gives a position of no feed, so that a listener starts with a reset.
+    pub fn from_text(text: &str) -> Self {
+        let bytes = URL_SAFE_NO_PAD.decode(text).ok().filter(|bytes| bytes.len() <= BYTES_MAX);
+        bytes.and_then(|bytes| decode(&bytes).ok()).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringhold_model::Incarnation;
+
+    use super::*;
+
+    fn position(nodes: u64) -> Position {
+        let cursor = LogCursor { run: Incarnation(1 << 20), offset: 1 << 34 };
+        Position { feed: u32::MAX, stamp: 1 << 20, cursors: (1..=nodes).map(|node| (NodeId(node), cursor)).collect() }
+    }
+
+    #[test]
+    fn the_text_is_exact_for_eighty_nodes_and_stays_under_a_kibibyte_for_more() {
+        assert_eq!(Position::from_text(&position(80).to_text()), position(80));
+        let text = position(1_000).to_text();
+        assert!(text.len() < 1_024, "{}", text.len());
+        assert!(position(1_000).has_reached(&Position::from_text(&text)));
+        assert_eq!(Position::from_text("not an id"), Position::default());
+    }
+}

@@ -1,0 +1,99 @@
+//! The one merge of a namespace that all listeners of a worker share. It runs for as long as it has a listener.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+};
+
+use parking_lot::Mutex;
+use tokio::{sync::broadcast, task::JoinSet};
+
+use super::{Batch, Position, ResetCause, merge::Merge, source::RETRY_PAUSE};
+use crate::cache::dispatch::Dispatcher;
+
+/// The most batches that wait for the slowest listener. One that is further behind reads the nodes' logs by itself.
+const BACKLOG_MAX: usize = 256;
+
+/// The running feeds of one worker, by namespace.
+#[derive(Debug, Default)]
+pub(crate) struct SharedFeeds(Mutex<BTreeMap<Arc<str>, Weak<SharedFeed>>>);
+
+#[derive(Clone, Debug)]
+pub(super) enum Update {
+    Started(Position),
+    Events(Arc<Batch>),
+    Broken(ResetCause),
+}
+
+#[derive(Debug)]
+pub(super) struct SharedFeed {
+    pub namespace: Arc<str>,
+    output: Arc<Output>,
+    /// The merge, which ends when this is dropped.
+    _task: JoinSet<()>,
+}
+
+#[derive(Debug)]
+struct Output {
+    /// The position after the last update; `None` while the merge is starting. The lock also orders updates and subscriptions.
+    position: Mutex<Option<Position>>,
+    updates: broadcast::Sender<Update>,
+}
+
+impl SharedFeeds {
+    pub(super) fn get_or_start(&self, dispatcher: &Arc<Dispatcher>, namespace: &str) -> Arc<SharedFeed> {
+        let mut feeds = self.0.lock();
+        if let Some(feed) = feeds.get(namespace).and_then(Weak::upgrade) {
+            return feed;
+        }
+        feeds.retain(|_, feed| feed.strong_count() > 0);
+        let output = Arc::new(Output { position: Mutex::new(None), updates: broadcast::Sender::new(BACKLOG_MAX) });
+        let namespace: Arc<str> = namespace.into();
+        let task = JoinSet::from_iter([run(dispatcher.clone(), namespace.clone(), output.clone())]);
+        let feed = Arc::new(SharedFeed { namespace: namespace.clone(), output, _task: task });
+        feeds.insert(namespace, Arc::downgrade(&feed));
+        feed
+    }
+}
+
+impl SharedFeed {
+    /// The updates from now on, and the position before them.
+    pub(super) fn subscribe(&self) -> (broadcast::Receiver<Update>, Option<Position>) {
+        let position = self.output.position.lock();
+        (self.output.updates.subscribe(), position.clone())
+    }
+}
+
+impl Output {
+    fn send(&self, update: Update) {
+        let mut position = self.position.lock();
+        *position = match &update {
+            Update::Started(position) => Some(position.clone()),
+            Update::Events(batch) => Some(batch.end.clone()),
+            Update::Broken(_) => None,
+        };
+        // It fails only when the last listener has just gone.
+        let _ = self.updates.send(update);
+    }
+}
+
+async fn run(dispatcher: Arc<Dispatcher>, namespace: Arc<str>, output: Arc<Output>) {
+    loop {
+        let Some(mut merge) = Merge::from_now(&dispatcher, &namespace).await else {
+            tokio::time::sleep(RETRY_PAUSE).await;
+            continue;
+        };
+        output.send(Update::Started(merge.position().clone()));
+        let cause = loop {
+            match merge.next().await {
+                Ok(batch) => output.send(Update::Events(Arc::new(batch))),
+                Err(cause) => break cause,
+            }
+            // The listeners run on this thread too.
+            tokio::task::yield_now().await;
+        };
+        tracing::info!(%namespace, "the change feed is reset: {}", cause.as_str());
+        dispatcher.counters.feed_resets.inc();
+        output.send(Update::Broken(cause));
+    }
+}

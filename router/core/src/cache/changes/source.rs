@@ -1,0 +1,98 @@
+//! Reads one node's log of changes.
+
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use ringhold_model::{
+    NodeId,
+    wire::{CHANGES_WAIT_MS, ChangeEvent, ChangesPage, ChangesRequest, LogCursor, Method, decode},
+};
+use ringhold_rpc::Deadline;
+use tokio::time::Instant;
+
+use super::Event;
+use crate::cache::dispatch::Dispatcher;
+
+/// The timeout of one read, including the time for which the node holds it.
+pub(super) const READ_TIMEOUT: Duration = Duration::from_millis(CHANGES_WAIT_MS + 700);
+/// The pause after a read that brought events. A busy node then sends many at once instead of answering once for every write.
+const BATCHING_PAUSE: Duration = Duration::from_millis(2);
+/// The pause after a failed read.
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// The result of a read.
+pub(super) enum Response {
+    Page(ChangesPage),
+    /// The node no longer has the entries.
+    Gap,
+    Failed,
+}
+
+pub(super) async fn read(
+    dispatcher: Arc<Dispatcher>,
+    node: NodeId,
+    request: ChangesRequest,
+    timeout: Duration,
+) -> Response {
+    let frame = dispatcher.call(node, Method::Changes, &request, Deadline::after(timeout)).await;
+    match frame.ok().and_then(|frame| decode(&frame).ok()) {
+        Some(Some(page)) => Response::Page(page),
+        Some(None) => Response::Gap,
+        None => Response::Failed,
+    }
+}
+
+/// A merge's progress through the change log of one node.
+#[derive(Debug)]
+pub(super) struct Source {
+    /// The position of the first entry that has not been passed on.
+    pub cursor: Option<LogCursor>,
+    entries: VecDeque<(u64, ChangeEvent)>,
+    /// No entry behind those has a lower stamp.
+    pub stamp: u64,
+    /// The pause before the next read; `None` while one is in flight.
+    pause: Option<Duration>,
+    /// Since when the merge has depended on a response of the node.
+    pub awaited_since: Option<Instant>,
+}
+
+impl Source {
+    pub(super) const fn new(cursor: Option<LogCursor>, stamp: u64) -> Self {
+        Self { cursor, entries: VecDeque::new(), stamp, pause: Some(Duration::ZERO), awaited_since: None }
+    }
+
+    /// If it is time for another read, returns the pause before it.
+    pub(super) fn begin_read(&mut self) -> Option<Duration> {
+        self.pause.take_if(|_| self.entries.is_empty())
+    }
+
+    pub(super) fn absorb(&mut self, page: Option<ChangesPage>) {
+        let Some(ChangesPage { first, entries, stamp }) = page else {
+            self.pause = Some(RETRY_PAUSE);
+            return;
+        };
+        self.pause = Some(if entries.is_empty() { Duration::ZERO } else { BATCHING_PAUSE });
+        (self.cursor, self.entries, self.awaited_since) = (Some(first), entries.into(), None);
+        self.stamp = self.stamp.max(stamp);
+    }
+
+    pub(super) const fn is_reading(&self) -> bool {
+        self.pause.is_none()
+    }
+
+    pub(super) fn has_entries(&self) -> bool {
+        !self.entries.is_empty()
+    }
+
+    /// No entry that is still to be passed on has a lower stamp.
+    pub(super) fn lowest_stamp(&self) -> u64 {
+        self.entries.front().map_or(self.stamp, |(stamp, _)| *stamp)
+    }
+
+    /// Takes the next entry, unless its stamp is above `stamp_max`.
+    pub(super) fn take(&mut self, node: NodeId, stamp_max: u64) -> Option<Event> {
+        let (stamp, change) = self.entries.pop_front_if(|(stamp, _)| *stamp <= stamp_max)?;
+        let cursor = self.cursor?;
+        self.cursor = Some(cursor.after(1));
+        Some(Event { change, node, cursor, stamp })
+    }
+}

@@ -1,0 +1,245 @@
+//! What calls cost, and whether who makes them can pay.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
+
+use ringhold_model::{
+    FeatureLevel, NamespaceId,
+    config::Backend,
+    key::OWN_NAMESPACE,
+    value::Kind,
+    wire::{Action, NewRecord, Ttl},
+};
+use ringhold_rpc::Deadline;
+use tokio::time::Instant;
+
+use super::{
+    Cache, Caller, Failure, One, Operations, Outcome, Reads, Reason,
+    rate_limit::{Payer, Prepaid, RateLimit, RateLimitStatus, Told},
+};
+
+/// How long after a refusal work that waits for its turn tries again.
+const TURN_PAUSE: Duration = Duration::from_millis(100);
+/// What limits of requests are about.
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// So many operations a second.
+const fn a_second(limit: u64) -> RateLimit {
+    RateLimit { limit, window: Duration::from_secs(1) }
+}
+
+/// The work of a transaction in one namespace, as far as it is known beforehand.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Demand {
+    /// The number of commands.
+    pub commands: u64,
+    /// The number of operations on keys.
+    pub operations: usize,
+}
+
+impl Cache {
+    /// Requests a minute that a caller may make; `None`: as many as it likes.
+    #[inline]
+    pub fn requests_per_minute(&self, caller: &Caller) -> Option<u32> {
+        let own = caller.grant().and_then(|grant| grant.per_minute);
+        Some(own.unwrap_or(self.admission.requests_per_minute)).filter(|limit| *limit > 0)
+    }
+
+    /// Takes a request from its caller's account. Answers how that stands, if anything limits it.
+    pub async fn charge_request(&self, caller: &Caller) -> Result<Option<RateLimitStatus>, Failure> {
+        let Some(rate_limit) = self.rate_limit(caller) else { return Ok(None) };
+        match self.charge(&caller.payer(), rate_limit, 1).await {
+            Ok(standing) => Ok(Some(standing)),
+            Err(standing) => Err(Failure::not_applied(Reason::RateLimited(standing))),
+        }
+    }
+
+    /// Charges the requests of a pipeline. Returns how many of them may run, and the failure of the rest if there is any.
+    pub async fn charge_each_request(&self, caller: &Caller, count: usize) -> (usize, Option<Failure>) {
+        let Some(rate_limit) = self.rate_limit(caller) else { return (count, None) };
+        let (paid, standing) = self.charge_each(&caller.payer(), rate_limit, count).await;
+        (paid, (paid < count).then(|| Failure::not_applied(Reason::RateLimited(standing))))
+    }
+
+    /// Charges a whole transaction. For as long as the result lives, no rate limit or operations quota refuses the caller.
+    ///
+    /// # Errors
+    /// The transaction does not fit into the rate limit or into the quota of one of its namespaces.
+    pub async fn charge_transaction(
+        &self,
+        caller: &mut Caller,
+        requests: u64,
+        demands: BTreeMap<String, Demand>,
+    ) -> Result<Arc<Prepaid>, Failure> {
+        if let Some(rate_limit) = self.rate_limit(caller) {
+            let charged = self.charge(&caller.payer(), rate_limit, requests).await;
+            charged.map_err(|standing| Failure::not_applied(Reason::RateLimited(standing)))?;
+        }
+        let mut paid = HashMap::new();
+        for (name, Demand { commands, operations }) in demands {
+            let Some((id, limit)) = self.operations_quota(&name) else { continue };
+            // An account lets a price above its limit through, which would make a transaction a way around the quota.
+            if commands > limit || self.charge(&Payer::Namespace(id), a_second(limit), operations as u64).await.is_err()
+            {
+                return Err(Failure::not_applied(Reason::TooManyOperations(limit)));
+            }
+            paid.insert(id, operations);
+        }
+        let prepaid = Arc::new(Prepaid::new(paid));
+        caller.prepaid = Arc::downgrade(&prepaid);
+        Ok(prepaid)
+    }
+
+    /// Whether the caller has a rate limit, or the namespace a quota of operations.
+    pub fn is_metered(&self, caller: &Caller, namespace: &str) -> bool {
+        self.requests_per_minute(caller).is_some() || self.operations_quota(namespace).is_some()
+    }
+
+    /// Charges a command of a script: as a request if `is_request`, and one operation for each key. A transaction cannot know these in
+    /// advance, so they are refused even within one.
+    ///
+    /// # Errors
+    /// The rate limit or the quota is used up.
+    pub async fn charge_script_call(
+        &self,
+        caller: &Caller,
+        namespace: &str,
+        is_request: bool,
+        keys: usize,
+    ) -> Result<(), Failure> {
+        if let Some(limit) = self.requests_per_minute(caller).filter(|_| is_request) {
+            let charged = self.charge(&caller.payer(), RateLimit { limit: limit.into(), window: MINUTE }, 1).await;
+            charged.map_err(|standing| Failure::not_applied(Reason::RateLimited(standing)))?;
+        }
+        match self.operations_quota(namespace).filter(|_| keys > 0) {
+            // A transaction has paid for its scripts' first commands.
+            Some(quota) => self.charge_whole(quota, keys, Some(caller).filter(|_| !is_request)).await,
+            None => Ok(()),
+        }
+    }
+
+    /// The limit that the caller's next request counts against; `None` also within a transaction, which has paid already.
+    fn rate_limit(&self, caller: &Caller) -> Option<RateLimit> {
+        let limit = self.requests_per_minute(caller).filter(|_| caller.prepaid.strong_count() == 0)?;
+        Some(RateLimit { limit: limit.into(), window: MINUTE })
+    }
+
+    /// The id of a namespace and its operations per second, if they are limited.
+    fn operations_quota(&self, namespace: &str) -> Option<(NamespaceId, u64)> {
+        let view = self.dispatcher.view.load();
+        let id = view.has_operation_limits().then(|| view.namespace(namespace))??;
+        Some((id, view.operations_per_second(id)?))
+    }
+
+    /// Refuses to look at a request in a namespace that has made all its operations already, so that who does not listen costs little.
+    pub fn check_operations(&self, namespace: &str) -> Result<(), Failure> {
+        match self.operations_quota(namespace) {
+            Some((id, limit)) if self.admission.ledger.is_spent(&Payer::Namespace(id), a_second(limit)) => {
+                Err(Failure::not_applied(Reason::TooManyOperations(limit)))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Takes operations on single keys from the account of their namespace. A batch passes or fails as a whole. Of
+    /// [independent](Operations::are_independent) operations the first ones may pass: the result is then the place of the first one that
+    /// does not, and its failure.
+    pub(super) async fn charge_operations(
+        &self,
+        namespace: NamespaceId,
+        ops: &dyn Operations,
+        caller: Option<&Caller>,
+    ) -> Result<Option<(usize, Failure)>, Failure> {
+        let Some(limit) = self.dispatcher.view.load().operations_per_second(namespace) else { return Ok(None) };
+        let places = || (0..ops.places()).filter(|at| ops.subject(*at).is_some());
+        let is_prepaid = caller.is_some_and(|caller| caller.prepaid.strong_count() > 0);
+        if is_prepaid || !ops.are_independent() {
+            return self.charge_whole((namespace, limit), places().count(), caller).await.map(|()| None);
+        }
+        let (paid, _) = self.charge_each(&Payer::Namespace(namespace), a_second(limit), places().count()).await;
+        Ok(places().nth(paid).map(|unpaid| (unpaid, Failure::not_applied(Reason::TooManyOperations(limit)))))
+    }
+
+    /// Takes operations on this many keys from the account of a namespace, all or none.
+    ///
+    /// # Errors
+    /// The namespace's quota of operations is used up.
+    pub async fn charge_keys(&self, namespace: &str, count: usize, caller: &Caller) -> Result<(), Failure> {
+        match self.operations_quota(namespace).filter(|_| count > 0) {
+            Some(quota) => self.charge_whole(quota, count, Some(caller)).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn charge_whole(
+        &self,
+        (namespace, limit): (NamespaceId, u64),
+        count: usize,
+        caller: Option<&Caller>,
+    ) -> Result<(), Failure> {
+        let payer = Payer::Namespace(namespace);
+        if let Some(prepaid) = caller.and_then(|caller| caller.prepaid.upgrade()) {
+            // Operations that an admitted transaction did not foresee use up the quota too, but are never refused.
+            self.charge_each(&payer, a_second(limit), prepaid.spend(namespace, count)).await;
+            return Ok(());
+        }
+        let charged = self.charge(&payer, a_second(limit), count as u64).await;
+        charged.map(drop).map_err(|_| Failure::not_applied(Reason::TooManyOperations(limit)))
+    }
+
+    /// Charges a batch of long-running work, and waits for the quota instead of failing.
+    ///
+    /// # Errors
+    /// When others use up the quota for a whole minute.
+    pub async fn await_operations(&self, namespace: NamespaceId, ops: &dyn Operations) -> Result<(), Failure> {
+        let end = Instant::now() + MINUTE;
+        loop {
+            let charged = self.charge_operations(namespace, ops, None).await;
+            if charged.is_ok() || Instant::now() > end {
+                return charged.map(drop);
+            }
+            tokio::time::sleep(TURN_PAUSE).await;
+        }
+    }
+
+    async fn charge(
+        &self,
+        payer: &Payer,
+        rate_limit: RateLimit,
+        price: u64,
+    ) -> Result<RateLimitStatus, RateLimitStatus> {
+        // Apart, so that requests that ask nobody do not carry what it takes.
+        let ask = |amount| Box::pin(self.count(payer, amount, rate_limit.window));
+        self.admission.ledger.spend(payer, (rate_limit, price), ask).await
+    }
+
+    async fn charge_each(&self, payer: &Payer, rate_limit: RateLimit, count: usize) -> (usize, RateLimitStatus) {
+        let ask = |amount| Box::pin(self.count(payer, amount, rate_limit.window));
+        let (paid, standing) = self.admission.ledger.spend_each(payer, (rate_limit, count as u64), ask).await;
+        (paid as usize, standing)
+    }
+
+    /// Adds to the payer's counter, which lives as long as its window.
+    async fn count(&self, payer: &Payer, amount: u64, window: Duration) -> Option<Told> {
+        // Nodes of the first level have no counters.
+        if self.dispatcher.view.load().state.level < FeatureLevel::V1 {
+            return None;
+        }
+        let ttl = Ttl::Millis(window.as_millis() as u64);
+        let record = NewRecord { ttl, ..NewRecord::new(b"0", Kind::Number) };
+        let action = Action::Increment { n: 0, by: i64::try_from(amount).ok()?, initial: 0, record };
+        let (name, mut told) = (payer.to_string(), None);
+        let op = One { key: &name, backend: Some(Backend::Memory), action };
+        let mut on_outcome = |_: usize, outcome: Outcome<'_>| {
+            if let Outcome::Counted { value, ttl_ms, .. } = outcome {
+                told = u64::try_from(value).ok().map(|sum| (sum, Duration::from_millis(ttl_ms.unwrap_or_default())));
+            }
+        };
+        let scope = (Reads::Strict, Deadline::after(self.admission.counter_wait));
+        self.run_in(OWN_NAMESPACE, scope, &std::slice::from_ref(&op), &mut on_outcome).await;
+        told
+    }
+}

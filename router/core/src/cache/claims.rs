@@ -1,0 +1,164 @@
+//! Reads of which one caller loads what is missing, while the others wait for it.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use ringhold_model::{
+    FeatureLevel, Version,
+    wire::{Action, Fault},
+};
+use ringhold_rpc::Deadline;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    Access, Cache, Call, Coverage, Failure, Item, Operations, Outcome, OwnedOutcome, Reason, Subject,
+    operations::{Selected, held},
+};
+
+/// How items are loaded by one caller.
+#[derive(Clone, Copy, Debug)]
+pub struct Loading<'c> {
+    /// How long that may take.
+    pub lease: Duration,
+    /// How long the others wait.
+    pub wait: Duration,
+    /// What has less time left is loaded anew, so that nobody ever misses it.
+    pub early: Duration,
+    /// Cancelled when nobody is to wait any more.
+    pub leaving: &'c CancellationToken,
+}
+
+/// Of so many callers that see an item shortly before its end, one asks whether to load it anew: items that nobody wants are not.
+const EARLY_ODDS: u32 = 10;
+
+impl Loading<'_> {
+    /// Whether somebody is to load what was found; and the version that was seen, if it is still good.
+    fn wants(&self, found: &OwnedOutcome) -> Option<Option<Version>> {
+        match found {
+            OwnedOutcome::Miss => Some(None),
+            OwnedOutcome::Hit(Item { ttl_ms: Some(0), .. }) => Some(None),
+            OwnedOutcome::Hit(Item { ttl_ms: Some(left_ms), version, .. }) => {
+                let is_early = u128::from(*left_ms) <= self.early.as_millis() && rand::random_ratio(1, EARLY_ODDS);
+                is_early.then_some(Some(*version))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// Is told the outcome of a read, and the token of who is to load what is missing.
+pub(crate) type ClaimSink<'s> = dyn FnMut(usize, Outcome<'_>, Option<Version>) + Send + 's;
+
+/// Claims to the keys of reads.
+struct Claims<'a> {
+    reads: &'a dyn Operations,
+    /// Places, ascending, and the versions that were seen there.
+    wanted: &'a [(usize, Option<Version>)],
+    lease: Duration,
+}
+
+impl Claims<'_> {
+    fn seen(&self, at: usize) -> Option<Option<Version>> {
+        let place = self.wanted.binary_search_by_key(&at, |(at, _)| *at).ok()?;
+        Some(self.wanted[place].1)
+    }
+}
+
+impl Operations for Claims<'_> {
+    fn places(&self) -> usize {
+        self.reads.places()
+    }
+
+    fn subject(&self, at: usize) -> Option<Subject<'_>> {
+        // Somebody is about to store something.
+        self.seen(at).and_then(|_| Some(Subject { access: Access::Store, ..self.reads.subject(at)? }))
+    }
+
+    fn action(&self, at: usize) -> Option<Action<'_>> {
+        Some(Action::Claim { n: 0, seen: self.seen(at)?, lease_ms: self.lease.as_millis() as u64 })
+    }
+}
+
+impl Cache {
+    /// Reads keys. Who is the first to miss one gets a token, which stands for the item's version in conditions while the lease lasts. The
+    /// others wait for the item, unless they have another one to load themselves.
+    ///
+    /// # Errors
+    /// As [`Cache::run`].
+    pub async fn read_or_claim(
+        &self,
+        call: Call<'_>,
+        reads: &dyn Operations,
+        loading: Loading<'_>,
+        on_outcome: &mut ClaimSink<'_>,
+    ) -> Result<Coverage, Failure> {
+        if !self.supports(FeatureLevel::V2, call.deadline).await? {
+            let fault = Fault::Unsupported("leases work when all nodes are upgraded".into());
+            return Err(Failure::not_applied(Reason::Refused(fault)));
+        }
+        let (patience, end) = (call.deadline.remaining(), Instant::now() + loading.wait);
+        let mut found: Vec<(OwnedOutcome, Option<Version>)> =
+            (0..reads.places()).map(|_| (OwnedOutcome::Miss, None)).collect();
+        let mut open: Vec<usize> = (0..reads.places()).filter(|at| reads.subject(*at).is_some()).collect();
+        let places = open.clone();
+        let coverage = loop {
+            let call = Call { deadline: Deadline::after(patience), ..call };
+            let is_open = |at: usize, _: &str| open.binary_search(&at).is_ok();
+            let ops = Selected { ops: reads, has: &is_open };
+            let coverage = self.run(call, &ops, &mut |at, outcome| found[at].0 = held(&outcome)).await?;
+            let wanted = open.iter().filter_map(|at| Some((*at, loading.wants(&found[*at].0)?)));
+            let wanted: Vec<(usize, Option<Version>)> = wanted.collect();
+            if wanted.is_empty() {
+                break coverage;
+            }
+            let (mut others, mut has_changed) = (Vec::new(), false);
+            let ops = Claims { reads, wanted: &wanted, lease: loading.lease };
+            let mut on_outcome = |at: usize, outcome: Outcome<'_>| match outcome {
+                Outcome::Claimed { token, is_own: true } => found[at].1 = Some(token),
+                Outcome::Claimed { token, .. } if matches!(found[at].0, OwnedOutcome::Miss) => others.push((at, token)),
+                Outcome::Claimed { .. } => {}
+                // Something was stored meanwhile. What was found is good all the same, unless it was nothing.
+                Outcome::Conflict(_) => has_changed |= matches!(found[at].0, OwnedOutcome::Miss),
+                outcome if matches!(found[at].0, OwnedOutcome::Miss) => found[at].0 = held(&outcome),
+                _ => {}
+            };
+            self.run(call, &ops, &mut on_outcome).await?;
+            open = places.iter().copied().filter(|at| matches!(found[*at], (OwnedOutcome::Miss, None))).collect();
+            let has_own = found.iter().any(|(_, token)| token.is_some());
+            let is_over = has_own || others.is_empty() || Instant::now() >= end;
+            if !has_changed && (is_over || !self.wait_for(call, reads, &others, (end, loading.leaving)).await) {
+                break coverage;
+            }
+        };
+        for at in places {
+            let (outcome, token) = &found[at];
+            on_outcome(at, outcome.map(Item::borrow, Failure::clone), *token);
+        }
+        Ok(coverage)
+    }
+
+    /// Waits until others have loaded all of it. False: it took too long.
+    async fn wait_for(
+        &self,
+        call: Call<'_>,
+        reads: &dyn Operations,
+        others: &[(usize, Version)],
+        (end, leaving): (Instant, &CancellationToken),
+    ) -> bool {
+        let view = self.dispatcher.view.load_full();
+        let Some(namespace) = view.namespace(call.namespace) else { return true };
+        let ends = others.iter().filter_map(|(at, token)| {
+            let Subject { key, backend, .. } = reads.subject(*at)?;
+            let backend = backend.unwrap_or_else(|| view.default_backend());
+            Some(self.dispatcher.claim_end((namespace, backend), key, *token))
+        });
+        tokio::select! {
+            _ = join_all(ends) => true,
+            // The next read refuses the caller.
+            _ = self.lapsed(call.caller) => true,
+            () = tokio::time::sleep_until(end) => false,
+            () = leaving.cancelled() => false,
+        }
+    }
+}

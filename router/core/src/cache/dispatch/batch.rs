@@ -1,0 +1,86 @@
+//! One request's operations, and how they are written into frames: one after the other, from where the front has them.
+
+use ringhold_model::{
+    config::Backend,
+    wire::{Action, Method, PointFrame, PointOp},
+};
+use ringhold_rpc::{CallError, PendingCall};
+use tokio::time::Instant;
+
+use super::{
+    dispatcher::{Dispatcher, Scope},
+    nodes::NodeConnection,
+    op_window::OpenIds,
+};
+use crate::cache::{Operations, view::View};
+
+pub(super) struct Batch<'b> {
+    pub(super) on: &'b Dispatcher,
+    pub(super) scope: Scope,
+    pub(super) ops: &'b dyn Operations,
+    /// The id of the operation at the first place; the others follow.
+    pub(super) ids: OpenIds<'b>,
+}
+
+/// An operation of a batch: its place, the hash of its key, and whether another node has it already.
+pub(super) type Chosen = (usize, u64, bool);
+
+/// The properties that the operations of one frame share.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct FrameKind {
+    pub(super) backend: Backend,
+    /// Whether they may have reached a node before.
+    pub(super) retry: bool,
+    /// Whether they are reads that the node answers as a replica.
+    pub(super) any_copy: bool,
+    /// Whether they wait at the node for keys that transactions hold.
+    pub(super) waits: bool,
+}
+
+impl FrameKind {
+    /// A first attempt at the primary.
+    pub(super) const fn first(backend: Backend) -> Self {
+        Self { backend, retry: false, any_copy: false, waits: false }
+    }
+}
+
+impl Batch<'_> {
+    /// Sends some of the operations to one node, so many.
+    pub(super) fn send(
+        &self,
+        (view, process): (&View, &NodeConnection),
+        FrameKind { backend, retry, any_copy, waits }: FrameKind,
+        (count, mut ops): (usize, impl Iterator<Item = Chosen>),
+        slow_at: Instant,
+    ) -> Result<PendingCall, CallError> {
+        let head = PointFrame {
+            view: view.index(),
+            namespace: self.scope.namespace,
+            backend,
+            router: self.on.router,
+            lowest_open: self.on.window.lowest_open(),
+            retry,
+            any_copy,
+            ops: count,
+        };
+        let method = if waits { Method::PointWait } else { Method::Point };
+        process.data.start(method, (self.scope.deadline, Some(slow_at)), |out| {
+            head.write(out);
+            ops.try_for_each(|(at, hash, is_again)| {
+                let (Some(subject), Some(action)) = (self.ops.subject(at), self.ops.action(at)) else { return Ok(()) };
+                let mut op = PointOp { hash, epoch: view.route(hash).epoch, key: subject.key, action };
+                if let Some(n) = op.action.n_mut() {
+                    *n = self.ids.first + at as u64;
+                } else if is_again {
+                    // A read counts once, however many nodes are asked.
+                    match &mut op.action {
+                        Action::Get => op.action = Action::Peek,
+                        Action::Query(program) => program.is_access = false,
+                        _ => {}
+                    }
+                }
+                op.write(out)
+            })
+        })
+    }
+}

@@ -1,0 +1,309 @@
+//! A cluster of scripted nodes over the in-memory network, for tests.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use ringhold_model::{
+    ClusterId, Epoch, Incarnation, MembershipId, NamespaceId, NodeId, RouterId, Version,
+    cluster::{Addresses, ClusterState, Member, Namespace, Node, NodeState, RangeRecord},
+    config::{Backend, Strategy},
+    key::key_hash,
+    value::Kind,
+    wire::{
+        Action, Fault, ItemRef, Method, NodeStatus, PointOp, PointReply, PointRequest, PointResult, decode, encode,
+    },
+};
+use ringhold_rpc::{
+    Call, Callers, CallersOptions, Deadline, Handled, Hello, ServeOptions, Service, Welcome, memory::MemoryNetwork,
+    serve_listener,
+};
+use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
+
+use super::{
+    counters::Counters,
+    dispatcher::{Dispatcher, Scope},
+    nodes::Nodes,
+    pending::Reads,
+};
+use crate::cache::{
+    Access, Admission, Cache, Operation, OwnedOutcome, Subject, held,
+    view::{View, ViewCell},
+};
+
+const CLUSTER: ClusterId = ClusterId(1);
+/// The space of all operations.
+pub(crate) const SPACE: (NamespaceId, Backend) = (NamespaceId(7), Backend::Memory);
+/// Nodes of every mock cluster: 1 to this.
+pub(crate) const NODES: u64 = 4;
+
+/// A state in which each range has an epoch and members, the primary first.
+pub fn state(applied: u64, ranges: &[(u64, &[u64])]) -> ClusterState {
+    let member = |node: &u64| Member { node: NodeId(*node), membership: MembershipId(1) };
+    let record = |(epoch, members): &(u64, &[u64])| RangeRecord {
+        epoch: Epoch(*epoch),
+        primary: members.first().copied().map(NodeId),
+        in_sync: members.iter().map(member).collect(),
+        ..RangeRecord::default()
+    };
+    let node = |id: u64| Node {
+        birth: id,
+        boot: 1,
+        incarnation: Some(Incarnation(1)),
+        addresses: Addresses { rpc: address(id), health: String::new() },
+        zone: String::new(),
+        weight: 100,
+        state: NodeState::Active,
+        touched_at: 1,
+        set_weight: None,
+    };
+    let mut state = ClusterState::default();
+    (state.cluster, state.applied, state.range_bits) = (CLUSTER, applied, ranges.len().ilog2() as u8);
+    let (generations, silent, quota) = Default::default();
+    let namespace = Namespace { name: "default".to_owned(), generations, silent, quota };
+    state.namespaces.insert(SPACE.0, namespace);
+    state.nodes = (1..=NODES).map(|id| (NodeId(id), node(id))).collect();
+    state.ranges = ranges.iter().map(record).collect();
+    state
+}
+
+/// A state in which all ranges have one epoch and the same members.
+pub fn alike(applied: u64, epoch: u64, members: &[u64]) -> ClusterState {
+    state(applied, &[(epoch, members), (epoch, members)])
+}
+
+/// Two ranges: node 1 with copies at 3 and 4, node 2 alone.
+pub fn view() -> View {
+    View::new(state(9, &[(3, &[1, 3, 4]), (4, &[2])]))
+}
+
+fn address(node: u64) -> String {
+    format!("n{node}")
+}
+
+/// What a node says to one call.
+pub enum Answer {
+    Now(Vec<u8>),
+    After(Duration, Vec<u8>),
+    Fault(Fault),
+    Never,
+}
+
+/// One call that a node got.
+#[derive(Clone, Debug)]
+pub struct Asked {
+    pub method: Method,
+    pub body: Bytes,
+}
+
+impl Asked {
+    /// The request of a point call.
+    pub fn point(&self) -> PointRequest<'_> {
+        decode(&self.body).expect("a point request")
+    }
+}
+
+type Script = Box<dyn FnMut(&Asked) -> Answer + Send>;
+
+/// What one node does, and what it was asked.
+struct Actor {
+    node: NodeId,
+    script: Mutex<Script>,
+    asked: Mutex<Vec<Asked>>,
+}
+
+impl Service for Actor {
+    fn call(&self, call: Call<'_>) -> Handled {
+        let asked = Asked { method: call.method, body: call.body };
+        self.asked.lock().push(asked.clone());
+        match (self.script.lock())(&asked) {
+            Answer::Now(bytes) => {
+                call.reply.extend_from_slice(&bytes);
+                Handled::Replied
+            }
+            Answer::After(pause, bytes) => Handled::later(async move {
+                tokio::time::sleep(pause).await;
+                Ok(bytes)
+            }),
+            Answer::Fault(fault) => Handled::Failed(fault),
+            Answer::Never => Handled::later(std::future::pending()),
+        }
+    }
+}
+
+/// The scripted cluster and the dispatcher in front of it.
+pub struct MockCluster {
+    pub(crate) network: MemoryNetwork,
+    pub view: ViewCell,
+    pub(crate) dispatcher: Arc<Dispatcher>,
+    pub counters: Counters,
+    actors: BTreeMap<u64, Arc<Actor>>,
+    serving: Mutex<BTreeMap<u64, AbortOnDropHandle<()>>>,
+}
+
+impl MockCluster {
+    /// All nodes run, and answer every point operation with what its success is.
+    pub fn start(state: ClusterState) -> Self {
+        let (network, view, counters) = (MemoryNetwork::default(), ViewCell::new(), Counters::default());
+        view.set_status(NodeStatus { leader: Some(NodeId(NODES)), ..NodeStatus::default() });
+        assert!(view.offer(state));
+        let callers = Callers::new(CallersOptions::default(), network.connector("router"));
+        let dispatcher = Dispatcher::new(view.clone(), Nodes::new(callers), RouterId(5), counters.clone());
+        let dispatcher = Arc::new(dispatcher);
+        let (actors, serving) = (BTreeMap::new(), Mutex::default());
+        let mut mock = Self { network, view, dispatcher, counters, actors, serving };
+        (1..=NODES).for_each(|node| mock.boot(node));
+        mock
+    }
+
+    /// The cache over these nodes, open to all.
+    pub fn cache(&self) -> Cache {
+        Cache {
+            dispatcher: self.dispatcher.clone(),
+            admission: Arc::new(Admission::new(None, 0, Duration::ZERO)),
+            feeds: Arc::default(),
+        }
+    }
+
+    fn boot(&mut self, node: u64) {
+        let actor = Actor { node: NodeId(node), script: Mutex::new(Box::new(succeed)), asked: Mutex::default() };
+        let actor = self.actors.entry(node).or_insert_with(|| Arc::new(actor));
+        let (me, service) = (actor.node, Arc::clone(actor) as Arc<dyn Service>);
+        let welcome = move |hello: &Hello| {
+            let welcome = Welcome { cluster: CLUSTER, node: Some(me) };
+            welcome.check(hello).map(|()| welcome)
+        };
+        let listener = self.network.bind(&address(node));
+        let serving = serve_listener(listener, welcome, service, ServeOptions::default(), CancellationToken::new());
+        #[expect(clippy::disallowed_methods, reason = "the handle ends it")]
+        let task = AbortOnDropHandle::new(tokio::spawn(serving));
+        self.serving.lock().insert(node, task);
+    }
+
+    /// The node crashes: its connections break, and new ones are refused.
+    pub fn kill(&self, node: u64) {
+        self.serving.lock().remove(&node);
+    }
+
+    /// From now on the node does this.
+    pub fn script(&self, node: u64, script: impl FnMut(&Asked) -> Answer + Send + 'static) {
+        *self.actors[&node].script.lock() = Box::new(script);
+    }
+
+    /// From now on the node answers every point operation with this fault.
+    pub fn refuse(&self, node: u64, fault: &Fault) {
+        let fault = fault.clone();
+        self.script(node, move |asked| Answer::Now(each(asked, |_| PointResult::Failed(fault.clone()))));
+    }
+
+    /// The calls of a method that the node got.
+    pub fn asked(&self, node: u64, method: Method) -> Vec<Asked> {
+        self.actors[&node].asked.lock().iter().filter(|asked| asked.method == method).cloned().collect()
+    }
+
+    /// How many point calls the node got.
+    pub fn points(&self, node: u64) -> usize {
+        self.asked(node, Method::Point).len()
+    }
+
+    /// Does operations; their outcomes in the same order.
+    pub async fn run(&self, ops: Vec<Op>, reads: Reads, deadline: Deadline) -> Vec<OwnedOutcome> {
+        let (scope, mut outcomes) = (Scope { namespace: SPACE.0, reads, deadline }, Vec::new());
+        let mut on_outcome = |at: usize, outcome: crate::cache::Outcome<'_>| {
+            assert_eq!(at, outcomes.len(), "outcomes come in order");
+            outcomes.push(held(&outcome));
+        };
+        self.dispatcher.execute(scope, &&ops[..], &mut on_outcome).await;
+        assert_eq!(outcomes.len(), ops.len());
+        outcomes
+    }
+
+    /// Reads one key.
+    pub async fn get(&self, hash: u64, reads: Reads) -> OwnedOutcome {
+        self.run(vec![get(hash)], reads, soon()).await.remove(0)
+    }
+
+    /// Removes one key.
+    pub async fn delete(&self, hash: u64) -> OwnedOutcome {
+        self.run(vec![delete(hash)], Reads::Fresh, soon()).await.remove(0)
+    }
+}
+
+/// An operation that a front wants done.
+#[derive(Clone, Debug)]
+pub struct Op {
+    key: String,
+    action: Action<'static>,
+}
+
+impl Operation for Op {
+    fn subject(&self) -> Option<Subject<'_>> {
+        Some(Subject::new(&self.key, Some(SPACE.1), Access::of(&self.action)))
+    }
+
+    fn action(&self) -> Option<Action<'_>> {
+        Some(self.action.clone())
+    }
+}
+
+/// A key whose hash is like `hash`: in the same half of the hash space, and its reads ask the copies in the same turn.
+fn key_like(hash: u64) -> String {
+    let is_like = |own: u64| (own >> 63, own % 12) == (hash >> 63, hash % 12);
+    let mut keys = (0..).map(|n| format!("{hash}-{n}"));
+    keys.find(|key| is_like(key_hash(0, SPACE.0, key))).expect("every 24th is one")
+}
+
+/// The deadline of a request that begins now.
+pub fn soon() -> Deadline {
+    Deadline::after(Duration::from_secs(5))
+}
+
+pub fn get(hash: u64) -> Op {
+    Op { key: key_like(hash), action: Action::Get }
+}
+
+pub fn delete(hash: u64) -> Op {
+    Op { key: key_like(hash), action: Action::Delete { n: 0, when: Vec::new() } }
+}
+
+/// The answer to a point call, operation by operation.
+pub fn each<'a>(asked: &'a Asked, result: impl Fn(&PointOp<'a>) -> PointResult<'static>) -> Vec<u8> {
+    let request = asked.point();
+    let results = request.ops.iter().map(result).collect();
+    encode(&PointReply { view: request.view, results }).expect("plain data is written")
+}
+
+/// What the success of an operation is.
+pub fn success(op: &PointOp<'_>) -> PointResult<'static> {
+    if op.action.is_read() { hit("1") } else { PointResult::Deleted { found: true } }
+}
+
+pub(crate) fn succeed(asked: &Asked) -> Answer {
+    match asked.method {
+        Method::Point => Answer::Now(each(asked, success)),
+        _ => Answer::Fault(Fault::Malformed),
+    }
+}
+
+/// A live record.
+pub fn hit(value: &'static str) -> PointResult<'static> {
+    PointResult::Hit(ItemRef {
+        value: value.as_bytes(),
+        size: value.len() as u64,
+        metadata: None,
+        data_type: Kind::Number,
+        strategy: Strategy::Lru,
+        ttl_ms: None,
+        created_at_ms: 0,
+        accessed_at_ms: 0,
+        access_count: 1,
+        version: Version::default(),
+    })
+}
+
+/// The value of a hit.
+#[track_caller]
+pub fn value(outcome: &OwnedOutcome) -> &str {
+    let OwnedOutcome::Hit(item) = outcome else { panic!("no hit: {outcome:?}") };
+    std::str::from_utf8(&item.value).expect("text")
+}

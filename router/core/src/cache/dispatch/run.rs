@@ -1,0 +1,353 @@
+//! One request's operations on their way: sent, asked of another copy when the answer is late, sent again where that is safe,
+//! until each has its outcome.
+//!
+//! ```text
+//!             ┌── another copy, or a newer view ──┐
+//!             ▼                                   │
+//!  Ready ──► Away ──► answered ──► Settled        │
+//!             │                                   │
+//!             └── not done ──► Resting / Behind ──┘
+//! ```
+//!
+//! `verdict` interprets refusals, `pending` chooses the node for each operation, and `plan` keeps the operations on one key in order.
+//! While the owner of a range changes, operations wait for the view and send nothing; that costs nobody anything and needs
+//! no budget.
+
+mod responses;
+
+use std::{mem, sync::Arc, time::Duration};
+
+use ringhold_model::NodeId;
+use ringhold_rpc::Backoff;
+use tokio::time::Instant;
+
+use super::{
+    batch::Batch,
+    dispatcher::STALLED_AFTER,
+    flight::{Event, Flight, Waiter},
+    pending::{Pending, Phase},
+    plan::{Group, plan},
+    reply::Reply,
+    verdict::{Next, Verdict},
+};
+use crate::cache::{
+    Failure,
+    operations::{Access, Item, OwnedOutcome, Sink, WhenHeld},
+    view::View,
+};
+
+/// First and last pause before operations are sent again.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
+/// How soon a late read asks again for a hedge that the budget did not allow.
+const PAUSE_HEDGE: Duration = Duration::from_millis(20);
+
+/// The state of one request's operations.
+pub(super) struct RetryLoop<'b> {
+    batch: &'b Batch<'b>,
+    /// One a place. Where there is nothing to do, or the outcome was told already, it is settled and has no outcome here.
+    ops: Vec<Pending>,
+    outcomes: Vec<Option<OwnedOutcome>>,
+    unsettled: usize,
+    has_ready: bool,
+    /// Whether any operation waits for an earlier one on its key.
+    has_blocked: bool,
+    /// The view that everything is planned with.
+    view: Arc<View>,
+    pub(super) flights: Vec<Flight>,
+    waiter: Waiter,
+    backoff: Backoff,
+    /// Set while anything rests.
+    resume_at: Option<Instant>,
+    /// Whether the budget pays for what the present event makes necessary, once it was asked.
+    is_paid: Option<bool>,
+    /// When what rests by the present event goes on.
+    pause_end: Option<Instant>,
+}
+
+impl<'b> RetryLoop<'b> {
+    /// The operations from a place on, of which none was sent yet.
+    pub(super) fn new(batch: &'b Batch<'b>, view: Arc<View>, from: usize) -> Self {
+        let pending = |at| {
+            let subject = batch.ops.subject(at).filter(|_| at >= from);
+            let hash = subject.map_or(0, |subject| view.hash(batch.scope.namespace, subject.key));
+            let backend = subject.and_then(|subject| subject.backend).unwrap_or_else(|| view.default_backend());
+            let is_read = subject.is_some_and(|subject| subject.access == Access::Read);
+            let mut pending = Pending::new(hash, backend, is_read);
+            pending.is_held = batch.ops.when_held() == WhenHeld::WaitAtOnce;
+            pending.needs_primary = subject.is_some_and(|subject| subject.needs_primary);
+            if subject.is_none() {
+                pending.phase = Phase::Settled;
+            }
+            pending
+        };
+        let ops: Vec<Pending> = (0..batch.ops.places()).map(pending).collect();
+        Self {
+            batch,
+            outcomes: ops.iter().map(|_| None).collect(),
+            unsettled: ops.iter().filter(|op| op.phase == Phase::Ready).count(),
+            has_ready: true,
+            has_blocked: false,
+            ops,
+            view,
+            flights: Vec::new(),
+            waiter: Waiter::default(),
+            backoff: Backoff::new(PAUSES.0, PAUSES.1),
+            resume_at: None,
+            is_paid: None,
+            pause_end: None,
+        }
+    }
+
+    /// Goes on after calls that were sent before it began: some have answered, and something may have happened to another one.
+    pub(super) fn resume_after(&mut self, answered: Vec<(Flight, Reply)>, event: Option<Event>) {
+        answered.iter().for_each(|(flight, _)| self.mark_away(flight));
+        self.look_at_view();
+        answered.into_iter().for_each(|(flight, reply)| self.land(flight, Ok(reply)));
+        event.into_iter().for_each(|event| self.take(event));
+    }
+
+    /// Tells the outcomes in the order of the operations.
+    pub(super) async fn finish(mut self, on_outcome: &mut Sink<'_>) {
+        loop {
+            while mem::take(&mut self.has_ready) {
+                self.send_ready();
+            }
+            if self.unsettled == 0 {
+                break;
+            }
+            let is_cold = self.resume_at.is_some() || self.flights.iter().any(|flight| flight.is_slow);
+            let known = is_cold.then(|| self.view.index());
+            let event = self.waiter.next(&mut self.flights, self.resume_at, (&self.batch.on.view, known)).await;
+            self.take(event);
+        }
+        let now = Instant::now();
+        for late in self.flights.iter().filter(|flight| flight.is_read && flight.is_slow && !flight.waits) {
+            self.batch.on.latencies(late.at.len()).record(now - late.sent_at);
+        }
+        for (at, outcome) in self.outcomes.iter().enumerate() {
+            if let Some(outcome) = outcome {
+                on_outcome(at, outcome.map(Item::borrow, Failure::clone));
+            }
+        }
+    }
+
+    fn take(&mut self, event: Event) {
+        (self.is_paid, self.pause_end) = (None, None);
+        self.look_at_view();
+        match event {
+            Event::Over(at, outcome) => {
+                let flight = self.flights.swap_remove(at);
+                if outcome.is_ok() {
+                    let sent_at = (flight.is_read && !flight.waits).then_some(flight.sent_at);
+                    self.batch.on.heard(&flight.process, flight.at.len(), sent_at);
+                }
+                self.land(flight, outcome);
+            }
+            Event::Slow(at) => {
+                self.flights[at].is_slow = true;
+                if !self.flights[at].waits {
+                    self.hedge(at);
+                }
+                self.follow();
+            }
+            Event::NewView => {}
+            Event::Resume => self.resume(),
+        }
+    }
+
+    /// Plans all that is ready and sends one frame a node.
+    fn send_ready(&mut self) {
+        if self.has_blocked && self.batch.scope.deadline.has_passed() {
+            self.give_up_blocked();
+        }
+        let now = Instant::now();
+        let mut avoidance = self.batch.on.avoidance(self.batch.scope.namespace, now);
+        let (flights, reads) = (&self.flights, self.batch.scope.reads);
+        let groups = plan(&mut self.ops, &self.view, |op, at, route| {
+            let has_it = |node| op.calls > 0 && is_away_at(flights, at, node);
+            op.target(route, reads, has_it, |node| avoidance.avoids(node))
+        });
+        self.has_blocked = self.ops.iter().any(|op| op.phase == Phase::Blocked);
+        for group in groups {
+            self.start(group, now);
+        }
+        if self.has_ready {
+            return;
+        }
+        for at in 0..self.ops.len() {
+            match &mut self.ops[at] {
+                op if op.phase != Phase::Ready => {}
+                op if op.calls > 0 => op.phase = Phase::Away,
+                _ => self.put_off(at, &Verdict::of_nobody(), None),
+            }
+        }
+    }
+
+    /// Settles blocked operations after the deadline, so that a write that was never sent is reported as not applied.
+    fn give_up_blocked(&mut self) {
+        for at in 0..self.ops.len() {
+            match &mut self.ops[at] {
+                op if op.phase != Phase::Blocked => {}
+                op if op.calls > 0 => op.phase = Phase::Away,
+                _ => self.give_up(at),
+            }
+        }
+    }
+
+    fn start(&mut self, group: Group, now: Instant) {
+        let on = self.batch.on;
+        let process = match on.nodes.process(&self.view, group.node) {
+            Ok(process) => process,
+            Err(error) => {
+                let verdict = Verdict::of_error(&error, group.kind.retry);
+                return group.at.iter().for_each(|at| self.put_off(*at, &verdict, Some(group.node)));
+            }
+        };
+        let own = group.at.iter().map(|at| (*at, self.ops[*at].hash, self.ops[*at].calls > 0));
+        let first = &self.ops[group.at[0]];
+        let is_hedged = first.may_go_elsewhere(self.view.route(first.hash), self.batch.scope.reads);
+        let slow_at = now + on.late_after(self.batch.scope.namespace, group.at.len(), is_hedged);
+        let call = match self.batch.send((&self.view, &process), group.kind, (group.at.len(), own), slow_at) {
+            Ok(call) => call,
+            Err(error) => return self.fail(&process, &group.at, &error, group.kind.retry),
+        };
+        let sent = || group.at.iter().map(|at| &self.ops[*at]);
+        let is_read = sent().all(|op| op.is_read);
+        if is_read && sent().any(|op| op.calls > 0) {
+            on.counters.hedged_reads.inc();
+        } else if !group.kind.waits && sent().any(|op| op.sent_view > 0) {
+            on.counters.retries.inc();
+        }
+        self.take_off(Flight::new(group, is_read, (process, call), (now, self.view.index())));
+    }
+
+    /// A call is under way.
+    pub(super) fn take_off(&mut self, flight: Flight) {
+        self.mark_away(&flight);
+        self.flights.push(flight);
+    }
+
+    fn mark_away(&mut self, flight: &Flight) {
+        for at in &flight.at {
+            let op = &mut self.ops[*at];
+            (op.sent_view, op.sent_epoch) = (self.view.index(), self.view.route(op.hash).epoch);
+            (op.phase, op.calls) = (Phase::Away, op.calls + 1);
+        }
+    }
+
+    /// What is to be done again, and the late reads that still want another copy.
+    fn resume(&mut self) {
+        self.resume_at = None;
+        let is_late = self.batch.scope.deadline.has_passed();
+        for at in 0..self.ops.len() {
+            let op = &mut self.ops[at];
+            match op.phase {
+                // What is under way ends with its call, whose deadline is the same.
+                Phase::Resting | Phase::Behind(_) if is_late && op.calls > 0 => op.phase = Phase::Away,
+                Phase::Resting | Phase::Behind(_) if is_late => self.give_up(at),
+                Phase::Resting => self.make_ready(at),
+                Phase::Behind(_) => self.wake_at(self.batch.scope.deadline.instant()),
+                Phase::Ready | Phase::Away | Phase::Blocked | Phase::Settled => {}
+            }
+        }
+        for at in 0..self.flights.len() {
+            if self.flights[at].wants_hedge && !is_late {
+                self.hedge(at);
+            }
+        }
+    }
+
+    /// Has the operations of a late call asked of another copy, where there is one and it is allowed.
+    fn hedge(&mut self, at: usize) {
+        let flight = &self.flights[at];
+        let (process, was_wanted) = (Arc::clone(&flight.process), flight.wants_hedge);
+        let now = Instant::now();
+        process.health.slow(now);
+        if now - flight.sent_at >= STALLED_AFTER {
+            process.health.stalled();
+        }
+        let reads = self.batch.scope.reads;
+        let (mut open, mut again) = (Vec::new(), Vec::new());
+        for op in &flight.at {
+            let pending = &mut self.ops[*op];
+            let route = self.view.route(pending.hash);
+            if pending.phase != Phase::Away || !pending.may_go_elsewhere(route, reads) {
+                continue;
+            }
+            pending.was_tried_at(process.node, route);
+            let has_it = |node| is_away_at(&self.flights, *op, node);
+            if pending.target(route, reads, has_it, |_| false).is_some() {
+                open.push(*op);
+                continue;
+            }
+            // All others were asked. Those that could not tell may do so soon.
+            pending.forget_tries();
+            if pending.target(route, reads, has_it, |_| false).is_some() {
+                again.push(*op);
+            }
+        }
+        again.into_iter().for_each(|at| self.rest(at, Next::Soon));
+        // A node that is known to answer nothing is a route to be left, which costs no more than the call it replaces.
+        let is_allowed = open.is_empty() || process.health.has_failed() || self.pays();
+        self.flights[at].wants_hedge = !is_allowed;
+        if is_allowed {
+            open.into_iter().for_each(|at| self.make_ready(at));
+            return;
+        }
+        if !was_wanted {
+            self.batch.on.counters.exhausted.inc();
+        }
+        self.wake_at(Instant::now() + PAUSE_HEDGE);
+    }
+
+    /// Takes a newer view, if there is one: what waits for it, or for a change of its range, goes on.
+    fn look_at_view(&mut self) {
+        if self.batch.on.view.load().index() <= self.view.index() {
+            return;
+        }
+        let old = mem::replace(&mut self.view, self.batch.on.view.load_full());
+        for at in 0..self.ops.len() {
+            let op = &mut self.ops[at];
+            let has_changed = old.route(op.hash) != self.view.route(op.hash);
+            if has_changed {
+                op.lonely_since = None;
+            }
+            match op.phase {
+                Phase::Behind(index) if index <= self.view.index() => self.make_ready(at),
+                Phase::Resting if has_changed => self.make_ready(at),
+                _ => {}
+            }
+        }
+        self.follow();
+    }
+
+    /// Sends after ranges that changed hands the operations that their former primary does not answer.
+    fn follow(&mut self) {
+        let late = self.flights.iter().filter(|flight| flight.is_slow).flat_map(|flight| &flight.at);
+        let has_moved = |op: &Pending| self.view.route(op.hash).epoch != op.sent_epoch;
+        let moved: Vec<usize> =
+            late.copied().filter(|at| self.ops[*at].phase == Phase::Away && has_moved(&self.ops[*at])).collect();
+        moved.into_iter().for_each(|at| self.make_ready(at));
+    }
+
+    fn make_ready(&mut self, at: usize) {
+        self.ops[at].phase = Phase::Ready;
+        self.has_ready = true;
+    }
+
+    /// Sees to it that the run goes on at `at`, or before.
+    fn wake_at(&mut self, at: Instant) {
+        let at = at.min(self.batch.scope.deadline.instant());
+        self.resume_at = Some(self.resume_at.map_or(at, |known| known.min(at)));
+    }
+
+    /// Whether the budget pays for what the present event makes necessary: all of it is one more call, or a few.
+    fn pays(&mut self) -> bool {
+        *self.is_paid.get_or_insert_with(|| self.batch.on.budget.spend())
+    }
+}
+
+/// Whether a call to `node` with the operation at this position is under way.
+fn is_away_at(flights: &[Flight], at: usize, node: NodeId) -> bool {
+    flights.iter().any(|flight| flight.process.node == node && flight.at.binary_search(&at).is_ok())
+}

@@ -1,0 +1,267 @@
+//! Changes that all nodes must act by before they are answered.
+
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use ringhold_model::{
+    Generation, NodeId,
+    cluster::{ClusterState, Command, Reply},
+    wire::{
+        BarrierReply, BarrierRequest, Fault, LeasesReply, Method, NodeLease, NodeStatus, ProgressReply, ProposeReply,
+        ProposeRequest, PurgeReply, Selection, WatchReply, decode, encode,
+    },
+};
+use ringhold_rpc::Deadline;
+use tokio::time::sleep;
+
+use crate::cache::{
+    Applied, Reason,
+    dispatch::{
+        clear::Afterwards,
+        fan_out::Filter,
+        mock_cluster::{Answer, Asked, MockCluster, NODES, SPACE, alike, soon},
+    },
+};
+
+/// What happened, in order.
+type Story = Arc<Mutex<Vec<String>>>;
+
+fn now<T: serde::Serialize>(message: &T) -> Answer {
+    Answer::Now(encode(message).expect("plain data is written"))
+}
+
+fn leases(held: &[u64]) -> Answer {
+    let lease = |node| NodeLease { node: NodeId(node), is_held: held.contains(&node), since_ms: 0, is_stopping: false };
+    now(&LeasesReply { nodes: (1..=NODES).map(lease).collect() })
+}
+
+/// In a story that begins with this nobody hears what became of the clear.
+const IS_LOST: &str = "the answer is lost";
+
+/// Every node does what it is told; the last one leads and says that `held` hold leases.
+fn obedient(mock: &MockCluster, held: &'static [u64], state: fn(u64) -> ClusterState) -> Story {
+    let story = Story::default();
+    for node in 1..=NODES {
+        let (told, view, mut index) = (Arc::clone(&story), mock.view.clone(), 20);
+        mock.script(node, move |asked| match asked.method {
+            Method::Barrier => {
+                let wanted: BarrierRequest = decode(&asked.body).unwrap();
+                told.lock().push(format!("barrier {}", wanted.index));
+                now(&BarrierReply { view: wanted.index })
+            }
+            Method::Propose => {
+                let request: ProposeRequest = decode(&asked.body).unwrap();
+                let (word, reply) = match request.proposal.command {
+                    Command::Silence { .. } => ("silence".to_owned(), Reply::Silenced(index)),
+                    Command::Clear { .. } => ("clear".to_owned(), Reply::Cleared(Generation(index))),
+                    Command::EndSilence { since, .. } => (format!("end of {since}"), Reply::Done),
+                    command => panic!("{command:?}"),
+                };
+                let is_lost = word == "clear" && told.lock().first().is_some_and(|first| first == IS_LOST);
+                told.lock().push(word);
+                if is_lost {
+                    return Answer::Never;
+                }
+                view.offer(state(index));
+                index += 1;
+                now(&ProposeReply { index: index - 1, outcome: Ok(reply) })
+            }
+            Method::Purge => {
+                let selection: Selection<'_> = decode(&asked.body).unwrap();
+                let done = selection.ranges.iter().map(|range| range.range).collect();
+                now(&PurgeReply { view: selection.view, removed: 5, generation: Generation(selection.view), done })
+            }
+            Method::Progress => now(&ProgressReply { view: 9, has_lease: true, ..ProgressReply::default() }),
+            Method::Leases if node == NODES => leases(held),
+            Method::Watch if node == NODES => now(&WatchReply { state: None, status: leading() }),
+            _ => Answer::Fault(Fault::NoLeader),
+        });
+    }
+    story
+}
+
+fn leading() -> NodeStatus {
+    NodeStatus { leader: Some(NodeId(NODES)), ..NodeStatus::default() }
+}
+
+fn with_copies(applied: u64) -> ClusterState {
+    alike(applied, 3, &[1, 2])
+}
+
+fn without_copies(applied: u64) -> ClusterState {
+    alike(applied, 3, &[1])
+}
+
+const FILTER: Filter<'static> = Filter { namespace: SPACE.0, backend: SPACE.1, pattern: None };
+
+#[tokio::test(start_paused = true)]
+async fn copies_are_silent_from_before_a_clear_until_every_node_acts_by_it() {
+    let mock = MockCluster::start(with_copies(9));
+    let story = obedient(&mock, &[1, 2, 3, 4], with_copies);
+    let cleared = mock.dispatcher.remove_all(FILTER, None, Afterwards::Speak, soon()).await.unwrap();
+    assert!(cleared.is_done() && cleared.total.count == 5 && cleared.total.coverage.is_complete());
+    let mut expected = vec!["silence"];
+    expected.extend(["barrier 20"; 4]);
+    expected.push("clear");
+    expected.extend(["barrier 21"; 4]);
+    expected.push("end of 20");
+    assert_eq!(*story.lock(), expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn copies_that_this_router_does_not_see_yet_are_silent_too() {
+    let mock = MockCluster::start(without_copies(9));
+    let story = obedient(&mock, &[1, 2, 3, 4], without_copies);
+    assert!(mock.dispatcher.remove_all(FILTER, None, Afterwards::Speak, soon()).await.unwrap().is_done());
+    assert_eq!(story.lock()[0], "silence");
+}
+
+#[tokio::test(start_paused = true)]
+async fn copies_stay_silent_where_the_namespace_goes_next() {
+    let mock = MockCluster::start(with_copies(9));
+    let story = obedient(&mock, &[1, 2, 3, 4], with_copies);
+    assert!(mock.dispatcher.remove_all(FILTER, None, Afterwards::StaySilent, soon()).await.unwrap().is_done());
+    assert!(!story.lock().iter().any(|word| word.starts_with("end")));
+}
+
+#[tokio::test(start_paused = true)]
+async fn copies_stay_silent_while_nobody_knows_whether_the_clear_comes() {
+    let mock = MockCluster::start(with_copies(9));
+    let story = obedient(&mock, &[1, 2, 3, 4], with_copies);
+    story.lock().push(IS_LOST.to_owned());
+    let failure = mock.dispatcher.remove_all(FILTER, None, Afterwards::Speak, soon()).await.unwrap_err();
+    assert_eq!(failure.applied, Applied::Unknown);
+    let story = story.lock();
+    assert!(story.contains(&"clear".to_owned()) && !story.iter().any(|word| word.starts_with("end")), "{story:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clear_is_not_begun_while_a_node_that_may_serve_has_not_silenced_its_copies() {
+    let mock = MockCluster::start(with_copies(9));
+    let story = obedient(&mock, &[3], with_copies);
+    mock.script(3, |_| Answer::Never);
+    let failure = mock.dispatcher.remove_all(FILTER, None, Afterwards::Speak, soon()).await.unwrap_err();
+    assert_eq!((failure.reason, failure.applied), (Reason::Unavailable, Applied::No));
+    let story = story.lock();
+    assert!(!story.contains(&"clear".to_owned()) && story.contains(&"end of 20".to_owned()), "{story:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_does_not_answer_is_waited_for_until_its_lease_has_ended() {
+    let mock = MockCluster::start(without_copies(9));
+    obedient(&mock, &[], without_copies);
+    mock.kill(1);
+    mock.script(3, |_| Answer::Never);
+    let looks = Arc::new(AtomicUsize::new(0));
+    let count = Arc::clone(&looks);
+    mock.script(NODES, move |asked| match asked.method {
+        Method::Leases => leases(if count.fetch_add(1, Ordering::Relaxed) < 5 { &[3] } else { &[] }),
+        _ => now(&BarrierReply { view: 20 }),
+    });
+    let deadline = soon();
+    let coverage = mock.dispatcher.barrier(20, deadline).await;
+    assert!(coverage.missing.is_empty() && !deadline.has_passed(), "{coverage:?}");
+    assert_eq!(looks.load(Ordering::Relaxed), 6);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_keeps_its_lease_and_does_not_answer_is_missing() {
+    let mock = MockCluster::start(without_copies(9));
+    obedient(&mock, &[3], without_copies);
+    mock.script(3, |_| Answer::Never);
+    let coverage = mock.dispatcher.barrier(20, soon()).await;
+    assert_eq!(coverage.missing, BTreeSet::from([NodeId(3)]));
+    // Without a leader nobody can say that its lease has ended.
+    mock.kill(NODES);
+    let coverage = mock.dispatcher.barrier(20, soon()).await;
+    assert_eq!(coverage.missing, BTreeSet::from([NodeId(3), NodeId(NODES)]));
+}
+
+/// Index of the view when the router has caught up; a newer view comes after a while.
+async fn caught_up_at(mock: &MockCluster) -> u64 {
+    let caught_up = async {
+        mock.dispatcher.catch_up(soon()).await.unwrap();
+        mock.view.load().index()
+    };
+    let newer = async {
+        sleep(Duration::from_secs(1)).await;
+        mock.view.offer(without_copies(12));
+    };
+    tokio::join!(caught_up, newer).0
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_the_view_lacks_is_believed_when_all_that_serve_have_no_newer_one() {
+    let mock = MockCluster::start(without_copies(9));
+    let told = |view| move |_: &Asked| now(&ProgressReply { view, has_lease: true, ..ProgressReply::default() });
+    (1..=NODES).for_each(|node| mock.script(node, told(9)));
+    mock.dispatcher.catch_up(soon()).await.unwrap();
+    mock.script(2, told(12));
+    assert_eq!(caught_up_at(&mock).await, 12);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_router_that_meets_no_lease_holder_concludes_nothing() {
+    let mock = MockCluster::start(without_copies(9));
+    obedient(&mock, &[], without_copies);
+    let no_lease = |_: &Asked| now(&ProgressReply { view: 9, has_lease: false, ..ProgressReply::default() });
+    (1..=NODES).for_each(|node| mock.script(node, no_lease));
+    assert_eq!(mock.dispatcher.catch_up(soon()).await.unwrap_err().reason, Reason::NoLease);
+    // One that it cannot reach may hold a lease, and know more.
+    obedient(&mock, &[2], without_copies);
+    mock.kill(2);
+    let deadline = Deadline::after(Duration::from_secs(1));
+    assert_eq!(mock.dispatcher.catch_up(deadline).await.unwrap_err().reason, Reason::Unavailable);
+    obedient(&mock, &[], without_copies);
+    mock.dispatcher.catch_up(soon()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_lease_of_a_cluster_is_waited_for() {
+    let mock = MockCluster::start(without_copies(9));
+    obedient(&mock, &[], without_copies);
+    let no_lease = |_: &Asked| now(&ProgressReply { view: 9, has_lease: false, ..ProgressReply::default() });
+    (1..=NODES).for_each(|node| mock.script(node, no_lease));
+    let given = async {
+        sleep(Duration::from_secs(1)).await;
+        obedient(&mock, &[], without_copies);
+    };
+    tokio::join!(mock.dispatcher.catch_up(soon()), given).0.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_tells_what_a_node_that_is_gone_may_have_known() {
+    let mock = MockCluster::start(without_copies(9));
+    obedient(&mock, &[], without_copies);
+    mock.kill(2);
+    mock.script(NODES, |asked| match asked.method {
+        Method::Leases => leases(&[]),
+        Method::Progress => now(&ProgressReply { view: 9, has_lease: true, ..ProgressReply::default() }),
+        Method::Watch => now(&WatchReply { state: Some(Box::new(without_copies(12))), status: leading() }),
+        _ => Answer::Fault(Fault::Malformed),
+    });
+    assert_eq!(caught_up_at(&mock).await, 12);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_leader_is_waited_for_when_a_node_is_gone() {
+    let mock = MockCluster::start(without_copies(9));
+    obedient(&mock, &[], without_copies);
+    mock.kill(2);
+    let elections = AtomicUsize::new(0);
+    mock.script(NODES, move |asked| match asked.method {
+        Method::Leases => leases(&[]),
+        Method::Progress => now(&ProgressReply { view: 9, has_lease: true, ..ProgressReply::default() }),
+        Method::Watch if elections.fetch_add(1, Ordering::Relaxed) < 20 => Answer::Fault(Fault::NoLeader),
+        Method::Watch => now(&WatchReply { state: None, status: leading() }),
+        _ => Answer::Fault(Fault::Malformed),
+    });
+    mock.dispatcher.catch_up(soon()).await.unwrap();
+}

@@ -1,0 +1,294 @@
+//! Writes: how they get over failovers, and when they are given up.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::future::join_all;
+use parking_lot::Mutex;
+use ringhold_model::{
+    Epoch,
+    wire::{Action, Fault, Method, PointResult},
+};
+use tokio::time::sleep;
+
+use crate::cache::{
+    Applied, Failure, OwnedOutcome, Reason,
+    dispatch::{
+        mock_cluster::{Answer, Asked, MockCluster, alike, delete, each, soon, succeed, success},
+        pending::Reads,
+    },
+};
+
+const MILLI: Duration = Duration::from_millis(1);
+
+/// The primary is node 1, with a copy at 2.
+fn two() -> MockCluster {
+    MockCluster::start(alike(9, 3, &[1, 2]))
+}
+
+fn failure(outcome: &OwnedOutcome) -> &Failure {
+    let OwnedOutcome::Failed(failure) = outcome else { panic!("not failed: {outcome:?}") };
+    failure
+}
+
+fn is_done(outcome: &OwnedOutcome) -> bool {
+    matches!(outcome, OwnedOutcome::Deleted { found: true })
+}
+
+/// Operation id of the only operation.
+fn id(asked: &Asked) -> u64 {
+    match &asked.point().ops[..] {
+        [op] => match op.action {
+            Action::Delete { n, .. } => n,
+            _ => panic!("not a removal"),
+        },
+        ops => panic!("{} operations", ops.len()),
+    }
+}
+
+/// After two seconds node 2 is the primary.
+async fn take_over(mock: &MockCluster) {
+    sleep(Duration::from_secs(2)).await;
+    mock.view.offer(alike(12, 12, &[2]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_whose_primary_is_dead_is_done_by_the_next_one() {
+    let mock = two();
+    mock.kill(1);
+    let (outcome, ()) = tokio::join!(mock.delete(0), take_over(&mock));
+    assert!(is_done(&outcome));
+    let asked = mock.asked(2, Method::Point);
+    assert!(asked.len() == 1 && !asked[0].point().retry, "it never reached the first one");
+}
+
+/// Sent as a new write it would be counted twice.
+#[tokio::test(start_paused = true)]
+async fn a_write_that_the_former_primary_may_have_done_is_a_retry_in_the_present_epoch() {
+    let mock = two();
+    // The connection is there, and the call under way, when the network goes.
+    let network = mock.network.clone();
+    mock.script(1, move |_| {
+        network.reset("router", "n1");
+        Answer::Never
+    });
+    let (outcome, ()) = tokio::join!(mock.delete(0), async {
+        sleep(50 * MILLI).await;
+        mock.network.cut("router", "n1");
+        take_over(&mock).await;
+    });
+    assert!(is_done(&outcome));
+    let (first, second) = (mock.asked(1, Method::Point), mock.asked(2, Method::Point));
+    assert!(!first[0].point().retry && second.len() == 1);
+    let retry = second[0].point();
+    assert_eq!((retry.retry, retry.view, retry.ops[0].epoch), (true, 12, Epoch(12)));
+    assert_eq!(id(&first[0]), id(&second[0]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_follows_its_range_away_from_a_primary_that_fell_silent() {
+    let mock = two();
+    mock.script(1, |_| Answer::Never);
+    let (outcome, ()) = tokio::join!(mock.delete(0), take_over(&mock));
+    assert!(is_done(&outcome));
+    let (first, second) = (mock.asked(1, Method::Point), mock.asked(2, Method::Point));
+    assert_eq!((first.len(), second.len(), id(&first[0])), (1, 1, id(&second[0])));
+    assert!(second[0].point().retry);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_follows_a_range_that_moved_before_its_answer_was_late() {
+    let mock = two();
+    mock.script(1, |_| Answer::Never);
+    let (outcome, ()) = tokio::join!(mock.delete(0), async {
+        sleep(5 * MILLI).await;
+        mock.view.offer(alike(12, 12, &[2]));
+    });
+    assert!(is_done(&outcome));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_former_primary_that_answers_after_all_settles_the_write() {
+    let mock = two();
+    mock.script(1, |asked| Answer::After(Duration::from_secs(3), each(asked, success)));
+    mock.refuse(2, &Fault::Busy);
+    let (outcome, ()) = tokio::join!(mock.delete(0), take_over(&mock));
+    assert!(is_done(&outcome));
+}
+
+/// The next primary does it, and answers after the former one.
+#[tokio::test(start_paused = true)]
+async fn a_refusal_of_a_former_primary_does_not_count_once_the_next_one_was_asked() {
+    let refusals = [PointResult::Deleted { found: false }, PointResult::Failed(Fault::DeadlinePassed)];
+    for refusal in refusals {
+        let mock = two();
+        let refused = refusal.clone();
+        mock.script(1, move |asked| Answer::After(Duration::from_secs(3), each(asked, |_| refused.clone())));
+        mock.script(2, |asked| Answer::After(Duration::from_secs(2), each(asked, success)));
+        let (outcome, ()) = tokio::join!(mock.delete(0), take_over(&mock));
+        assert!(is_done(&outcome), "{refusal:?}: {outcome:?}");
+    }
+}
+
+/// The next one may have done it.
+#[tokio::test(start_paused = true)]
+async fn a_write_that_a_former_primary_refused_is_unknown_when_the_next_one_falls_silent() {
+    let mock = two();
+    mock.script(1, |asked| {
+        Answer::After(Duration::from_secs(3), each(asked, |_| PointResult::Deleted { found: false }))
+    });
+    mock.script(2, |_| Answer::Never);
+    let (outcome, ()) = tokio::join!(mock.delete(0), take_over(&mock));
+    assert_eq!(failure(&outcome).applied, Applied::Unknown);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_waits_for_a_view_that_does_not_come_ends_with_its_deadline() {
+    let mock = two();
+    mock.script(1, |_| Answer::Never);
+    mock.refuse(2, &Fault::WrongEpoch { epoch: Epoch(50), view: 50 });
+    let (outcome, ()) = tokio::join!(mock.delete(0), take_over(&mock));
+    assert_eq!(failure(&outcome).applied, Applied::Unknown);
+    assert_eq!((mock.points(1), mock.points(2)), (1, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_that_wait_for_a_failover_send_nothing_and_need_no_budget() {
+    let mock = two();
+    mock.kill(1);
+    while mock.dispatcher.budget.spend() {}
+    let writes = join_all((0..200).map(|hash| mock.delete(hash)));
+    let (outcomes, ()) = tokio::join!(writes, take_over(&mock));
+    assert!(outcomes.iter().all(is_done));
+    assert_eq!(mock.points(2), 200, "each was sent once, when the view came");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_waits_for_a_new_primary_that_is_not_open_yet_even_without_budget() {
+    let mock = two();
+    while mock.dispatcher.budget.spend() {}
+    mock.refuse(1, &Fault::Busy);
+    let opening = async {
+        sleep(Duration::from_secs(2)).await;
+        mock.script(1, succeed);
+    };
+    let (outcome, ()) = tokio::join!(mock.delete(0), opening);
+    assert!(is_done(&outcome));
+    assert!(mock.points(1) <= 25, "{} attempts in two seconds", mock.points(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_to_the_only_member_is_given_up_early_when_that_cannot_be_reached() {
+    let mock = MockCluster::start(alike(9, 3, &[1]));
+    mock.kill(1);
+    let deadline = soon();
+    let outcomes = mock.run(vec![delete(0)], Reads::Fresh, deadline).await;
+    assert_eq!(*failure(&outcomes[0]), Failure::not_applied(Reason::Unavailable));
+    assert!(!deadline.has_passed());
+    let (outcome, ()) = tokio::join!(mock.delete(0), async {
+        sleep(500 * MILLI).await;
+        mock.view.offer(alike(10, 10, &[2]));
+    });
+    assert!(is_done(&outcome), "a restart elsewhere within that time is bridged");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_primary_without_copies_gets_its_time_however_long_the_takeover_took() {
+    let mock = two();
+    mock.kill(1);
+    mock.refuse(2, &Fault::NoLease);
+    let (outcome, ()) = tokio::join!(mock.delete(0), async {
+        take_over(&mock).await;
+        sleep(600 * MILLI).await;
+        mock.script(2, succeed);
+    });
+    assert!(is_done(&outcome));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_overloaded_node_gets_little_more_than_one_call_a_request() {
+    let mock = two();
+    mock.refuse(1, &Fault::Overloaded);
+    for _ in 0..500 {
+        let outcome = mock.delete(0).await;
+        assert_eq!(*failure(&outcome), Failure::not_applied(Reason::Overloaded));
+    }
+    assert!(mock.points(1) <= 500 + 50 + 10, "{} calls", mock.points(1));
+    assert_eq!(mock.counters.retries.get(), mock.points(1) as u64 - 500);
+    assert!(mock.counters.exhausted.get() > 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn too_few_copies_are_waited_for_and_then_told() {
+    let mock = MockCluster::start(alike(9, 3, &[1]));
+    let fault = Fault::NotEnoughCopies { have: 1, need: 2 };
+    mock.refuse(1, &fault);
+    let outcome = mock.delete(0).await;
+    assert_eq!(*failure(&outcome), Failure::not_applied(Reason::Refused(fault)));
+    let (outcome, ()) = tokio::join!(mock.delete(0), async {
+        sleep(500 * MILLI).await;
+        mock.script(1, succeed);
+    });
+    assert!(is_done(&outcome));
+}
+
+#[tokio::test(start_paused = true)]
+async fn whoever_has_the_range_next_is_asked_whether_a_write_was_done() {
+    let mock = two();
+    let mut first = true;
+    mock.script(1, move |asked| {
+        let fault = if std::mem::take(&mut first) { Fault::Unknown } else { Fault::Busy };
+        Answer::Now(each(asked, |_| PointResult::Failed(fault.clone())))
+    });
+    let (outcome, ()) = tokio::join!(mock.delete(0), take_over(&mock));
+    assert!(is_done(&outcome));
+    assert!(mock.asked(2, Method::Point)[0].point().retry);
+    mock.refuse(2, &Fault::Unknown);
+    let outcome = mock.delete(0).await;
+    assert_eq!(failure(&outcome).applied, Applied::Unknown, "even the retry does not know");
+}
+
+#[tokio::test(start_paused = true)]
+async fn writes_of_one_key_go_again_together_when_the_first_one_waits_for_a_view() {
+    let mock = two();
+    let frames = Arc::new(Mutex::new(Vec::new()));
+    let seen = Arc::clone(&frames);
+    mock.script(1, move |asked| {
+        let request = asked.point();
+        seen.lock().push(request.ops.len());
+        let is_first = |op: &ringhold_model::wire::PointOp<'_>| std::ptr::eq(op.key, request.ops[0].key);
+        Answer::Now(each(asked, |op| match request.view {
+            9 if is_first(op) => PointResult::Failed(Fault::WrongEpoch { epoch: Epoch(10), view: 10 }),
+            9 => PointResult::Failed(Fault::Busy),
+            _ => success(op),
+        }))
+    });
+    let batch = mock.run(vec![delete(0), delete(0), delete(0)], Reads::Fresh, soon());
+    let (outcomes, ()) = tokio::join!(batch, async {
+        sleep(500 * MILLI).await;
+        mock.view.offer(alike(10, 10, &[1, 2]));
+    });
+    assert!(outcomes.iter().all(is_done));
+    assert_eq!(*frames.lock(), [3, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_nobody_answers_is_unknown_and_one_that_was_never_sent_is_not_applied() {
+    let mock = two();
+    mock.script(1, |_| Answer::Never);
+    assert_eq!(*failure(&mock.delete(0).await), Failure::unknown(Reason::DeadlinePassed));
+    mock.kill(1);
+    sleep(MILLI).await;
+    assert_eq!(*failure(&mock.delete(0).await), Failure::not_applied(Reason::Unavailable));
+}
+
+/// The second attempt may have been done, so `not_applied` would be wrong.
+#[tokio::test(start_paused = true)]
+async fn a_write_that_was_refused_first_and_not_answered_then_is_unknown() {
+    let (mock, mut is_first) = (two(), true);
+    let fault = Fault::NotEnoughCopies { have: 1, need: 2 };
+    mock.script(1, move |asked| match std::mem::take(&mut is_first) {
+        true => Answer::Now(each(asked, |_| PointResult::Failed(fault.clone()))),
+        false => Answer::Never,
+    });
+    assert_eq!(failure(&mock.delete(0).await).applied, Applied::Unknown);
+}

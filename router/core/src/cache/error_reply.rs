@@ -1,0 +1,81 @@
+//! Failures as error replies of Redis commands.
+//!
+//! Clients retry by themselves after the code `LOADING`, so only a command that was surely not applied gets it. If nobody knows, a plain `ERR`
+//! says so.
+
+use std::borrow::Cow;
+
+use ringhold_commands::Error;
+use ringhold_model::wire::{Allotted, Fault};
+
+use super::{Applied, Failure, Reason};
+
+/// The caller has not logged in.
+pub const NO_AUTH: Error = Error::of("NOAUTH Authentication required.");
+/// The command has written nothing, because its reply or the data that it reads would pass the limit.
+pub const REPLY_TOO_LARGE: Error =
+    Error::of("ERR the reply, or the data that it is made of, would be larger than 256 MiB; ask for less at once");
+
+impl From<Failure> for Error {
+    fn from(failure: Failure) -> Self {
+        Self::from(&failure)
+    }
+}
+
+impl From<&Failure> for Error {
+    fn from(failure: &Failure) -> Self {
+        let why: Cow<'static, str> = match &failure.reason {
+            Reason::UnknownCaller => return NO_AUTH,
+            Reason::MisdirectedToken => {
+                return Self::coded("WRONGPASS", "the token is for another audience (its claim `aud`)");
+            }
+            Reason::Forbidden(detail) => return Self::coded("NOPERM", detail.clone()),
+            Reason::RateLimited(standing) => {
+                return Self::new(format!(
+                    "this caller may make {} requests a minute, and has",
+                    standing.rate_limit.limit
+                ));
+            }
+            Reason::TooManyOperations(limit) => {
+                return Self::new(format!("the namespace may have {limit} operations a second, and has had them"));
+            }
+            Reason::Refused(fault) => match fault {
+                Fault::OverQuota(Allotted::Items | Allotted::Memory) => return Self::coded("OOM", fault.to_string()),
+                Fault::ReplyFull { .. } if failure.applied == Applied::No => return REPLY_TOO_LARGE,
+                Fault::ReplyLost => return Self::new(fault),
+                fault if fault.is_retryable() || *fault == Fault::HoldLost => fault.to_string().into(),
+                fault if failure.applied == Applied::No => return Self::new(fault.to_string()),
+                fault => fault.to_string().into(),
+            },
+            Reason::Unavailable => "the node that owns the key cannot be reached".into(),
+            Reason::NoLease => "the node that owns the key has lost contact with the cluster's majority".into(),
+            Reason::DeadlinePassed => "there was no answer in time (CACHE_REQUEST_TIMEOUT_MS)".into(),
+            Reason::Overloaded => "the node that owns the key works at its limit".into(),
+            Reason::Contended => "other clients change the key all the time".into(),
+            Reason::NoAnswer => "no node answered in time".into(),
+            Reason::NoLeader => "the cluster has no leader with a majority at the moment".into(),
+            Reason::NoView => "the router has not reached the cluster yet".into(),
+            Reason::NotEverywhere => "it is decided, but not every node acts by it yet; repeating it is safe".into(),
+        };
+        match failure.applied {
+            Applied::No => Self::coded("LOADING", format!("{why}; nothing was changed, try again")),
+            Applied::Unknown => Self::new(format!("{why}; it is unknown whether the command was done")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_was_surely_not_done_is_to_be_tried_again() {
+        let text = |failure: Failure| Error::from(failure).text().to_owned();
+        assert!(text(Failure::not_applied(Reason::Unavailable)).starts_with("LOADING "));
+        assert!(text(Failure::not_applied(Reason::Refused(Fault::Busy))).starts_with("LOADING "));
+        for reason in [Reason::Unavailable, Reason::DeadlinePassed, Reason::Refused(Fault::Busy)] {
+            let told = text(Failure::unknown(reason));
+            assert!(told.starts_with("ERR ") && told.contains("unknown whether"), "{told}");
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! What is evicted while a call stores many items: of more than fits the first ones are gone again, and whoever sent them should hear
+//! of it.
+
+use std::collections::{BTreeMap, btree_map::Entry};
+
+use ringhold_model::{
+    NamespaceId, NodeId,
+    config::Backend,
+    wire::{AnalyticsRequest, EvictionCauses},
+};
+use ringhold_rpc::Deadline;
+
+use super::Cache;
+
+/// What was evicted while items were stored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Evicted {
+    /// So many items.
+    pub count: u64,
+    /// The limit that caused most of them.
+    pub by: &'static str,
+    /// What it is set to.
+    pub limit: Option<u64>,
+}
+
+/// Counts of evictions as they were before the first item was stored.
+#[derive(Debug, Default)]
+pub struct Evictions {
+    before: BTreeMap<Backend, BTreeMap<NodeId, EvictionCauses>>,
+}
+
+impl Evictions {
+    /// Notes the counts of `backend`, unless they were noted before.
+    pub async fn note(&mut self, cache: &Cache, space: (NamespaceId, Backend), deadline: Deadline) {
+        if let Entry::Vacant(free) = self.before.entry(space.1) {
+            free.insert(counted(cache, space, deadline).await);
+        }
+    }
+
+    /// What was evicted since then, as far as nodes tell. Other writers may have had a part in it.
+    pub async fn since(&self, cache: &Cache, namespace: NamespaceId, deadline: Deadline) -> Option<Evicted> {
+        let mut evicted: Option<Evicted> = None;
+        for (&backend, before) in &self.before {
+            let mut causes = EvictionCauses::default();
+            for (node, now) in counted(cache, (namespace, backend), deadline).await {
+                let Some(then) = before.get(&node) else { continue };
+                causes.max_items += now.max_items.saturating_sub(then.max_items);
+                causes.max_memory += now.max_memory.saturating_sub(then.max_memory);
+                causes.room_for_copies += now.room_for_copies.saturating_sub(then.room_for_copies);
+            }
+            let view = cache.dispatcher.view.load();
+            let (config, _) = view.state.config_of(namespace, backend);
+            let found = by_cause(causes, config.max_items, config.max_memory);
+            evicted = match (evicted, found) {
+                (Some(one), Some(other)) => Some(one.and(other)),
+                (one, other) => one.or(other),
+            };
+        }
+        evicted
+    }
+}
+
+impl Evicted {
+    /// Those of two backends.
+    pub fn and(self, other: Self) -> Self {
+        let most = if self.count < other.count { other } else { self };
+        Self { count: self.count + other.count, ..most }
+    }
+}
+
+/// All of them, under the cause of most.
+fn by_cause(causes: EvictionCauses, items_max: u64, bytes_max: u64) -> Option<Evicted> {
+    let count = causes.max_items + causes.max_memory + causes.room_for_copies;
+    let (most, by, limit) = [
+        (causes.room_for_copies, "room_for_copies", None),
+        (causes.max_memory, "max_memory", Some(bytes_max)),
+        (causes.max_items, "max_items", Some(items_max)),
+    ]
+    .into_iter()
+    .max_by_key(|(count, ..)| *count)?;
+    (most > 0).then_some(Evicted { count, by, limit })
+}
+
+async fn counted(
+    cache: &Cache,
+    (namespace, backend): (NamespaceId, Backend),
+    deadline: Deadline,
+) -> BTreeMap<NodeId, EvictionCauses> {
+    let request = AnalyticsRequest { namespace, backend, hot_keys_max: 0 };
+    let nodes = cache.node_usage(&request, deadline).await;
+    nodes.into_iter().filter_map(|(node, usage)| Some((node, usage?.evictions))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn evictions_are_told_under_the_limit_that_caused_most() {
+        let causes = EvictionCauses { max_items: 7, max_memory: 2, room_for_copies: 1, lowered_limit: 90 };
+        assert_eq!(by_cause(causes, 5, 0), Some(Evicted { count: 10, by: "max_items", limit: Some(5) }));
+        assert_eq!(by_cause(EvictionCauses { lowered_limit: 90, ..EvictionCauses::default() }, 5, 0), None);
+    }
+}

@@ -1,0 +1,47 @@
+//! Records why the router's nodes have not given it a cluster state, so that its health can name the cause.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use parking_lot::Mutex;
+use ringhold_model::wire::{Channel, Method};
+use ringhold_rpc::{CallError, Callers, Deadline};
+
+const EXPLANATION_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The latest trouble of each configured node, by address. Written only by the watch task, and only until the first state arrives.
+#[derive(Debug, Default)]
+pub(super) struct NodeTroubles(Mutex<BTreeMap<String, String>>);
+
+impl NodeTroubles {
+    /// Records the outcome of a poll that brought no state. A node that responded is asked why it is in no cluster.
+    pub(super) async fn record(&self, callers: &Callers, address: &str, error: Option<&CallError>) {
+        let trouble = match error {
+            Some(CallError::Unreachable(cause)) => format!("is unreachable ({cause})"),
+            Some(error) => format!("does not respond ({error})"),
+            None => {
+                let (caller, deadline) =
+                    (callers.to(address, Channel::Control, None), Deadline::after(EXPLANATION_TIMEOUT));
+                // Nodes of earlier releases refuse the call.
+                match caller.call_typed::<_, Option<String>>(Method::JoinObstacle, &(), deadline).await {
+                    Ok(Some(obstacle)) => format!("is in no cluster yet ({obstacle})"),
+                    Ok(None) | Err(_) => "responds, but knows no leader".to_owned(),
+                }
+            }
+        };
+        self.0.lock().insert(address.to_owned(), trouble);
+    }
+
+    /// One sentence per trouble, which names all the nodes that have it.
+    pub(super) fn sentences(&self) -> Vec<String> {
+        let troubles = self.0.lock();
+        let mut addresses_by_trouble: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for (address, trouble) in troubles.iter() {
+            addresses_by_trouble.entry(trouble).or_default().push(address);
+        }
+        let sentence = |(trouble, addresses): (&str, Vec<&str>)| match addresses.as_slice() {
+            [address] => format!("the node at {address} {trouble}"),
+            several => format!("each of the nodes at {} {trouble}", several.join(", ")),
+        };
+        addresses_by_trouble.into_iter().map(sentence).collect()
+    }
+}

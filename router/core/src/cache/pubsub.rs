@@ -1,0 +1,191 @@
+//! Publish and subscribe, as a router does it with the nodes.
+//!
+//! A feed is open at one node, and every node that serves knows that this node is there before the first client hears that it has subscribed.
+//! Who publishes tells all nodes that serve, as far as it or any of them knows. So no message passes by a feed unless that ends.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use bytes::Bytes;
+use ringhold_model::{
+    FeatureLevel, NodeId, RouterId,
+    wire::{Fault, FeedReply, Message, Method, MovableFeedReply, PubSubRequest, PublishReply, Topic, decode},
+};
+use ringhold_rpc::{Backoff, CallError, Deadline};
+
+use super::{Cache, Failure, Reason};
+
+/// One attempt to give a message to a node.
+const ATTEMPT_WAIT: Duration = Duration::from_millis(500);
+/// What is added to a wait for messages before the node counts as silent.
+const LISTEN_SLACK: Duration = Duration::from_secs(1);
+/// Pause before a call about a feed is sent again to an overloaded node.
+const OVERLOAD_PAUSE: Duration = Duration::from_millis(20);
+/// Shortest and longest pause before a message is sent again to a node that has no room for it.
+const THROTTLE_PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(200));
+
+/// An open feed.
+#[derive(Debug)]
+pub struct Feed {
+    id: u64,
+    node: NodeId,
+}
+
+/// Identifies a published message.
+pub type MessageId = (RouterId, u64);
+
+impl Cache {
+    /// Gives a message to all who have subscribed, through any router. Answers how many clients that is.
+    pub async fn publish(&self, message: Message<'_>, deadline: Deadline) -> Result<u64, Failure> {
+        self.check_pubsub(deadline).await?;
+        let ids = self.dispatcher.window.open(1);
+        let request = &PubSubRequest::Publish { id: (self.dispatcher.router, ids.first), message };
+        let (mut asked, mut receivers, mut has_lease) = (BTreeSet::new(), 0, false);
+        let mut backoff = Backoff::new(THROTTLE_PAUSES.0, THROTTLE_PAUSES.1);
+        loop {
+            let nodes: Vec<NodeId> =
+                self.dispatcher.view.load().active_nodes().filter(|node| !asked.contains(node)).collect();
+            if nodes.is_empty() {
+                break;
+            }
+            let on_outcome = |node| async move {
+                let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
+                match self.dispatcher.call(node, Method::PubSub, request, attempt).await {
+                    // The node is alive, so there is no reason to ask the leader about it.
+                    Err(CallError::Fault(Fault::Busy)) => Some(Err(node)),
+                    frame => decode::<PublishReply>(&frame.ok()?).ok().map(Ok),
+                }
+            };
+            let told = self.dispatcher.ask_lease_holders(nodes.iter().copied(), on_outcome, deadline).await;
+            if !told.missing.is_empty() {
+                return Err(Failure::unknown(Reason::Unavailable));
+            }
+            let busy: Vec<NodeId> = told.answers.iter().filter_map(|answer| answer.err()).collect();
+            let clients = told.answers.iter().flatten().filter_map(|answer| answer.receivers);
+            has_lease |= clients.clone().next().is_some();
+            receivers += clients.sum::<u64>();
+            asked.extend(nodes.into_iter().filter(|node| !busy.contains(node)));
+            let newest = told.answers.iter().flatten().map(|answer| answer.view).max().unwrap_or_default();
+            if self.dispatcher.view.load().index() < newest && !self.dispatcher.view.at_least(newest, deadline).await {
+                return Err(Failure::unknown(Reason::DeadlinePassed));
+            }
+            if !busy.is_empty() {
+                tokio::time::sleep(backoff.pause().min(deadline.remaining())).await;
+                if deadline.has_passed() {
+                    return Err(Failure::unknown(Reason::Unavailable));
+                }
+            }
+        }
+        if has_lease { Ok(receivers) } else { Err(Failure::not_applied(Reason::NoLease)) }
+    }
+
+    /// Opens a feed without topics at any node that serves.
+    pub async fn open_feed(&self, deadline: Deadline) -> Result<Feed, Failure> {
+        self.check_pubsub(deadline).await?;
+        let view = self.dispatcher.view.load_full();
+        let nodes: Vec<NodeId> = view.active_nodes().collect();
+        let start = rand::random_range(0..nodes.len().max(1));
+        for node in nodes.iter().cycle().skip(start).take(nodes.len()) {
+            let feed = Feed { id: rand::random(), node: *node };
+            let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
+            if self.change_feed(&feed, (true, Vec::new()), attempt).await.is_ok() {
+                let reached = self.dispatcher.barrier(view.index(), deadline).await;
+                return reached.missing.is_empty().then_some(feed).ok_or(Failure::not_applied(Reason::Unavailable));
+            }
+        }
+        Err(Failure::not_applied(Reason::Unavailable))
+    }
+
+    /// Changes what a feed wants.
+    ///
+    /// # Errors
+    /// The feed may be over.
+    pub async fn change_feed(
+        &self,
+        feed: &Feed,
+        (is_new, topics): (bool, Vec<(Topic, u64)>),
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let request = PubSubRequest::Subscribe { feed: feed.id, is_new, topics };
+        let frame = self.call_feed(feed, &request, deadline).await?;
+        decode::<FeedReply<'_>>(&frame).is_ok_and(|reply| reply.is_open).then_some(()).ok_or_else(over)
+    }
+
+    /// Closes a feed that has moved, so that its node can stop. Needs `FeatureLevel::V3`.
+    pub async fn close_feed(&self, feed: &Feed, deadline: Deadline) -> Result<(), Failure> {
+        self.call_feed(feed, &PubSubRequest::Close { feed: feed.id }, deadline).await.map(drop)
+    }
+
+    /// Waits for messages for a moment, and gives them to `hear`; `from` is the number of the next one, and moves on. Returns whether the
+    /// feed's node is about to stop. Nodes of earlier releases say neither that nor the ids of messages.
+    ///
+    /// # Errors
+    /// Messages may have been missed: the feed is over.
+    pub async fn listen(
+        &self,
+        feed: &Feed,
+        from: &mut u64,
+        wait: Duration,
+        mut hear: impl FnMut(&Message<'_>, Option<MessageId>) + Send,
+    ) -> Result<bool, Failure> {
+        let (is_movable, wait_ms) =
+            (self.dispatcher.view.load().state.level >= FeatureLevel::V3, wait.as_millis() as u32);
+        let request = match is_movable {
+            true => PubSubRequest::ListenMovable { feed: feed.id, from: *from, wait_ms },
+            false => PubSubRequest::Listen { feed: feed.id, from: *from, wait_ms },
+        };
+        let frame = self.call_feed(feed, &request, Deadline::after(wait + LISTEN_SLACK)).await?;
+        let reply = match is_movable {
+            true => decode(&frame),
+            false => decode(&frame).map(|feed| MovableFeedReply { feed, ..MovableFeedReply::default() }),
+        };
+        let MovableFeedReply { feed, ids, is_leaving } =
+            reply.ok().filter(|reply| reply.feed.is_open).ok_or_else(over)?;
+        feed.messages.iter().enumerate().for_each(|(at, message)| hear(message, ids.get(at).copied()));
+        *from += feed.messages.len() as u64;
+        Ok(is_leaving)
+    }
+
+    /// The topics of a namespace that clients have subscribed to, through any router, each with its number of clients.
+    pub async fn topics(&self, namespace: &str, deadline: Deadline) -> Result<Vec<(Topic, u64)>, Failure> {
+        self.check_pubsub(deadline).await?;
+        let view = &self.dispatcher.view.load_full();
+        let request = &match view.state.level >= FeatureLevel::V3 {
+            true => PubSubRequest::SurveyNamespace { namespace: namespace.into() },
+            false => PubSubRequest::Survey,
+        };
+        let ask = |node| async move {
+            let attempt = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
+            let frame = self.dispatcher.nodes.call(view, node, Method::PubSub, request, attempt).await;
+            decode::<Vec<(Topic, u64)>>(&frame.ok()?).ok()
+        };
+        let told = self.dispatcher.ask_lease_holders(view.active_nodes(), ask, deadline).await;
+        match told.missing.is_empty() {
+            true => Ok(told.answers.into_iter().flatten().filter(|(topic, _)| topic.namespace == namespace).collect()),
+            false => Err(Failure::not_applied(Reason::NoAnswer)),
+        }
+    }
+
+    async fn call_feed(&self, feed: &Feed, request: &PubSubRequest<'_>, deadline: Deadline) -> Result<Bytes, Failure> {
+        loop {
+            match self.dispatcher.call(feed.node, Method::PubSub, request, deadline).await {
+                // The load of other clients is no reason to disconnect subscribers.
+                Err(CallError::Overloaded | CallError::Fault(Fault::Overloaded)) if !deadline.has_passed() => {
+                    tokio::time::sleep(OVERLOAD_PAUSE).await;
+                }
+                frame => return frame.map_err(|_| over()),
+            }
+        }
+    }
+
+    async fn check_pubsub(&self, deadline: Deadline) -> Result<(), Failure> {
+        if self.supports(FeatureLevel::V2, deadline).await? {
+            return Ok(());
+        }
+        let fault = Fault::Unsupported("publish and subscribe work when all nodes are upgraded".into());
+        Err(Failure::not_applied(Reason::Refused(fault)))
+    }
+}
+
+fn over() -> Failure {
+    Failure::unknown(Reason::Unavailable)
+}

@@ -1,0 +1,183 @@
+//! The accounts of one router, used by all its workers.
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::{
+    payer::Payer,
+    window::{RateLimit, RateLimitStatus, Step, Window},
+};
+
+/// Most accounts that are kept. Who is forgotten loses at most a grant: the nodes know the rest.
+const ACCOUNTS_MAX: usize = 100_000;
+/// Most calls to the counter for one request. A second call is needed when the window ends during the first.
+const ASKS_MAX: usize = 2;
+
+/// What a counter says: its sum, and how long it lives.
+pub(crate) type Told = (u64, Duration);
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Ledger {
+    /// Locked for a look only, never across a wait.
+    accounts: Mutex<HashMap<Payer, Arc<Account>>>,
+}
+
+#[derive(Debug)]
+struct Account {
+    /// Locked for a step only.
+    window: Mutex<Window>,
+    /// Held by the one request that asks the nodes; the others wait for its answer.
+    asking: tokio::sync::Mutex<()>,
+}
+
+impl Ledger {
+    /// Takes `price` from the payer's account. `ask` adds to its counter in the nodes; `None`: it could not be reached in time.
+    ///
+    /// # Errors
+    /// When nothing is left.
+    pub(crate) async fn spend<F: Future<Output = Option<Told>>>(
+        &self,
+        payer: &Payer,
+        (rate_limit, price): (RateLimit, u64),
+        ask: impl Fn(u64) -> F,
+    ) -> Result<RateLimitStatus, RateLimitStatus> {
+        self.account(payer).spend_asking(rate_limit, price, ask).await
+    }
+
+    /// Takes up to `count` independent requests from the payer's account, and returns how many of them the limit lets through.
+    pub(crate) async fn spend_each<F: Future<Output = Option<Told>>>(
+        &self,
+        payer: &Payer,
+        (rate_limit, count): (RateLimit, u64),
+        ask: impl Fn(u64) -> F,
+    ) -> (u64, RateLimitStatus) {
+        let (account, count) = (self.account(payer), count.min(rate_limit.limit));
+        match account.spend_asking(rate_limit, count, ask).await {
+            Ok(standing) => (count, standing),
+            Err(_) => {
+                let mut window = account.window.lock();
+                (window.spend_rest(rate_limit, count), window.standing(rate_limit, Instant::now()))
+            }
+        }
+    }
+
+    /// Whether the payer is known to have nothing left.
+    pub(crate) fn is_spent(&self, payer: &Payer, rate_limit: RateLimit) -> bool {
+        let account = self.accounts.lock().get(payer).cloned();
+        account.is_some_and(|account| account.window.lock().is_spent(rate_limit, Instant::now()))
+    }
+
+    fn account(&self, payer: &Payer) -> Arc<Account> {
+        let mut accounts = self.accounts.lock();
+        if let Some(account) = accounts.get(payer) {
+            return account.clone();
+        }
+        let now = Instant::now();
+        if accounts.len() >= ACCOUNTS_MAX {
+            accounts.retain(|_, account| !account.window.lock().is_over(now));
+        }
+        if accounts.len() >= ACCOUNTS_MAX {
+            accounts.clear();
+        }
+        let account = Arc::new(Account { window: Mutex::new(Window::new(now)), asking: Default::default() });
+        accounts.insert(payer.clone(), account.clone());
+        account
+    }
+}
+
+impl Account {
+    /// Spends `price`, and asks the counter in the nodes when the router's grant does not cover it.
+    async fn spend_asking<F: Future<Output = Option<Told>>>(
+        &self,
+        rate_limit: RateLimit,
+        price: u64,
+        ask: impl Fn(u64) -> F,
+    ) -> Result<RateLimitStatus, RateLimitStatus> {
+        let (mut step, mut standing) = self.spend(rate_limit, price);
+        if matches!(step, Step::Ask(_)) {
+            let _turn = self.asking.lock().await;
+            // Somebody else may have asked meanwhile.
+            (step, standing) = self.spend(rate_limit, price);
+            for _ in 0..ASKS_MAX {
+                let Step::Ask(amount) = step else { break };
+                let asked_at = Instant::now();
+                let told = ask(amount).await;
+                (step, standing) = self.spend_after(rate_limit, price, (amount, told, asked_at));
+            }
+        }
+        match step {
+            Step::Refuse => Err(standing),
+            // The counter takes longer to respond than its windows last.
+            Step::Pass | Step::Ask(_) => Ok(standing),
+        }
+    }
+
+    fn spend(&self, rate_limit: RateLimit, price: u64) -> (Step, RateLimitStatus) {
+        let now = Instant::now();
+        let mut window = self.window.lock();
+        (window.spend(rate_limit, price, now), window.standing(rate_limit, now))
+    }
+
+    /// Notes the counter's response and spends under one lock, so that no other worker takes the grant in between.
+    fn spend_after(
+        &self,
+        rate_limit: RateLimit,
+        price: u64,
+        (asked, told, asked_at): (u64, Option<Told>, Instant),
+    ) -> (Step, RateLimitStatus) {
+        let (mut window, now) = (self.window.lock(), Instant::now());
+        match told {
+            Some(told) => window.told(rate_limit, asked, told, asked_at),
+            None => window.left_alone(now),
+        }
+        (window.spend(rate_limit, price, now), window.standing(rate_limit, now))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+    use futures_util::future::join_all;
+    use ringhold_model::NamespaceId;
+
+    use super::*;
+
+    const RATE_LIMIT: RateLimit = RateLimit { limit: 100, window: Duration::from_secs(60) };
+
+    #[tokio::test(start_paused = true)]
+    async fn many_at_once_ask_once_a_grant_and_no_more_than_the_limit_goes_through() {
+        let (ledger, sum, asked) = (Ledger::default(), AtomicU64::new(0), AtomicU64::new(0));
+        let (sum, asked) = (&sum, &asked);
+        let ask = |amount: u64| async move {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+            asked.fetch_add(1, Relaxed);
+            Some((sum.fetch_add(amount, Relaxed) + amount, RATE_LIMIT.window))
+        };
+        let payer = Payer::Namespace(NamespaceId(1));
+        let spent = join_all((0..500).map(|_| ledger.spend(&payer, (RATE_LIMIT, 1), ask))).await;
+        assert_eq!(spent.iter().filter(|spent| spent.is_ok()).count(), 100);
+        assert_eq!(asked.load(Relaxed), 50, "grants of two");
+        let refused = spent.last().unwrap().unwrap_err();
+        assert_eq!((refused.remaining, refused.rate_limit), (0, RATE_LIMIT));
+        assert!(refused.resets_in > Duration::from_secs(50) && refused.resets_in <= RATE_LIMIT.window);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn without_the_nodes_requests_do_not_wait_and_the_limit_holds_here() {
+        let (ledger, asked) = (Ledger::default(), AtomicU64::new(0));
+        let ask = |_| {
+            asked.fetch_add(1, Relaxed);
+            std::future::ready(None)
+        };
+        let payer = Payer::Holder("key".into());
+        let mut passed = 0;
+        for _ in 0..500 {
+            passed += u64::from(ledger.spend(&payer, (RATE_LIMIT, 1), ask).await.is_ok());
+        }
+        assert_eq!((passed, asked.load(Relaxed)), (100, 1));
+    }
+}

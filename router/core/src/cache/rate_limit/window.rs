@@ -1,0 +1,257 @@
+//! One payer's account at one router. Pure: the time comes in, and what is to be asked of the nodes goes out.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// A limit is granted in so many parts: what a router can have left over is one of them.
+const GRANTS: u64 = 50;
+/// After a failure the nodes are left alone for so long.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// So much in so much time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RateLimit {
+    /// The most; at least 1.
+    pub limit: u64,
+    /// From the first request on.
+    pub window: Duration,
+}
+
+/// How a payer stands after a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RateLimitStatus {
+    /// What holds for it.
+    pub rate_limit: RateLimit,
+    /// About how much is left.
+    pub remaining: u64,
+    /// Until all of it is there again.
+    pub resets_in: Duration,
+}
+
+impl RateLimitStatus {
+    /// Whole seconds until all is there again, rounded up: who comes back then is let in.
+    pub const fn resets_in_s(&self) -> u64 {
+        self.resets_in.as_secs() + (self.resets_in.subsec_nanos() > 0) as u64
+    }
+}
+
+/// See the module.
+#[derive(Debug)]
+pub(super) struct Window {
+    ends_at: Instant,
+    /// What all routers together have taken, as last told, and what this one let through since without being told.
+    spent: u64,
+    /// What this router may still let through.
+    granted: u64,
+    /// What it let through without being granted; told to the nodes with the next question.
+    owed: u64,
+    /// The nodes are not asked before.
+    ask_at: Instant,
+}
+
+/// What becomes of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    /// It goes through.
+    Pass,
+    /// It does not.
+    Refuse,
+    /// So much is to be added to the counter first.
+    Ask(u64),
+}
+
+impl Window {
+    /// An account that nobody has used yet.
+    pub(super) fn new(now: Instant) -> Self {
+        Self { ends_at: now, spent: 0, granted: 0, owed: 0, ask_at: now }
+    }
+
+    /// Whether it can be forgotten without loss.
+    pub(super) fn is_over(&self, now: Instant) -> bool {
+        now >= self.ends_at
+    }
+
+    /// Whether nothing is left, as far as this router knows without asking.
+    pub(super) fn is_spent(&self, rate_limit: RateLimit, now: Instant) -> bool {
+        !self.is_over(now) && self.granted == 0 && self.spent >= rate_limit.limit
+    }
+
+    /// A request that costs `price`; one that costs more than the limit costs all of it.
+    pub(super) fn spend(&mut self, rate_limit: RateLimit, price: u64, now: Instant) -> Step {
+        if self.is_over(now) {
+            *self = Self { ends_at: now + rate_limit.window, ask_at: self.ask_at, ..Self::new(now) };
+        }
+        let price = price.min(rate_limit.limit);
+        if let Some(left) = self.granted.checked_sub(price) {
+            self.granted = left;
+            return Step::Pass;
+        }
+        if self.spent >= rate_limit.limit {
+            return Step::Refuse;
+        }
+        if now >= self.ask_at {
+            return Step::Ask(price.max(rate_limit.limit / GRANTS) + self.owed);
+        }
+        if self.spent + price > rate_limit.limit {
+            return Step::Refuse;
+        }
+        self.spent += price;
+        self.owed += price;
+        Step::Pass
+    }
+
+    /// After `count` requests were refused as a whole: lets through as many of them as are left.
+    pub(super) fn spend_rest(&mut self, rate_limit: RateLimit, count: u64) -> u64 {
+        let granted = self.granted.min(count);
+        // Anything is left beyond the grant only while the counter cannot be reached.
+        let borrowed = rate_limit.limit.saturating_sub(self.spent).min(count - granted);
+        self.granted -= granted;
+        self.spent += borrowed;
+        self.owed += borrowed;
+        granted + borrowed
+    }
+
+    /// The counter stands at `sum` after `asked` was added, and ends in `ends_in`, counted from when it was asked.
+    pub(super) fn told(
+        &mut self,
+        rate_limit: RateLimit,
+        asked: u64,
+        (sum, ends_in): (u64, Duration),
+        asked_at: Instant,
+    ) {
+        let beyond = sum.saturating_sub(rate_limit.limit);
+        self.granted += asked.saturating_sub(self.owed).saturating_sub(beyond);
+        self.owed = 0;
+        self.spent = sum;
+        self.ends_at = asked_at + ends_in;
+    }
+
+    /// The counter could not be reached.
+    pub(super) fn left_alone(&mut self, now: Instant) {
+        self.ask_at = now + PAUSE;
+    }
+
+    /// How the payer stands.
+    pub(super) fn standing(&self, rate_limit: RateLimit, now: Instant) -> RateLimitStatus {
+        let remaining = rate_limit.limit.saturating_sub(self.spent) + self.granted;
+        RateLimitStatus { rate_limit, remaining, resets_in: self.ends_at.saturating_duration_since(now) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const MINUTE: RateLimit = RateLimit { limit: 1_000, window: Duration::from_secs(60) };
+
+    /// The counter in the nodes.
+    struct Counter {
+        sum: u64,
+        ends_at: Instant,
+    }
+
+    impl Counter {
+        fn add(&mut self, by: u64, rate_limit: RateLimit, now: Instant) -> (u64, Duration) {
+            if now >= self.ends_at {
+                *self = Self { sum: 0, ends_at: now + rate_limit.window };
+            }
+            self.sum += by;
+            (self.sum, self.ends_at - now)
+        }
+    }
+
+    fn passes(window: &mut Window, counter: Option<&mut Counter>, price: u64, now: Instant) -> bool {
+        let asked = match window.spend(MINUTE, price, now) {
+            Step::Ask(asked) => asked,
+            step => return step == Step::Pass,
+        };
+        match counter {
+            Some(counter) => window.told(MINUTE, asked, counter.add(asked, MINUTE, now), now),
+            None => window.left_alone(now),
+        }
+        match window.spend(MINUTE, price, now) {
+            Step::Ask(_) => panic!("asked twice for one request"),
+            step => step == Step::Pass,
+        }
+    }
+
+    proptest! {
+        /// However the load is spread over routers: never more than the limit, and less only by the grants of others.
+        #[test]
+        fn routers_keep_a_limit_together(picks in proptest::collection::vec(0..3_usize, 3_000..4_000)) {
+            let now = Instant::now();
+            let mut windows = [(); 3].map(|()| Window::new(now));
+            let mut counter = Counter { sum: 0, ends_at: now };
+            let passed = picks.iter().filter(|pick| passes(&mut windows[**pick], Some(&mut counter), 1, now)).count();
+            prop_assert!((1_000 - 2 * 19..=1_000).contains(&passed), "{passed}");
+        }
+    }
+
+    #[test]
+    fn a_window_begins_with_its_first_request_and_ends_for_all_routers() {
+        let start = Instant::now();
+        let mut windows = [(); 2].map(|()| Window::new(start));
+        let mut counter = Counter { sum: 0, ends_at: start };
+        let mut count = |at: Duration| {
+            let tries = (0..2_000).filter(|n| passes(&mut windows[n % 2], Some(&mut counter), 1, start + at));
+            tries.count()
+        };
+        assert_eq!([0, 59, 60, 119].map(|at| count(Duration::from_secs(at))), [1_000, 0, 1_000, 0]);
+    }
+
+    #[test]
+    fn alone_a_router_goes_on_with_what_was_left_and_tells_it_later() {
+        let now = Instant::now();
+        let mut window = Window::new(now);
+        let mut counter = Counter { sum: 0, ends_at: now };
+        assert!((0..600).all(|_| passes(&mut window, Some(&mut counter), 1, now)));
+        assert_eq!((0..2_000).filter(|_| passes(&mut window, None, 1, now)).count(), 400);
+        assert_eq!(counter.sum, 600);
+        let later = now + PAUSE;
+        assert!(!passes(&mut window, Some(&mut counter), 1, later), "nothing is left");
+        // A new router hears of it as soon as the old one is heard.
+        let mut window = Window { spent: 600, owed: 100, ..Window::new(now) };
+        window.ends_at = now + MINUTE.window;
+        assert!(passes(&mut window, Some(&mut counter), 1, later));
+        assert_eq!(counter.sum, 720);
+    }
+
+    #[test]
+    fn whoever_comes_back_after_the_seconds_told_is_let_in() {
+        let start = Instant::now();
+        for taken_ms in [0, 1, 999, 59_001, 59_999] {
+            let mut window = Window::new(start);
+            let mut counter = Counter { sum: 0, ends_at: start };
+            assert!((0..1_000).all(|_| passes(&mut window, Some(&mut counter), 1, start)));
+            let refused_at = start + Duration::from_millis(taken_ms);
+            assert!(!passes(&mut window, Some(&mut counter), 1, refused_at));
+            let told = window.standing(MINUTE, refused_at).resets_in_s();
+            assert!((1..=60).contains(&told), "{told}");
+            assert!(passes(&mut window, Some(&mut counter), 1, refused_at + Duration::from_secs(told)), "{taken_ms}");
+        }
+    }
+
+    #[test]
+    fn the_rest_of_a_limit_is_spent_once_with_or_without_the_counter() {
+        let now = Instant::now();
+        for is_reachable in [true, false] {
+            let (mut window, mut counter) = (Window::new(now), Counter { sum: 0, ends_at: now });
+            assert!(passes(&mut window, Some(&mut counter), 900, now));
+            assert!(!passes(&mut window, is_reachable.then_some(&mut counter), 300, now));
+            assert_eq!([window.spend_rest(MINUTE, 300), window.spend_rest(MINUTE, 300)], [100, 0]);
+        }
+    }
+
+    #[test]
+    fn a_price_above_the_limit_is_all_of_it() {
+        let now = Instant::now();
+        let mut window = Window::new(now);
+        let mut counter = Counter { sum: 0, ends_at: now };
+        assert!(passes(&mut window, Some(&mut counter), 5_000, now));
+        assert!(!passes(&mut window, Some(&mut counter), 1, now));
+        assert_eq!(window.standing(MINUTE, now).remaining, 0);
+    }
+}

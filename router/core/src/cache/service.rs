@@ -1,0 +1,248 @@
+//! Operations in a namespace: found or made, admitted, done, and told.
+
+use std::sync::Arc;
+
+use ringhold_model::{
+    NamespaceId, RouterId,
+    wire::{self, Action, Condition, Conflict, Fault},
+};
+use ringhold_rpc::{Callers, Deadline};
+
+use super::{
+    Failure, Reason,
+    admission::{Admission, Caller},
+    changes::SharedFeeds,
+    dispatch::{Counters, Coverage, Dispatcher, Nodes, OwnWrites, Reads, Scope},
+    operations::{Access, Item, One, Operations, Outcome, OwnedOutcome, Selected, Sink, held},
+    view::ViewCell,
+};
+
+/// How often a namespace is looked for anew within one request. Each time somebody removed it in between.
+const RENEWALS_MAX: usize = 3;
+
+/// The cache. One a worker thread; its fronts have clones.
+#[derive(Clone, Debug)]
+pub struct Cache {
+    pub(super) dispatcher: Arc<Dispatcher>,
+    pub(super) admission: Arc<Admission>,
+    pub(super) feeds: Arc<SharedFeeds>,
+}
+
+/// What the operations of a request have in common.
+#[derive(Clone, Copy, Debug)]
+pub struct Call<'c> {
+    /// Who makes it.
+    pub caller: &'c Caller,
+    /// The name of the namespace.
+    pub namespace: &'c str,
+    /// Who may answer reads.
+    pub reads: Reads,
+    /// When nobody waits for it any more.
+    pub deadline: Deadline,
+}
+
+impl Cache {
+    /// The cache of a worker, with its own connections to the nodes, and operation ids under `router`, a random number.
+    pub fn new(
+        view: ViewCell,
+        callers: Callers,
+        router: RouterId,
+        counters: Counters,
+        admission: Arc<Admission>,
+    ) -> Self {
+        Self {
+            dispatcher: Arc::new(Dispatcher::new(view, Nodes::new(callers), router, counters)),
+            admission,
+            feeds: Arc::default(),
+        }
+    }
+
+    /// A record of one client's writes through this worker.
+    pub fn own_writes(&self) -> OwnWrites {
+        OwnWrites::new(self.dispatcher.router)
+    }
+
+    /// Does operations and tells what became of each. A namespace that is not there is made when one of them stores something. Answers
+    /// who contributed.
+    ///
+    /// # Errors
+    /// Nothing was done, and nothing told: the credential has lapsed, there is no way to the cluster, or the namespace has spent what it may.
+    pub async fn run(
+        &self,
+        call: Call<'_>,
+        ops: &dyn Operations,
+        on_outcome: &mut Sink<'_>,
+    ) -> Result<Coverage, Failure> {
+        self.confirm(call.caller)?;
+        if !call.caller.is_bound_to_keys() {
+            return self.run_opened(call, ops, on_outcome).await;
+        }
+        let is_opened = |_: usize, key: &str| call.caller.check_key(key).is_ok();
+        let mut next = 0;
+        let mut tell_closed = |until: usize, on_outcome: &mut Sink<'_>| {
+            for at in next..until {
+                if let Some(Err(closed)) = ops.subject(at).map(|subject| call.caller.check_key(subject.key)) {
+                    on_outcome(at, Outcome::Failed(closed));
+                }
+            }
+            next = until + 1;
+        };
+        let opened = Selected { ops, has: &is_opened };
+        let mut tell_all = |at: usize, outcome: Outcome<'_>| {
+            tell_closed(at, on_outcome);
+            on_outcome(at, outcome);
+        };
+        let coverage = Box::pin(self.run_opened(call, &opened, &mut tell_all)).await?;
+        tell_closed(ops.places(), on_outcome);
+        Ok(coverage)
+    }
+
+    /// Does one operation; `answer` makes something of what became of it.
+    ///
+    /// # Errors
+    /// As [`Cache::run`].
+    pub async fn one<T: Send>(
+        &self,
+        call: Call<'_>,
+        op: &One<'_>,
+        answer: impl FnOnce(Outcome<'_>) -> T + Send,
+    ) -> Result<T, Failure> {
+        let (mut answer, mut told) = (Some(answer), None);
+        let mut on_outcome = |_: usize, outcome: Outcome<'_>| told = answer.take().map(|answer| answer(outcome));
+        self.run(call, &std::slice::from_ref(op), &mut on_outcome).await?;
+        Ok(told.expect("each operation has an outcome"))
+    }
+
+    async fn run_opened(
+        &self,
+        call: Call<'_>,
+        ops: &dyn Operations,
+        on_outcome: &mut Sink<'_>,
+    ) -> Result<Coverage, Failure> {
+        let Some(namespace) = self.namespace_for(call, ops).await? else {
+            for (at, action) in (0..ops.places()).filter_map(|at| Some((at, ops.action(at)?))) {
+                on_outcome(at, of_nothing(&action));
+            }
+            return Ok(self.whole());
+        };
+        let excess = self.charge_operations(namespace, ops, Some(call.caller)).await?;
+        let unpaid = excess.as_ref().map_or(ops.places(), |(at, _)| *at);
+        let is_paid = |at: usize, _: &str| at < unpaid;
+        let paid = Selected { ops, has: &is_paid };
+        let (all, ops) = (ops, if excess.is_some() { &paid } else { ops });
+        let mut later: Vec<(usize, OwnedOutcome)> = Vec::new();
+        let mut tell_settled = |at: usize, outcome: Outcome<'_>| match later.is_empty() && !is_gone(&outcome) {
+            true => on_outcome(at, outcome),
+            false => later.push((at, held(&outcome))),
+        };
+        let mut coverage = self.run_in(namespace, (call.reads, call.deadline), ops, &mut tell_settled).await;
+        if !later.is_empty() {
+            Box::pin(self.renew(call, ops, &mut later, &mut coverage)).await;
+            for (at, outcome) in &later {
+                on_outcome(*at, outcome.map(Item::borrow, Failure::clone));
+            }
+        }
+        if let Some((_, failure)) = excess {
+            let refused = (unpaid..all.places()).filter(|at| all.subject(*at).is_some());
+            refused.for_each(|at| on_outcome(at, Outcome::Failed(failure.clone())));
+        }
+        Ok(coverage)
+    }
+
+    /// Does operations in a namespace that the caller found before, without asking who may what.
+    pub async fn run_in(
+        &self,
+        namespace: NamespaceId,
+        (reads, deadline): (Reads, Deadline),
+        ops: &dyn Operations,
+        on_outcome: &mut Sink<'_>,
+    ) -> Coverage {
+        let mut lost = Vec::new();
+        let mut tell_all = |at: usize, outcome: Outcome<'_>| {
+            if matches!(&outcome, Outcome::Failed(failure) if !matches!(failure.reason, Reason::Refused(_))) {
+                lost.push(at);
+            }
+            on_outcome(at, outcome);
+        };
+        self.dispatcher.execute(Scope { namespace, reads, deadline }, ops, &mut tell_all).await;
+        if lost.is_empty() {
+            return self.whole();
+        }
+        let view = self.dispatcher.view.load();
+        let lost = lost.iter().filter_map(|at| ops.subject(*at));
+        Coverage::without(&view, lost.map(|subject| view.hash(namespace, subject.key)))
+    }
+
+    /// The router's view may still name a namespace that another router removed. The owners refuse what is sent to that one and have done
+    /// nothing of it; so the router catches up with the nodes, and does it in the namespace that has the name now.
+    async fn renew(
+        &self,
+        call: Call<'_>,
+        ops: &dyn Operations,
+        told: &mut [(usize, OwnedOutcome)],
+        coverage: &mut Coverage,
+    ) {
+        for _ in 0..RENEWALS_MAX {
+            let gone: Vec<usize> = told.iter().filter(|(_, outcome)| is_gone(outcome)).map(|(at, _)| *at).collect();
+            // What could be done is told even when the router cannot catch up.
+            if gone.is_empty() || self.dispatcher.catch_up(call.deadline).await.is_err() {
+                return;
+            }
+            let is_gone = |at: usize, _: &str| gone.binary_search(&at).is_ok();
+            let ops = Selected { ops, has: &is_gone };
+            let mut retell = |at: usize, outcome: Outcome<'_>| {
+                if let Ok(place) = told.binary_search_by_key(&at, |(at, _)| *at) {
+                    told[place].1 = held(&outcome);
+                }
+            };
+            match self.namespace_for(call, &ops).await {
+                Ok(Some(namespace)) => {
+                    let scope = (call.reads, call.deadline);
+                    coverage.join(&self.run_in(namespace, scope, &ops, &mut retell).await);
+                }
+                Ok(None) => {
+                    gone.iter().for_each(|at| retell(*at, ops.action(*at).map_or(Outcome::Miss, |op| of_nothing(&op))));
+                }
+                Err(failure) => gone.iter().for_each(|at| retell(*at, Outcome::Failed(failure.clone()))),
+            }
+        }
+    }
+
+    /// The namespace of a request's operations. `None`: nobody has written to it, and they do not either.
+    async fn namespace_for(&self, call: Call<'_>, ops: &dyn Operations) -> Result<Option<NamespaceId>, Failure> {
+        if let Some(namespace) = self.dispatcher.view.load().namespace(call.namespace) {
+            return Ok(Some(namespace));
+        }
+        let accesses = || (0..ops.places()).filter_map(|at| ops.subject(at)).map(|subject| subject.access);
+        match accesses().any(|access| access == Access::Store) {
+            true => Box::pin(self.make_namespace(call.namespace, call.deadline)).await.map(Some),
+            false if accesses().next().is_none() => Ok(None),
+            false => Box::pin(self.find_namespace(call.namespace, call.deadline)).await,
+        }
+    }
+
+    /// The coverage of an answer for which no node had to be asked.
+    #[inline]
+    pub fn whole(&self) -> Coverage {
+        Coverage::whole(&self.dispatcher.view.load())
+    }
+}
+
+/// Whether the owner refused because the namespace was removed.
+fn is_gone<I>(outcome: &wire::Outcome<I, Failure>) -> bool {
+    matches!(outcome, wire::Outcome::Failed(Failure { reason: Reason::Refused(Fault::UnknownNamespace), .. }))
+}
+
+/// What becomes of an operation that stores nothing, where there is nothing.
+fn of_nothing(action: &Action<'_>) -> Outcome<'static> {
+    let when = match action {
+        Action::Delete { when, .. } | Action::Touch { when, .. } => &when[..],
+        Action::Edit { edit, .. } => &edit.when[..],
+        _ => &[],
+    };
+    match (Condition::first_unmet(when, None), action) {
+        (Some(at), _) => Outcome::Conflict(Conflict::Unmet { at, version: None }),
+        (None, Action::Delete { .. }) => Outcome::Deleted { found: false },
+        (None, _) => Outcome::Miss,
+    }
+}

@@ -1,0 +1,247 @@
+//! A transaction and its attempts.
+//!
+//! Its user declares keys, then calls [`Transaction::run`] or [`Transaction::stage`] any number of times, then [`Transaction::commit`]. After an
+//! [`Abort`] it must call [`Transaction::restart`], which releases the holds and says whether to begin again.
+
+use std::time::Duration;
+
+use ringhold_commands::Environment;
+use ringhold_model::{FeatureLevel, Version, wire::Fault};
+use ringhold_rpc::Backoff;
+
+use super::{
+    ISOLATED_KEYS_MAX, KeyIndex, Terms, Watched, buffer::Buffer, conditional::Conditional, holds::Holds, keys::Keys,
+};
+use crate::cache::{Applied, Cache, Failure, Reason, wall_ms};
+
+/// The first and the longest pause before an attempt is repeated.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
+
+/// Whether a transaction may run where the nodes cannot isolate it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Isolation {
+    /// It is refused there, with [`Fault::Unsupported`] and the reason.
+    Required,
+    /// It is atomic for each key there.
+    WherePossible,
+}
+
+/// The reason why an attempt has ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Abort {
+    /// Nothing was lost, and another attempt may succeed. The client gets this failure if time runs out.
+    Retry(Failure),
+    /// A watched key has changed. Nothing was written.
+    WatchLost,
+    /// The transaction has failed.
+    Failed(Failure),
+}
+
+impl Abort {
+    /// The failure that the client gets if this is the end.
+    pub fn into_failure(self) -> Failure {
+        match self {
+            Self::Retry(failure) | Self::Failed(failure) => failure,
+            Self::WatchLost => Failure::refused(Fault::HoldLost),
+        }
+    }
+}
+
+/// How an attempt runs its commands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Method {
+    /// Under holds. Commands with one key run at its owner.
+    AtOwners,
+    /// Under holds. All commands run in the router, because an owner has declined one.
+    InRouter,
+    /// Without holds. All commands run in the router, and each key gets one conditional write.
+    Conditional,
+}
+
+/// Commands on any keys that are applied together.
+#[derive(Debug)]
+pub struct Transaction<'a> {
+    pub(super) cache: &'a Cache,
+    pub(super) terms: Terms<'a>,
+    pub(super) is_write: bool,
+    /// Whether it has a command that only the primary may answer.
+    pub(super) needs_primary: bool,
+    isolation: Isolation,
+    pub(super) keys: Keys,
+    pub(super) watched: Vec<(KeyIndex, Option<Version>)>,
+    pub(super) method: Method,
+    /// The number of namespaces that this attempt has looked up.
+    resolved: usize,
+    pub(super) holds: Holds,
+    pub(super) buffer: Buffer,
+    pub(super) conditional: Conditional,
+    /// The environment of the first command. It is the same in every attempt, so that a rerun makes the same choices.
+    first_environment: Environment,
+    pub(super) environment: Environment,
+    backoff: Backoff,
+    /// The round trips that the size of the transaction has made necessary: in this attempt, and at most in any.
+    pub(super) extra_round_trips: (usize, usize),
+}
+
+impl<'a> Transaction<'a> {
+    /// A transaction without keys. `is_write` says whether it may write.
+    pub fn new(cache: &'a Cache, terms: Terms<'a>, is_write: bool, isolation: Isolation) -> Self {
+        let environment =
+            Environment { now_ms: wall_ms(), seed: rand::random(), value_bytes_max: terms.value_bytes_max };
+        Self {
+            cache,
+            terms,
+            is_write,
+            needs_primary: false,
+            isolation,
+            keys: Keys::default(),
+            watched: Vec::new(),
+            method: Method::AtOwners,
+            resolved: 0,
+            holds: Holds::new(),
+            buffer: Buffer::default(),
+            conditional: Conditional::default(),
+            first_environment: environment,
+            environment,
+            extra_round_trips: (0, 0),
+            backoff: Backoff::new(PAUSES.0, PAUSES.1),
+        }
+    }
+
+    /// Adds a key, by its text. Keys that are declared before the first step are acquired together. A later one is acquired if it is free;
+    /// otherwise the attempt is aborted, and the next one starts with the larger set.
+    ///
+    /// # Errors
+    /// The key is outside the caller's patterns.
+    pub fn declare(&mut self, namespace: &str, key: &str) -> Result<KeyIndex, Failure> {
+        self.terms.caller.check_key(key)?;
+        Ok(self.keys.add(namespace, key))
+    }
+
+    /// Adds a key that must still have the version that the client has seen.
+    ///
+    /// # Errors
+    /// The key is outside the caller's patterns.
+    pub fn watch(&mut self, watched: &Watched) -> Result<(), Failure> {
+        let key = self.declare(&watched.namespace, &watched.key)?;
+        self.watched.push((key, watched.version));
+        Ok(())
+    }
+
+    /// Counts one operation for each of these keys against the quota of its namespace.
+    ///
+    /// # Errors
+    /// A quota is used up.
+    pub async fn charge(&self, keys: &[KeyIndex]) -> Result<(), Failure> {
+        for (at, namespace) in self.keys.namespaces.iter().enumerate() {
+            let count = keys.iter().filter(|key| self.keys.get(**key).namespace == at).count();
+            self.cache.charge_keys(&namespace.name, count, self.terms.caller).await?;
+        }
+        Ok(())
+    }
+
+    /// Applies everything that this attempt has written.
+    ///
+    /// # Errors
+    /// The attempt has ended. A failure says whether a part may have been applied.
+    pub async fn commit(&mut self) -> Result<(), Abort> {
+        self.prepare().await?;
+        match self.method {
+            Method::Conditional => self.commit_conditionally().await,
+            _ => self.commit_holds().await.map(drop),
+        }
+    }
+
+    /// Ends an attempt and releases its holds. Returns `Ok` if the transaction is to run again from its first command.
+    ///
+    /// # Errors
+    /// The transaction is over: [`Abort::WatchLost`] or [`Abort::Failed`].
+    pub async fn restart(&mut self, abort: Abort) -> Result<(), Abort> {
+        self.release_all().await;
+        let (failure, may_retry) = match abort {
+            Abort::Retry(failure) => (failure, !self.terms.deadline.has_passed()),
+            Abort::Failed(failure) => (failure, false),
+            Abort::WatchLost if self.conditional.has_written() => (Failure::refused(Fault::HoldLost), false),
+            Abort::WatchLost => return Err(abort),
+        };
+        if !may_retry {
+            let applied = if self.conditional.has_written() { Applied::Unknown } else { failure.applied };
+            return Err(Abort::Failed(Failure { applied, ..failure }));
+        }
+        (self.resolved, self.environment) = (0, self.first_environment);
+        (self.extra_round_trips.0, self.conditional.are_watched_checked) = (0, self.conditional.has_written());
+        self.keys.all.iter_mut().for_each(|key| key.wave = 0);
+        let mut buffer = std::mem::take(&mut self.buffer);
+        buffer.reset(|key| self.is_pinned(key));
+        self.buffer = buffer;
+        match &failure.reason {
+            Reason::Refused(Fault::NotInMemory) => {
+                self.give_up_isolation("a backend keeps one of its keys (write_through or write_behind)")?;
+            }
+            Reason::Refused(fault) if fault.is_declined() && self.method == Method::AtOwners => {
+                self.method = Method::InRouter
+            }
+            // Another router has removed the namespace, and may have created it again.
+            Reason::Refused(Fault::UnknownNamespace) => {
+                self.cache.dispatcher.catch_up(self.terms.deadline).await.map_err(Abort::Failed)?;
+            }
+            _ if self.method == Method::Conditional && self.take_key_lock().await => {}
+            _ => tokio::time::sleep(self.backoff.pause()).await,
+        }
+        Ok(())
+    }
+
+    /// Ends the transaction without a commit, and releases its holds.
+    pub async fn abandon(&mut self) {
+        self.release_all().await;
+    }
+
+    /// Whether an earlier attempt has applied some of its conditional writes.
+    pub fn has_written(&self) -> bool {
+        self.conditional.has_written()
+    }
+
+    /// Looks up the namespaces of new keys, and chooses the method.
+    pub(super) async fn prepare(&mut self) -> Result<(), Abort> {
+        let (cache, deadline) = (self.cache, self.terms.deadline);
+        cache.confirm(self.terms.caller).map_err(Abort::Failed)?;
+        let was_isolated = self.method != Method::Conditional && !self.holds.is_empty();
+        if self.keys.all.len() > ISOLATED_KEYS_MAX {
+            self.give_up_isolation(&format!("it has more than {ISOLATED_KEYS_MAX} keys"))?;
+        }
+        while self.resolved < self.keys.namespaces.len() {
+            let name = self.keys.namespaces[self.resolved].name.clone();
+            let mut id = cache.find_namespace(&name, deadline).await.map_err(Abort::Failed)?;
+            if !cache.supports(FeatureLevel::V3, deadline).await.map_err(Abort::Failed)? {
+                self.give_up_isolation("some nodes still run an older release")?;
+            } else if !cache.runs_programs(&name) {
+                self.give_up_isolation("the namespace's items are kept by a backend, not in memory alone")?;
+            }
+            // Holds need a namespace. With a single key, a conditional write is as good, and creates the namespace only to store something.
+            let is_needed = self.isolation == Isolation::Required || (self.is_write && self.keys.all.len() > 1);
+            match id {
+                None if is_needed && self.method != Method::Conditional => {
+                    id = Some(cache.make_namespace(&name, deadline).await.map_err(Abort::Failed)?);
+                }
+                None if self.is_write => self.method = Method::Conditional,
+                // The keys of a namespace that does not exist are missing, and need no holds to be read.
+                _ => {}
+            }
+            self.keys.namespaces[self.resolved].id = id;
+            self.resolved += 1;
+        }
+        if was_isolated && self.method == Method::Conditional {
+            return Err(Abort::Retry(Failure::refused(Fault::NotInMemory)));
+        }
+        Ok(())
+    }
+
+    fn give_up_isolation(&mut self, reason: &str) -> Result<(), Abort> {
+        if self.isolation == Isolation::Required {
+            let text = format!("the transaction cannot be isolated, because {reason}");
+            return Err(Abort::Failed(Failure::refused(Fault::Unsupported(text))));
+        }
+        self.method = Method::Conditional;
+        Ok(())
+    }
+}

@@ -1,0 +1,121 @@
+//! The inputs of a transaction: commands, watched keys, and the terms of the request.
+
+use std::time::Duration;
+
+use ringhold_commands::{CommandSpec, Protocol};
+use ringhold_model::{
+    Version,
+    wire::{Action, Code, Condition, PROGRAM_COMMANDS_MAX, Program, append_command},
+};
+use ringhold_rpc::Deadline;
+
+use crate::cache::Caller;
+
+/// A program takes no more commands once it has this many bytes.
+const PROGRAM_BYTES: usize = 4 << 20;
+
+/// A data command with its arguments. The front end has checked its arity, the caller's scopes and the length of its keys.
+#[derive(Clone, Debug)]
+pub struct Command<'a> {
+    /// Its row in the command table.
+    pub spec: &'static CommandSpec,
+    /// The arguments after its name.
+    pub args: Vec<&'a [u8]>,
+    /// The namespace of its keys.
+    pub namespace: &'a str,
+    /// The namespace that `COPY … DB` names, if the caller has that database.
+    pub copy_namespace: Option<&'a str>,
+}
+
+impl<'a> Command<'a> {
+    /// Its keys with their namespaces.
+    pub fn keys(&self) -> impl Iterator<Item = (&'a str, &'a [u8])> {
+        let namespace = |at| self.copy_namespace.filter(|_| at == 1).unwrap_or(self.namespace);
+        self.spec.keys.of(&self.args).enumerate().map(move |(at, key)| (namespace(at), *key))
+    }
+
+    /// Its key, if it has exactly one, so that the owner of that key can run it.
+    pub fn only_key(&self) -> Option<&'a [u8]> {
+        let mut keys = self.keys();
+        let first = keys.next()?;
+        keys.all(|other| other == first).then_some(first.1)
+    }
+}
+
+/// A key that must not have changed when a transaction runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Watched {
+    /// Its namespace.
+    pub namespace: String,
+    /// The key's text.
+    pub key: String,
+    /// The version that the client has seen; `None` if the key was missing.
+    pub version: Option<Version>,
+}
+
+/// The caller and the limits of a request.
+#[derive(Clone, Copy, Debug)]
+pub struct Terms<'a> {
+    /// The client.
+    pub caller: &'a Caller,
+    /// The end of the request. A large transaction that makes progress gets more time.
+    pub deadline: Deadline,
+    /// The time that one round trip may take.
+    pub timeout: Duration,
+    /// The largest string that a command may build, in bytes.
+    pub value_bytes_max: usize,
+}
+
+/// Commands on one key, packed for its owner.
+#[derive(Debug)]
+pub struct CommandProgram {
+    packed: Vec<u8>,
+    commands: usize,
+    is_write: bool,
+    is_access: bool,
+    protocol: Protocol,
+    seed: u64,
+    value_bytes_max: usize,
+}
+
+impl CommandProgram {
+    /// A program without commands, whose replies will be in this protocol.
+    pub fn new(protocol: Protocol, value_bytes_max: usize) -> Self {
+        let (packed, seed) = (Vec::with_capacity(128), rand::random());
+        Self { packed, commands: 0, is_write: false, is_access: false, protocol, seed, value_bytes_max }
+    }
+
+    /// Whether it may take another command.
+    pub fn has_room(&self) -> bool {
+        self.commands < PROGRAM_COMMANDS_MAX && self.packed.len() < PROGRAM_BYTES
+    }
+
+    /// Appends a command.
+    pub fn push(&mut self, spec: &CommandSpec, args: &[impl AsRef<[u8]>]) {
+        append_command(&mut self.packed, spec.name, args);
+        self.commands += 1;
+        self.is_write |= spec.is_write();
+        self.is_access |= spec.is_access;
+    }
+
+    /// Whether any of its commands may write.
+    pub const fn is_write(&self) -> bool {
+        self.is_write
+    }
+
+    /// The action that runs it if the conditions hold.
+    pub fn action(&self, when: Vec<Condition>) -> Action<'_> {
+        let program = self.program();
+        if self.is_write || !when.is_empty() { Action::Run { n: 0, program, when } } else { Action::Query(program) }
+    }
+
+    pub(super) fn program(&self) -> Program<'_> {
+        Program {
+            code: Code::Commands(&self.packed),
+            is_resp3: self.protocol == Protocol::Resp3,
+            is_access: self.is_access,
+            seed: self.seed,
+            value_bytes_max: self.value_bytes_max as u64,
+        }
+    }
+}

@@ -1,0 +1,260 @@
+//! A router's knowledge of one key during a transaction: the parts that it has fetched, and its own changes on top of them.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use ringhold_commands::{Expiry, Meta};
+use ringhold_model::{
+    FeatureLevel, Version,
+    config::Strategy,
+    events::EventNames,
+    structure::Structure,
+    wire::{Fault, Found, Pick, Ttl, decode},
+};
+
+use super::write::{MemberChanges, Write, edit_of};
+use crate::cache::{Failure, OwnedOutcome, wall_ms};
+
+/// The part of a key that a command needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    Meta,
+    /// The whole value, or all members.
+    Value,
+    /// The members that an encoded [`Pick`] selects.
+    Members(Bytes),
+}
+
+/// The response to a fetch.
+#[derive(Clone, Debug)]
+pub(super) struct Fetched {
+    need: Need,
+    /// The record without its content, its version, and the bytes that were asked for. `None` if the key is missing.
+    found: Option<(Record, Version, Bytes)>,
+}
+
+impl Fetched {
+    /// Combines the outcomes of a fetch's reads. The first one has the owner's clock and the size, and the last one has the content.
+    pub(super) fn of(need: Need, mut outcomes: Vec<OwnedOutcome>) -> Result<Self, Failure> {
+        let words = match outcomes.first() {
+            Some(OwnedOutcome::Hit(item)) => item.value.clone(),
+            Some(OwnedOutcome::Failed(failure)) => return Err(failure.clone()),
+            _ => Bytes::new(),
+        };
+        let mut words = words.as_chunks().0.iter().copied().map(u64::from_le_bytes);
+        let item = match outcomes.pop() {
+            Some(OwnedOutcome::Hit(item)) => item,
+            Some(OwnedOutcome::Miss) => return Ok(Self { need, found: None }),
+            Some(OwnedOutcome::Failed(failure)) => return Err(failure),
+            _ => return Err(Failure::refused(Fault::Malformed)),
+        };
+        let meta = Meta::of(&item.borrow(), words.next().unwrap_or_else(wall_ms));
+        let record = Record {
+            meta: Meta { size: words.next().unwrap_or(meta.size), ..meta },
+            ttl: meta.expires_at_ms().map_or(Ttl::Never, Ttl::Until),
+            metadata: item.metadata,
+            strategy: Some(item.strategy),
+            content: Content::default(),
+        };
+        Ok(Self { need, found: Some((record, item.version, item.value)) })
+    }
+
+    /// Forgets the record's strategy if it is the namespace's, so that a rewritten record still follows the configuration.
+    pub(super) fn without_strategy(mut self, default: Strategy) -> Self {
+        if let Some((record, ..)) = &mut self.found {
+            record.strategy.take_if(|strategy| *strategy == default);
+        }
+        self
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.found.as_ref().map_or(0, |(.., bytes)| bytes.len())
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Record {
+    pub(super) meta: Meta,
+    /// The TTL to send if the record is written whole.
+    pub(super) ttl: Ttl,
+    pub(super) metadata: Option<Bytes>,
+    pub(super) strategy: Option<Strategy>,
+    pub(super) content: Content,
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Content {
+    /// The value has not been fetched, apart from some members.
+    Partial(Box<Partial>),
+    /// A string, or the packed members of a structure.
+    Stored(Bytes),
+    Structure(Structure),
+}
+
+impl Default for Content {
+    fn default() -> Self {
+        Self::Partial(Box::default())
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Partial {
+    /// The number of members, with this transaction's changes.
+    pub(super) length: Option<u64>,
+    /// The members whose values, or absence, are known, with this transaction's changes.
+    pub(super) members: HashMap<Bytes, Option<Bytes>>,
+    /// Encoded picks with their encoded results. They are valid until the first change.
+    pub(super) picks: Vec<(Bytes, Bytes)>,
+}
+
+impl Record {
+    /// Parses a structure that was fetched or stored whole.
+    pub(super) fn parse(&mut self) {
+        if let Content::Stored(bytes) = &self.content
+            && self.meta.kind.is_structure()
+        {
+            self.content = Content::Structure(Structure::read(self.meta.kind, bytes).unwrap_or_default());
+        }
+    }
+
+    pub(super) fn set_expiry(&mut self, expiry: Expiry) {
+        let Some(ttl) = expiry.ttl() else { return };
+        self.ttl = ttl;
+        self.meta.ttl_ms = match expiry {
+            Expiry::After(ttl_ms) => Some(ttl_ms),
+            Expiry::At(end_ms) => Some(end_ms.saturating_sub(self.meta.now_ms)),
+            Expiry::Keep | Expiry::Never => None,
+        };
+    }
+}
+
+/// A change that a command makes to a key.
+#[derive(Debug)]
+pub(super) enum Change {
+    /// Stores this record whole, or removes the key.
+    Replace(Option<Record>),
+    /// Changes members of a structure that exists, and leaves this many.
+    Members(MemberChanges, u64),
+    Touch(Expiry),
+    /// Names the preceding change.
+    Name(EventNames),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Entry {
+    /// The version that the owner had, or `Some(None)` if the key was missing. `None` if nothing has been read.
+    pub(super) base: Option<Option<Version>>,
+    /// The record with this transaction's changes, or `Some(None)` if the key is missing. `None` if that is not known.
+    pub(super) record: Option<Option<Record>>,
+    /// The responses so far, from which the state before the transaction can be restored.
+    pub(super) fetched: Vec<Fetched>,
+    /// Whether a response was cut short, so that the structure has to be fetched whole.
+    pub(super) needs_whole: bool,
+    /// The names of the changes, for the change feed.
+    pub(super) names: EventNames,
+    is_replaced: bool,
+    is_touched: bool,
+    members: MemberChanges,
+}
+
+impl Entry {
+    pub(super) fn has_member_changes(&self) -> bool {
+        !self.members.is_empty()
+    }
+
+    /// Adds a response. Returns false if it is about another version than the earlier ones.
+    pub(super) fn absorb(&mut self, fetched: Fetched) -> bool {
+        let version = fetched.found.as_ref().map(|(_, version, _)| *version);
+        if *self.base.get_or_insert(version) != version {
+            return false;
+        }
+        let record = self.record.get_or_insert_with(|| fetched.found.as_ref().map(|(record, ..)| record.clone()));
+        if let (Some(record), Some((.., bytes))) = (record, &fetched.found) {
+            match (&fetched.need, &mut record.content) {
+                (Need::Value, Content::Partial(_)) => {
+                    record.content = Content::Stored(bytes.clone());
+                    if !self.members.is_empty() {
+                        edit(record, &self.members);
+                    }
+                }
+                (Need::Members(pick), Content::Partial(partial)) if record.meta.kind.is_structure() => {
+                    self.needs_whole |= partial.absorb(pick, bytes).is_none();
+                }
+                _ => {}
+            }
+        }
+        self.fetched.push(fetched);
+        true
+    }
+
+    pub(super) fn apply(&mut self, change: Change) {
+        match (change, self.record.as_mut().and_then(Option::as_mut)) {
+            (Change::Replace(record), _) => {
+                self.record = Some(record.filter(|record| record.meta.ttl_ms != Some(0) || record.ttl == Ttl::Never));
+                (self.is_replaced, self.members) = (true, MemberChanges::new());
+            }
+            (Change::Name(names), _) => self.names = self.names.then(names),
+            (Change::Members(_, 0), _) => self.apply(Change::Replace(None)),
+            (Change::Members(members, length), Some(record)) => {
+                edit(record, &members);
+                if let Content::Partial(partial) = &mut record.content {
+                    partial.length = Some(length);
+                    partial.members.extend(members.clone());
+                    partial.picks.clear();
+                }
+                if !self.is_replaced {
+                    self.members.extend(members);
+                }
+            }
+            (Change::Touch(expiry), Some(record)) => {
+                record.set_expiry(expiry);
+                self.is_touched = true;
+            }
+            (_, None) => {}
+        }
+    }
+
+    /// The write that applies all changes, in a form that nodes of this level understand.
+    pub(super) fn write(&self, level: FeatureLevel) -> Option<Write> {
+        let Some(record) = self.record.as_ref()? else { return self.is_replaced.then_some(Write::Remove) };
+        let (kind, ttl) = match (record.meta.kind, record.ttl) {
+            (kind, Ttl::Copied { ttl_ms, .. }) if level < FeatureLevel::V3 => (kind, Ttl::Millis(ttl_ms)),
+            both => both,
+        };
+        let put =
+            |value| Some(Write::Put { kind, value, metadata: record.metadata.clone(), strategy: record.strategy, ttl });
+        match &record.content {
+            Content::Stored(bytes) if self.is_replaced => put(bytes.clone()),
+            Content::Structure(structure) if self.is_replaced => put(structure.value().into()),
+            _ if self.members.is_empty() => self.is_touched.then_some(Write::Touch(ttl)),
+            _ => Some(Write::Edit { kind, members: self.members.clone(), ttl: self.is_touched.then_some(ttl) }),
+        }
+    }
+}
+
+/// Changes the members of a record that is known whole.
+fn edit(record: &mut Record, members: &MemberChanges) {
+    record.parse();
+    if let Content::Structure(structure) = &mut record.content {
+        structure.edit(&edit_of(record.meta.kind, members));
+    }
+}
+
+impl Partial {
+    /// Adds the result of a pick. `None` if it is incomplete.
+    fn absorb(&mut self, encoded: &Bytes, result: &Bytes) -> Option<()> {
+        let (pick, found) = (decode::<Pick<'_>>(encoded).ok()?, Found::read(result).ok()?);
+        found.is_complete(&pick).then_some(())?;
+        self.length.get_or_insert(found.length);
+        for member in found.members.iter().flatten() {
+            self.members.entry(result.slice_ref(member.name)).or_insert(Some(result.slice_ref(member.value)));
+        }
+        match pick {
+            Pick::Named(names) => {
+                names.into_iter().for_each(|name| _ = self.members.entry(encoded.slice_ref(name)).or_insert(None))
+            }
+            _ => self.picks.push((encoded.clone(), result.clone())),
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,125 @@
+//! The way in for the Redis front end: runs commands as one transaction, by the cheapest method that works.
+
+use ringhold_commands::Reply;
+use ringhold_model::{
+    FeatureLevel,
+    config::Backend,
+    key::key_text,
+    wire::{Conflict, Fault},
+};
+
+use super::{Abort, Command, CommandProgram, Isolation, Terms, Transaction, Watched, conditional::as_seen};
+use crate::cache::{Cache, Call, Failure, One, Outcome, Reads, Reason};
+
+impl Cache {
+    /// Whether the nodes run programs and grant holds in a namespace, as far as the router knows. They still decline single keys that a backend
+    /// has.
+    pub fn runs_programs(&self, namespace: &str) -> bool {
+        let view = self.dispatcher.view.load();
+        let is_in_tiers = |id| view.state.config_of(id, Backend::Memory).0.strategy.is_in_tiers();
+        view.state.level >= FeatureLevel::V3
+            && view.default_backend() == Backend::Memory
+            && !is_in_tiers(view.namespace(namespace).unwrap_or_default())
+    }
+
+    /// Runs commands as one transaction, and appends a reply for each. Returns false, and has written nothing, if a watched key has changed.
+    ///
+    /// # Errors
+    /// The failure says whether anything may have been written. Nothing is appended then.
+    pub async fn execute(
+        &self,
+        terms: Terms<'_>,
+        commands: &[Command<'_>],
+        watched: &[Watched],
+        reply: &mut Reply,
+    ) -> Result<bool, Failure> {
+        let mut is_charged = false;
+        if let Some((namespace, key)) =
+            only_key(commands, watched).filter(|(namespace, _)| self.runs_programs(namespace))
+            && let Some(program) = pack(commands, &terms, reply)
+        {
+            let when = watched.first().and_then(|watched| as_seen(watched.version)).into_iter().collect();
+            let reads = Reads::strict_if(commands.iter().any(|command| command.spec.needs_primary));
+            let call = Call { caller: terms.caller, namespace, reads, deadline: terms.deadline };
+            let op = One { key: &key_text(key), backend: None, action: program.action(when) };
+            let on_outcome = |outcome: Outcome<'_>| match outcome {
+                Outcome::Ran { replies, .. } => {
+                    reply.out.extend_from_slice(&replies);
+                    Some(Ok(true))
+                }
+                Outcome::Conflict(Conflict::Unmet { .. }) => Some(Ok(false)),
+                Outcome::Failed(failure) if !failure.is_declined() => Some(Err(failure)),
+                // The node has declined, or the namespace does not exist yet.
+                _ => None,
+            };
+            if let Some(result) = self.one(call, &op, on_outcome).await? {
+                return result;
+            }
+            is_charged = true;
+        }
+        // Boxed, so that commands on one key do not carry the state of a transaction.
+        Box::pin(self.transact(terms, (commands, watched), is_charged, reply)).await
+    }
+
+    async fn transact(
+        &self,
+        terms: Terms<'_>,
+        (commands, watched): (&[Command<'_>], &[Watched]),
+        is_charged: bool,
+        reply: &mut Reply,
+    ) -> Result<bool, Failure> {
+        let is_write = commands.iter().any(|command| command.spec.is_write());
+        let mut transaction = Transaction::new(self, terms, is_write, Isolation::WherePossible);
+        watched.iter().try_for_each(|watched| transaction.watch(watched))?;
+        let mut keys = Vec::new();
+        for (namespace, key) in commands.iter().flat_map(Command::keys) {
+            keys.push(transaction.declare(namespace, &key_text(key))?);
+        }
+        if !is_charged {
+            transaction.charge(&keys).await?;
+        }
+        let mark = reply.out.len();
+        loop {
+            let attempt = async {
+                transaction.run(commands, reply).await?;
+                transaction.commit().await
+            };
+            let Err(abort) = attempt.await else { return Ok(true) };
+            reply.truncate(mark);
+            match transaction.restart(abort).await {
+                Ok(()) => {}
+                Err(Abort::WatchLost) => return Ok(false),
+                Err(abort) => return Err(abort.into_failure()),
+            }
+        }
+    }
+}
+
+impl Failure {
+    /// Whether a node has left a program to the router, or had no room for a reply. Nothing was written.
+    pub fn is_declined(&self) -> bool {
+        matches!(&self.reason, Reason::Refused(fault) if fault.is_declined())
+    }
+
+    pub(super) fn refused(fault: Fault) -> Self {
+        Self::not_applied(Reason::Refused(fault))
+    }
+}
+
+/// The namespace and the key, if all commands and watches are about the same one.
+fn only_key<'a>(commands: &[Command<'a>], watched: &[Watched]) -> Option<(&'a str, &'a [u8])> {
+    let first = commands.first()?;
+    let (namespace, key) = (first.namespace, first.only_key()?);
+    let is_same = |command: &Command<'_>| command.namespace == namespace && command.only_key() == Some(key);
+    let is_watched = |watched: &Watched| watched.namespace == namespace && watched.key == key_text(key);
+    (commands[1..].iter().all(is_same) && watched.iter().all(is_watched)).then_some((namespace, key))
+}
+
+/// `None` if the commands are too many for one program.
+fn pack(commands: &[Command<'_>], terms: &Terms<'_>, reply: &Reply) -> Option<CommandProgram> {
+    let mut program = CommandProgram::new(reply.protocol, terms.value_bytes_max);
+    for command in commands {
+        program.has_room().then(|| program.push(command.spec, &command.args))?;
+    }
+    Some(program)
+}

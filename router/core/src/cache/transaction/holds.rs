@@ -1,0 +1,294 @@
+//! Two-phase commit on holds: acquiring the keys, staging steps at their owners, and committing or releasing them.
+//!
+//! All keys are tried at once. If one is held by another transaction, this one keeps only the keys that come before it in a global order, and
+//! then waits for it. Nobody waits while holding a later key, so there is no deadlock.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use ringhold_model::{
+    Version,
+    wire::{Action, Fault, HOLD_MS, Pick, Step},
+};
+use ringhold_rpc::Deadline;
+use tokio::time::Instant;
+
+use super::{
+    Abort, KeyIndex, Transaction,
+    attempt::Method,
+    keys::Keys,
+    send::{Op, chunk_length, step_bytes},
+};
+use crate::cache::{Applied, Failure, OwnedOutcome, Reason, WhenHeld};
+
+/// How long after their last renewal the router relies on its holds. The rest of their time is for the commit to arrive.
+const RELIED_ON: Duration = Duration::from_millis(HOLD_MS - 500);
+/// Holds that are this old are renewed before the next round trip.
+const RENEWED_AFTER: Duration = Duration::from_millis(700);
+/// After a round trip of this length, an attempt stops renewing its holds, so that a slow node cannot keep the keys of others blocked.
+const STALLED_AFTER: Duration = Duration::from_millis(500);
+/// Without renewal, an attempt starts round trips only while its holds are younger than this, which leaves time for the commit.
+const UNRENEWED_MAX: Duration = Duration::from_millis(HOLD_MS / 2);
+/// How long the router waits for a release. A hold whose release is lost ends by itself.
+const RELEASE_WAIT: Duration = Duration::from_secs(1);
+
+/// The holds of one attempt.
+#[derive(Debug)]
+pub(super) struct Holds {
+    id: u64,
+    /// The keys that are held, or may be because a request for them was not answered.
+    keys: BTreeSet<KeyIndex>,
+    /// When the oldest hold was granted or renewed.
+    renewed_at: Instant,
+    has_stalled: bool,
+}
+
+impl Holds {
+    pub(super) fn new() -> Self {
+        Self { id: rand::random(), keys: BTreeSet::new(), renewed_at: Instant::now(), has_stalled: false }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.keys.is_empty()
+    }
+
+    fn op<'a>(&self, key: KeyIndex, acquires: bool, step: Step<'a>) -> Op<'a> {
+        (key, Action::Transact { n: 0, transaction: self.id, acquires, step: Box::new(step) })
+    }
+}
+
+impl Transaction<'_> {
+    /// Takes steps at the owners of declared keys, in order for each key, and returns their outcomes. Nothing is visible before the commit.
+    /// This needs [`Isolation::Required`](super::Isolation::Required). A read fails with [`Fault::ReplyFull`] if the response has no room
+    /// for it; every other failure aborts the attempt.
+    ///
+    /// # Errors
+    /// The attempt has ended, and nothing was written.
+    pub async fn stage(&mut self, steps: &[(KeyIndex, Step<'_>)]) -> Result<Vec<OwnedOutcome>, Abort> {
+        self.prepare().await?;
+        let chunk = |steps: &[(KeyIndex, Step<'_>)]| chunk_length(steps, |(_, step)| step_bytes(step));
+        if self.holds.is_empty() && self.method == Method::AtOwners && chunk(steps) == steps.len() {
+            return self.acquire(steps).await;
+        }
+        self.acquire(&[]).await?;
+        let mut outcomes = Vec::with_capacity(steps.len());
+        while outcomes.len() < steps.len() {
+            let rest = &steps[outcomes.len()..];
+            if !outcomes.is_empty() {
+                self.extend_deadline();
+            }
+            self.renew().await?;
+            let ops: Vec<_> =
+                rest[..chunk(rest)].iter().map(|(key, step)| self.holds.op(*key, false, step.clone())).collect();
+            outcomes.append(&mut self.round_trip(&ops, WhenHeld::Fail).await?);
+        }
+        Ok(outcomes)
+    }
+
+    /// Acquires all declared keys that are not held yet, checks the watched ones, and takes `steps` in the same round trip.
+    async fn acquire(&mut self, steps: &[(KeyIndex, Step<'_>)]) -> Result<Vec<OwnedOutcome>, Abort> {
+        if self.watched.iter().any(|(key, seen)| seen.is_some() && self.keys.namespace_id(*key).is_none()) {
+            return Err(Abort::WatchLost);
+        }
+        let may_wait = self.holds.is_empty();
+        let mut outcomes = vec![OwnedOutcome::Miss; steps.len()];
+        let missing = self.missing_in_order();
+        let mut places: Vec<Vec<usize>> =
+            vec![Vec::new(); if missing.is_empty() && steps.is_empty() { 0 } else { self.keys.all.len() }];
+        steps.iter().enumerate().for_each(|(at, (key, _))| places[key.0].push(at));
+        let (mut rest, mut when_held) = (&missing[..], WhenHeld::Fail);
+        while !rest.is_empty() {
+            self.renew().await?;
+            let keys = if when_held == WhenHeld::Fail { rest } else { &rest[..1] };
+            let (mut ops, mut purposes) = (Vec::new(), Vec::new());
+            for key in keys {
+                let watch = self.watched.iter().find(|(watched, _)| watched == key).map(|(_, version)| {
+                    (Purpose::Watch(*version), Step::Read { pick: Some(Pick::Nothing), is_access: false })
+                });
+                let own = places[key.0].iter().map(|at| (Purpose::Step(*at), steps[*at].1.clone()));
+                let bare = (watch.is_none() && places[key.0].is_empty()).then_some((Purpose::Hold, Step::Hold));
+                for (at, (purpose, step)) in watch.into_iter().chain(own).chain(bare).enumerate() {
+                    ops.push(self.holds.op(*key, at == 0, step));
+                    purposes.push(purpose);
+                }
+            }
+            let (was_empty, mut refused) = (self.holds.is_empty(), BTreeSet::new());
+            if was_empty {
+                (self.holds.renewed_at, self.holds.has_stalled) = (Instant::now(), false);
+            }
+            self.holds.keys.extend(keys);
+            let results = match was_empty && when_held != WhenHeld::Fail {
+                true => self.wait_for_first(&ops).await?,
+                false => self.round_trip(&ops, when_held).await?,
+            };
+            for (((key, _), purpose), outcome) in ops.iter().zip(purposes).zip(results) {
+                match (purpose, outcome) {
+                    (_, outcome) if is_held(&outcome) => _ = refused.insert(*key),
+                    (Purpose::Watch(_), OwnedOutcome::Failed(failure)) => return Err(Abort::Retry(failure)),
+                    (Purpose::Watch(seen), outcome) if version_of(&outcome) != seen => return Err(Abort::WatchLost),
+                    (Purpose::Step(at), outcome) => outcomes[at] = outcome,
+                    _ => {}
+                }
+            }
+            self.holds.keys.retain(|key| !refused.contains(key));
+            match keys.iter().position(|key| refused.contains(key)) {
+                None => (rest, when_held) = (&rest[keys.len()..], WhenHeld::Fail),
+                Some(first) if may_wait && when_held == WhenHeld::Fail => {
+                    self.release(&rest[first..]).await;
+                    (rest, when_held) = (&rest[first..], WhenHeld::WaitAtOnce);
+                }
+                Some(_) => return Err(Abort::Retry(Failure::refused(Fault::Held))),
+            }
+        }
+        Ok(outcomes)
+    }
+
+    /// The keys that are not held, in the order that all routers use.
+    fn missing_in_order(&self) -> Vec<KeyIndex> {
+        if self.holds.keys.len() == self.keys.all.len() {
+            return Vec::new();
+        }
+        let ids = self.keys.namespaces.iter().filter_map(|namespace| namespace.id);
+        ids.for_each(|id| self.cache.dispatcher.view.recent_holds.note(id));
+        let view = self.cache.dispatcher.view.load();
+        let mut missing: Vec<_> = self
+            .keys
+            .indices()
+            .filter(|key| !self.holds.keys.contains(key) && self.keys.namespace_id(*key).is_some())
+            .collect();
+        missing.sort_by_cached_key(|key| {
+            let id = self.keys.namespace_id(*key).unwrap_or_default();
+            (id, view.hash(id, &self.keys.get(*key).text))
+        });
+        missing
+    }
+
+    /// Waits for a key while holding no other, so that the wait blocks nobody and may take as long as the request.
+    async fn wait_for_first(&mut self, ops: &[Op<'_>]) -> Result<Vec<OwnedOutcome>, Abort> {
+        let outcomes = self.send(ops, WhenHeld::WaitAtOnce, self.terms.deadline).await;
+        self.holds.renewed_at = Instant::now();
+        checked(ops, outcomes)
+    }
+
+    /// Sends steps that must be answered while the holds last.
+    async fn round_trip(&mut self, ops: &[Op<'_>], when_held: WhenHeld) -> Result<Vec<OwnedOutcome>, Abort> {
+        let deadline = Deadline::since(self.holds.renewed_at, RELIED_ON).earlier(self.terms.deadline);
+        let sent_at = Instant::now();
+        let outcomes = self.send(ops, when_held, deadline).await;
+        self.holds.has_stalled |= sent_at.elapsed() >= STALLED_AFTER;
+        match checked(ops, outcomes) {
+            Err(Abort::Failed(failure)) if deadline.has_passed() => Err(Abort::Retry(failure)),
+            result => result,
+        }
+    }
+
+    async fn renew(&mut self) -> Result<(), Abort> {
+        let now = Instant::now();
+        let age = now - self.holds.renewed_at;
+        if self.holds.is_empty() || age < RENEWED_AFTER {
+            return Ok(());
+        }
+        // The round trips of a transaction that needs several because of its size are long without any fault.
+        if self.holds.has_stalled && self.extra_round_trips.0 == 0 {
+            return if age < UNRENEWED_MAX { Ok(()) } else { Err(Abort::Retry(Failure::refused(Fault::HoldLost))) };
+        }
+        let ops: Vec<_> = self.holds.keys.iter().map(|key| self.holds.op(*key, false, Step::Hold)).collect();
+        self.round_trip(&ops, WhenHeld::Fail).await?;
+        self.holds.renewed_at = now;
+        Ok(())
+    }
+
+    /// Like [`Transaction::commit`] with [`Isolation::Required`](super::Isolation::Required). Returns the version that each key has afterwards,
+    /// in the order in which the keys were first declared.
+    ///
+    /// # Errors
+    /// The attempt has ended. A failure says whether a part may have been applied.
+    pub async fn commit_holds(&mut self) -> Result<Vec<Option<Version>>, Abort> {
+        self.acquire(&[]).await?;
+        self.renew().await?;
+        let (mut versions, mut may_have_written) = (vec![None; self.keys.all.len()], false);
+        for wave in 0..=Keys::WAVE_MAX {
+            let keys: Vec<_> = self.holds.keys.iter().copied().filter(|key| self.keys.get(*key).wave == wave).collect();
+            if keys.is_empty() {
+                continue;
+            }
+            let ops: Vec<_> = keys.iter().map(|key| self.holds.op(*key, false, Step::Commit)).collect();
+            // Giving up now would leave a part, so a commit has its own time.
+            let outcomes = self.send(&ops, WhenHeld::Fail, Deadline::after(self.terms.timeout)).await;
+            let mut first_failure = None;
+            for (key, outcome) in keys.into_iter().zip(outcomes) {
+                if let OwnedOutcome::Committed { version, has_written } = outcome {
+                    self.holds.keys.remove(&key);
+                    versions[key.0] = version;
+                    may_have_written |= has_written;
+                    continue;
+                }
+                let failure = failure_of(outcome);
+                may_have_written |= self.is_write && failure.applied == Applied::Unknown;
+                first_failure.get_or_insert(failure);
+            }
+            match first_failure {
+                Some(failure) if may_have_written => return Err(Abort::Failed(Failure::unknown(failure.reason))),
+                Some(failure) => return Err(Abort::Retry(Failure::not_applied(failure.reason))),
+                None => {}
+            }
+        }
+        Ok(versions)
+    }
+
+    /// Releases those of these keys that are held.
+    async fn release(&mut self, keys: &[KeyIndex]) {
+        let held: Vec<_> = keys.iter().filter(|key| self.holds.keys.remove(key)).collect();
+        let ops: Vec<_> = held.into_iter().map(|key| self.holds.op(*key, false, Step::Release)).collect();
+        if !ops.is_empty() {
+            self.send(&ops, WhenHeld::Fail, Deadline::after(RELEASE_WAIT)).await;
+        }
+    }
+
+    /// Releases everything. The next attempt has another id, so that a delayed step of this one cannot affect it.
+    pub(super) async fn release_all(&mut self) {
+        self.release(&self.holds.keys.iter().copied().collect::<Vec<_>>()).await;
+        self.holds = Holds::new();
+    }
+}
+
+/// The reason why a step is sent while a key is acquired.
+enum Purpose {
+    Hold,
+    /// The key must have this version.
+    Watch(Option<Version>),
+    /// The caller's step with this index.
+    Step(usize),
+}
+
+fn is_held(outcome: &OwnedOutcome) -> bool {
+    matches!(outcome, OwnedOutcome::Failed(Failure { reason: Reason::Refused(Fault::Held), .. }))
+}
+
+pub(super) const fn version_of(outcome: &OwnedOutcome) -> Option<Version> {
+    if let OwnedOutcome::Hit(item) = outcome { Some(item.version) } else { None }
+}
+
+pub(super) fn failure_of(outcome: OwnedOutcome) -> Failure {
+    if let OwnedOutcome::Failed(failure) = outcome {
+        failure
+    } else {
+        Failure::unknown(Reason::Refused(Fault::Malformed))
+    }
+}
+
+/// Turns the first failed step into the end of the attempt. Staged steps change nothing, so whatever has failed was not applied.
+fn checked(ops: &[Op<'_>], outcomes: Vec<OwnedOutcome>) -> Result<Vec<OwnedOutcome>, Abort> {
+    for ((_, action), outcome) in ops.iter().zip(&outcomes) {
+        let OwnedOutcome::Failed(Failure { reason, applied }) = outcome else { continue };
+        let is_read = matches!(action, Action::Transact { step, .. } if matches!(**step, Step::Read { .. }));
+        let is_transient = match reason {
+            Reason::Refused(Fault::Held) => continue,
+            Reason::Refused(Fault::ReplyFull { .. }) if is_read => continue,
+            Reason::Refused(fault) => fault.is_declined() || matches!(fault, Fault::HoldLost | Fault::UnknownNamespace),
+            _ => *applied == Applied::Unknown,
+        };
+        let failure = Failure::not_applied(reason.clone());
+        return Err(if is_transient { Abort::Retry(failure) } else { Abort::Failed(failure) });
+    }
+    Ok(outcomes)
+}

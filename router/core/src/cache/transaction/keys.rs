@@ -1,0 +1,85 @@
+//! The keys and namespaces of a transaction.
+
+use std::collections::HashMap;
+
+use ringhold_model::NamespaceId;
+
+/// The most keys of a transaction that is isolated. A larger one is atomic for each key.
+pub const ISOLATED_KEYS_MAX: usize = 1_000;
+
+/// Identifies a key within its transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct KeyIndex(pub(super) usize);
+
+impl KeyIndex {
+    /// The key's place in the order in which the keys were first declared.
+    pub const fn position(self) -> usize {
+        self.0
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Namespace {
+    pub(super) name: String,
+    /// `None` if it does not exist, or has not been looked up.
+    pub(super) id: Option<NamespaceId>,
+    by_text: HashMap<Box<str>, KeyIndex>,
+}
+
+#[derive(Debug)]
+pub(super) struct Key {
+    /// The index of its namespace.
+    pub(super) namespace: usize,
+    pub(super) text: Box<str>,
+    /// Keys are committed in waves, from 0 upwards. The source of a move comes after its destination.
+    pub(super) wave: u8,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Keys {
+    pub(super) namespaces: Vec<Namespace>,
+    pub(super) all: Vec<Key>,
+}
+
+impl Keys {
+    /// The last wave. Longer chains of moves share it.
+    pub(super) const WAVE_MAX: u8 = 7;
+
+    /// Adds a key, unless it is there already.
+    pub(super) fn add(&mut self, namespace: &str, text: &str) -> KeyIndex {
+        self.find(namespace, text).unwrap_or_else(|| {
+            let at = self.namespaces.iter().position(|known| known.name == namespace).unwrap_or_else(|| {
+                self.namespaces.push(Namespace { name: namespace.to_owned(), id: None, by_text: HashMap::new() });
+                self.namespaces.len() - 1
+            });
+            let key = KeyIndex(self.all.len());
+            self.namespaces[at].by_text.insert(text.into(), key);
+            self.all.push(Key { namespace: at, text: text.into(), wave: 0 });
+            key
+        })
+    }
+
+    pub(super) fn find(&self, namespace: &str, text: &str) -> Option<KeyIndex> {
+        self.namespaces.iter().find(|known| known.name == namespace)?.by_text.get(text).copied()
+    }
+
+    pub(super) fn get(&self, key: KeyIndex) -> &Key {
+        &self.all[key.0]
+    }
+
+    pub(super) fn namespace_id(&self, key: KeyIndex) -> Option<NamespaceId> {
+        self.namespaces[self.get(key).namespace].id
+    }
+
+    pub(super) fn indices(&self) -> impl Iterator<Item = KeyIndex> + use<> {
+        (0..self.all.len()).map(KeyIndex)
+    }
+
+    /// Notes that data moves from one key to another, so that a failure between their commits cannot lose it.
+    pub(super) fn note_move(&mut self, from: KeyIndex, to: KeyIndex) {
+        if from != to {
+            let wave = (self.get(to).wave + 1).min(Self::WAVE_MAX);
+            self.all[from.0].wave = self.get(from).wave.max(wave);
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! Runs Redis commands and transactions: at the key's owner in one step if there is one key, and under holds if there are several.
+//!
+//! ```text
+//! execute ── one key ──▶ program at the owner
+//!    │                        │ declined
+//!    ▼                        ▼
+//! Transaction ── holds: acquire ▶ stage ▶ commit          memory, feature level 3, up to 1,000 keys
+//!             └─ conditional writes, one for each key     everything else
+//! ```
+//!
+//! Decision 22 explains the protocol. Reading order: `command` → `execute` → `attempt` → `runner` → `holds`, `conditional` → `buffer`, `entry`,
+//! `write` → `send`.
+
+mod attempt;
+mod buffer;
+mod command;
+mod conditional;
+mod entry;
+mod execute;
+mod holds;
+mod keys;
+mod runner;
+mod send;
+mod write;
+
+pub use attempt::{Abort, Isolation, Transaction};
+pub use command::{Command, CommandProgram, Terms, Watched};
+pub(super) use conditional::KeyLocks;
+pub use keys::{ISOLATED_KEYS_MAX, KeyIndex};

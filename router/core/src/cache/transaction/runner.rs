@@ -1,0 +1,251 @@
+//! Runs the commands of an attempt. A command with one key is queued for that key's owner. Any other command runs here, on a buffer that
+//! fetches what the command reads; its writes are then queued for the owners, or stay in the buffer until a conditional commit.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use ringhold_commands::{Protocol, Reply, reply_length};
+use ringhold_model::{
+    FeatureLevel,
+    events::EventNames,
+    key::key_text,
+    wire::{Fault, Step},
+};
+
+use super::{
+    Abort, Command, CommandProgram, KeyIndex, Transaction, attempt::Method, buffer::Fetch, entry::Fetched, write::Write,
+};
+use crate::cache::{Failure, OwnedOutcome};
+
+/// Work that waits for the next round trip.
+#[derive(Default)]
+struct Queue {
+    work: Vec<(KeyIndex, Work)>,
+    /// The index of the last work on each key.
+    last: HashMap<KeyIndex, usize>,
+}
+
+enum Work {
+    /// A program, with the indices of its commands.
+    Run(CommandProgram, Vec<usize>),
+    Write(Write),
+    /// Names the preceding write.
+    Name(EventNames),
+}
+
+/// The replies of the commands, which arrive out of order.
+struct Replies {
+    protocol: Protocol,
+    each: Vec<Bytes>,
+    bytes: usize,
+    bytes_max: usize,
+}
+
+impl Replies {
+    fn set(&mut self, at: usize, reply: Bytes) -> Result<(), Abort> {
+        self.bytes += reply.len();
+        self.each[at] = reply;
+        match self.bytes <= self.bytes_max {
+            true => Ok(()),
+            false => Err(Abort::Failed(Failure::refused(Fault::ReplyFull { max: self.bytes_max as u64 }))),
+        }
+    }
+}
+
+impl Queue {
+    fn push(&mut self, key: KeyIndex, work: Work) {
+        self.last.insert(key, self.work.len());
+        self.work.push((key, work));
+    }
+
+    fn push_command(&mut self, key: KeyIndex, at: usize, command: &Command<'_>, new: impl FnOnce() -> CommandProgram) {
+        match self.last.get(&key).map(|last| &mut self.work[*last].1) {
+            Some(Work::Run(program, commands)) if program.has_room() => {
+                program.push(command.spec, &command.args);
+                commands.push(at);
+            }
+            _ => {
+                let mut program = new();
+                program.push(command.spec, &command.args);
+                self.push(key, Work::Run(program, vec![at]));
+            }
+        }
+    }
+}
+
+impl Transaction<'_> {
+    /// Runs commands, and appends a reply for each. Their keys are declared if they have not been. They see the writes of the attempt so far.
+    ///
+    /// # Errors
+    /// The attempt has ended, and nothing was appended. [`Fault::ReplyFull`] means that the replies would pass the limit of `reply`.
+    pub async fn run(&mut self, commands: &[Command<'_>], reply: &mut Reply) -> Result<(), Abort> {
+        for command in commands {
+            self.declare_keys_of(command).map_err(Abort::Failed)?;
+            self.needs_primary |= command.spec.needs_primary;
+        }
+        self.prepare().await?;
+        if self.method == Method::Conditional
+            && let Some(refusal) = self.cache.list_refusal()
+            && commands.iter().any(|command| command.spec.group() == "list")
+        {
+            return Err(Abort::Failed(refusal));
+        }
+        let bytes_max = reply.bytes_max.saturating_sub(reply.out.len());
+        let mut replies =
+            Replies { protocol: reply.protocol, each: vec![Bytes::new(); commands.len()], bytes: 0, bytes_max };
+        let mut queue = Queue::default();
+        if self.method == Method::Conditional {
+            self.check_watched().await?;
+            self.prefetch(commands, reply.protocol).await?;
+        }
+        for (at, command) in commands.iter().enumerate() {
+            let key = command.only_key().filter(|_| self.method == Method::AtOwners);
+            let key = key.and_then(|key| self.keys.find(command.namespace, &key_text(key)));
+            match key.filter(|key| self.keys.namespace_id(*key).is_some()) {
+                Some(key) => {
+                    let new = || CommandProgram::new(reply.protocol, self.terms.value_bytes_max);
+                    queue.push_command(key, at, command, new);
+                }
+                None => self.run_here(at, command, &mut queue, &mut replies).await?,
+            }
+        }
+        if !queue.work.is_empty() {
+            self.flush(&mut queue, &[], &mut replies).await?;
+        }
+        reply.out.reserve(replies.bytes);
+        replies.each.into_iter().for_each(|bytes| reply.out.extend_from_slice(&bytes));
+        Ok(())
+    }
+
+    fn declare_keys_of(&mut self, command: &Command<'_>) -> Result<(), Failure> {
+        let mut source = None;
+        for (namespace, key) in command.keys() {
+            let key = self.declare(namespace, &key_text(key))?;
+            if command.spec.moves_data {
+                self.keys.note_move(*source.get_or_insert(key), key);
+            }
+        }
+        Ok(())
+    }
+
+    /// Fetches in one round trip what each of many commands reads first.
+    async fn prefetch(&mut self, commands: &[Command<'_>], protocol: Protocol) -> Result<(), Abort> {
+        if commands.len() < 2 {
+            return Ok(());
+        }
+        let (mut fetches, mut discarded) = (Vec::new(), Reply::new(protocol, 0));
+        for command in commands {
+            fetches.extend(
+                self.buffer.try_run(&self.keys, command, self.environment, &mut discarded).err().into_iter().flatten(),
+            );
+            discarded.truncate(0);
+        }
+        fetches.retain(|fetch| !self.is_pinned(fetch.key));
+        fetches.sort_by_key(|fetch| fetch.key);
+        fetches.dedup_by_key(|fetch| fetch.key);
+        let outcomes = self.fetch_directly(&fetches).await?;
+        self.absorb(&fetches, outcomes)
+    }
+
+    async fn run_here(
+        &mut self,
+        at: usize,
+        command: &Command<'_>,
+        queue: &mut Queue,
+        replies: &mut Replies,
+    ) -> Result<(), Abort> {
+        let mut reply = Reply::new(replies.protocol, replies.bytes_max - replies.bytes);
+        let changes = loop {
+            let fetches = match self.buffer.try_run(&self.keys, command, self.environment, &mut reply) {
+                Ok(changes) => break changes,
+                Err(fetches) => fetches,
+            };
+            let outcomes = match self.method {
+                Method::Conditional => self.fetch_directly(&fetches).await?,
+                _ => self.flush(queue, &fetches, replies).await?,
+            };
+            self.absorb(&fetches, outcomes)?;
+        };
+        self.environment = self.environment.next();
+        replies.set(at, reply.out.into())?;
+        self.buffer.apply(changes);
+        if self.method != Method::Conditional {
+            // From here on, the staged records at the owners are the only copy.
+            let buffer = std::mem::take(&mut self.buffer);
+            for (key, write) in buffer.writes(FeatureLevel::V3) {
+                queue.push(key, Work::Write(write));
+                queue.push(key, Work::Name(buffer.names(key)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Stages the queued work, and then the reads of `fetches`, whose outcomes it returns.
+    async fn flush(
+        &mut self,
+        queue: &mut Queue,
+        fetches: &[Fetch],
+        replies: &mut Replies,
+    ) -> Result<Vec<OwnedOutcome>, Abort> {
+        let Queue { work, .. } = std::mem::take(queue);
+        let tags: Vec<_> = work
+            .iter()
+            .map(|(_, work)| if let Work::Write(write) = work { write.tags() } else { Vec::new() })
+            .collect();
+        let staged = work.iter().zip(&tags).map(|((key, work), tags)| match work {
+            Work::Run(program, _) => (*key, Step::Run(program.program())),
+            Work::Write(write) => (*key, write.step(tags)),
+            Work::Name(names) => (*key, Step::Name(*names)),
+        });
+        let reads = fetches.iter().flat_map(|fetch| fetch.steps().map(|step| (fetch.key, step)));
+        let mut outcomes = self.stage(&staged.chain(reads).collect::<Vec<_>>()).await?;
+        let fetched = outcomes.split_off(work.len());
+        let malformed = || Abort::Failed(Failure::refused(Fault::Malformed));
+        for ((_, work), outcome) in work.iter().zip(outcomes) {
+            match (work, outcome) {
+                (Work::Run(_, commands), OwnedOutcome::Ran { replies: mut all, .. }) => {
+                    for at in commands {
+                        replies.set(*at, all.split_to(reply_length(&all).ok_or_else(malformed)?))?;
+                    }
+                }
+                // A clear or an invalidation cannot change a staged record, so a write that was computed from it cannot conflict.
+                (Work::Run(..), _) | (_, OwnedOutcome::Conflict(_) | OwnedOutcome::Failed(_)) => {
+                    return Err(malformed());
+                }
+                (Work::Write(_) | Work::Name(_), _) => {}
+            }
+        }
+        Ok(fetched)
+    }
+
+    /// Puts the outcomes of fetches into the buffer. Those that a response had no room for are fetched again when the command needs them.
+    fn absorb(&mut self, fetches: &[Fetch], outcomes: Vec<OwnedOutcome>) -> Result<(), Abort> {
+        let (mut outcomes, mut full) = (outcomes.into_iter(), Vec::new());
+        for fetch in fetches {
+            let own: Vec<_> = outcomes.by_ref().take(fetch.steps().count()).collect();
+            match Fetched::of(fetch.need.clone(), own) {
+                Ok(fetched) => {
+                    let own_strategy = self.default_strategy(fetch.key);
+                    self.buffer.absorb(fetch.key, fetched.without_strategy(own_strategy)).map_err(
+                        |abort| match abort {
+                            // What was written cannot be computed again from the same state.
+                            Abort::Retry(failure) if self.is_pinned(fetch.key) => Abort::Failed(failure),
+                            abort => abort,
+                        },
+                    )?;
+                }
+                Err(failure) if failure.is_declined() => full.push(failure),
+                Err(failure) => return Err(Self::abort_of(failure)),
+            }
+        }
+        match full.len() == fetches.len() {
+            true => full.pop().map_or(Ok(()), |failure| Err(Abort::Failed(failure))),
+            false => Ok(()),
+        }
+    }
+
+    fn default_strategy(&self, key: KeyIndex) -> ringhold_model::config::Strategy {
+        let view = self.cache.dispatcher.view.load();
+        view.state.config_of(self.keys.namespace_id(key).unwrap_or_default(), view.default_backend()).0.strategy
+    }
+}

@@ -1,0 +1,271 @@
+//! The access log: one JSON line for each request on standard output.
+//!
+//! Workers append lines to buffers, and a separate thread writes them out in batches. Waking that thread for each line would cost more than
+//! the request itself. If it cannot keep up, lines are dropped and counted, so that requests never wait. Lines hold the path without its
+//! query, truncated and escaped, and never a value, header or body.
+
+use std::{
+    io::{self, Write},
+    mem,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, AtomicUsize, Ordering},
+        mpsc::{Receiver, SyncSender, sync_channel},
+    },
+    thread::{self, JoinHandle},
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
+
+use parking_lot::Mutex;
+
+/// The number of buffers. Each thread always uses the same one, so the lines of a connection stay in order.
+const BUFFERS: usize = 8;
+/// Lines are dropped while their buffer holds this much.
+const BUFFER_BYTES_MAX: usize = 2 << 20;
+/// The writer collects lines for this long, or until a buffer holds [`BATCH_BYTES`].
+const BATCH_WAIT: Duration = Duration::from_millis(20);
+const BATCH_BYTES: usize = 64 << 10;
+/// The longest path, method or key in a line, in bytes.
+const TEXT_BYTES_MAX: usize = 256;
+
+/// A handle to the access log; cheap to clone.
+#[derive(Clone, Debug)]
+pub struct AccessLog {
+    pending: Arc<Pending>,
+    wake_writer: SyncSender<()>,
+    /// Successful requests that are faster than this are not logged.
+    slow_after: Duration,
+}
+
+#[derive(Debug, Default)]
+struct Pending {
+    buffers: [Buffer; BUFFERS],
+    dropped: AtomicU64,
+}
+
+/// Aligned so that two workers do not share a cache line.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+struct Buffer(Mutex<Vec<u8>>);
+
+/// A Redis command, as it is logged.
+#[derive(Clone, Copy, Debug)]
+pub struct Noted<'a> {
+    /// The command's name.
+    pub command: &'a str,
+    /// The namespace that it ran in.
+    pub namespace: &'a str,
+    /// Its first key.
+    pub key: Option<&'a str>,
+    /// `OK`, or the code of the error.
+    pub result: &'a str,
+    /// The number of the connection.
+    pub connection: u64,
+}
+
+impl AccessLog {
+    /// Starts the writer. It ends, with all lines written, when the last clone is dropped.
+    pub fn start() -> io::Result<(Self, JoinHandle<()>)> {
+        Self::start_to(io::stdout())
+    }
+
+    fn start_to(mut out: impl Write + Send + 'static) -> io::Result<(Self, JoinHandle<()>)> {
+        let (wake_writer, wakeups) = sync_channel(2);
+        let log = Self { pending: Arc::default(), wake_writer, slow_after: Duration::ZERO };
+        let (pending, writer) = (log.pending.clone(), thread::Builder::new().name("access-log".into()));
+        Ok((log, writer.spawn(move || write_batches(&pending, &wakeups, &mut out))?))
+    }
+
+    /// Logs only requests that fail or take at least this long.
+    #[must_use]
+    pub fn only_failed_or_slower_than(self, slow_after: Duration) -> Self {
+        Self { slow_after, ..self }
+    }
+
+    /// Whether a request is logged. A caller may ask before it prepares the line's fields.
+    pub fn includes(&self, is_failed: bool, duration: Duration) -> bool {
+        is_failed || duration >= self.slow_after
+    }
+
+    /// Logs an HTTP request.
+    pub fn note(&self, method: &str, path: &str, status: u16, duration: Duration, request_id: &str) {
+        self.append(status >= 400, duration, |line| {
+            line.raw(r#","log":"access","method":"#).text(truncated(method));
+            line.raw(r#","path":"#).text(truncated(path));
+            line.raw(r#","status":"#).number(status.into());
+            line.raw(r#","duration_us":"#).number(duration.as_micros() as u64);
+            line.raw(r#","request_id":"#).text(request_id);
+        });
+    }
+
+    /// Logs a Redis command.
+    pub fn note_command(&self, noted: Noted<'_>, duration: Duration) {
+        self.append(noted.result != "OK", duration, |line| {
+            line.raw(r#","log":"redis","command":"#).text(noted.command);
+            line.raw(r#","namespace":"#).text(noted.namespace);
+            match noted.key {
+                Some(key) => line.raw(r#","key":"#).text(truncated(key)),
+                None => line.raw(r#","key":null"#),
+            };
+            line.raw(r#","result":"#).text(noted.result);
+            line.raw(r#","duration_us":"#).number(duration.as_micros() as u64);
+            line.raw(r#","connection":"#).number(noted.connection);
+        });
+    }
+
+    fn append(&self, is_failed: bool, duration: Duration, fields: impl FnOnce(&mut Line<'_>)) {
+        static THREADS: AtomicUsize = AtomicUsize::new(0);
+        thread_local!(static BUFFER: usize = THREADS.fetch_add(1, Ordering::Relaxed) % BUFFERS);
+        if !self.includes(is_failed, duration) {
+            return;
+        }
+        let mut buffer = self.pending.buffers[BUFFER.with(|at| *at)].0.lock();
+        let before = buffer.len();
+        if before >= BUFFER_BYTES_MAX {
+            self.pending.dropped.fetch_add(1, Ordering::Relaxed);
+            return;
+        }
+        let mut line = Line(&mut buffer);
+        fields(line.raw(r#"{"timestamp_ms":"#).number(now_ms()));
+        line.raw("}\n");
+        let wakes = before == 0 || (before < BATCH_BYTES && buffer.len() >= BATCH_BYTES);
+        drop(buffer);
+        if wakes {
+            // If the channel is full, the writer is going to wake anyway.
+            let _ = self.wake_writer.try_send(());
+        }
+    }
+
+    /// The number of lines that were dropped so far.
+    pub fn dropped(&self) -> u64 {
+        self.pending.dropped.load(Ordering::Relaxed)
+    }
+}
+
+/// A line of JSON that is being appended to a buffer.
+struct Line<'a>(&'a mut Vec<u8>);
+
+impl Line<'_> {
+    fn raw(&mut self, json: &str) -> &mut Self {
+        self.0.extend_from_slice(json.as_bytes());
+        self
+    }
+
+    fn text(&mut self, text: &str) -> &mut Self {
+        serde_json::to_writer(&mut *self.0, text).expect("writing to a vector cannot fail");
+        self
+    }
+
+    fn number(&mut self, number: u64) -> &mut Self {
+        serde_json::to_writer(&mut *self.0, &number).expect("writing to a vector cannot fail");
+        self
+    }
+}
+
+fn now_ms() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64
+}
+
+fn truncated(text: &str) -> &str {
+    &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
+}
+
+/// Runs until all handles are dropped. The first line of a buffer wakes it, and a full batch ends its wait.
+fn write_batches(pending: &Pending, wakeups: &Receiver<()>, out: &mut impl Write) {
+    let mut batch = Vec::new();
+    while wakeups.recv().is_ok() {
+        let _ = wakeups.recv_timeout(BATCH_WAIT);
+        for Buffer(buffer) in &pending.buffers {
+            let mut buffer = buffer.lock();
+            if buffer.is_empty() {
+                continue;
+            }
+            mem::swap(&mut *buffer, &mut batch);
+            drop(buffer);
+            // A closed standard output must not stop the router.
+            let _ = out.write_all(&batch).and_then(|()| out.flush());
+            batch.clear();
+            batch.shrink_to(4 * BATCH_BYTES);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// An output that blocks while a test holds its lock.
+    #[derive(Clone, Default)]
+    struct Output(Arc<Mutex<Vec<u8>>>);
+
+    impl Write for Output {
+        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+            self.0.lock().write(bytes)
+        }
+
+        fn flush(&mut self) -> io::Result<()> {
+            Ok(())
+        }
+    }
+
+    fn logged(use_log: impl FnOnce(AccessLog, &Output)) -> Vec<Value> {
+        let output = Output::default();
+        let (log, writer) = AccessLog::start_to(output.clone()).unwrap();
+        use_log(log, &output);
+        writer.join().unwrap();
+        let text = String::from_utf8(output.0.lock().clone()).unwrap();
+        let mut lines: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+        for line in &mut lines {
+            assert!(line.as_object_mut().unwrap().remove("timestamp_ms").unwrap().is_u64());
+        }
+        lines
+    }
+
+    const GET: Noted<'_> = Noted { command: "get", namespace: "db1", key: None, result: "OK", connection: 7 };
+
+    #[test]
+    fn lines_are_json_whatever_the_client_sent() {
+        let lines = logged(|log, _| {
+            log.note("GET", "/a\"\n", 200, Duration::from_micros(5), "id");
+            log.note_command(Noted { key: Some("\\\u{1b}"), ..GET }, Duration::from_millis(1));
+        });
+        let request = json!({"log": "access", "method": "GET", "path": "/a\"\n", "status": 200, "duration_us": 5, "request_id": "id"});
+        let command = json!({
+            "log": "redis", "command": "get", "namespace": "db1", "key": "\\\u{1b}", "result": "OK", "duration_us": 1000, "connection": 7
+        });
+        assert_eq!(lines, [request, command]);
+    }
+
+    #[test]
+    fn a_threshold_keeps_only_failed_and_slow_requests() {
+        let lines = logged(|log, _| {
+            let log = log.only_failed_or_slower_than(Duration::from_micros(100));
+            for (status, result, micros) in [(304, "OK", 99), (400, "ERR", 1), (200, "OK", 100)] {
+                log.note("GET", "/", status, Duration::from_micros(micros), "id");
+                log.note_command(Noted { result, ..GET }, Duration::from_micros(micros));
+            }
+        });
+        assert_eq!(lines.iter().map(|line| &line["duration_us"]).collect::<Vec<_>>(), [1, 1, 100, 100]);
+    }
+
+    #[test]
+    fn a_blocked_output_drops_and_counts_lines_and_keeps_the_order_of_the_rest() {
+        const LINES: u64 = 60_000;
+        let mut dropped = 0;
+        let lines = logged(|log, output| {
+            let _blocked = output.0.lock();
+            (0..LINES).for_each(|connection| log.note_command(Noted { connection, ..GET }, Duration::ZERO));
+            dropped = log.dropped();
+        });
+        assert!(dropped > 0 && lines.len() as u64 + dropped == LINES);
+        assert!(lines.iter().map(|line| line["connection"].as_u64()).is_sorted());
+    }
+
+    #[test]
+    fn paths_are_cut_at_a_character() {
+        assert_eq!(truncated(&"\u{e9}".repeat(200)).len(), 256);
+        assert_eq!(truncated(&format!("x{}", "\u{e9}".repeat(200))).len(), 255);
+    }
+}

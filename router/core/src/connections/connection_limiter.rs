@@ -1,0 +1,297 @@
+//! Bounds the connections of all workers and of each address, and shares the slots among tenants.
+//!
+//! Any tenant may use every slot. When all are taken, idle connections make room for new ones, and the tenant with the most connections
+//! makes room for those with fewer. A connection's tenant is known only once it shows a credential, so with authentication on, a full
+//! router still accepts a few connections into an overflow, where they can log in and then get a regular slot or wait for one.
+
+use std::{net::IpAddr, pin::pin, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::{sync::Semaphore, time::Instant};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    activity::Activity,
+    places::{Place, Places, Slot},
+};
+use crate::cache::{Tenant, network_of};
+
+/// Time for an idle connection to leave before another one is asked to: a request may have come on it meanwhile.
+const LEAVE_WAIT: Duration = Duration::from_millis(100);
+/// Connections beyond the limit, with authentication on. They fit into the files that a router keeps spare.
+const OVERFLOW_SLOTS: usize = 256;
+
+/// Counts connections; cheap to clone.
+#[derive(Clone, Debug)]
+pub struct ConnectionLimiter {
+    slots: Arc<Semaphore>,
+    /// `None`: callers are not told apart, so there is nothing to share.
+    overflow: Option<Arc<Semaphore>>,
+    /// Most of one address; 0: no bound.
+    max: usize,
+    /// Taken when a connection begins, ends or changes its tenant, not for every request.
+    places: Arc<Mutex<Places>>,
+}
+
+/// A connection that counts until it is dropped.
+#[derive(Debug)]
+pub(super) struct CountedConnection {
+    limiter: ConnectionLimiter,
+    number: u64,
+    pub(super) activity: Arc<Activity>,
+}
+
+impl ConnectionLimiter {
+    /// At most `total` connections, and at most `max` of one address; 0: as many as there may be in all.
+    pub fn new(total: usize, max: usize) -> Self {
+        let slots = Arc::new(Semaphore::new(total.min(Semaphore::MAX_PERMITS)));
+        Self { slots, overflow: None, max, places: Arc::default() }
+    }
+
+    /// Shares the slots among tenants if callers are told apart.
+    pub fn with_tenants(self, has_tenants: bool) -> Self {
+        Self { overflow: has_tenants.then(|| Arc::new(Semaphore::new(OVERFLOW_SLOTS))), ..self }
+    }
+
+    /// Waits until one more connection may be accepted, and makes room meanwhile: in the overflow, or without one by telling the
+    /// connection that has been idle longest to leave.
+    pub(super) async fn slot(&self) -> Option<Slot> {
+        let mut slot = pin!(async {
+            let overflow = async { self.overflow.clone()?.acquire_owned().await.ok() };
+            tokio::select! {
+                biased;
+                permit = self.slots.clone().acquire_owned() => Some(Slot { _permit: permit.ok()?, is_overflow: false }),
+                Some(permit) = overflow => Some(Slot { _permit: permit, is_overflow: true }),
+            }
+        });
+        let mut wait = Duration::ZERO;
+        loop {
+            if let Ok(slot) = tokio::time::timeout(wait, slot.as_mut()).await {
+                return slot;
+            }
+            let mut places = self.places.lock();
+            let made = if self.overflow.is_some() { places.close_overflow() } else { places.make_room(None) };
+            wait = made.err().unwrap_or(LEAVE_WAIT);
+        }
+    }
+
+    /// Counts one more connection, which is to leave when `leave` is cancelled. `None`: the address has all that it may have, and
+    /// uses them. An idle one of its own makes room, and may count for a moment yet.
+    pub(super) fn enter(&self, address: IpAddr, leave: CancellationToken) -> Option<CountedConnection> {
+        let address = network_of(address);
+        let mut places = self.places.lock();
+        let count = places.counts.get(&address).copied().unwrap_or_default();
+        if self.max != 0 && count >= self.max {
+            places.make_room(Some(address)).ok()?;
+        }
+        *places.counts.entry(address).or_default() += 1;
+        let number = places.next;
+        places.next += 1;
+        let activity = Activity::counted(leave, Some((self.clone(), number)));
+        let place = Place { address, activity: activity.clone(), tenant: None, slot: None, since: Instant::now() };
+        places.open.insert(number, place);
+        Some(CountedConnection { limiter: self.clone(), number, activity })
+    }
+
+    /// Counts a connection for a tenant, and waits until it has a regular slot.
+    pub(super) async fn assign(&self, number: u64, tenant: Tenant) {
+        let is_in_overflow = self.places.lock().open.get_mut(&number).is_some_and(|place| {
+            place.tenant = Some(tenant);
+            !place.has_regular_slot()
+        });
+        if !is_in_overflow {
+            return;
+        }
+        let mut free = pin!(self.slots.clone().acquire_owned());
+        let mut wait = Duration::ZERO;
+        loop {
+            if let Ok(permit) = tokio::time::timeout(wait, free.as_mut()).await {
+                let slot = permit.ok().map(|permit| Slot { _permit: permit, is_overflow: false });
+                self.places.lock().occupy(number, slot);
+                return;
+            }
+            let Err(early) = self.places.lock().displace(number, tenant) else { return };
+            wait = early.max(LEAVE_WAIT);
+        }
+    }
+}
+
+impl CountedConnection {
+    /// Keeps a slot until the connection ends.
+    pub(super) fn occupy(&self, slot: Slot) {
+        self.limiter.places.lock().occupy(self.number, Some(slot));
+    }
+}
+
+impl Drop for CountedConnection {
+    fn drop(&mut self) {
+        let mut places = self.limiter.places.lock();
+        let Some(Place { address, .. }) = places.open.remove(&self.number) else { return };
+        if let Some(count) = places.counts.get_mut(&address) {
+            *count -= 1;
+            if *count == 0 {
+                places.counts.remove(&address);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::connections::activity::LAST_CALL;
+
+    const ONE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
+    const OTHER: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2));
+
+    fn enter(limiter: &ConnectionLimiter, address: IpAddr) -> Option<CountedConnection> {
+        limiter.enter(address, CancellationToken::new())
+    }
+
+    #[test]
+    fn a_network_of_version_6_shares_its_places() {
+        let limiter = ConnectionLimiter::new(9, 1);
+        let [one, other, stranger] =
+            ["2001:db8:1:2::1", "2001:db8:1:2:3::9", "2001:db8:1:3::1"].map(|text| text.parse().unwrap());
+        let first = enter(&limiter, one);
+        assert!(first.is_some() && enter(&limiter, other).is_none() && enter(&limiter, stranger).is_some());
+        drop(first);
+        assert!(enter(&limiter, other).is_some());
+    }
+
+    #[test]
+    fn an_address_has_so_many_places_and_those_that_are_left_are_free_again() {
+        let limiter = ConnectionLimiter::new(9, 2);
+        let (first, second) = (enter(&limiter, ONE), enter(&limiter, ONE));
+        assert!(first.is_some() && second.is_some());
+        assert!(enter(&limiter, ONE).is_none() && enter(&limiter, OTHER).is_some());
+        drop(first);
+        assert!(enter(&limiter, ONE).is_some());
+        drop(second);
+        assert!(limiter.places.lock().counts.is_empty() && limiter.places.lock().open.is_empty());
+        let open = ConnectionLimiter::new(9, 0);
+        let counted: Vec<_> = (0..100).map(|_| enter(&open, ONE)).collect();
+        assert!(counted.iter().all(Option::is_some));
+    }
+
+    /// A request was answered on it.
+    fn use_once(activity: &Arc<Activity>) {
+        drop(activity.answer());
+        activity.sent();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_router_asks_the_one_that_was_idle_longest_to_leave_and_nobody_who_is_busy() {
+        let limiter = ConnectionLimiter::new(3, 0);
+        let mut taken = Vec::new();
+        for _ in 0..3 {
+            let slot = limiter.slot().await.expect("there is room");
+            taken.push(Some((enter(&limiter, ONE).expect("there is room"), slot)));
+        }
+        let activity =
+            |at: usize, taken: &[Option<(CountedConnection, _)>]| taken[at].as_ref().unwrap().0.activity.clone();
+        let _busy = activity(0, &taken).answer();
+        use_once(&activity(2, &taken));
+        tokio::time::advance(LAST_CALL / 2).await;
+        use_once(&activity(1, &taken));
+
+        let asked = Instant::now();
+        let (longest, other) = (activity(2, &taken), activity(1, &taken));
+        let leaves = async {
+            longest.told_to_leave().await;
+            assert!(!other.is_leaving(), "one at a time");
+            taken[2] = None;
+        };
+        let (slot, ()) = tokio::join!(limiter.slot(), leaves);
+        assert!(slot.is_some() && (LAST_CALL / 2..LAST_CALL).contains(&asked.elapsed()), "{:?}", asked.elapsed());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_idle_connection_of_an_address_makes_room_for_its_next_one() {
+        let limiter = ConnectionLimiter::new(9, 1);
+        let (stranger, first) = (enter(&limiter, OTHER).unwrap(), enter(&limiter, ONE).unwrap());
+        use_once(&stranger.activity);
+        use_once(&first.activity);
+        assert!(enter(&limiter, ONE).is_none(), "it was in use just now");
+        tokio::time::advance(LAST_CALL).await;
+        assert!(enter(&limiter, ONE).is_some());
+        assert!(first.activity.is_leaving() && !stranger.activity.is_leaving());
+    }
+
+    async fn accept(limiter: &ConnectionLimiter) -> CountedConnection {
+        let connection = enter(limiter, ONE).expect("addresses have no limit");
+        connection.occupy(limiter.slot().await.expect("it is never closed"));
+        connection
+    }
+
+    /// Opens connections of a tenant until one has to wait, and returns those that got a slot.
+    async fn take_all(limiter: &ConnectionLimiter, group: u64, credential: u64) -> Vec<CountedConnection> {
+        let mut taken = Vec::new();
+        loop {
+            let connection = accept(limiter).await;
+            let assigned = connection.activity.assign(Some(Tenant { group, credential }));
+            if tokio::time::timeout(5 * LAST_CALL, assigned).await.is_err() {
+                return taken;
+            }
+            taken.push(connection);
+        }
+    }
+
+    fn staying(connections: &[CountedConnection]) -> usize {
+        connections.iter().filter(|connection| !connection.activity.is_leaving()).count()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn slots_are_shared_equally_among_groups_and_among_the_credentials_of_a_group() {
+        let limiter = ConnectionLimiter::new(12, 0).with_tenants(true);
+        let first = take_all(&limiter, 1, 1).await;
+        assert_eq!(staying(&first), 12, "a single tenant has the whole limit");
+        let other = take_all(&limiter, 2, 2).await;
+        assert_eq!([staying(&first), staying(&other)], [6, 6]);
+        let sibling = take_all(&limiter, 1, 3).await;
+        assert_eq!([staying(&first), staying(&other), staying(&sibling)], [3, 6, 3]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_largest_tenant_does_not_displace_idle_connections_of_others() {
+        let limiter = ConnectionLimiter::new(4, 0).with_tenants(true);
+        let pooled = accept(&limiter).await;
+        pooled.activity.assign(Some(Tenant { group: 1, credential: 1 })).await;
+        use_once(&pooled.activity);
+        assert_eq!(take_all(&limiter, 2, 2).await.len(), 3);
+        assert!(!pooled.activity.is_leaving());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_overflow_closes_its_oldest_connection_for_a_new_one() {
+        let limiter = ConnectionLimiter::new(1, 0).with_tenants(true);
+        let mut tasks = tokio::task::JoinSet::new();
+        for _ in 0..=OVERFLOW_SLOTS {
+            let connection = accept(&limiter).await;
+            let activity = connection.activity.clone();
+            activity.runs_in(tasks.spawn(async move {
+                let _open = connection;
+                std::future::pending::<()>().await;
+            }));
+        }
+        let start = Instant::now();
+        let _newcomer = accept(&limiter).await;
+        assert!(start.elapsed() >= LAST_CALL, "each has time to log in");
+        assert!(tasks.try_join_next().is_some() && tasks.try_join_next().is_none());
+        assert!(limiter.places.lock().open.contains_key(&0), "a regular slot is not taken");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_connections_share_their_scans_of_the_table() {
+        let limiter = ConnectionLimiter::new(1, 0).with_tenants(true);
+        let _seated = take_all(&limiter, 0, 0).await;
+        let before = limiter.places.lock().scans;
+        let wait = async |group| {
+            let connection = accept(&limiter).await;
+            connection.activity.assign(Some(Tenant { group, credential: group })).await;
+        };
+        assert!(tokio::time::timeout(LAST_CALL, futures_util::future::join_all((1..200).map(wait))).await.is_err());
+        let scans = limiter.places.lock().scans - before;
+        assert!((1..=11).contains(&scans), "{scans}");
+    }
+}

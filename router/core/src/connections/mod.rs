@@ -1,0 +1,24 @@
+//! What all fronts have in common below their protocols: listeners, TLS, bounds on connections and on the patience with them, drain at the
+//! end, and the access log.
+//!
+//! Reading order: `listen` → `accept` → `connection_limiter`, `places` and `activity` → `timed_io` → `tls` → `access_log`.
+
+mod accept;
+mod access_log;
+mod activity;
+mod census;
+mod connection_limiter;
+mod listen;
+mod places;
+mod timed_io;
+mod tls;
+
+pub use accept::{Front, REFUSAL_PAUSE, ServeOptions, Stream, serve};
+pub use access_log::{AccessLog, Noted};
+pub use activity::{Activity, Answering, Peer, Phase};
+pub use connection_limiter::ConnectionLimiter;
+pub use listen::{listen, listen_beside};
+pub use timed_io::{BUFFER_BYTES, TimedIo};
+pub use tls::Tls;
+pub use tls::TlsFault;
+pub use tls::TlsFiles;

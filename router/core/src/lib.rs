@@ -1,0 +1,12 @@
+//! The part of a router that all front ends share: the cache layer, client connections, settings and metrics.
+//!
+//! This crate knows no client protocol. Reading order: `options` → `shared` → `connections` → `cache` → `metrics`.
+
+pub mod cache;
+pub mod connections;
+pub mod metrics;
+mod options;
+mod shared;
+
+pub use options::{ClientTimeouts, Options};
+pub use shared::Shared;

@@ -1,0 +1,242 @@
+//! What a router tells Prometheus: requests by route and status, and how long they took.
+//!
+//! Labels are bounded: routes are those of the calls, statuses are shown by class.
+
+use std::{fmt, sync::atomic::Ordering::Relaxed, time::Duration};
+
+use prometheus_client::{
+    encoding::text::encode,
+    metrics::{
+        counter::Counter,
+        family::Family,
+        gauge::Gauge,
+        histogram::{Histogram, exponential_buckets},
+    },
+    registry::{Registry, Unit},
+};
+use ringhold_rpc::tls::certificate_ends;
+
+use crate::cache::Counters;
+
+/// Content type of the text.
+pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+const INSUFFICIENT_STORAGE: u16 = 507;
+const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
+/// From 100 microseconds to about 13 seconds.
+const BUCKETS: (f64, f64, u16) = (0.0001, 2.0, 18);
+
+type Labels = [(&'static str, &'static str); 2];
+type Timed = [(&'static str, &'static str); 1];
+type Version = Timed;
+
+/// What became of commands of Redis' clients.
+const RESULTS: [&str; 2] = ["ok", "error"];
+
+/// Counters of one router, written by all its workers.
+pub struct Metrics {
+    /// The calls by the beginning of their path; the rest is counted as `other`.
+    routes: Vec<&'static str>,
+    /// By route and class of status: looked up once, so that counting a request takes no lock.
+    counters: Vec<[Counter; CLASSES.len()]>,
+    durations: Vec<Histogram>,
+    /// Commands of Redis' clients, by number and result; the last stands for all that are not known. Empty: they are not served.
+    commands: Vec<[Counter; RESULTS.len()]>,
+    command_durations: Histogram,
+    /// Counted by the dispatchers.
+    pub dispatch: Counters,
+    registry: Registry,
+    view_index: Gauge,
+    dropped_lines: Counter,
+    ready: Gauge,
+    build: Family<Version, Gauge>,
+    certificate_ends: Family<Timed, Gauge>,
+}
+
+impl fmt::Debug for Metrics {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Metrics").finish_non_exhaustive()
+    }
+}
+
+impl Metrics {
+    /// All at zero, for calls whose paths begin with one of `routes`, or are one, and for the `commands` of Redis' clients.
+    pub fn new(routes: Vec<&'static str>, commands: &[&'static str]) -> Self {
+        let requests = Family::<Labels, Counter>::default();
+        let times = Family::<Timed, Histogram, fn() -> Histogram>::new_with_constructor(duration_histogram);
+        let labels = || routes.iter().copied().chain(["other"]);
+        let counters = labels()
+            .map(|route| CLASSES.map(|class| requests.get_or_create(&[("route", route), ("status", class)]).clone()));
+        let counters = counters.collect();
+        let durations = labels().map(|route| times.get_or_create(&[("route", route)]).clone()).collect();
+        let (view_index, dropped_lines, ready) = (Gauge::default(), Counter::default(), Gauge::default());
+        let mut registry = Registry::default();
+        registry.register("ringhold_router_requests", "Requests answered, by route and class of status", requests);
+        registry.register_with_unit(
+            "ringhold_router_request_duration",
+            "Time from the request's head to its answer",
+            Unit::Seconds,
+            times,
+        );
+        let (commands, command_durations) = register_commands(&mut registry, commands);
+        registry.register(
+            "ringhold_router_view_index",
+            "Log index of the replicated state that the router works with",
+            view_index.clone(),
+        );
+        registry.register(
+            "ringhold_router_access_lines_dropped",
+            "Access log lines dropped because standard output did not keep up",
+            dropped_lines.clone(),
+        );
+        registry.register("ringhold_router_ready", "1 when the router answers 200 to /readyz", ready.clone());
+        let build = Family::<Version, Gauge>::default();
+        build.get_or_create(&[("version", env!("CARGO_PKG_VERSION"))]).set(1);
+        registry.register("ringhold_router_build_info", "1; the version is in the label", build.clone());
+        let certificate_ends = Family::<Timed, Gauge>::default();
+        registry.register_with_unit(
+            "ringhold_certificate_expiry_timestamp",
+            "When a certificate that the process shows ends, in seconds since 1970",
+            Unit::Seconds,
+            certificate_ends.clone(),
+        );
+        let dispatch = Counters::default();
+        dispatch.register(&mut registry);
+        Self {
+            routes,
+            counters,
+            durations,
+            commands,
+            command_durations,
+            dispatch,
+            registry,
+            view_index,
+            dropped_lines,
+            ready,
+            build,
+            certificate_ends,
+        }
+    }
+
+    /// Reports `release` in `ringhold_router_build_info`, instead of the version of this crate.
+    #[must_use]
+    pub fn with_release(self, release: &'static str) -> Self {
+        self.build.clear();
+        self.build.get_or_create(&[("version", release)]).set(1);
+        self
+    }
+
+    /// Counts one answered request with its HTTP status.
+    #[inline]
+    pub fn record(&self, path: &str, status: u16, duration: Option<Duration>) {
+        let route = self.position(path);
+        // That a tenant holds all that it may is no failure of the service, which alerts are about.
+        let class = if status == INSUFFICIENT_STORAGE { 4 } else { status / 100 };
+        let class = usize::from(class).clamp(1, CLASSES.len()) - 1;
+        self.counters[route][class].inc();
+        if let Some(duration) = duration {
+            self.durations[route].observe(duration.as_secs_f64());
+        }
+    }
+
+    /// Counts one command of Redis' clients; `None`: one that is not known.
+    #[inline]
+    pub fn record_command(&self, number: Option<usize>, is_ok: bool) {
+        let counters = number.and_then(|number| self.commands.get(number)).or(self.commands.last());
+        if let Some(counters) = counters {
+            counters[usize::from(!is_ok)].inc();
+        }
+    }
+
+    /// Notes how long commands took that were done together.
+    #[inline]
+    pub fn record_command_duration(&self, duration: Duration) {
+        self.command_durations.observe(duration.as_secs_f64());
+    }
+
+    /// The route of a path, if it is in the list.
+    pub fn route_of(&self, path: &str) -> Option<&'static str> {
+        self.routes.get(self.position(path)).copied()
+    }
+
+    /// Position of the route of a path; the one after the last stands for all others.
+    fn position(&self, path: &str) -> usize {
+        let is_of = |route: &&str| if route.ends_with('/') { path.starts_with(route) } else { path == *route };
+        self.routes.iter().position(is_of).unwrap_or(self.routes.len())
+    }
+
+    /// The text of one scrape.
+    pub fn render(&self, view_index: u64, dropped_lines: u64, is_ready: bool) -> Result<String, fmt::Error> {
+        self.view_index.set(view_index as i64);
+        // Counted elsewhere, and only ever more.
+        self.dropped_lines.inner().fetch_max(dropped_lines, Relaxed);
+        self.ready.set(is_ready.into());
+        for (name, end) in certificate_ends() {
+            self.certificate_ends.get_or_create(&[("certificate", name)]).set(end);
+        }
+        let mut text = String::new();
+        encode(&mut text, &self.registry)?;
+        Ok(text)
+    }
+}
+
+fn register_commands(registry: &mut Registry, names: &[&'static str]) -> (Vec<[Counter; RESULTS.len()]>, Histogram) {
+    let durations = duration_histogram();
+    if names.is_empty() {
+        return (Vec::new(), durations);
+    }
+    let family = Family::<Labels, Counter>::default();
+    let counters =
+        names.iter().copied().chain(["other"]).map(|command| {
+            RESULTS.map(|result| family.get_or_create(&[("command", command), ("result", result)]).clone())
+        });
+    let counters = counters.collect();
+    registry.register("ringhold_router_redis_commands", "Commands of Redis' clients, by name and result", family);
+    registry.register_with_unit(
+        "ringhold_router_redis_duration",
+        "Time from commands that were done together to their replies",
+        Unit::Seconds,
+        durations.clone(),
+    );
+    (counters, durations)
+}
+
+fn duration_histogram() -> Histogram {
+    let (start, factor, count) = BUCKETS;
+    Histogram::new(exponential_buckets(start, factor, count))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_are_counted_under_their_route_and_class() {
+        let metrics = Metrics::new(vec!["/api/cache/get/", "/api/cache/set"], &["get", "set"]);
+        metrics.record_command(Some(1), true);
+        metrics.record_command(None, false);
+        metrics.record("/api/cache/get/a/b", 200, Some(Duration::from_millis(1)));
+        metrics.record("/api/cache/set", 422, None);
+        metrics.record("/nowhere/else", 404, None);
+        metrics.dispatch.hedged_reads.inc();
+        metrics.dispatch.copy_reads.inc_by(3);
+        let text = metrics.render(7, 3, true).unwrap();
+        for line in [
+            "ringhold_router_requests_total{route=\"/api/cache/get/\",status=\"2xx\"} 1",
+            "ringhold_router_requests_total{route=\"/api/cache/set\",status=\"4xx\"} 1",
+            "ringhold_router_requests_total{route=\"other\",status=\"4xx\"} 1",
+            "ringhold_router_request_duration_seconds_count{route=\"/api/cache/get/\"} 1",
+            "ringhold_router_redis_commands_total{command=\"set\",result=\"ok\"} 1",
+            "ringhold_router_redis_commands_total{command=\"other\",result=\"error\"} 1",
+            "ringhold_router_view_index 7",
+            "ringhold_router_ready 1",
+            "ringhold_router_access_lines_dropped_total 3",
+            "ringhold_router_hedged_reads_total 1",
+            "ringhold_router_copy_reads_total 3",
+            "ringhold_router_retries_total 0",
+            "ringhold_router_retry_budget_exhausted_total 0",
+        ] {
+            assert!(text.contains(line), "{line} is missing from\n{text}");
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! The state that all workers and front ends of a router share.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    Options,
+    cache::{Admission, ViewCell},
+    connections::AccessLog,
+    metrics::Metrics,
+};
+
+/// The state that all workers and front ends of a router share.
+#[derive(Debug)]
+pub struct Shared {
+    /// The router's settings.
+    pub options: Options,
+    /// The latest known cluster state.
+    pub view: ViewCell,
+    /// The router's Prometheus metrics.
+    pub metrics: Metrics,
+    /// The access log, if it is enabled.
+    pub access: Option<AccessLog>,
+    /// Cancelled once the router was told to stop; it may serve on for a while.
+    pub leaving: CancellationToken,
+    /// Authenticates callers and keeps their rate limits.
+    pub admission: Arc<Admission>,
+    started: Instant,
+}
+
+impl Shared {
+    /// Creates the state of a router that starts now.
+    pub fn new(
+        options: Options,
+        view: ViewCell,
+        metrics: Metrics,
+        access: Option<AccessLog>,
+        leaving: CancellationToken,
+    ) -> Self {
+        let authentication = options.authentication.as_ref();
+        let admission = Arc::new(Admission::new(authentication, options.requests_per_minute, options.counter_wait));
+        Self { options, view, metrics, access, leaving, admission, started: Instant::now() }
+    }
+
+    /// The time since the router started.
+    pub fn uptime(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    /// Whether the router was told to stop.
+    #[inline]
+    pub fn is_leaving(&self) -> bool {
+        self.leaving.is_cancelled()
+    }
+
+    /// Access log lines that were dropped because standard output did not keep up.
+    pub fn access_lines_dropped(&self) -> u64 {
+        self.access.as_ref().map_or(0, AccessLog::dropped)
+    }
+}

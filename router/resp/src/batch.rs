@@ -1,0 +1,256 @@
+//! Pipelined data commands that travel to the nodes together.
+//!
+//! Those that are one operation on one key share one frame for each node, and the dispatcher keeps their order on each key. A few others, such
+//! as `MGET` or `RENAME`, run at the same time, provided that they share no key with any other command of the batch.
+
+use std::{borrow::Cow, collections::HashMap};
+
+use futures_util::future::{join, join_all};
+use ringhold_commands::{CommandSpec, Error, Reply};
+use ringhold_model::wire::Action;
+use ringhold_router_core::cache::{Access, CommandProgram, Independent, Operation, Outcome, Reads, Subject};
+use tokio::time::Instant;
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::{
+    commands::{self, Answer, Known, ScriptProgram},
+    context::{Context, cache_key},
+    errors::{REPLY_TOO_LARGE, unexpected},
+    request::Request,
+    session::Backlog,
+};
+
+/// The most commands in a batch.
+const COMMANDS_MAX: usize = 1_000;
+/// A batch takes no more commands once they have this many bytes.
+const BYTES_MAX: usize = 8 * 1024 * 1024;
+/// The most commands of a batch that are more than one operation.
+const COMPOUNDS_MAX: usize = 16;
+/// The largest reply of such a command. One that needs more has written nothing, and runs again alone.
+const COMPOUND_REPLY_BYTES_MAX: usize = 8 * 1024 * 1024;
+
+/// A command of a batch.
+pub(super) struct Part<'r> {
+    pub(super) known: &'static Known,
+    pub(super) request: &'r Request,
+    way: Way<'r>,
+}
+
+enum Way<'r> {
+    /// One of the nodes' own actions on a key.
+    Direct(Cow<'r, str>, Action<'r>, Answer),
+    /// A program for the owner of a key.
+    Program(Cow<'r, str>, CommandProgram),
+    /// A script for the owner of its key.
+    Script(Cow<'r, str>, ScriptProgram),
+    /// A command that needs its own round trips.
+    Compound(&'static CommandSpec),
+}
+
+impl Operation for Part<'_> {
+    fn subject(&self) -> Option<Subject<'_>> {
+        let (key, access) = match &self.way {
+            Way::Direct(key, action, _) => (key, Access::of(action)),
+            Way::Program(key, program) => (key, if program.is_write() { Access::Change } else { Access::Read }),
+            Way::Script(key, _) => (key, Access::Change),
+            Way::Compound(_) => return None,
+        };
+        let needs_primary = self.known.spec().is_some_and(|spec| spec.needs_primary);
+        Some(Subject { key, backend: None, access, needs_primary })
+    }
+
+    fn action(&self) -> Option<Action<'_>> {
+        match &self.way {
+            Way::Direct(_, action, _) => Some(action.clone()),
+            Way::Program(_, program) => Some(program.action(Vec::new())),
+            Way::Script(_, program) => Some(program.action()),
+            Way::Compound(_) => None,
+        }
+    }
+}
+
+/// How a command uses its keys.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Use {
+    Read,
+    Write,
+    Compound,
+}
+
+impl<'r> Part<'r> {
+    fn of(cx: &Context<'_>, request: &'r Request, runs_programs: &mut Option<bool>) -> Option<Self> {
+        let known = commands::check(cx, request).ok().filter(|known| !known.is_blocking())?;
+        let args = &request.args[1..];
+        let mut runs_programs = || *runs_programs.get_or_insert_with(|| cx.cache.runs_programs(cx.session.namespace()));
+        let way = match (commands::direct(known, args), known.spec()) {
+            (Some((action, answer)), _) => Way::Direct(cache_key(&args[0]).ok()?, action, answer),
+            (None, None) if commands::is_eval(known.name) && runs_programs() => {
+                let (key, program) = ScriptProgram::of(cx, known.name, args)?;
+                Way::Script(key, program)
+            }
+            (None, None) => return None,
+            (None, Some(spec)) => {
+                let mut keys = spec.keys.of(args);
+                let key = keys.next().filter(|_| keys.next().is_none() && spec.name != "mget");
+                match key.filter(|_| runs_programs()) {
+                    Some(key) => {
+                        let mut program = CommandProgram::new(cx.session.protocol, cx.limits().value_bytes);
+                        program.push(spec, args);
+                        Way::Program(cache_key(key).ok()?, program)
+                    }
+                    None => Way::Compound(spec),
+                }
+            }
+        };
+        Some(Self { known, request, way })
+    }
+
+    fn key_use(&self) -> Use {
+        self.subject()
+            .map_or(Use::Compound, |subject| if subject.access == Access::Read { Use::Read } else { Use::Write })
+    }
+
+    fn key_hashes(&self) -> impl Iterator<Item = u64> {
+        self.known.keys().of(&self.request.args[1..]).map(|key| xxh3_64(key))
+    }
+}
+
+/// The leading requests that can go together. A lone compound command is not worth a batch.
+pub(super) fn plan<'r>(cx: &Context<'_>, requests: &'r [Request]) -> Vec<Part<'r>> {
+    let mut parts: Vec<Part<'r>> = Vec::with_capacity(requests.len().min(COMMANDS_MAX));
+    let (mut bytes, mut compounds, mut strongest, mut runs_programs) = (0, 0, Use::Read, None);
+    // The strongest use of each key. Most batches are all reads or all writes, and never need it.
+    let mut uses: Option<HashMap<u64, Use>> = None;
+    for request in requests.iter().take(COMMANDS_MAX) {
+        let Some(part) = Part::of(cx, request, &mut runs_programs) else { break };
+        let own = part.key_use();
+        bytes += request.args.iter().map(|arg| arg.len()).sum::<usize>();
+        if let Way::Script(_, program) = &part.way {
+            bytes += program.text_bytes();
+        }
+        compounds += usize::from(own == Use::Compound);
+        // A read behind a write of its key would take another round trip within the same deadline, so it starts the next batch.
+        let conflicts = |earlier: Use| own == Use::Compound || earlier > own;
+        if !parts.is_empty() && (bytes > BYTES_MAX || compounds > COMPOUNDS_MAX) {
+            break;
+        }
+        if !parts.is_empty() && conflicts(strongest) {
+            let uses = uses.get_or_insert_with(|| {
+                let mut uses = HashMap::new();
+                parts.iter().for_each(|part| note_uses(&mut uses, part));
+                uses
+            });
+            if part.key_hashes().any(|hash| uses.get(&hash).copied().is_some_and(conflicts)) {
+                break;
+            }
+        }
+        uses.iter_mut().for_each(|uses| note_uses(uses, &part));
+        strongest = strongest.max(own);
+        parts.push(part);
+    }
+    if parts.len() == 1 && strongest == Use::Compound {
+        parts.clear();
+    }
+    parts
+}
+
+fn note_uses(uses: &mut HashMap<u64, Use>, part: &Part<'_>) {
+    for hash in part.key_hashes() {
+        let known = uses.entry(hash).or_insert(Use::Read);
+        *known = part.key_use().max(*known);
+    }
+}
+
+/// Runs a batch, and appends the replies up to the first command that has to be repeated. Returns the state of the commands from there on.
+pub(super) async fn run(cx: &Context<'_>, parts: &[Part<'_>], reply: &mut Reply, start: Instant) -> Vec<Backlog> {
+    let compounds = parts.iter().enumerate().filter_map(|(at, part)| match part.way {
+        Way::Compound(spec) => Some((at, spec)),
+        _ => None,
+    });
+    let compounds: Vec<_> = compounds.collect();
+    // Replies go straight to the client as long as they come in order.
+    let mut backlog: Vec<Option<Backlog>> = Vec::new();
+    let (mut answered, mut is_namespace_missing, protocol) = (0, false, reply.protocol);
+    let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
+        let part = &parts[at];
+        let again = match (&part.way, &outcome) {
+            // Nothing was executed, and an earlier command may be about to create the namespace.
+            _ if is_namespace_missing && !matches!(outcome, Outcome::Failed(_)) => Some(Backlog::Together),
+            (Way::Direct(..), Outcome::Failed(failure)) if failure.is_declined() && at > 0 => Some(Backlog::Together),
+            (_, Outcome::Failed(failure)) if failure.is_declined() => Some(Backlog::Alone),
+            (Way::Program(..) | Way::Script(..), Outcome::Miss) => {
+                is_namespace_missing = true;
+                Some(Backlog::Alone)
+            }
+            _ => None,
+        };
+        if at == answered && again.is_none() {
+            answered += 1;
+            return answer(cx, part, outcome, reply, start);
+        }
+        backlog.resize_with(parts.len(), || None);
+        backlog[at] = Some(again.unwrap_or_else(|| {
+            let mut own = Reply::new(protocol, usize::MAX);
+            answer(cx, part, outcome, &mut own, start);
+            Backlog::Answered(own.out)
+        }));
+    };
+    let singles = async {
+        if let Err(failure) = cx.cache.run(cx.call(Reads::Fresh), &Independent(&parts), &mut on_outcome).await {
+            let places = (0..parts.len()).filter(|at| parts[*at].subject().is_some());
+            places.for_each(|at| on_outcome(at, Outcome::Failed(failure.clone())));
+        }
+    };
+    if compounds.is_empty() {
+        singles.await;
+    } else {
+        let compounds = join_all(
+            compounds
+                .into_iter()
+                .map(|(at, spec)| async move { (at, run_compound(cx, &parts[at], spec, start).await) }),
+        );
+        let ((), compounds) = Box::pin(join(singles, compounds)).await;
+        backlog.resize_with(parts.len(), || None);
+        compounds.into_iter().for_each(|(at, state)| backlog[at] = Some(state));
+    }
+    backlog.into_iter().flatten().collect()
+}
+
+fn answer(cx: &Context<'_>, part: &Part<'_>, outcome: Outcome<'_>, reply: &mut Reply, start: Instant) {
+    let mark = reply.out.len();
+    let result = match (&part.way, outcome) {
+        (Way::Direct(.., answer), outcome) => answer(outcome, reply),
+        (_, Outcome::Ran { replies, .. }) => {
+            reply.out.extend_from_slice(&replies);
+            Ok(())
+        }
+        (_, outcome) => Err(unexpected(&outcome)),
+    };
+    finish(cx, part, result, (reply, mark), start);
+}
+
+async fn run_compound(cx: &Context<'_>, part: &Part<'_>, spec: &'static CommandSpec, start: Instant) -> Backlog {
+    let mut reply = Reply::new(cx.session.protocol, COMPOUND_REPLY_BYTES_MAX);
+    match commands::data::run(cx, spec, &part.request.args[1..], &mut reply).await {
+        Err(error) if error == REPLY_TOO_LARGE => Backlog::Alone,
+        result => {
+            finish(cx, part, result, (&mut reply, 0), start);
+            Backlog::Answered(reply.out)
+        }
+    }
+}
+
+/// Replaces the reply from `mark` on by the error, if there is one, and records the command.
+pub(super) fn finish(
+    cx: &Context<'_>,
+    part: &Part<'_>,
+    result: Result<(), Error>,
+    (reply, mark): (&mut Reply, usize),
+    start: Instant,
+) {
+    if let Err(error) = result {
+        reply.truncate(mark);
+        reply.error(&error);
+    }
+    cx.record(Some(part.known), part.request, &reply.out[mark..], start);
+}

@@ -1,0 +1,222 @@
+//! The blocking commands outside transactions and scripts: `BLPOP`, `BLMOVE`, `BZPOPMIN` and their relatives.
+//!
+//! An attempt is an ordinary write, which is applied at most once. If the first one finds nothing, the connection sends the earlier replies
+//! and waits. The nodes only report that a key exists and never hand out elements, so a wait can be dropped at any time. An attempt cannot: it
+//! always runs to its end, and starts only while the client is still connected.
+
+mod lock_signal;
+mod queues;
+
+use std::{
+    future::{pending, poll_fn},
+    pin::pin,
+    task::{Poll, ready},
+    time::Duration,
+};
+
+use futures_util::{StreamExt, stream};
+pub(crate) use queues::Queues;
+use ringhold_commands::{Blocking, CommandSpec, Error, MemoryKeyspace, Reply};
+use ringhold_model::value::Kind;
+use ringhold_router_core::{
+    cache::{Applied, Failure, ISOLATED_KEYS_MAX, Reason, wall_ms},
+    connections::{Stream, TimedIo},
+};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use self::queues::Awaited;
+use crate::{
+    commands::{self, Known, data},
+    context::{Context, cache_key},
+    request::Request,
+};
+
+/// The most bytes that a blocked client may send behind its command. Beyond that, the router could not see it disconnect.
+const BACKLOG_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// The pause after an attempt that the cluster could not take.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// A blocking command that has no reply yet.
+#[derive(Debug)]
+pub(crate) struct Blocked {
+    known: &'static Known,
+    spec: &'static CommandSpec,
+    request: Request,
+    keys: Vec<Awaited>,
+    /// The end of its timeout, if it has one.
+    end: Option<Instant>,
+    /// The lock that it also watches; see [`lock_signal`].
+    lock: Option<String>,
+    /// It has made no attempt yet, because other clients were waiting before it.
+    is_untried: bool,
+}
+
+/// The event that ends one round of waiting.
+enum Event {
+    KeyExists,
+    LockFreed,
+    TimedOut,
+    /// The router is stopping, or needs the connection's slot.
+    Leaving,
+    Lapsed(Failure),
+    ClientGone,
+}
+
+/// Starts a checked blocking command. It either appends the reply, or leaves a [`Blocked`] in the session for the connection to wait on.
+pub(crate) async fn start(
+    cx: &mut Context<'_>,
+    known: &'static Known,
+    request: &Request,
+    reply: &mut Reply,
+) -> Result<(), Error> {
+    let (spec, blocking) =
+        known.spec().and_then(|spec| Some((spec, spec.blocking?))).expect("the command is a blocking one");
+    let args = &request.args[1..];
+    let words: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
+    // On an empty keyspace the command can fail only because of its arguments.
+    let (mut nothing, mark) = (MemoryKeyspace::new(wall_ms()), reply.out.len());
+    let environment = nothing.environment();
+    spec.run(&mut nothing, environment, &words, reply)?;
+    if !take_back_empty(reply, mark) {
+        return Ok(());
+    }
+    let end = blocking.timeout(&words, environment.now_ms)?.and_then(|timeout| Instant::now().checked_add(timeout));
+    let kind = if spec.group() == "list" { Kind::Sequence } else { Kind::SortedSet };
+    let lock = lock_signal::lock_of(spec.name, args);
+    let keys = match lock.is_some() && cx.cache.list_refusal().is_some() {
+        true => Vec::new(),
+        false => awaited(cx.session.namespace(), blocking.keys.of(&words).copied().collect(), kind)?,
+    };
+    let is_untried = cx.front.common.blocked.has_any(&keys);
+    let blocked = Blocked { known, spec, request: request.clone(), keys, end, lock, is_untried };
+    if is_untried || blocked.keys.is_empty() || !blocked.attempt(cx, reply).await? {
+        cx.session.blocked = Some(Box::new(blocked));
+    }
+    Ok(())
+}
+
+/// The distinct keys of a command.
+fn awaited(namespace: &str, mut keys: Vec<&[u8]>, kind: Kind) -> Result<Vec<Awaited>, Error> {
+    keys.sort_unstable();
+    keys.dedup();
+    if keys.len() > ISOLATED_KEYS_MAX {
+        return Err(Error::new(format!("a blocking command may wait for at most {ISOLATED_KEYS_MAX} keys")));
+    }
+    let one = |key| Ok(Awaited { namespace: namespace.to_owned(), key: cache_key(key)?.into_owned(), kind });
+    keys.into_iter().map(one).collect()
+}
+
+/// Removes the reply from `mark` on if it says that there was nothing to take. Returns whether it did.
+fn take_back_empty(reply: &mut Reply, mark: usize) -> bool {
+    let is_empty = Blocking::is_empty_reply(&reply.out[mark..]);
+    if is_empty {
+        reply.truncate(mark);
+    }
+    is_empty
+}
+
+/// Whether a waiting client need not hear of a failed attempt, because it took nothing and a later one may succeed.
+fn is_transient(failure: &Failure) -> bool {
+    failure.applied == Applied::No
+        && (matches!(failure.reason, Reason::TooManyOperations(_))
+            || Error::from(failure).text().starts_with("LOADING "))
+}
+
+impl Blocked {
+    /// Waits and appends the reply. If the client disconnects or closes its side of the socket, there is no reply and the session is over.
+    pub(crate) async fn finish<S: Stream>(&self, cx: &mut Context<'_>, io: &mut TimedIo<S>, reply: &mut Reply) {
+        let mark = reply.out.len();
+        match self.wait(cx, io, reply).await {
+            Ok(is_connected) => cx.session.is_over |= !is_connected,
+            Err(failure) => reply.error(&failure.into()),
+        }
+        cx.record(Some(self.known), &self.request, &reply.out[mark..], Instant::now());
+    }
+
+    /// Returns false if the client has gone.
+    async fn wait<S: Stream>(&self, cx: &Context<'_>, io: &mut TimedIo<S>, reply: &mut Reply) -> Result<bool, Failure> {
+        let (cache, caller) = (cx.cache, &cx.session.caller);
+        let (_places, turns) = cx.front.common.blocked.join(&self.keys);
+        let mut arrivals = Vec::with_capacity(turns.len());
+        for (turn, Awaited { namespace, key, kind }) in turns.into_iter().zip(&self.keys) {
+            let at_head = move |head| {
+                stream::unfold(head, move |head| async move {
+                    cache.await_key(namespace, key, *kind).await;
+                    Some(((), head))
+                })
+            };
+            arrivals.push(stream::once(turn).flat_map(at_head).boxed());
+        }
+        let mut arrivals = stream::select_all(arrivals);
+        let mut leaving = pin!(io.activity.told_to_leave());
+        let mut lapsed = pin!(cache.lapsed(caller));
+        let mut is_untried = self.is_untried;
+        loop {
+            let event = tokio::select! {
+                biased;
+                () = disconnected(io) => Event::ClientGone,
+                failure = &mut lapsed => Event::Lapsed(failure),
+                () = &mut leaving => Event::Leaving,
+                () = self.timed_out() => Event::TimedOut,
+                Some(()) = arrivals.next() => Event::KeyExists,
+                () = self.lock_freed(cx) => Event::LockFreed,
+            };
+            match event {
+                Event::KeyExists => match self.attempt(cx, reply).await {
+                    Ok(true) => return Ok(true),
+                    Ok(false) => {
+                        is_untried = false;
+                        continue;
+                    }
+                    Err(failure) if is_transient(&failure) => {
+                        sleep(RETRY_PAUSE).await;
+                        continue;
+                    }
+                    Err(failure) => return Err(failure),
+                },
+                Event::LockFreed => lock_signal::signal(&self.request.args[1], reply),
+                // A null would make the client give up on the lock before its timeout.
+                Event::Leaving if self.lock.is_some() => lock_signal::signal(&self.request.args[1], reply),
+                // A short timeout must not hide elements that have been there all the time.
+                Event::TimedOut if is_untried && self.attempt(cx, reply).await? => {}
+                Event::TimedOut | Event::Leaving => reply.null_array(),
+                Event::Lapsed(failure) => return Err(failure),
+                Event::ClientGone => return Ok(false),
+            }
+            return Ok(true);
+        }
+    }
+
+    /// Runs the command once. Returns whether it has appended a reply.
+    async fn attempt(&self, cx: &Context<'_>, reply: &mut Reply) -> Result<bool, Failure> {
+        let mark = reply.out.len();
+        let command = data::command(cx.session, cx.session.database(), self.spec, &self.request.args[1..]);
+        let mut terms = cx.terms();
+        terms.deadline = ringhold_rpc::Deadline::after(terms.timeout);
+        let outer = std::mem::replace(&mut reply.bytes_max, mark + commands::REPLY_BYTES_MAX);
+        let result = cx.cache.execute(terms, &[command], &[], reply).await;
+        reply.bytes_max = outer;
+        result.map(|_| !take_back_empty(reply, mark))
+    }
+
+    async fn timed_out(&self) {
+        match self.end {
+            Some(end) => sleep_until(end).await,
+            None => pending().await,
+        }
+    }
+
+    async fn lock_freed(&self, cx: &Context<'_>) {
+        let Some(lock) = &self.lock else { return pending().await };
+        lock_signal::freed(cx.cache, &cx.session.caller, cx.session.namespace(), lock, cx.terms().timeout).await;
+    }
+}
+
+/// Keeps the requests that arrive behind the blocked one, and completes when the client sends nothing more.
+async fn disconnected<S: Stream>(io: &mut TimedIo<S>) {
+    poll_fn(|context| {
+        while io.inbox.len() < BACKLOG_BYTES_MAX && matches!(ready!(io.poll_fill(0, context)), Ok(1..)) {}
+        Poll::Ready(())
+    })
+    .await;
+}

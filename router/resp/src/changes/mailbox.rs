@@ -1,0 +1,135 @@
+//! The invalidations that wait to be sent on one connection.
+
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+};
+
+use parking_lot::Mutex;
+use ringhold_commands::{Protocol, Reply};
+use ringhold_model::key::key_bytes;
+use tokio::sync::Notify;
+
+/// The most bytes of waiting keys. Beyond that the client is told to drop all its copies instead.
+const BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The channel on which RESP2 connections get invalidations.
+const CHANNEL: &[u8] = b"__redis__:invalidate";
+
+/// Any worker may put invalidations into it, because `REDIRECT` may name a connection of another worker.
+#[derive(Debug, Default)]
+pub(crate) struct Mailbox {
+    /// Whether `waiting` has anything. Relaxed: `news` wakes a connection that has missed it.
+    has_mail: AtomicBool,
+    is_closed: AtomicBool,
+    waiting: Mutex<Waiting>,
+    news: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    drops_all: bool,
+    keys: VecDeque<Arc<str>>,
+    bytes: usize,
+    /// The id of the connection to which this one redirects its invalidations, if that has gone.
+    broken_redirect: Option<u64>,
+}
+
+impl Mailbox {
+    /// Tells the client to drop its copy of a key.
+    pub(super) fn invalidate(&self, key: &Arc<str>) {
+        self.post(|waiting| {
+            waiting.bytes += size_of::<Arc<str>>() + key.len();
+            waiting.keys.push_back(key.clone());
+            if waiting.bytes > BYTES_MAX {
+                waiting.drop_all();
+            }
+        });
+    }
+
+    /// Tells the client to drop all its copies.
+    pub(crate) fn invalidate_all(&self) {
+        self.post(Waiting::drop_all);
+    }
+
+    /// Tells the client that the connection which gets its invalidations has gone.
+    pub(super) fn report_broken_redirect(&self, id: u64) {
+        self.post(|waiting| waiting.broken_redirect = Some(id));
+    }
+
+    fn post(&self, add: impl FnOnce(&mut Waiting)) {
+        add(&mut self.waiting.lock());
+        self.has_mail.store(true, Relaxed);
+        self.news.notify_one();
+    }
+
+    /// Marks the connection as gone, or as belonging to another caller.
+    pub(crate) fn close(&self) {
+        self.is_closed.store(true, Relaxed);
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.is_closed.load(Relaxed)
+    }
+
+    #[inline]
+    pub(crate) fn has_mail(&self) -> bool {
+        self.has_mail.load(Relaxed)
+    }
+
+    /// Waits until there may be mail.
+    pub(crate) async fn news(&self) {
+        self.news.notified().await;
+    }
+
+    /// Appends all waiting messages. A RESP2 connection can get them only while it is a subscriber; otherwise they are discarded, as in Redis.
+    pub(crate) fn write(&self, reply: &mut Reply, is_subscriber: bool) {
+        self.has_mail.store(false, Relaxed);
+        let Waiting { drops_all, keys, broken_redirect, .. } = std::mem::take(&mut *self.waiting.lock());
+        let is_resp3 = reply.protocol == Protocol::Resp3;
+        if let Some(id) = broken_redirect.filter(|_| is_resp3) {
+            reply.push(2);
+            reply.bulk(b"tracking-redir-broken");
+            reply.integer(id as i64);
+        }
+        let head: &[&[u8]] = match (is_resp3, is_subscriber) {
+            (true, _) => &[b"invalidate"],
+            (false, true) => &[b"message", CHANNEL],
+            (false, false) => return,
+        };
+        for key in drops_all.then_some(None).into_iter().chain(keys.iter().map(Some)) {
+            reply.push(head.len() + 1);
+            head.iter().for_each(|word| reply.bulk(word));
+            match key {
+                Some(key) => {
+                    reply.array(1);
+                    reply.bulk(&key_bytes(key));
+                }
+                None => reply.null(),
+            }
+        }
+    }
+}
+
+impl Waiting {
+    fn drop_all(&mut self) {
+        *self = Self { drops_all: true, broken_redirect: self.broken_redirect, ..Self::default() };
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_that_does_not_read_is_told_to_drop_everything() {
+        let (mailbox, key) = (Mailbox::default(), Arc::from("k".repeat(BYTES_MAX / 2)));
+        [&key, &key, &Arc::from("last")].into_iter().for_each(|key| mailbox.invalidate(key));
+        let mut reply = Reply::new(Protocol::Resp3, usize::MAX);
+        mailbox.write(&mut reply, false);
+        assert_eq!(reply.out, b">2\r\n$10\r\ninvalidate\r\n_\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$4\r\nlast\r\n");
+        assert!(!mailbox.has_mail());
+    }
+}

@@ -1,0 +1,105 @@
+//! One connection's subscriptions to keyspace notifications.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use futures_util::future::join_all;
+use ringhold_commands::{Error, glob::prefix_of};
+use ringhold_model::{FeatureLevel, key::key_text, wire::Topic};
+use ringhold_router_core::cache::{Caller, Failure, Permission, Reach, Scope};
+
+use super::{audiences::Viewpoint, watch::Watch};
+use crate::context::Context;
+
+/// The two kinds of channels, up to the database's number.
+const CHANNEL_PREFIXES: [&[u8]; 2] = [b"__keyspace@", b"__keyevent@"];
+
+/// The databases whose notifications the connection may get. It stays in their audiences until its last subscription ends.
+#[derive(Debug)]
+pub(crate) struct Notifications {
+    id: u64,
+    watches: BTreeMap<Viewpoint, Arc<Watch>>,
+}
+
+impl Notifications {
+    pub(crate) const fn new(id: u64) -> Self {
+        Self { id, watches: BTreeMap::new() }
+    }
+
+    /// Joins the audiences of the databases that the topics may be about, and waits until their changes are heard.
+    ///
+    /// # Errors
+    /// Notifications are on, but the change feed has not started by the deadline.
+    pub(crate) async fn subscribe(cx: &mut Context<'_>, topics: &[Topic]) -> Result<(), Error> {
+        let (mut joined, session) = (Vec::new(), &*cx.session);
+        for database in 0..session.databases() {
+            let namespace = session.namespace_of(database).unwrap_or_default();
+            let Some(is_named) = topics.iter().filter_map(|topic| concerns(topic, database)).max() else { continue };
+            // A pattern such as `__key*__:*` is meant for the selected database at least.
+            let is_meant =
+                database == session.database() && topics.iter().any(|topic| topic.name.starts_with(b"__key"));
+            if session.caller.check(Permission::Granted(Scope::Read, Reach::Keys), Some(namespace)).is_ok() {
+                joined.push((
+                    (topics[0].namespace.clone(), database),
+                    cx.front.watches.of(namespace),
+                    is_named || is_meant,
+                ));
+            }
+        }
+        // Where the client has named the database, notifications that are switched on later arrive from the first change on.
+        let has_feed = cx.front.shared.view.load().state.level >= FeatureLevel::V3;
+        let awaited =
+            joined.iter().filter(|(_, watch, is_named)| (*is_named && has_feed) || watch.state.flags().is_on());
+        let deadline = cx.deadline;
+        let is_heard = async |watch: &Watch| watch.state.ready(deadline).await || !watch.state.flags().is_on();
+        let waits: Vec<_> = awaited.map(|(_, watch, _)| is_heard(watch)).collect();
+        if join_all(waits).await.contains(&false) {
+            return Err(Error::coded(
+                "LOADING",
+                "keyspace notifications need all primaries, and one cannot be reached; try again",
+            ));
+        }
+        let Some(own) = cx.session.subscriptions.as_mut().map(|own| &mut own.notifications) else { return Ok(()) };
+        for (viewpoint, watch, _) in joined {
+            watch.state.audiences.lock().add(viewpoint.clone(), own.id, &cx.session.caller);
+            own.watches.insert(viewpoint, watch);
+        }
+        Ok(())
+    }
+
+    /// Applies the rights of a renewed credential. Returns false if it does not have the same databases.
+    pub(crate) fn renew(&self, former: &Caller, caller: &Caller) -> bool {
+        for (viewpoint, watch) in &self.watches {
+            watch.state.audiences.lock().add(viewpoint.clone(), self.id, caller);
+        }
+        self.watches.is_empty()
+            || former.grant().map(|grant| &grant.namespaces) == caller.grant().map(|grant| &grant.namespaces)
+    }
+}
+
+impl Drop for Notifications {
+    fn drop(&mut self) {
+        self.watches.iter().for_each(|(viewpoint, watch)| watch.state.audiences.lock().remove(viewpoint, self.id));
+    }
+}
+
+/// Whether a topic may match the notifications of a database, and if so, whether it names the database.
+fn concerns(topic: &Topic, database: usize) -> Option<bool> {
+    let literal = if topic.pattern.is_some() { prefix_of(&topic.name) } else { &topic.name };
+    if !literal.starts_with(b"_") && !literal.is_empty() {
+        return None;
+    }
+    let starts = CHANNEL_PREFIXES.map(|prefix| [prefix, format!("{database}__:").as_bytes()].concat());
+    let is_named = starts.iter().any(|start| literal.starts_with(start));
+    (is_named || (topic.pattern.is_some() && starts.iter().any(|start| start.starts_with(literal)))).then_some(is_named)
+}
+
+/// Checks a subscription to a channel of notifications or invalidations against the caller's key patterns, which apply to the keys in it
+/// and not to its name. `None`: it is an ordinary channel.
+pub(crate) fn check_notification_channel(caller: &Caller, channel: &[u8]) -> Option<Result<(), Failure>> {
+    if channel == b"__redis__:invalidate" {
+        return Some(Ok(()));
+    }
+    let rest = CHANNEL_PREFIXES.iter().find_map(|prefix| channel.strip_prefix(*prefix))?;
+    let subject = rest[rest.iter().take_while(|byte| byte.is_ascii_digit()).count()..].strip_prefix(b"__:")?;
+    Some(if channel.starts_with(CHANNEL_PREFIXES[0]) { caller.check_key(&key_text(subject)) } else { Ok(()) })
+}

@@ -1,0 +1,215 @@
+//! The keys of one namespace that the connections of one worker keep copies of.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use ringhold_model::{OpId, key::key_bytes};
+use ringhold_router_core::cache::{Caller, OwnWrites};
+
+use super::Mailbox;
+
+/// The most bytes of tracked keys. Beyond that, the connection with the most keys is told to drop all its copies.
+const BYTES_MAX: usize = if cfg!(test) { 4_096 } else { 128 * 1024 * 1024 };
+
+/// The tracking mode, which selects the keys whose invalidations a connection receives.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// Those that it has read.
+    #[default]
+    Reads,
+    /// Those that it has read right after `CLIENT CACHING YES`.
+    OptIn,
+    /// Those that it has read, except right after `CLIENT CACHING NO`.
+    OptOut,
+    /// All keys that begin with one of the connection's prefixes.
+    Broadcast,
+}
+
+/// The arguments of `CLIENT TRACKING ON`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TrackingOptions {
+    pub mode: Mode,
+    /// With `BCAST` there is at least one, which may be empty.
+    pub prefixes: Vec<Bytes>,
+    /// With `NOLOOP`: the connection's writes, of which it does not hear.
+    pub own_writes: Option<OwnWrites>,
+    /// The id and the mailbox of the connection that gets the invalidations instead.
+    pub redirect: Option<(u64, Arc<Mailbox>)>,
+}
+
+/// A connection that tracks keys.
+#[derive(Debug)]
+pub(super) struct Tracker {
+    pub options: TrackingOptions,
+    pub caller: Caller,
+    pub mailbox: Arc<Mailbox>,
+}
+
+impl Tracker {
+    /// The mailbox for an invalidation. If the connection that it redirects to has gone, the tracker is told that instead.
+    pub(super) fn recipient(&self) -> Option<&Mailbox> {
+        match &self.options.redirect {
+            None => Some(&self.mailbox),
+            Some((_, target)) if !target.is_closed() => Some(target),
+            Some((id, _)) => {
+                self.mailbox.report_broken_redirect(*id);
+                None
+            }
+        }
+    }
+
+    pub(super) fn has_prefix_of(&self, key: &[u8]) -> bool {
+        self.options.prefixes.iter().any(|prefix| key.starts_with(prefix))
+    }
+
+    fn has_written(&self, origin: Option<OpId>) -> bool {
+        self.options.own_writes.as_ref().zip(origin).is_some_and(|(own, origin)| own.contains(origin))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Tracked {
+    /// The trackers by connection id, with the keys that each has read.
+    trackers: BTreeMap<u64, (Arc<Tracker>, BTreeSet<Arc<str>>)>,
+    readers: HashMap<Arc<str>, Vec<u64>>,
+    /// The ids of the trackers in broadcast mode.
+    broadcast: BTreeSet<u64>,
+    bytes: usize,
+}
+
+/// The approximate memory for one connection's interest in one key.
+fn cost(key: &str) -> usize {
+    128 + key.len()
+}
+
+impl Tracked {
+    /// Adds a tracker, or replaces its options.
+    pub(super) fn add(&mut self, id: u64, tracker: &Arc<Tracker>) {
+        self.trackers.entry(id).or_insert_with(|| (tracker.clone(), BTreeSet::new())).0 = tracker.clone();
+        if tracker.options.mode == Mode::Broadcast {
+            self.broadcast.insert(id);
+        }
+    }
+
+    pub(super) fn remove(&mut self, id: u64) {
+        self.forget_keys_of(id);
+        self.trackers.remove(&id);
+        self.broadcast.remove(&id);
+    }
+
+    /// Notes that a connection is about to read a key.
+    pub(super) fn track(&mut self, id: u64, key: &str) {
+        let Some((_, keys)) = self.trackers.get_mut(&id).filter(|(_, keys)| !keys.contains(key)) else { return };
+        let key: Arc<str> = self.readers.get_key_value(key).map_or_else(|| key.into(), |(known, _)| known.clone());
+        self.bytes += cost(&key);
+        keys.insert(key.clone());
+        self.readers.entry(key).or_default().push(id);
+        if self.bytes > BYTES_MAX
+            && let Some((&largest, _)) = self.trackers.iter().max_by_key(|(_, (_, keys))| keys.len())
+        {
+            self.invalidate_all_of(largest);
+        }
+    }
+
+    /// Tells everybody who keeps a copy that a key has changed. They hear of it again only after another read.
+    ///
+    /// With `NOLOOP` the writer stays a reader, because it may have read the key again before the event arrived.
+    pub(super) fn invalidate(&mut self, key: &str, origin: Option<OpId>) {
+        if !self.broadcast.is_empty() {
+            let (bytes, mut shared) = (key_bytes(key), None);
+            for (tracker, _) in self.broadcast.iter().filter_map(|id| self.trackers.get(id)) {
+                if tracker.has_prefix_of(&bytes)
+                    && !tracker.has_written(origin)
+                    && tracker.caller.check_key(key).is_ok()
+                {
+                    tracker
+                        .recipient()
+                        .into_iter()
+                        .for_each(|to| to.invalidate(shared.get_or_insert_with(|| key.into())));
+                }
+            }
+        }
+        self.invalidate_readers(key, |_, tracker| !tracker.has_written(origin));
+    }
+
+    /// Tells one connection to drop its copy of a key, if it has read the key.
+    pub(super) fn invalidate_for(&mut self, id: u64, key: &str) {
+        self.invalidate_readers(key, |reader, _| reader == id);
+    }
+
+    fn invalidate_readers(&mut self, key: &str, is_told: impl Fn(u64, &Tracker) -> bool) {
+        let Some((key, mut readers)) = self.readers.remove_entry(key) else { return };
+        readers.retain(|id| {
+            let Some((tracker, keys)) = self.trackers.get_mut(id).filter(|(tracker, _)| is_told(*id, tracker)) else {
+                return true;
+            };
+            keys.remove(&key);
+            self.bytes -= cost(&key);
+            tracker.recipient().into_iter().for_each(|to| to.invalidate(&key));
+            false
+        });
+        if !readers.is_empty() {
+            self.readers.insert(key, readers);
+        }
+    }
+
+    /// Tells everybody to drop all copies.
+    pub(super) fn invalidate_all(&mut self) {
+        (self.readers, self.bytes) = Default::default();
+        for (tracker, keys) in self.trackers.values_mut() {
+            keys.clear();
+            tracker.recipient().into_iter().for_each(Mailbox::invalidate_all);
+        }
+    }
+
+    /// Tells the connections in broadcast mode to drop all copies. They may have read them through other connections during an outage.
+    pub(super) fn invalidate_broadcasts(&mut self) {
+        self.broadcast.clone().into_iter().for_each(|id| self.invalidate_all_of(id));
+    }
+
+    fn invalidate_all_of(&mut self, id: u64) {
+        self.forget_keys_of(id);
+        self.trackers
+            .get(&id)
+            .and_then(|(tracker, _)| tracker.recipient())
+            .into_iter()
+            .for_each(Mailbox::invalidate_all);
+    }
+
+    fn forget_keys_of(&mut self, id: u64) {
+        for key in self.trackers.get_mut(&id).map(|(_, keys)| std::mem::take(keys)).unwrap_or_default() {
+            self.bytes -= cost(&key);
+            let Some(readers) = self.readers.get_mut(&key) else { continue };
+            readers.retain(|reader| *reader != id);
+            if readers.is_empty() {
+                self.readers.remove(&key);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_connection_with_the_most_keys_pays_for_a_full_table() {
+        let mut tracked = Tracked::default();
+        let [modest, greedy] = [1, 2].map(|id| {
+            let caller = Caller::anyone([127, 0, 0, 1].into());
+            let tracker = Arc::new(Tracker { options: TrackingOptions::default(), caller, mailbox: Arc::default() });
+            tracked.add(id, &tracker);
+            tracker
+        });
+        tracked.track(1, "0");
+        (0..40).for_each(|key| tracked.track(2, &key.to_string()));
+        assert!(tracked.bytes <= BYTES_MAX && greedy.mailbox.has_mail() && !modest.mailbox.has_mail());
+        tracked.invalidate("0", None);
+        assert!(modest.mailbox.has_mail());
+        tracked.remove(2);
+        assert_eq!((tracked.bytes, tracked.readers.len()), (0, 0));
+    }
+}

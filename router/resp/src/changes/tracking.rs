@@ -1,0 +1,116 @@
+//! One connection's `CLIENT TRACKING`.
+//!
+//! A key is tracked before its read is sent, and invalidations are written only between replies. So an invalidation of a change that races with
+//! the read follows the read's reply, and the client drops the copy.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use ringhold_model::key::key_text;
+use ringhold_router_core::cache::{Caller, Permission, Reach, Scope};
+use ringhold_rpc::Deadline;
+
+use super::{Mailbox, Mode, TrackingOptions, Watches, tracked::Tracker, watch::Watch};
+use crate::{commands::Known, context::Context};
+
+/// How long the first read in another database waits for that database's change feed.
+const START_WAIT: Duration = Duration::from_secs(1);
+
+#[derive(Debug)]
+pub(crate) struct Tracking {
+    id: u64,
+    tracker: Arc<Tracker>,
+    /// The watches of the namespaces that it has used.
+    watches: BTreeMap<String, Arc<Watch>>,
+    /// Whether `CLIENT CACHING` applies to the current command, or to the current transaction or script.
+    pub is_flagged: bool,
+}
+
+impl Tracking {
+    pub(crate) fn new(id: u64, caller: &Caller, mailbox: &Arc<Mailbox>, options: TrackingOptions) -> Self {
+        let tracker = Arc::new(Tracker { options, caller: caller.clone(), mailbox: mailbox.clone() });
+        Self { id, tracker, watches: BTreeMap::new(), is_flagged: false }
+    }
+
+    pub(crate) fn options(&self) -> &TrackingOptions {
+        &self.tracker.options
+    }
+
+    /// Whether the connection that it redirects to has gone.
+    pub(crate) fn has_broken_redirect(&self) -> bool {
+        self.options().redirect.as_ref().is_some_and(|(_, target)| target.is_closed())
+    }
+
+    /// Tells the client to drop all its copies.
+    pub(crate) fn invalidate_all(&self) {
+        self.tracker.recipient().into_iter().for_each(Mailbox::invalidate_all);
+    }
+
+    /// Replaces the options and the caller's rights. The tracked keys stay.
+    pub(crate) fn update(&mut self, caller: &Caller, options: TrackingOptions) {
+        self.tracker = Arc::new(Tracker { options, caller: caller.clone(), mailbox: self.tracker.mailbox.clone() });
+        self.watches.values().for_each(|watch| watch.state.tracked.lock().add(self.id, &self.tracker));
+    }
+
+    /// Whether a caller may hear of the changes in all the namespaces that are watched.
+    pub(crate) fn is_allowed_for(&self, caller: &Caller) -> bool {
+        let may_read =
+            |namespace: &String| caller.check(Permission::Granted(Scope::Read, Reach::Keys), Some(namespace)).is_ok();
+        self.watches.keys().all(may_read)
+    }
+
+    /// Joins the watch of a namespace. Returns whether it is ready by the deadline.
+    pub(crate) async fn watch(&mut self, watches: &Watches, namespace: &str, deadline: Deadline) -> bool {
+        let watch = self.watches.entry(namespace.into()).or_insert_with(|| watches.of(namespace));
+        watch.state.tracked.lock().add(self.id, &self.tracker);
+        watch.state.ready(deadline).await
+    }
+
+    /// Tracks the keys that the connection is about to read.
+    async fn note_reads<'k>(&mut self, watches: &Watches, namespace: &str, keys: impl Iterator<Item = &'k Bytes>) {
+        let mode = self.options().mode;
+        if (mode == Mode::OptIn && !self.is_flagged) || (mode == Mode::OptOut && self.is_flagged) {
+            return;
+        }
+        if !self.watches.contains_key(namespace) {
+            self.watch(watches, namespace, Deadline::after(START_WAIT)).await;
+        }
+        let state = &self.watches[namespace].state;
+        for key in keys.filter(|key| mode != Mode::Broadcast || self.tracker.has_prefix_of(key)) {
+            let key = key_text(key);
+            if !state.is_ready() {
+                // Its next change might go unnoticed, so the client must not keep it.
+                self.tracker.recipient().into_iter().for_each(|to| to.invalidate(&Arc::from(&*key)));
+            } else if mode != Mode::Broadcast {
+                state.tracked.lock().track(self.id, &key);
+            }
+        }
+    }
+
+    /// Invalidates the connection's own copies together with the reply of its write, as Redis does. The event would come a moment later.
+    fn note_writes<'k>(&self, namespace: &str, keys: impl Iterator<Item = &'k Bytes>) {
+        if let Some(watch) = self.watches.get(namespace).filter(|_| self.options().own_writes.is_none()) {
+            let mut tracked = watch.state.tracked.lock();
+            keys.for_each(|key| tracked.invalidate_for(self.id, &key_text(key)));
+        }
+    }
+}
+
+impl Drop for Tracking {
+    fn drop(&mut self) {
+        self.watches.values().for_each(|watch| watch.state.tracked.lock().remove(self.id));
+    }
+}
+
+/// Notes the keys of a checked command that a tracking connection is about to run in a database. A script counts as a read of its keys.
+pub(crate) async fn note_request(cx: &mut Context<'_>, database: usize, known: &Known, args: &[Bytes]) {
+    let Some(namespace) = cx.session.namespace_of(database).map(str::to_owned) else { return };
+    let (caller, Some(tracking)) = (&cx.session.caller, &mut cx.session.tracking) else { return };
+    let keys = || known.keys().of(args).filter(|key| caller.check_key(&key_text(key)).is_ok());
+    let may_read = caller.check(Permission::Granted(Scope::Read, Reach::Keys), Some(&namespace)).is_ok();
+    if known.spec().is_some_and(|spec| spec.is_write()) {
+        tracking.note_writes(&namespace, keys());
+    } else if may_read && known.name != "watch" && keys().next().is_some() {
+        tracking.note_reads(&cx.front.watches, &namespace, keys()).await;
+    }
+}

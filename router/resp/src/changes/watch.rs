@@ -1,0 +1,147 @@
+//! Listens to the change feed of one namespace for the connections of one worker.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Weak},
+};
+
+use parking_lot::Mutex;
+use ringhold_model::events::{EventKind, NotifyFlags};
+use ringhold_router_core::cache::{Batch, Cache, Notice, ViewCell};
+use ringhold_rpc::Deadline;
+use tokio::{
+    sync::{Notify, watch},
+    task::JoinSet,
+};
+
+use super::{audiences::Audiences, tracked::Tracked};
+use crate::pubsub::Hub;
+
+/// The watches of one worker, by namespace.
+#[derive(Debug)]
+pub(crate) struct Watches {
+    cache: Cache,
+    view: ViewCell,
+    hub: Arc<Hub>,
+    running: Mutex<BTreeMap<String, Weak<Watch>>>,
+}
+
+/// It ends when the last connection drops it.
+#[derive(Debug)]
+pub(super) struct Watch {
+    pub state: Arc<State>,
+    _task: JoinSet<()>,
+}
+
+#[derive(Debug)]
+pub(super) struct State {
+    namespace: String,
+    view: ViewCell,
+    hub: Arc<Hub>,
+    pub tracked: Mutex<Tracked>,
+    pub audiences: Mutex<Audiences>,
+    /// Makes the watch listen although notifications are off.
+    wanted: Notify,
+    is_ready: watch::Sender<bool>,
+}
+
+impl Watches {
+    pub(crate) fn new(cache: Cache, view: ViewCell, hub: Arc<Hub>) -> Self {
+        Self { cache, view, hub, running: Mutex::default() }
+    }
+
+    /// The watch of a namespace. It listens once notifications are on, or [`State::ready`] has been called.
+    pub(super) fn of(&self, namespace: &str) -> Arc<Watch> {
+        let mut running = self.running.lock();
+        if let Some(watch) = running.get(namespace).and_then(Weak::upgrade) {
+            return watch;
+        }
+        running.retain(|_, watch| watch.strong_count() > 0);
+        let (tracked, audiences, wanted, is_ready) = Default::default();
+        let (view, hub) = (self.view.clone(), self.hub.clone());
+        let state = Arc::new(State { namespace: namespace.into(), view, hub, tracked, audiences, wanted, is_ready });
+        let task = JoinSet::from_iter([state.clone().run(self.cache.clone())]);
+        let watch = Arc::new(Watch { state, _task: task });
+        running.insert(namespace.into(), Arc::downgrade(&watch));
+        watch
+    }
+}
+
+impl State {
+    /// The namespace's `notify-keyspace-events`.
+    pub(super) fn flags(&self) -> NotifyFlags {
+        self.view.load().notify_flags(&self.namespace)
+    }
+
+    /// Whether every later change will be heard of, or else a reset.
+    pub(super) fn is_ready(&self) -> bool {
+        *self.is_ready.borrow()
+    }
+
+    /// Starts listening, and waits until that is so. False: the deadline came first.
+    pub(super) async fn ready(&self, deadline: Deadline) -> bool {
+        self.wanted.notify_one();
+        let mut is_ready = self.is_ready.subscribe();
+        tokio::time::timeout(deadline.remaining(), is_ready.wait_for(|is_ready| *is_ready)).await.is_ok()
+    }
+
+    async fn run(self: Arc<Self>, cache: Cache) {
+        loop {
+            let changed = self.view.newer_than(self.view.load().index());
+            if self.flags().is_on() {
+                break;
+            }
+            tokio::select! {
+                () = changed => {}
+                () = self.wanted.notified() => break,
+            }
+        }
+        let mut listener = cache.changes(&self.namespace, None);
+        let (mut backend, mut was_ready) = (self.view.load().default_backend(), false);
+        loop {
+            let changed = self.view.newer_than(self.view.load().index());
+            // With another default backend, the same keys name other items.
+            let former = std::mem::replace(&mut backend, self.view.load().default_backend());
+            if former != backend {
+                self.tracked.lock().invalidate_all();
+            }
+            let notice = tokio::select! {
+                biased;
+                notice = listener.next() => notice,
+                () = changed => continue,
+            };
+            match notice {
+                Notice::Ready => {
+                    self.is_ready.send_replace(true);
+                    if std::mem::replace(&mut was_ready, true) {
+                        self.tracked.lock().invalidate_broadcasts();
+                    }
+                }
+                Notice::Events(batch) => self.deliver(&batch),
+                // Nobody relies on a watch that is not ready.
+                Notice::Reset(_) if !self.is_ready.send_replace(false) => {}
+                Notice::Reset(_) => {
+                    self.tracked.lock().invalidate_all();
+                    if self.flags().is_on() {
+                        self.audiences.lock().disconnect(&self.hub);
+                    }
+                }
+            }
+        }
+    }
+
+    fn deliver(&self, batch: &Batch) {
+        let (backend, flags) = (self.view.load().default_backend(), self.flags());
+        let (mut tracked, audiences) = (self.tracked.lock(), self.audiences.lock());
+        // Redis clients see only the default backend.
+        for change in batch.events.iter().map(|event| &event.change).filter(|change| change.backend == backend) {
+            match change.kind {
+                EventKind::Clear => tracked.invalidate_all(),
+                _ => tracked.invalidate(&change.key, change.origin),
+            }
+            if flags.is_on() {
+                audiences.notify(&self.hub, flags, change);
+            }
+        }
+    }
+}

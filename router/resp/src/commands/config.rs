@@ -1,0 +1,127 @@
+//! `CONFIG GET` and `CONFIG SET`.
+
+use std::{fmt::Display, time::Duration};
+
+use bytes::Bytes;
+use ringhold_commands::{Error, Reply};
+use ringhold_model::{FeatureLevel, cluster::Command, config::Strategy, events::NotifyFlags, pattern::Pattern};
+use ringhold_router_core::cache::{Permission, Reach, Scope};
+use ringhold_rpc::Deadline;
+
+use crate::context::Context;
+
+/// The only setting that has an effect.
+const NOTIFY: &str = "notify-keyspace-events";
+/// How long `CONFIG GET` waits for the newest cluster state.
+const CATCH_UP_WAIT: Duration = Duration::from_millis(300);
+
+pub(super) async fn run(
+    cx: &Context<'_>,
+    (part, args): (&str, &[Bytes]),
+    given: &[u8],
+    reply: &mut Reply,
+) -> Result<(), Error> {
+    match (part, args) {
+        ("get", [_, ..]) => {
+            let patterns: Vec<Pattern> = args
+                .iter()
+                .filter_map(|name| Pattern::parse(&String::from_utf8_lossy(name).to_lowercase()).ok())
+                .collect();
+            if patterns.iter().any(|pattern| pattern.matches(NOTIFY)) {
+                // It may have been set through another router a moment ago. Without the nodes, the last known value will do.
+                let _ = cx.cache.catch_up(Deadline::after(CATCH_UP_WAIT).earlier(cx.deadline)).await;
+            }
+            let mut all = settings(cx);
+            all.retain(|(name, _)| patterns.iter().any(|pattern| pattern.matches(name)));
+            reply.map(all.len());
+            for (name, value) in all {
+                reply.bulk(name.as_bytes());
+                reply.bulk(value.as_bytes());
+            }
+        }
+        ("set", [_, _, ..]) if args.len().is_multiple_of(2) => {
+            for pair in args.chunks(2) {
+                let name = String::from_utf8_lossy(&pair[0]);
+                if name.eq_ignore_ascii_case(NOTIFY) {
+                    set_notifications(cx, &pair[1]).await?;
+                } else if !cx.front.common.settable.set(&cx.session.caller, &name, &pair[1]) {
+                    let text = format!(
+                        "CONFIG SET failed (possibly related to argument '{name}') - not supported: see the settings of Ringhold"
+                    );
+                    return Err(Error::new(text));
+                }
+            }
+            reply.ok();
+        }
+        ("resetstat", []) => return Err(Error::new("CONFIG RESETSTAT is not supported: others read the figures")),
+        ("rewrite", []) => return Err(Error::new("The server is running without a config file")),
+        ("get" | "set" | "resetstat" | "rewrite", _) => return Err(Error::arity(&format!("config|{part}"))),
+        _ => return Err(Error::unknown_subcommand("config", given)),
+    }
+    Ok(())
+}
+
+/// Sets `notify-keyspace-events` for the namespace of the selected database, in the whole cluster.
+async fn set_notifications(cx: &Context<'_>, value: &[u8]) -> Result<(), Error> {
+    let failed =
+        |why: &dyn Display| Error::new(format!("CONFIG SET failed (possibly related to argument '{NOTIFY}') - {why}"));
+    let flags: NotifyFlags = String::from_utf8_lossy(value).parse().map_err(|fault| failed(&fault))?;
+    let (name, caller) = (cx.session.namespace(), &cx.session.caller);
+    caller.check(Permission::Granted(Scope::Write, Reach::Namespace), Some(name))?;
+    cx.cache.catch_up(cx.deadline).await?;
+    // Frameworks set it at every start.
+    if cx.front.shared.view.load().notify_flags(name) == flags {
+        return Ok(());
+    }
+    if !cx.cache.supports(FeatureLevel::V3, cx.deadline).await? {
+        return Err(failed(&"keyspace notifications work when all nodes are upgraded"));
+    }
+    let namespace = cx.cache.make_namespace(name, cx.deadline).await?;
+    let audited = caller.for_audit(format!("redis-{}", cx.session.id));
+    cx.cache.change(Command::SetNotifications { namespace, flags }.audited(audited), cx.deadline).await?;
+    Ok(())
+}
+
+/// The names and values of the settings that `CONFIG GET` reports.
+fn settings(cx: &Context<'_>) -> Vec<(&'static str, String)> {
+    let options = &cx.front.shared.options;
+    let fixed = [
+        ("appendonly", "no"),
+        ("replica-read-only", "yes"),
+        ("slave-read-only", "yes"),
+        ("tcp-keepalive", "60"),
+        ("timeout", "0"),
+    ];
+    let mut all: Vec<_> = fixed.into_iter().map(|(name, value)| (name, value.to_owned())).collect();
+    all.extend([
+        ("databases", cx.session.databases().to_string()),
+        ("maxclients", options.connections_max.to_string()),
+        ("maxmemory", memory_max(cx).to_string()),
+        ("maxmemory-policy", policy(cx).to_owned()),
+        (NOTIFY, cx.front.shared.view.load().notify_flags(cx.session.namespace()).to_string()),
+        ("proto-max-bulk-len", options.limits.value_bytes.to_string()),
+    ]);
+    all.extend(cx.front.common.settable.all(&cx.session.caller));
+    all
+}
+
+/// Bytes that all nodes together may hold; 0: there is no limit.
+pub(super) fn memory_max(cx: &Context<'_>) -> u64 {
+    let view = cx.front.shared.view.load();
+    let namespace = view.namespace(cx.session.namespace()).unwrap_or_default();
+    let (config, _) = view.state.config_of(namespace, view.default_backend());
+    config.max_memory.saturating_mul(view.active_nodes().count() as u64)
+}
+
+/// The policy of Redis that is nearest to the one in force. Every strategy can evict keys without a TTL, so it is never one of the
+/// `volatile` policies, which promise to keep them.
+pub(super) fn policy(cx: &Context<'_>) -> &'static str {
+    let view = cx.front.shared.view.load();
+    let namespace = view.namespace(cx.session.namespace()).unwrap_or_default();
+    let (config, _) = view.state.config_of(namespace, view.default_backend());
+    match config.strategy {
+        _ if config.max_memory == 0 && config.max_items == 0 => "noeviction",
+        Strategy::Lfu | Strategy::WTinyLfu => "allkeys-lfu",
+        _ => "allkeys-lru",
+    }
+}

@@ -1,0 +1,70 @@
+//! Checks data commands and hands them to the cache.
+
+use bytes::Bytes;
+use ringhold_commands::{CommandSpec, Error, Permission, Reply, copy_database};
+use ringhold_model::key::KEY_BYTES_LIMIT;
+use ringhold_router_core::cache::{self, Command};
+use smallvec::SmallVec;
+
+use super::{
+    multi_key,
+    table::{READ, READ_WRITE, WRITE},
+};
+use crate::{
+    context::{Context, cache_key},
+    session::Session,
+};
+
+/// The command with these arguments in a database of the session.
+pub(crate) fn command<'a>(
+    session: &'a Session,
+    database: usize,
+    spec: &'static CommandSpec,
+    args: &'a [Bytes],
+) -> Command<'a> {
+    let args: Vec<_> = args.iter().map(AsRef::as_ref).collect();
+    let other = (spec.name == "copy").then(|| copy_database(&args)).flatten();
+    let copy_namespace = other.and_then(|database| session.namespace_of(usize::try_from(database).ok()?));
+    Command { spec, args, namespace: session.namespace_of(database).unwrap_or(session.namespace()), copy_namespace }
+}
+
+/// Refuses a command that the caller may not run in this namespace, or that has a key which is too long or not the caller's.
+pub(crate) fn check(session: &Session, namespace: &str, spec: &CommandSpec, args: &[Bytes]) -> Result<(), Error> {
+    let caller = &session.caller;
+    let permission = match caller.grant() {
+        Some(_) => permission(spec, args),
+        // Without a grant, the caller may do everything or nothing.
+        None => READ,
+    };
+    caller.check(permission, Some(namespace))?;
+    for key in spec.keys.of(args) {
+        // Escaping makes at most three bytes of one, and adds one.
+        if caller.is_bound_to_keys() || 3 * key.len() >= KEY_BYTES_LIMIT {
+            caller.check_key(&cache_key(key)?)?;
+        }
+    }
+    Ok(())
+}
+
+fn permission(spec: &CommandSpec, args: &[Bytes]) -> cache::Permission {
+    match spec.permission(&args.iter().map(AsRef::as_ref).collect::<SmallVec<[&[u8]; 8]>>()) {
+        Permission::Read => READ,
+        Permission::Write => WRITE,
+        Permission::ReadWrite => READ_WRITE,
+    }
+}
+
+/// Runs a checked command outside a transaction.
+pub(crate) async fn run(
+    cx: &Context<'_>,
+    spec: &'static CommandSpec,
+    args: &[Bytes],
+    reply: &mut Reply,
+) -> Result<(), Error> {
+    if multi_key::is_atomic_per_key(spec.name) {
+        return multi_key::run(cx, spec.name, args, reply).await;
+    }
+    let command = command(cx.session, cx.session.database(), spec, args);
+    cx.cache.execute(cx.terms(), &[command], &[], reply).await?;
+    Ok(())
+}

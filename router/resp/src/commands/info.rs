@@ -1,0 +1,228 @@
+//! `INFO`: the figures of the whole cluster under the names that Redis has for them.
+//!
+//! Figures of nodes that do not answer are missing in the sums. A caller sees the figures of the namespaces in which it may call `DBSIZE`;
+//! without any, they are left out.
+
+use std::{collections::BTreeMap, fmt::Write, sync::LazyLock, time::Duration};
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use ringhold_model::{NamespaceId, stats::WINDOW_SECONDS, wire::SpaceStats};
+use ringhold_router_core::cache::Filter;
+use ringhold_rpc::Deadline;
+
+use super::{
+    config::{memory_max, policy},
+    keyspace::LOOKS,
+};
+use crate::context::Context;
+
+/// Longest wait for the figures: clients wait for the reply before they begin.
+const FIGURES_WAIT: Duration = Duration::from_secs(1);
+
+/// The keys per node and database from which `expires` is estimated. It is small because many clients send `INFO` when they connect.
+const SAMPLE_RECORDS: u64 = 2_000;
+
+/// The memory of the router's machine in bytes; 0 where it is unknown.
+static SYSTEM_MEMORY: LazyLock<u64> = LazyLock::new(|| {
+    let text = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let kib = text.lines().find_map(|line| line.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse().ok());
+    kib.unwrap_or(0_u64) * 1024
+});
+
+/// Symfony's `RedisTagAwareAdapter` sends `INFO Memory`, in this spelling, and refuses to store anything under an `allkeys` policy. It needs
+/// its tag sets, which have no TTL, to be evicted after the items, and they are. So this one request is answered with `volatile`.
+const SYMFONY_SECTION: &str = "Memory";
+
+/// Sections that need what nodes tell.
+const OF_NODES: [&str; 3] = ["memory", "stats", "keyspace"];
+/// All, in their order.
+const SECTIONS: [&str; 8] =
+    ["server", "clients", "memory", "persistence", "stats", "replication", "cluster", "keyspace"];
+
+/// What nodes told, put together.
+#[derive(Default)]
+struct Figures {
+    rss_bytes: u64,
+    uptime_ms: u64,
+    spaces: BTreeMap<NamespaceId, SpaceStats>,
+    /// The share of each namespace's keys that have a TTL, from 0 to 1.
+    expiring: BTreeMap<NamespaceId, f64>,
+}
+
+/// The text of the sections that are named; of none: all.
+pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
+    let is_symfony = matches!(names, [name] if name == SYMFONY_SECTION);
+    let names: Vec<String> = names.iter().map(|name| String::from_utf8_lossy(name).to_lowercase()).collect();
+    let is_all = names.is_empty() || names.iter().any(|name| matches!(&name[..], "all" | "default" | "everything"));
+    let wanted = || SECTIONS.iter().filter(|section| is_all || names.iter().any(|name| name == *section));
+    let may_see_figures = cx.session.caller.check(LOOKS, Some(cx.session.namespace())).is_ok();
+    let figures = match may_see_figures && wanted().any(|section| OF_NODES.contains(section)) {
+        true => {
+            let deadline = Deadline::after(FIGURES_WAIT).earlier(cx.deadline);
+            let databases = if wanted().any(|section| *section == "keyspace") { cx.session.databases() } else { 0 };
+            let shares = join_all((0..databases).map(|database| expiring_share(cx, database, deadline)));
+            let (figures, shares) = tokio::join!(figures(cx, deadline), shares);
+            Some(Figures { expiring: shares.into_iter().flatten().collect(), ..figures })
+        }
+        false => None,
+    };
+    let mut text = String::new();
+    for section in wanted() {
+        let begin = if text.is_empty() { "" } else { "\r\n" };
+        let mut title = (*section).to_owned();
+        title[..1].make_ascii_uppercase();
+        let _ = write!(text, "{begin}# {title}\r\n");
+        for (name, value) in
+            figures.iter().flat_map(|figures| figure_lines(cx, section, figures)).chain(lines(cx, section))
+        {
+            let _ = write!(text, "{name}:{value}\r\n");
+        }
+    }
+    if is_symfony { text.replace("maxmemory_policy:allkeys", "maxmemory_policy:volatile") } else { text }
+}
+
+/// Samples a database for the share of its keys that have a TTL. `None`: it is empty, or no node answered.
+async fn expiring_share(cx: &Context<'_>, database: usize, deadline: Deadline) -> Option<(NamespaceId, f64)> {
+    let view = cx.front.shared.view.load_full();
+    let namespace = view.namespace(cx.session.namespace_of(database)?)?;
+    let filter = Filter { namespace, backend: view.default_backend(), pattern: None };
+    let buckets = cx.cache.sample(filter, SAMPLE_RECORDS, deadline).await.ok()?.survey.ttl;
+    let (all, permanent) = (buckets.iter().map(|bucket| bucket.items).sum::<u64>(), buckets.last()?.items);
+    (all > 0).then(|| (namespace, (all - permanent) as f64 / all as f64))
+}
+
+async fn figures(cx: &Context<'_>, deadline: Deadline) -> Figures {
+    let nodes = cx.front.cache.node_stats(None, deadline).await;
+    let view = cx.front.shared.view.load();
+    let is_seen = |space: &&SpaceStats| {
+        let name = view.state.namespaces.get(&space.namespace).map(|namespace| &namespace.name[..]);
+        space.backend == view.default_backend() && name.is_some_and(|name| cx.session.caller.sees(name))
+    };
+    let mut figures = Figures::default();
+    for stats in nodes.iter().filter_map(|(_, stats)| stats.as_ref()) {
+        figures.rss_bytes += stats.rss_bytes;
+        figures.uptime_ms = figures.uptime_ms.max(stats.uptime_ms);
+        for space in stats.spaces.iter().filter(is_seen) {
+            let empty = || SpaceStats::empty(space.namespace, space.backend);
+            figures.spaces.entry(space.namespace).or_insert_with(empty).add(space);
+        }
+    }
+    figures
+}
+
+type Line = (String, String);
+
+fn line(name: &str, value: &dyn ToString) -> Line {
+    (name.to_owned(), value.to_string())
+}
+
+/// A number of bytes, and the same as Redis writes it for people.
+fn byte_lines(name: &str, bytes: u64) -> [Line; 2] {
+    let units = [(50, 'P'), (40, 'T'), (30, 'G'), (20, 'M'), (10, 'K')];
+    let human = match units.into_iter().find(|(bits, _)| bytes >> bits > 0) {
+        Some((bits, unit)) => format!("{:.2}{unit}", bytes as f64 / (1_u64 << bits) as f64),
+        None => format!("{bytes}B"),
+    };
+    [line(name, &bytes), (format!("{name}_human"), human)]
+}
+
+/// The lines that every caller with a login sees.
+fn lines(cx: &Context<'_>, section: &str) -> Vec<Line> {
+    let shared = &cx.front.shared;
+    let (clients, connections) = cx.front.common.clients.counts();
+    match section {
+        "server" => vec![
+            line("redis_version", &shared.options.redis_version),
+            line("redis_mode", &"standalone"),
+            line("os", &std::env::consts::OS),
+            line("arch_bits", &64),
+            line("process_id", &std::process::id()),
+            // The same through every router.
+            line("run_id", &format!("{:040x}", shared.view.load().state.cluster.0)),
+            line("tcp_port", &shared.options.redis.map_or(0, |address| address.port())),
+            line("uptime_in_seconds", &shared.uptime().as_secs()),
+            line("uptime_in_days", &(shared.uptime().as_secs() / 86_400)),
+            line("ringhold_version", &shared.options.release),
+        ],
+        "clients" => vec![
+            line("connected_clients", &clients),
+            line("maxclients", &shared.options.connections_max),
+            line("blocked_clients", &cx.front.common.blocked.clients()),
+        ],
+        "memory" => {
+            let sizes = [byte_lines("total_system_memory", *SYSTEM_MEMORY), byte_lines("maxmemory", memory_max(cx))];
+            sizes
+                .into_iter()
+                .flatten()
+                .chain([
+                    line("maxmemory_policy", &policy(cx)),
+                    line("number_of_cached_scripts", &super::scripts::cached_count(cx)),
+                ])
+                .collect()
+        }
+        // Clients wait until it is 0.
+        "persistence" => vec![line("loading", &u8::from(!shared.view.load().state.is_formed()))],
+        "stats" => vec![line("total_connections_received", &connections)],
+        "replication" => vec![line("role", &"master"), line("connected_slaves", &0)],
+        "cluster" => vec![line("cluster_enabled", &0)],
+        _ => Vec::new(),
+    }
+}
+
+/// The lines with statistics of the stored data.
+fn figure_lines(cx: &Context<'_>, section: &str, figures: &Figures) -> Vec<Line> {
+    let sum = |of: fn(&SpaceStats) -> u64| figures.spaces.values().map(of).sum::<u64>();
+    match section {
+        "memory" => memory_lines(cx, figures),
+        "stats" => vec![
+            line("total_commands_processed", &sum(|space| space.hits + space.misses + space.sets + space.deletes)),
+            line("instantaneous_ops_per_sec", &(sum(|space| space.ops_10s) / WINDOW_SECONDS)),
+            line("expired_keys", &sum(|space| space.expired)),
+            line("evicted_keys", &sum(|space| space.evictions)),
+            line("keyspace_hits", &sum(|space| space.hits)),
+            line("keyspace_misses", &sum(|space| space.misses)),
+        ],
+        "keyspace" => {
+            let view = cx.front.shared.view.load();
+            let of = |database: usize| {
+                let namespace = view.namespace(cx.session.namespace_of(database)?)?;
+                let items = figures.spaces.get(&namespace).map(|space| space.items).filter(|items| *items > 0)?;
+                let expires = figures.expiring.get(&namespace).map_or(0, |share| (share * items as f64).round() as u64);
+                Some((format!("db{database}"), format!("keys={items},expires={expires},avg_ttl=0")))
+            };
+            (0..cx.session.databases()).filter_map(of).collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn memory_lines(cx: &Context<'_>, figures: &Figures) -> Vec<Line> {
+    let view = cx.front.shared.view.load();
+    let (mut used, mut peak, mut items) = (0, 0, 0);
+    let mut peaks = cx.front.common.memory_peaks.lock();
+    peaks.retain(|namespace, _| view.state.namespaces.contains_key(namespace));
+    for (namespace, space) in &figures.spaces {
+        let (bytes, own_peak) = (space.bytes + space.copy_bytes, peaks.entry(*namespace).or_default());
+        *own_peak = bytes.max(*own_peak);
+        (used, peak, items) = (used + bytes, peak + *own_peak, items + space.items + space.copy_items);
+    }
+    drop(peaks);
+    let namespace = view.namespace(cx.session.namespace()).unwrap_or_default();
+    let (config, _) = view.state.config_of(namespace, view.default_backend());
+    let (bytes_max, items_max) = (memory_max(cx), config.max_items.saturating_mul(view.active_nodes().count() as u64));
+    let ratio = |part: u64, whole: u64| if whole == 0 { 0.0 } else { part as f64 / whole as f64 };
+    let binding_limit = match (bytes_max, items_max) {
+        (0, 0) => "none",
+        _ if bytes_max == 0 || ratio(items, items_max) > ratio(used, bytes_max) => "max_items",
+        _ => "max_memory",
+    };
+    let sizes = [("used_memory", used), ("used_memory_rss", figures.rss_bytes), ("used_memory_peak", peak)];
+    let others = [
+        line("mem_fragmentation_ratio", &format!("{:.2}", ratio(figures.rss_bytes, used))),
+        line("ringhold_used_items", &items),
+        line("ringhold_max_items", &items_max),
+        line("ringhold_binding_limit", &binding_limit),
+    ];
+    sizes.into_iter().flat_map(|(name, bytes)| byte_lines(name, bytes)).chain(others).collect()
+}

@@ -1,0 +1,177 @@
+//! All keys of a database: walks through the whole cluster, and what empties it.
+//!
+//! A cursor is a place in the hash space, in which all keys of all nodes lie, so routers remember nothing and a walk goes on whatever moves.
+//! It has the highest 52 bits of that place, because clients keep cursors in doubles.
+
+use bytes::Bytes;
+use ringhold_commands::glob::{pattern, prefix_of};
+use ringhold_commands::{Error, Reply, ScanOptions, ScanTarget, type_name};
+use ringhold_model::{key::key_bytes, pattern::Pattern, wire::ScanContent};
+use ringhold_router_core::cache::{Afterwards, Cache, Entry, Filter, PageRequest, Permission, Reach, Scope};
+use ringhold_rpc::Deadline;
+
+use super::table::{Command, NO_KEYS, command};
+use crate::context::Context;
+
+pub(super) const LOOKS: Permission = Permission::Granted(Scope::Read, Reach::Namespace);
+const EMPTIES: Permission = Permission::Granted(Scope::Write, Reach::Namespace);
+
+/// The commands of this file.
+pub(super) const COMMANDS: &[Command] = &[
+    command("dbsize", 1, LOOKS, NO_KEYS),
+    command("flushall", -1, EMPTIES, NO_KEYS),
+    command("flushdb", -1, EMPTIES, NO_KEYS),
+    command("keys", 2, LOOKS, NO_KEYS),
+    command("randomkey", 1, LOOKS, NO_KEYS),
+    command("scan", -2, LOOKS, NO_KEYS),
+];
+
+/// Bits of a place in the hash space that a cursor has not.
+const CURSOR_SHIFT: u32 = 12;
+/// Keys that KEYS asks for at once.
+const PAGE_KEYS: usize = 10_000;
+/// Most bytes of keys in one answer.
+const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// See the module.
+pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    match name {
+        "scan" => scan(cx, args, reply).await?,
+        "keys" => {
+            let keys = all(cx, &args[0]).await?;
+            reply.array(keys.len());
+            keys.iter().for_each(|key| reply.bulk(key));
+        }
+        "dbsize" => {
+            let size = match cx.cache.records(cx.session.namespace(), None, cx.deadline).await? {
+                Some(filter) => cx.cache.size(filter, cx.deadline).await?,
+                None => 0,
+            };
+            reply.integer(size as i64);
+        }
+        "randomkey" => match random(cx).await? {
+            Some(key) => reply.bulk(&key),
+            None => reply.null(),
+        },
+        _ => {
+            if !matches!(args, []) && !matches!(args, [how] if is_one_of(how, &["async", "sync"])) {
+                return Err(Error::SYNTAX);
+            }
+            match name {
+                "flushdb" => empty(cx, cx.session.database()).await?,
+                _ => {
+                    for database in 0..cx.session.databases() {
+                        empty(cx, database).await?;
+                    }
+                }
+            }
+            reply.ok();
+        }
+    }
+    Ok(())
+}
+
+fn is_one_of(word: &[u8], words: &[&str]) -> bool {
+    words.iter().any(|one| word.eq_ignore_ascii_case(one.as_bytes()))
+}
+
+/// Removes all keys of a database.
+async fn empty(cx: &Context<'_>, database: usize) -> Result<(), Error> {
+    let deadline = Deadline::after(cx.front.shared.options.request_timeout);
+    let Some(namespace) = cx.session.namespace_of(database) else { return Ok(()) };
+    let Some(filter) = cx.cache.records(namespace, None, deadline).await? else { return Ok(()) };
+    cx.cache.confirm(&cx.session.caller)?;
+    let caller = cx.session.caller.for_audit(format!("redis-{}", cx.session.id));
+    let removed = cx.cache.clear(filter, Some(caller), Afterwards::Speak, deadline).await?;
+    match removed.is_done {
+        true => Ok(()),
+        false => Err(Error::new("not every node has done it yet; repeating it is safe")),
+    }
+}
+
+/// All keys that match a glob.
+async fn all(cx: &Context<'_>, glob: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
+    let (mut keys, mut bytes, mut from_hash) = (Vec::new(), 0, Some(0));
+    let pattern = pattern(glob)?;
+    let deadline = || Deadline::after(cx.front.shared.options.request_timeout);
+    let pattern = pattern.as_ref().map(Pattern::as_str);
+    let filter = cx.cache.records(cx.session.namespace(), pattern, deadline()).await?;
+    while let (Some(filter), Some(from)) = (filter, from_hash) {
+        // Each page has the time of a command.
+        let request = PageRequest { filter, from_hash: from, records_max: PAGE_KEYS, content: ScanContent::Info };
+        let page = cx.cache.complete_page(request, deadline()).await?;
+        cx.cache.confirm(&cx.session.caller)?;
+        let found = page.entries.iter().filter_map(|entry| matching(entry, glob));
+        keys.extend(found.inspect(|key| bytes += key.len()));
+        if bytes > ANSWER_BYTES_MAX {
+            return Err(Error::new("too many keys match for one answer; use SCAN"));
+        }
+        from_hash = page.next_hash;
+    }
+    Ok(keys)
+}
+
+/// The key of a record, if it begins as the glob does: patterns know no bytes that are no text.
+fn matching(entry: &Entry, glob: &[u8]) -> Option<Vec<u8>> {
+    let key = key_bytes(entry.key());
+    key.starts_with(prefix_of(glob)).then(|| key.into_owned())
+}
+
+/// Any key that is there.
+async fn random(cx: &Context<'_>) -> Result<Option<Vec<u8>>, Error> {
+    let Some(filter) = cx.cache.records(cx.session.namespace(), None, cx.deadline).await? else { return Ok(None) };
+    for start in [rand::random(), 0] {
+        let mut from_hash = Some(start);
+        while let Some(from) = from_hash {
+            let request = PageRequest { filter, from_hash: from, records_max: 1, content: ScanContent::Info };
+            let page = cx.cache.complete_page(request, cx.deadline).await?;
+            if let Some(entry) = page.entries.first() {
+                return Ok(Some(key_bytes(entry.key()).into_owned()));
+            }
+            from_hash = page.next_hash;
+        }
+    }
+    Ok(None)
+}
+
+async fn scan(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    let args: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
+    let wanted = ScanOptions::parse(&args, ScanTarget::Keys)?;
+    let pattern = wanted.pattern.as_ref().map(Pattern::as_str);
+    let filter = cx.cache.records(cx.session.namespace(), pattern, cx.deadline).await?;
+    let (entries, next) = match filter {
+        // No cursor lies so far.
+        _ if wanted.cursor >> (u64::BITS - CURSOR_SHIFT) > 0 => (Vec::new(), 0),
+        Some(filter) => page(cx.cache, filter, (wanted.cursor, wanted.count), cx.deadline).await?,
+        None => (Vec::new(), 0),
+    };
+    let is_kind =
+        |entry: &&Entry| wanted.type_name.as_ref().is_none_or(|kind| *kind == type_name(entry.item.data_type));
+    let keys: Vec<_> = entries.iter().filter(is_kind).filter_map(|entry| matching(entry, wanted.glob)).collect();
+    reply.array(2);
+    reply.bulk(next.to_string().as_bytes());
+    reply.array(keys.len());
+    keys.iter().for_each(|key| reply.bulk(key));
+    Ok(())
+}
+
+/// Records from a cursor on, and the next cursor; 0: there are no more.
+async fn page(
+    cache: &Cache,
+    filter: Filter<'_>,
+    (cursor, count): (u64, usize),
+    deadline: Deadline,
+) -> Result<(Vec<Entry>, u64), Error> {
+    let (mut entries, mut from_hash) = (Vec::new(), cursor << CURSOR_SHIFT);
+    loop {
+        let request = PageRequest { filter, from_hash, records_max: count, content: ScanContent::Info };
+        let page = cache.complete_page(request, deadline).await?;
+        entries.extend(page.entries);
+        match page.next_hash {
+            None => return Ok((entries, 0)),
+            // What lies behind it in the same place comes again with the next page, which SCAN allows.
+            Some(next) if next >> CURSOR_SHIFT > cursor => return Ok((entries, next >> CURSOR_SHIFT)),
+            Some(next) => from_hash = next,
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Looks commands up, checks them and runs them.
+//!
+//! Data commands are functions of the commands crate; `data`, `direct` and `multi_key` bring them to the nodes. The other files have the
+//! commands about the connection, the server, pub/sub and the whole keyspace, each with its rows of the table.
+
+mod client;
+mod config;
+mod connection;
+pub(crate) mod data;
+mod describe;
+mod direct;
+mod exec;
+mod info;
+mod keyspace;
+mod loads;
+mod multi_key;
+mod pubsub;
+mod scripts;
+mod server;
+mod subcommands;
+mod table;
+mod tracking;
+mod transactions;
+
+use bytes::Bytes;
+pub(super) use direct::Answer;
+use ringhold_commands::{Error, Protocol, Reply};
+use ringhold_model::wire::Action;
+pub(super) use scripts::{ScriptProgram, Scripts, is_eval};
+use table::{Family, Handler};
+pub(super) use table::{Known, find};
+pub(super) use transactions::{end_refused, queue, stays_outside};
+
+use crate::{context::Context, request::Request};
+
+/// The largest reply of a data command or a transaction, in bytes.
+pub(super) const REPLY_BYTES_MAX: usize = 256 * 1024 * 1024;
+
+/// The names of all commands, in the order of their numbers.
+pub fn command_names() -> Vec<&'static str> {
+    table::ALL_COMMANDS.iter().map(|known| known.name).collect()
+}
+
+/// Whether the Redis port has this command. A subcommand is named as in `INFO commandstats`, such as `client|list`.
+pub fn has_command(name: &str) -> bool {
+    match name.split_once('|') {
+        Some((container, subcommand)) => subcommands::exists(container, subcommand),
+        None => find(name.as_bytes()).is_some(),
+    }
+}
+
+/// Finds the command of a request, and refuses it if it is malformed or not the caller's to run.
+pub(super) fn check(cx: &Context<'_>, request: &Request) -> Result<&'static Known, Error> {
+    let known = find(&request.args[0]).ok_or_else(|| Error::unknown_command(&request.args))?;
+    if !known.takes(request.args.len()) {
+        return Err(Error::arity(known.name));
+    }
+    if let Some(dropped) = request.dropped {
+        return Err(dropped.error(cx.limits().value_bytes));
+    }
+    let is_subscriber = cx.session.subscriptions.is_some() && cx.session.protocol == Protocol::Resp2;
+    if is_subscriber && !pubsub::may_follow_subscribe(known.name) {
+        return Err(Error::new(format!(
+            "Can't execute '{}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+            known.name
+        )));
+    }
+    match known.handler {
+        Handler::Data(spec) => data::check(cx.session, cx.session.namespace(), spec, &request.args[1..])?,
+        Handler::Router(_, command) => cx.session.caller.check(command.permission, Some(cx.session.namespace()))?,
+    }
+    // Outside a transaction the command itself refuses these. Inside, the refusal must come now, so that it aborts the transaction.
+    if cx.session.queue.is_some() {
+        subcommands::check(known.name, &request.args[1..])?;
+    }
+    Ok(known)
+}
+
+fn argument_too_long(cx: &Context<'_>, bytes: usize) -> Error {
+    crate::request::Dropped::Argument(bytes).error(cx.limits().value_bytes)
+}
+
+/// The action for the key `args[0]` and its reply, if the command is one action of the nodes.
+pub(super) fn direct<'r>(known: &Known, args: &'r [Bytes]) -> Option<(Action<'r>, Answer)> {
+    match known.handler {
+        Handler::Data(spec) => direct::direct(spec.name, args),
+        Handler::Router(..) if known.name == "ringhold.set" => Some((loads::set(args).ok()?, direct::ok_or_nil)),
+        Handler::Router(..) => None,
+    }
+}
+
+/// Runs a checked command with the arguments after its name.
+pub(super) async fn run(cx: &mut Context<'_>, known: &Known, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    let (name, family) = match known.handler {
+        Handler::Data(spec) => {
+            let outer = std::mem::replace(&mut reply.bytes_max, reply.out.len() + REPLY_BYTES_MAX);
+            let result = data::run(cx, spec, args, reply).await;
+            reply.bytes_max = outer;
+            return result;
+        }
+        Handler::Router(family, _) => (known.name, family),
+    };
+    if subcommands::help(name, args, reply) {
+        return Ok(());
+    }
+    match family {
+        Family::Client => client::run(cx, args, reply).await,
+        Family::Connection => connection::run(cx, name, args, reply).await,
+        Family::Describe => describe::run(args, reply),
+        Family::PubSub => pubsub::run(cx, name, args, reply).await,
+        Family::Keyspace => keyspace::run(cx, name, args, reply).await,
+        Family::Loads => loads::run(cx, name, args, reply).await,
+        Family::Scripts => scripts::run(cx, name, args, reply).await,
+        Family::Server => server::run(cx, name, args, reply).await,
+        Family::Transactions => transactions::run(cx, name, args, reply).await,
+    }
+}

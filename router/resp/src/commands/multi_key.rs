@@ -1,0 +1,131 @@
+//! `MGET`, `MSET`, `DEL` and their relatives outside a transaction. Their keys go to all owners at once and take no holds, so they are fast,
+//! and atomic for each key only.
+
+use std::mem;
+
+use bytes::Bytes;
+use ringhold_commands::{Error, Reply, Value};
+use ringhold_model::wire::{Action, Pick, Ttl};
+use ringhold_router_core::cache::{Call, One, Outcome, Reads};
+use ringhold_rpc::Deadline;
+
+use super::direct::{is_done, set};
+use crate::{
+    context::{Context, cache_key},
+    errors::{REPLY_TOO_LARGE, unexpected},
+};
+
+/// A round trip takes no more keys once it has this many, or this many bytes of values.
+const CHUNK: (usize, usize) = (4_096, 4 * 1024 * 1024);
+
+/// Whether [`run`] implements this command.
+pub(super) fn is_atomic_per_key(name: &str) -> bool {
+    matches!(name, "mget" | "mset" | "del" | "unlink" | "exists" | "touch")
+}
+
+pub(super) async fn run(cx: &Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    let action = match name {
+        "mget" => return mget(cx, args, reply).await,
+        "mset" if args.len() % 2 == 1 => return Err(Error::arity(name)),
+        "mset" => {
+            count(cx, keys(args, 2), &|at| set(&args[2 * at + 1], Ttl::Never, None)).await?;
+            reply.ok();
+            return Ok(());
+        }
+        "exists" => Action::Pick(Pick::Nothing),
+        "touch" => Action::Pick(Pick::Count),
+        _ => Action::Delete { n: 0, when: Vec::new() },
+    };
+    reply.integer(count(cx, keys(args, 1), &|_| action.clone()).await?);
+    Ok(())
+}
+
+/// Every `step`th argument.
+fn keys(args: &[Bytes], step: usize) -> Vec<&[u8]> {
+    args.iter().step_by(step).map(AsRef::as_ref).collect()
+}
+
+/// Applies an action to each key, and counts the keys that it found or stored.
+async fn count<'k>(
+    cx: &Context<'_>,
+    keys: Vec<&'k [u8]>,
+    action: &(dyn Fn(usize) -> Action<'k> + Sync),
+) -> Result<i64, Error> {
+    let mut count = 0;
+    each(cx, keys, action, &mut |_, outcome| is_done(&outcome).map(|is_done| count += i64::from(is_done))).await?;
+    Ok(count)
+}
+
+async fn mget(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    let (mut found, mut room) = (vec![None; args.len()], reply.bytes_max.saturating_sub(reply.out.len()));
+    let mut on_outcome = |at: usize, outcome: Outcome<'_>| match outcome {
+        Outcome::Hit(item) if !item.data_type.is_structure() => {
+            room = room.checked_sub(item.value.len()).ok_or(REPLY_TOO_LARGE)?;
+            found[at] = Some(Value { kind: item.data_type, stored: item.value }.bytes().into_owned());
+            Ok(())
+        }
+        Outcome::Hit(_) | Outcome::Miss => Ok(()),
+        outcome => Err(unexpected(&outcome)),
+    };
+    each(cx, keys(args, 1), &|_| Action::Get, &mut on_outcome).await?;
+    reply.array(found.len());
+    for value in found {
+        match value {
+            Some(value) => reply.bulk(&value),
+            None => reply.null(),
+        }
+    }
+    if reply.is_full() { Err(REPLY_TOO_LARGE) } else { Ok(()) }
+}
+
+/// Applies an action to each key, in chunks that each have the time of a command. `on_outcome` is called once for each key.
+///
+/// # Errors
+/// The first error of a key or of `on_outcome`. Earlier chunks have been applied, and the error says so where that matters.
+pub(super) async fn each<'k>(
+    cx: &Context<'_>,
+    keys: Vec<&'k [u8]>,
+    action: &(dyn Fn(usize) -> Action<'k> + Sync),
+    on_outcome: &mut (dyn FnMut(usize, Outcome<'_>) -> Result<(), Error> + Send),
+) -> Result<(), Error> {
+    let texts = keys.iter().map(|key| cache_key(key)).collect::<Result<Vec<_>, _>>()?;
+    let (mut next, mut again) = (0, Vec::new());
+    while next < keys.len() || !again.is_empty() {
+        // Of the values that did not fit into a response, at least the first fits into the next.
+        let mut chunk = mem::take(&mut again);
+        if chunk.is_empty() {
+            let mut bytes = 0;
+            while next < keys.len() && chunk.len() < CHUNK.0 && bytes < CHUNK.1 {
+                if let Action::Set { record, .. } = action(next) {
+                    bytes += record.value.len();
+                }
+                chunk.push(next);
+                next += 1;
+            }
+        }
+        let one = |at: &usize| One { key: &texts[*at], backend: None, action: action(*at) };
+        let ops: Vec<One<'_>> = chunk.iter().map(one).collect();
+        let mut error = None;
+        let mut on_place = |place: usize, outcome: Outcome<'_>| {
+            if matches!(&outcome, Outcome::Failed(failure) if failure.is_declined()) {
+                again.push(chunk[place]);
+            } else if let Err(first) = on_outcome(chunk[place], outcome) {
+                error.get_or_insert(first);
+            }
+        };
+        let call = Call { deadline: Deadline::after(cx.front.shared.options.request_timeout), ..cx.call(Reads::Fresh) };
+        let ran = cx.cache.run(call, &&ops[..], &mut on_place).await;
+        if let Some(error) = ran.err().map(Error::from).or(error) {
+            let is_write = !action(0).is_read();
+            return Err(if is_write && keys.len() > 1 { partly(&error) } else { error });
+        }
+    }
+    Ok(())
+}
+
+/// Drops the code of an error, because clients retry by themselves only if nothing was applied.
+fn partly(error: &Error) -> Error {
+    let text = error.text();
+    let (_, why) = text.split_once(' ').unwrap_or(("", text));
+    Error::new(format!("other keys of this command may have been changed; of one it is known: {why}"))
+}

@@ -1,0 +1,194 @@
+//! Publish and subscribe, across all routers. Messages are given at most once, and nobody keeps them.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use ringhold_commands::{Error, Reply, glob::pattern_of};
+use ringhold_model::{
+    key::{KEY_BYTES_LIMIT, key_text},
+    pattern::Pattern,
+    wire::{Message, Topic},
+};
+use ringhold_router_core::cache::{Permission, Reach, Scope};
+
+use super::table::{Command, NO_KEYS, READ, WRITE, command};
+use crate::{
+    changes::{Notifications, check_notification_channel},
+    context::Context,
+    pubsub::Subscriptions,
+};
+
+/// The commands of this file.
+pub(super) const COMMANDS: &[Command] = &[
+    command("psubscribe", -2, Permission::Granted(Scope::Read, Reach::Namespace), NO_KEYS),
+    command("publish", 3, WRITE, NO_KEYS),
+    command("pubsub", -2, Permission::Granted(Scope::Read, Reach::Namespace), NO_KEYS),
+    command("punsubscribe", -1, Permission::Known, NO_KEYS),
+    command("subscribe", -2, READ, NO_KEYS),
+    command("unsubscribe", -1, Permission::Known, NO_KEYS),
+];
+
+/// Whether a client that has subscribed may send a command, in the older protocol.
+pub(crate) fn may_follow_subscribe(name: &str) -> bool {
+    matches!(name, "subscribe" | "psubscribe" | "unsubscribe" | "punsubscribe" | "ping" | "quit" | "reset")
+}
+
+/// Most topics of one connection.
+const TOPICS_MAX: usize = 100_000;
+
+/// See the module.
+pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    match (name, args) {
+        ("subscribe" | "psubscribe", _) => {
+            let subscribed = subscribe(cx, name, args, reply).await;
+            cx.session.subscriptions.take_if(|own| own.topics.is_empty());
+            subscribed
+        }
+        ("unsubscribe" | "punsubscribe", _) => {
+            unsubscribe(cx, name, args, reply).await;
+            Ok(())
+        }
+        ("publish", [channel, payload]) => {
+            check_channel(cx, channel)?;
+            let message =
+                Message { namespace: space(cx).into(), channel: (&channel[..]).into(), payload: (&payload[..]).into() };
+            let admitted = cx.front.throttle.admit(&message.namespace, channel.len() + payload.len());
+            let _in_flight = tokio::time::timeout(cx.deadline.remaining(), admitted).await.map_err(|_| {
+                Error::coded("LOADING", "this namespace publishes faster than its messages are delivered; try again")
+            })?;
+            let receivers = cx.front.cache.publish(message, cx.deadline).await?;
+            reply.integer(receivers as i64);
+            Ok(())
+        }
+        _ => survey(cx, args, reply).await,
+    }
+}
+
+/// The namespace that channels belong to: databases have them in common.
+fn space(cx: &Context<'_>) -> String {
+    cx.session.namespace_of(0).unwrap_or_default().to_owned()
+}
+
+/// Refuses a channel name that is too long, or outside the caller's key patterns.
+pub(super) fn check_channel(cx: &Context<'_>, name: &[u8]) -> Result<(), Error> {
+    if name.len() > KEY_BYTES_LIMIT {
+        let text = format!("the channel name is {} bytes long; at most {KEY_BYTES_LIMIT} are allowed", name.len());
+        return Err(Error::new(text));
+    }
+    Ok(cx.session.caller.check_key(&key_text(name))?)
+}
+
+fn topic(cx: &Context<'_>, name: &Bytes, is_pattern: bool) -> Result<Topic, Error> {
+    let pattern = is_pattern.then(|| Pattern::parse(&pattern_of(name))).transpose();
+    let pattern = pattern.map_err(|fault| Error::new(fault.to_string()))?;
+    Ok(Topic { namespace: space(cx), name: name.to_vec(), pattern: pattern.map(|pattern| pattern.as_str().to_owned()) })
+}
+
+async fn subscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    let mut topics = Vec::with_capacity(names.len());
+    for given in names {
+        match check_notification_channel(&cx.session.caller, given).filter(|_| given.len() <= KEY_BYTES_LIMIT) {
+            Some(checked) => checked?,
+            None => check_channel(cx, given)?,
+        }
+        topics.push(topic(cx, given, name == "psubscribe")?);
+    }
+    let (hub, id, namespace) = (&cx.front.hub, cx.session.id, space(cx));
+    let own = cx.session.subscriptions.get_or_insert_with(|| Subscriptions::new(hub.clone(), id));
+    if own.topics.len() + topics.len() > TOPICS_MAX {
+        return Err(Error::new(format!("a connection may have {TOPICS_MAX} subscriptions")));
+    }
+    hub.check_room(&namespace, topics.iter().filter(|topic| !own.topics.contains(topic)))?;
+    Box::pin(Notifications::subscribe(cx, &topics)).await?;
+    let own = cx.session.subscriptions.get_or_insert_with(|| Subscriptions::new(hub.clone(), id));
+    let (mut new, mut counts) = (Vec::new(), Vec::with_capacity(names.len()));
+    for topic in topics {
+        if own.add(&topic) {
+            new.push(topic);
+        }
+        counts.push(own.topics.len());
+    }
+    if !own.confirmed(cx.deadline).await {
+        new.iter().for_each(|topic| _ = own.remove(topic));
+        return Err(Error::coded("LOADING", "no node that serves could be reached; try again"));
+    }
+    names.iter().zip(counts).for_each(|(given, count)| tell(name, Some(given), count, reply));
+    Ok(())
+}
+
+/// Without names: from all. Who waits in vain for the nodes may still count as a receiver for a moment.
+async fn unsubscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &mut Reply) {
+    let is_pattern = name == "punsubscribe";
+    let deadline = cx.deadline;
+    // A pattern that does not parse was never subscribed to.
+    let mut topics: Vec<_> = names.iter().map(|given| (given.clone(), topic(cx, given, is_pattern).ok())).collect();
+    let Some(own) = &mut cx.session.subscriptions else {
+        if names.is_empty() {
+            return tell(name, None, 0, reply);
+        }
+        return names.iter().for_each(|given| tell(name, Some(given), 0, reply));
+    };
+    if names.is_empty() {
+        let all = own.topics.iter().filter(|topic| topic.pattern.is_some() == is_pattern);
+        topics.extend(all.map(|topic| (Bytes::copy_from_slice(&topic.name), Some(topic.clone()))));
+    }
+    if topics.is_empty() {
+        return tell(name, None, own.topics.len(), reply);
+    }
+    for (given, topic) in &topics {
+        topic.iter().for_each(|topic| _ = own.remove(topic));
+        tell(name, Some(given), own.topics.len(), reply);
+    }
+    own.confirmed(deadline).await;
+    if own.topics.is_empty() {
+        cx.session.subscriptions = None;
+    }
+}
+
+fn tell(name: &str, given: Option<&Bytes>, count: usize, reply: &mut Reply) {
+    reply.push(3);
+    reply.bulk(name.as_bytes());
+    match given {
+        Some(given) => reply.bulk(given),
+        None => reply.null(),
+    }
+    reply.integer(count as i64);
+}
+
+async fn survey(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    let part = args[0].to_ascii_lowercase();
+    let mut topics: BTreeMap<Topic, u64> = BTreeMap::new();
+    if matches!(&part[..], b"channels" | b"numsub" | b"numpat") {
+        for (topic, clients) in cx.front.cache.topics(&space(cx), cx.deadline).await? {
+            *topics.entry(topic).or_default() += clients;
+        }
+    }
+    match (&part[..], &args[1..]) {
+        (b"channels", patterns @ ([] | [_])) => {
+            let pattern = patterns.first().map(|glob| topic(cx, glob, true)).transpose()?;
+            let pattern = pattern.and_then(|topic| Pattern::parse(&topic.pattern?).ok());
+            let is_wanted = |topic: &&Topic| {
+                topic.pattern.is_none()
+                    && pattern.as_ref().is_none_or(|pattern| pattern.matches(&key_text(&topic.name)))
+            };
+            let channels: Vec<&Topic> = topics.keys().filter(is_wanted).collect();
+            reply.array(channels.len());
+            channels.iter().for_each(|topic| reply.bulk(&topic.name));
+        }
+        (b"numsub", names) => {
+            reply.array(2 * names.len());
+            for name in names {
+                let clients = topics.get(&topic(cx, name, false)?).copied().unwrap_or_default();
+                reply.bulk(name);
+                reply.integer(clients as i64);
+            }
+        }
+        (b"numpat", []) => reply.integer(topics.keys().filter(|topic| topic.pattern.is_some()).count() as i64),
+        (b"shardchannels", _) => reply.array(0),
+        (b"channels" | b"numpat", _) => {
+            return Err(Error::arity(&format!("pubsub|{}", String::from_utf8_lossy(&part))));
+        }
+        _ => return Err(Error::unknown_subcommand("pubsub", &args[0])),
+    }
+    Ok(())
+}

@@ -1,0 +1,247 @@
+//! Checks, charges and runs the commands that a script in the router calls.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use ringhold_commands::{Error, Protocol, Reply, number};
+use ringhold_router_core::cache::Transaction;
+use ringhold_rpc::Deadline;
+
+use super::{Eval, runner::Stop};
+use crate::{
+    changes::note_request,
+    commands::{
+        self, data, pubsub,
+        table::{Family, Handler, Known, find},
+    },
+    context::Context,
+};
+
+/// The longest time for which a walk that makes progress may go on.
+const WALK_TIME_MAX: Duration = Duration::from_secs(60);
+/// The most messages of one transaction, and their most bytes. They wait in memory for the commit.
+const MESSAGES_MAX: usize = 10_000;
+const MESSAGE_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// The state of the calls of one transaction's scripts.
+pub(super) struct Calls {
+    /// Whether this attempt has sent any command to the transaction.
+    pub(super) has_used_keys: bool,
+    /// The database that the current script has selected.
+    database: usize,
+    /// The result of `TIME`, once a script has asked.
+    now_us: Option<u64>,
+    seed: u64,
+    /// The number of scripts and of calls in this attempt.
+    scripts: u64,
+    count: u64,
+    /// The calls that have been charged. An attempt that repeats them is free.
+    charged: u64,
+    /// The channels and payloads to publish after the commit.
+    messages: Vec<[Bytes; 2]>,
+    message_bytes: usize,
+    walk_deadline: Deadline,
+}
+
+impl Calls {
+    pub(super) fn new() -> Self {
+        Self {
+            has_used_keys: false,
+            database: 0,
+            now_us: None,
+            seed: rand::random(),
+            scripts: 0,
+            count: 0,
+            charged: 0,
+            messages: Vec::new(),
+            message_bytes: 0,
+            walk_deadline: Deadline::after(WALK_TIME_MAX),
+        }
+    }
+
+    /// Starts the next attempt. If some keys have been written already, it must see the same time, so that it makes the same choices.
+    pub(super) fn restart(&mut self, has_written: bool) {
+        let now_us = self.now_us.filter(|_| has_written);
+        *self = Self { now_us, seed: self.seed, charged: self.charged, has_used_keys: has_written, ..Self::new() };
+    }
+
+    /// Starts a script, and returns its seed.
+    pub(super) fn begin_script(&mut self, database: usize) -> u64 {
+        (self.database, self.scripts) = (database, self.scripts + 1);
+        xxhash_rust::xxh3::xxh3_64_with_seed(&self.scripts.to_le_bytes(), self.seed)
+    }
+
+    /// Runs a command and appends its reply, which may be an error reply. Returns whether a walk has made progress.
+    pub(super) async fn run(
+        &mut self,
+        cx: &mut Context<'_>,
+        transaction: Option<&mut Transaction<'_>>,
+        eval: &Eval<'_>,
+        words: &[Bytes],
+        reply: &mut Reply,
+    ) -> Result<bool, Stop> {
+        let (known, args) = match self.check(cx, eval, words) {
+            Ok(known) => (known, &words[1..]),
+            Err(error) => {
+                reply.error(&error);
+                return Ok(false);
+            }
+        };
+        if transaction.is_some() && matches!(known.handler, Handler::Router(Family::Keyspace, _)) {
+            return Err(Stop::Walks);
+        }
+        self.charge(cx, known, args, transaction.is_some()).await?;
+        if cx.session.tracking.is_some() {
+            note_request(cx, self.database, known, args).await;
+        }
+        let is_walk = transaction.is_none();
+        match (known.name, known.spec(), transaction) {
+            (_, Some(spec), Some(transaction)) => {
+                self.has_used_keys = true;
+                let command = data::command(cx.session, self.database, spec, args);
+                transaction.run(&[command], reply).await.map_err(Stop::Aborted)?;
+            }
+            ("time", _, transaction) => reply.time(self.time(cx, transaction, eval).await?),
+            ("select", ..) => self.select(cx, &args[0], reply),
+            ("publish", ..) => self.defer_message(cx, args, reply).await?,
+            _ => self.run_alone(cx, known, args, reply).await,
+        }
+        let has_progressed = is_walk && is_progress(known.name, &reply.out) && !self.walk_deadline.has_passed();
+        if has_progressed {
+            cx.begin_step();
+        }
+        Ok(has_progressed)
+    }
+
+    /// Sends the deferred messages. The script's writes are applied by now, so a failure cannot fail the script.
+    pub(super) async fn publish(&mut self, cx: &mut Context<'_>) {
+        for message in std::mem::take(&mut self.messages) {
+            cx.begin_step();
+            if let Err(error) = pubsub::run(cx, "publish", &message, &mut Reply::default()).await {
+                tracing::warn!(error = error.text(), "the messages of a script could not be published");
+                break;
+            }
+        }
+    }
+
+    fn check(&self, cx: &Context<'_>, eval: &Eval<'_>, words: &[Bytes]) -> Result<&'static Known, Error> {
+        let known = find(&words[0]).ok_or(Error::of("ERR Unknown Redis command called from script"))?;
+        if !known.takes(words.len()) {
+            return Err(Error::of("ERR Wrong number of args calling Redis command from script"));
+        }
+        if !is_allowed(known) {
+            return Err(Error::of("ERR This Redis command is not allowed from script"));
+        }
+        if eval.is_read_only && known.is_write() {
+            return Err(Error::of("ERR Write commands are not allowed from read-only scripts."));
+        }
+        if let Some(word) = words.iter().find(|word| word.len() > cx.limits().value_bytes) {
+            return Err(commands::argument_too_long(cx, word.len()));
+        }
+        let namespace = cx.session.namespace_of(self.database).unwrap_or_default();
+        match known.handler {
+            Handler::Data(spec) => data::check(cx.session, namespace, spec, &words[1..])?,
+            Handler::Router(_, command) => cx.session.caller.check(command.permission, Some(namespace))?,
+        }
+        if known.name == "publish" {
+            pubsub::check_channel(cx, &words[1])?;
+        }
+        Ok(known)
+    }
+
+    /// Counts a call against the rate limit and the quota of operations. The request that started the script has paid for the first call.
+    async fn charge(&mut self, cx: &Context<'_>, known: &Known, args: &[Bytes], is_isolated: bool) -> Result<(), Stop> {
+        self.count += 1;
+        if self.count <= self.charged {
+            return Ok(());
+        }
+        self.charged = self.count;
+        // Outside a transaction, a command charges its own operations.
+        let keys = if is_isolated { known.keys().of(args).count() } else { 0 };
+        let namespace = cx.session.namespace_of(self.database).unwrap_or_default();
+        let Err(failure) = cx.cache.charge_script_call(&cx.session.caller, namespace, self.count > 1, keys).await
+        else {
+            return Ok(());
+        };
+        Err(Stop::Refused(failure.into()))
+    }
+
+    /// Reads the clock once the declared keys are held, so that scripts on the same key do not see the time go backwards.
+    async fn time(
+        &mut self,
+        cx: &Context<'_>,
+        transaction: Option<&mut Transaction<'_>>,
+        eval: &Eval<'_>,
+    ) -> Result<u64, Stop> {
+        if let (Some(transaction), Some(key), Some(spec)) =
+            (transaction, eval.keys.get(..1), ringhold_commands::find(b"type"))
+            && !std::mem::replace(&mut self.has_used_keys, true)
+        {
+            let command = data::command(cx.session, self.database, spec, key);
+            transaction.run(&[command], &mut Reply::default()).await.map_err(Stop::Aborted)?;
+        }
+        let now_us = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros() as u64;
+        Ok(*self.now_us.get_or_insert_with(now_us))
+    }
+
+    /// Selects a database for the rest of the script.
+    fn select(&mut self, cx: &Context<'_>, database: &[u8], reply: &mut Reply) {
+        match number::whole(database).map(|database| usize::try_from(database).unwrap_or(usize::MAX)) {
+            Some(database) if database < cx.session.databases() => {
+                self.database = database;
+                reply.ok();
+            }
+            Some(_) => reply.error(&Error::of("ERR DB index is out of range")),
+            None => reply.error(&Error::NOT_INTEGER),
+        }
+    }
+
+    /// Keeps a message for after the commit, and replies with the number of the channel's subscribers.
+    async fn defer_message(&mut self, cx: &mut Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Stop> {
+        self.message_bytes += args[0].len() + args[1].len();
+        if self.messages.len() >= MESSAGES_MAX || self.message_bytes > MESSAGE_BYTES_MAX {
+            let limit = format!("{MESSAGES_MAX} messages or {MESSAGE_BYTES_MAX} bytes");
+            return Err(Stop::Refused(Error::new(format!("the script has exceeded its limit of publishing {limit}"))));
+        }
+        self.messages.push([args[0].clone(), args[1].clone()]);
+        let mut counts = Reply::new(Protocol::Resp2, usize::MAX);
+        let counted = pubsub::run(cx, "pubsub", &[Bytes::from_static(b"numsub"), args[0].clone()], &mut counts).await;
+        // The count is the last element of the reply.
+        let count = counts.out.trim_ascii_end().rsplit(|byte| *byte == b':').next().and_then(number::whole);
+        reply.integer(counted.ok().and(count).unwrap_or(0));
+        Ok(())
+    }
+
+    /// Runs a command as if the client had sent it, with the script's database and protocol.
+    async fn run_alone(&self, cx: &mut Context<'_>, known: &Known, args: &[Bytes], reply: &mut Reply) {
+        let outer = cx.session.replace_settings(self.database, reply.protocol);
+        let result = Box::pin(commands::run(cx, known, args, reply)).await;
+        cx.session.replace_settings(outer.0, outer.1);
+        let result = result.and_then(|()| if reply.is_full() { Err(crate::errors::REPLY_TOO_LARGE) } else { Ok(()) });
+        if let Err(error) = result {
+            reply.truncate(0);
+            // Clients retry after this code, but the script's earlier commands stay applied.
+            reply.error(&error.text().strip_prefix("LOADING ").map_or_else(|| error.clone(), Error::new));
+        }
+    }
+}
+
+/// Whether scripts may call a command. Those that wait, or that act on the connection or the server, are left out.
+fn is_allowed(known: &Known) -> bool {
+    match known.handler {
+        Handler::Data(spec) => spec.blocking.is_none(),
+        Handler::Router(Family::Keyspace | Family::Describe, _) => true,
+        Handler::Router(..) => {
+            matches!(known.name, "echo" | "info" | "memory" | "ping" | "publish" | "pubsub" | "select" | "time")
+        }
+    }
+}
+
+/// Whether a command has removed a key, or has advanced a scan that is not over yet.
+fn is_progress(name: &str, reply: &[u8]) -> bool {
+    match name {
+        "del" | "unlink" => reply.starts_with(b":") && reply != b":0\r\n",
+        "scan" => reply.starts_with(b"*") && !reply.starts_with(b"*2\r\n$1\r\n0\r\n"),
+        _ => false,
+    }
+}

@@ -1,0 +1,139 @@
+//! The request to run a script: finding the script, and packing it for the owner of its key.
+
+use std::{borrow::Cow, sync::Arc};
+
+use bytes::Bytes;
+use ringhold_commands::{Error, Protocol, number};
+use ringhold_model::wire::{Action, Code, Program, SCRIPT_BYTES_MAX, ScriptCode, append_command};
+use ringhold_script::{Script, Sha1};
+
+use super::{builtin, check_enabled, imitations, store, tenant};
+use crate::{
+    commands::table::READ_WRITE,
+    context::{Context, cache_key},
+};
+
+const NO_SCRIPT: Error = Error::of("NOSCRIPT No matching script. Please use EVAL.");
+
+/// Whether a command is `EVAL`, `EVALSHA` or one of their read-only forms.
+pub(crate) fn is_eval(name: &str) -> bool {
+    name.starts_with("eval")
+}
+
+/// A script with its keys and arguments.
+#[derive(Debug)]
+pub(crate) struct Eval<'r> {
+    pub(super) script: Arc<Script>,
+    pub(super) keys: &'r [Bytes],
+    pub(super) args: &'r [Bytes],
+    pub(super) is_read_only: bool,
+}
+
+impl<'r> Eval<'r> {
+    /// Parses the arguments of the command `name`, and compiles or fetches its script.
+    pub(crate) async fn resolve(cx: &Context<'_>, name: &str, args: &'r [Bytes]) -> Result<Self, Error> {
+        check_enabled(cx)?;
+        let split = split_keys(cx, args)?;
+        let script = if name.starts_with("evalsha") {
+            let sha1 = Sha1::parse(&args[0]).ok_or(NO_SCRIPT)?;
+            match cached(cx, sha1) {
+                Some(script) => script,
+                None => compile(cx, &store::fetch(cx, sha1).await?.ok_or(NO_SCRIPT)?).await?,
+            }
+        } else {
+            let script = compile(cx, &args[0]).await?;
+            imitations::find(cx, script.sha1()).unwrap_or(script)
+        };
+        Ok(Self::new(name, script, split))
+    }
+
+    fn new(name: &str, script: Arc<Script>, (keys, args): (&'r [Bytes], &'r [Bytes])) -> Self {
+        Self { is_read_only: name.ends_with("_ro") || script.is_read_only(), script, keys, args }
+    }
+}
+
+/// Returns `KEYS` and `ARGV`, if the caller may use those keys.
+fn split_keys<'r>(cx: &Context<'_>, args: &'r [Bytes]) -> Result<(&'r [Bytes], &'r [Bytes]), Error> {
+    let count = number::whole(&args[1]).ok_or(Error::NOT_INTEGER)?;
+    let count = usize::try_from(count).map_err(|_| Error::of("ERR Number of keys can't be negative"))?;
+    let split = args[2..]
+        .split_at_checked(count)
+        .ok_or(Error::of("ERR Number of keys can't be greater than number of args"))?;
+    for key in split.0 {
+        cx.session.caller.check_key(&cache_key(key)?)?;
+    }
+    Ok(split)
+}
+
+/// The script that runs for a hash, if the router has it without asking the cluster.
+pub(super) fn cached(cx: &Context<'_>, sha1: Sha1) -> Option<Arc<Script>> {
+    imitations::find(cx, sha1)
+        .or_else(|| cx.front.common.scripts.pool.script(tenant(cx), sha1))
+        .or_else(|| builtin::find(sha1))
+}
+
+/// Compiles and caches a script.
+pub(super) async fn compile(cx: &Context<'_>, text: &[u8]) -> Result<Arc<Script>, Error> {
+    let script = cx.front.common.scripts.pool.compile(tenant(cx), text);
+    // Compiling can take milliseconds, and a pipeline may have thousands of scripts.
+    tokio::task::yield_now().await;
+    script
+}
+
+/// A script on one key, packed for that key's owner.
+#[derive(Debug)]
+pub(crate) struct ScriptProgram {
+    script: Arc<Script>,
+    args: Vec<u8>,
+    is_read_only: bool,
+    protocol: Protocol,
+    seed: u64,
+    value_bytes_max: usize,
+}
+
+impl ScriptProgram {
+    /// Returns the key and the program, if the owner may run this request. Errors are left to [`Eval::resolve`].
+    pub(crate) fn of<'r>(cx: &Context<'_>, name: &str, args: &'r [Bytes]) -> Option<(Cow<'r, str>, Self)> {
+        let (caller, namespace) = (&cx.session.caller, cx.session.namespace());
+        check_enabled(cx).ok()?;
+        let split @ ([key], _) = split_keys(cx, args).ok()? else { return None };
+        // An owner checks neither scopes nor rate limits. Even a read-only script travels as a write, because only a write has the operation
+        // id that tells the next owner not to run it again.
+        if caller.check(READ_WRITE, Some(namespace)).is_err() || cx.cache.is_metered(caller, namespace) {
+            return None;
+        }
+        let script = if name.starts_with("evalsha") {
+            cached(cx, Sha1::parse(&args[0])?)?
+        } else {
+            let sha1 = (args[0].len() <= SCRIPT_BYTES_MAX).then(|| Sha1::of(&args[0]))?;
+            imitations::find(cx, sha1).or_else(|| cx.front.common.scripts.pool.script(tenant(cx), sha1))?
+        };
+        if script.text().len() > SCRIPT_BYTES_MAX {
+            return None;
+        }
+        let Eval { script, args, is_read_only, .. } = Eval::new(name, script, split);
+        let mut packed = Vec::new();
+        append_command(&mut packed, "", args);
+        let (protocol, value_bytes_max) = (cx.session.protocol, cx.limits().value_bytes);
+        let program = Self { script, args: packed, is_read_only, protocol, seed: rand::random(), value_bytes_max };
+        Some((cache_key(key).ok()?, program))
+    }
+
+    /// The bytes that the script's text adds to a request.
+    pub(crate) fn text_bytes(&self) -> usize {
+        self.script.text().len()
+    }
+
+    pub(crate) fn action(&self) -> Action<'_> {
+        let Self { script, args, is_read_only, .. } = self;
+        let code = ScriptCode { sha1: script.sha1().0, text: script.text(), args, is_read_only: *is_read_only };
+        let program = Program {
+            code: Code::Script(Box::new(code)),
+            is_resp3: self.protocol == Protocol::Resp3,
+            is_access: true,
+            seed: self.seed,
+            value_bytes_max: self.value_bytes_max as u64,
+        };
+        Action::Run { n: 0, program, when: Vec::new() }
+    }
+}

@@ -1,0 +1,124 @@
+//! `EVAL`, `EVALSHA` and `SCRIPT`.
+//!
+//! A cached script that declares one key travels to that key's owner in a batch, like any command (`eval`). Every other script, and one that
+//! its owner has declined, runs here (`runner` and `calls`). Loaded scripts are stored in the cluster (`store`). `builtin` and `imitations`
+//! keep the clients of an earlier release working.
+
+mod builtin;
+mod calls;
+mod eval;
+mod imitations;
+mod runner;
+mod slots;
+mod store;
+
+use bytes::Bytes;
+use ringhold_commands::{Error, Keys, Reply};
+use ringhold_router_core::cache::Permission;
+use ringhold_script::{Pool, Sha1};
+use xxhash_rust::xxh3::xxh3_64;
+
+pub(crate) use self::eval::{Eval, ScriptProgram, is_eval};
+pub(super) use self::runner::{Ending, Item, transact};
+use super::table::{Command, NO_KEYS, READ, READ_WRITE, WRITE, command};
+use crate::context::Context;
+
+const COUNTED_KEYS: Keys = Keys::NONE.and_counted_at(2);
+
+/// The commands of this file.
+pub(super) const COMMANDS: &[Command] = &[
+    command("eval", -3, READ_WRITE, COUNTED_KEYS),
+    command("eval_ro", -3, READ, COUNTED_KEYS),
+    command("evalsha", -3, READ_WRITE, COUNTED_KEYS),
+    command("evalsha_ro", -3, READ, COUNTED_KEYS),
+    command("function", -2, Permission::Known, NO_KEYS),
+    command("script", -2, Permission::Known, NO_KEYS),
+];
+
+/// The state of scripts that all workers of a router share.
+#[derive(Debug, Default)]
+pub(crate) struct Scripts {
+    /// Interpreters are kept by the selected database, and compiled scripts by [`tenant`].
+    pool: Pool,
+    slots: slots::Slots,
+    copies: store::Copies,
+}
+
+/// The namespace that owns the caller's scripts. As in Redis, all databases of a client have the same scripts.
+fn home<'a>(cx: &'a Context<'_>) -> &'a str {
+    cx.session.namespace_of(0).unwrap_or_default()
+}
+
+fn tenant(cx: &Context<'_>) -> u64 {
+    xxh3_64(home(cx).as_bytes())
+}
+
+fn check_enabled(cx: &Context<'_>) -> Result<(), Error> {
+    let disabled = Error::of("ERR scripts are turned off on this server (CACHE_SCRIPTS_ENABLED)");
+    if cx.front.shared.options.scripts { Ok(()) } else { Err(disabled) }
+}
+
+/// The number of the caller's scripts that this router has compiled.
+pub(super) fn cached_count(cx: &Context<'_>) -> usize {
+    cx.front.common.scripts.pool.count(tenant(cx))
+}
+
+pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    match name {
+        "script" => script(cx, args, reply).await,
+        "function" => function(args, reply),
+        _ => {
+            let eval = Eval::resolve(cx, name, args).await?;
+            // Boxed, so that other commands do not carry the state of a transaction.
+            Box::pin(runner::run(cx, eval, reply)).await
+        }
+    }
+}
+
+/// There are no functions, but tools list and flush them.
+fn function(args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    match &args[0].to_ascii_lowercase()[..] {
+        b"flush" => reply.ok(),
+        b"list" => reply.array(0),
+        _ => return Err(Error::new("Ringhold has no functions; use EVAL, as docs/scripts.md describes")),
+    }
+    Ok(())
+}
+
+async fn script(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    check_enabled(cx)?;
+    let (pool, subcommand) = (&cx.front.common.scripts.pool, args[0].to_ascii_lowercase());
+    let is_mode = |mode: &Bytes| mode.eq_ignore_ascii_case(b"async") || mode.eq_ignore_ascii_case(b"sync");
+    match (subcommand.as_slice(), &args[1..]) {
+        (b"load", [text]) => {
+            let script = eval::compile(cx, text).await?;
+            store::save(cx, &script).await?;
+            reply.bulk(script.sha1().to_string().as_bytes());
+        }
+        (b"exists", hashes @ [_, ..]) => {
+            reply.array(hashes.len());
+            for hash in hashes {
+                let exists = match Sha1::parse(hash) {
+                    Some(sha1) => eval::cached(cx, sha1).is_some() || store::fetch(cx, sha1).await?.is_some(),
+                    None => false,
+                };
+                reply.integer(exists.into());
+            }
+        }
+        (b"flush", modes @ ([] | [_])) if modes.iter().all(is_mode) => {
+            // Any login may send this command, but only a writer may take scripts away from other clients.
+            if cx.session.caller.check(WRITE, Some(home(cx))).is_ok() {
+                store::clear(cx).await?;
+                pool.forget(tenant(cx));
+            }
+            reply.ok();
+        }
+        (b"flush", _) => return Err(Error::new("SCRIPT FLUSH only support SYNC|ASYNC option")),
+        (b"kill", []) => return Err(Error::coded("NOTBUSY", "No scripts in execution right now.")),
+        (b"load" | b"exists" | b"kill", _) => {
+            return Err(Error::arity(&format!("script|{}", String::from_utf8_lossy(&subcommand))));
+        }
+        _ => return Err(Error::unknown_subcommand("script", &args[0])),
+    }
+    Ok(())
+}

@@ -1,0 +1,246 @@
+//! Runs scripts in the router.
+//!
+//! A script first runs inside a transaction, alone or with the other commands of its `MULTI`. If it turns out to walk the keyspace, which no
+//! transaction can isolate, its writes are discarded and it runs again with each command on its own.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use ringhold_commands::{CommandSpec, Error, Reply};
+use ringhold_router_core::cache::{Abort, Isolation, Terms, Transaction, Watched};
+use ringhold_rpc::thread_cpu_time;
+use ringhold_script::{Budget, Invocation, Limit, Step};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{Eval, calls::Calls, tenant};
+use crate::{
+    commands::data,
+    context::{Context, cache_key},
+};
+
+const MIB: usize = 1024 * 1024;
+const BUDGET: Budget = Budget {
+    time_max: Duration::from_millis(100),
+    clock: thread_cpu_time,
+    counts_calls: false,
+    // The worker serves its other connections between slices.
+    slice: Duration::from_millis(1),
+    // More than fit into the time.
+    instructions_max: 20_000_000,
+    memory_bytes_max: 32 * MIB,
+    reply_bytes_max: 32 * MIB,
+};
+/// The time and the instructions that a walk gains whenever it makes progress, so that it can delete any number of keys.
+const WALK_REWARD: (Duration, u64) = (Duration::from_micros(200), 10_000);
+
+/// A part of a transaction that has a script.
+#[derive(Debug)]
+pub(in crate::commands) enum Item<'r> {
+    /// A checked data command.
+    Command {
+        database: usize,
+        spec: &'static CommandSpec,
+        args: &'r [Bytes],
+    },
+    Script {
+        database: usize,
+        eval: Eval<'r>,
+    },
+    /// A script that cannot start. Its error is its reply.
+    Refused(Error),
+}
+
+/// The end of a transaction that has not failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::commands) enum Ending {
+    Committed,
+    /// A watched key has changed. Nothing was written.
+    WatchLost,
+    /// A script walks the keyspace. Nothing was written.
+    Walks,
+}
+
+/// The reason why an attempt has stopped before its commit.
+pub(super) enum Stop {
+    Aborted(Abort),
+    Walks,
+    /// A limit was exceeded.
+    Refused(Error),
+}
+
+/// Runs a script that is not part of a transaction.
+pub(super) async fn run(cx: &mut Context<'_>, eval: Eval<'_>, reply: &mut Reply) -> Result<(), Error> {
+    let (front, database) = (cx.front, cx.session.database());
+    let _slot = front.common.scripts.slots.take(tenant(cx), cx.deadline).await?;
+    let (items, mut calls) = ([Item::Script { database, eval }], Calls::new());
+    if let (Ending::Walks, [Item::Script { eval, .. }]) = (isolate(cx, &items, &[], &mut calls, reply).await?, &items) {
+        calls.restart(false);
+        let result = drive(cx, None, &mut calls, (database, eval), reply).await;
+        calls.publish(cx).await;
+        if let Err(Stop::Refused(error)) = result {
+            let reason = error.text().split_once(' ').map_or("", |(_, reason)| reason);
+            return Err(Error::new(format!("{reason}; it walks the keyspace, so its earlier writes stay")));
+        }
+    }
+    Ok(())
+}
+
+/// Runs commands and scripts as one transaction, and appends a reply for each if it commits.
+pub(in crate::commands) async fn transact(
+    cx: &mut Context<'_>,
+    items: &[Item<'_>],
+    watched: &[Watched],
+    reply: &mut Reply,
+) -> Result<Ending, Error> {
+    let front = cx.front;
+    let _slot = front.common.scripts.slots.take(tenant(cx), cx.deadline).await?;
+    isolate(cx, items, watched, &mut Calls::new(), reply).await
+}
+
+async fn isolate(
+    cx: &mut Context<'_>,
+    items: &[Item<'_>],
+    watched: &[Watched],
+    calls: &mut Calls,
+    reply: &mut Reply,
+) -> Result<Ending, Error> {
+    // The transaction borrows its caller, and some commands of a script need the session mutably.
+    let caller = cx.session.caller.clone();
+    let Terms { deadline, timeout, value_bytes_max, .. } = cx.terms();
+    let terms = Terms { caller: &caller, deadline, timeout, value_bytes_max };
+    let is_write = items.iter().any(|item| match item {
+        Item::Command { spec, .. } => spec.is_write(),
+        Item::Script { eval, .. } => !eval.is_read_only,
+        Item::Refused(_) => false,
+    });
+    let mut transaction = Transaction::new(cx.cache, terms, is_write, Isolation::WherePossible);
+    watched.iter().try_for_each(|watched| transaction.watch(watched))?;
+    items.iter().try_for_each(|item| declare(cx, &mut transaction, item))?;
+    let mark = reply.out.len();
+    loop {
+        let result = match attempt(cx, &mut transaction, calls, items, reply).await {
+            Ok(()) if calls.has_used_keys || !watched.is_empty() => transaction.commit().await.map_err(Stop::Aborted),
+            other => other,
+        };
+        let Err(stop) = result else {
+            calls.publish(cx).await;
+            return Ok(Ending::Committed);
+        };
+        reply.truncate(mark);
+        let error = match stop {
+            Stop::Aborted(abort) => match transaction.restart(abort).await {
+                Ok(()) => {
+                    calls.restart(transaction.has_written());
+                    continue;
+                }
+                Err(Abort::WatchLost) => return Ok(Ending::WatchLost),
+                Err(abort) => return Err(abort.into_failure().into()),
+            },
+            Stop::Walks => None,
+            Stop::Refused(error) => Some(error),
+        };
+        transaction.abandon().await;
+        return match error {
+            _ if transaction.has_written() => {
+                Err(Error::of("ERR the script was stopped after some of its keys were written"))
+            }
+            Some(error) => Err(error),
+            None => Ok(Ending::Walks),
+        };
+    }
+}
+
+fn declare(cx: &Context<'_>, transaction: &mut Transaction<'_>, item: &Item<'_>) -> Result<(), Error> {
+    match item {
+        Item::Command { database, spec, args } => {
+            for (namespace, key) in data::command(cx.session, *database, spec, args).keys() {
+                transaction.declare(namespace, &cache_key(key)?)?;
+            }
+        }
+        Item::Script { database, eval } => {
+            for key in eval.keys {
+                transaction.declare(cx.session.namespace_of(*database).unwrap_or_default(), &cache_key(key)?)?;
+            }
+        }
+        Item::Refused(_) => {}
+    }
+    Ok(())
+}
+
+async fn attempt(
+    cx: &mut Context<'_>,
+    transaction: &mut Transaction<'_>,
+    calls: &mut Calls,
+    items: &[Item<'_>],
+    reply: &mut Reply,
+) -> Result<(), Stop> {
+    // Neighbouring commands share their round trips.
+    for group in items.chunk_by(|a, b| matches!((a, b), (Item::Command { .. }, Item::Command { .. }))) {
+        match &group[0] {
+            Item::Refused(error) => reply.error(error),
+            Item::Script { database, eval } => drive(cx, Some(transaction), calls, (*database, eval), reply).await?,
+            Item::Command { .. } => {
+                let commands = group.iter().filter_map(|item| match item {
+                    Item::Command { database, spec, args } => Some(data::command(cx.session, *database, spec, args)),
+                    _ => None,
+                });
+                calls.has_used_keys = true;
+                transaction.run(&commands.collect::<Vec<_>>(), reply).await.map_err(Stop::Aborted)?;
+            }
+        }
+        if reply.is_full() {
+            return Err(Stop::Refused(crate::errors::REPLY_TOO_LARGE));
+        }
+    }
+    Ok(())
+}
+
+/// Runs one script to its end, and appends its reply. Without a transaction, each command is applied at once.
+async fn drive(
+    cx: &mut Context<'_>,
+    mut transaction: Option<&mut Transaction<'_>>,
+    calls: &mut Calls,
+    (database, eval): (usize, &Eval<'_>),
+    reply: &mut Reply,
+) -> Result<(), Stop> {
+    let namespace = xxh3_64(cx.session.namespace_of(database).unwrap_or_default().as_bytes());
+    let seed = calls.begin_script(database);
+    let invocation = Invocation { keys: eval.keys, args: eval.args, protocol: reply.protocol, seed, budget: BUDGET };
+    let mut step = cx.front.common.scripts.pool.start(namespace, &eval.script, &invocation);
+    loop {
+        step = match step {
+            Step::Done(out) => {
+                reply.out.extend_from_slice(&out);
+                // A pipeline or a transaction of scripts that never wait must not occupy the worker.
+                tokio::task::yield_now().await;
+                return Ok(());
+            }
+            Step::Exceeded(limit) => return Err(Stop::Refused(exceeded(limit))),
+            Step::Paused(run) => {
+                tokio::task::yield_now().await;
+                run.proceed()
+            }
+            Step::Call(call, run) => {
+                let mut result = Reply::new(call.protocol, BUDGET.memory_bytes_max);
+                let args: Vec<Bytes> = call.args.into_iter().map(Bytes::from).collect();
+                if calls.run(cx, transaction.as_deref_mut(), eval, &args, &mut result).await? {
+                    run.extend(WALK_REWARD.0, WALK_REWARD.1);
+                }
+                run.resume(&result.out)
+            }
+        };
+        if cx.deadline.has_passed() && !matches!(step, Step::Done(_)) {
+            return Err(Stop::Refused(Error::new(
+                "the script has exceeded the time limit of a request (CACHE_REQUEST_TIMEOUT_MS)",
+            )));
+        }
+    }
+}
+
+fn exceeded(limit: Limit) -> Error {
+    Error::new(match limit {
+        Limit::Time => format!("the script has exceeded its time limit of {} ms of CPU", BUDGET.time_max.as_millis()),
+        Limit::Memory => format!("the script has exceeded its memory limit of {} MiB", BUDGET.memory_bytes_max / MIB),
+        Limit::Reply => format!("the script has exceeded its reply size limit of {} MiB", BUDGET.reply_bytes_max / MIB),
+    })
+}

@@ -1,0 +1,38 @@
+//! Limits how many scripts run in the router at once, because each may take its whole memory budget.
+
+use ringhold_commands::Error;
+use ringhold_rpc::Deadline;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+/// The most runs of all tenants together.
+const RUNS_MAX: usize = 64;
+/// The most runs of one tenant, so that it leaves room for others.
+const TENANT_RUNS_MAX: usize = 16;
+/// Tenants are hashed to this many queues.
+const QUEUES: usize = 256;
+
+#[derive(Debug)]
+pub(super) struct Slots {
+    all: Semaphore,
+    tenants: Vec<Semaphore>,
+}
+
+impl Default for Slots {
+    fn default() -> Self {
+        Self { all: Semaphore::new(RUNS_MAX), tenants: (0..QUEUES).map(|_| Semaphore::new(TENANT_RUNS_MAX)).collect() }
+    }
+}
+
+impl Slots {
+    /// Waits for a slot. The caller must hold no key, because the scripts that have the slots may be waiting for it.
+    pub(super) async fn take(&self, tenant: u64, deadline: Deadline) -> Result<[SemaphorePermit<'_>; 2], Error> {
+        let both = async {
+            Some([self.tenants[tenant as usize % QUEUES].acquire().await.ok()?, self.all.acquire().await.ok()?])
+        };
+        let permits = tokio::time::timeout(deadline.remaining(), both).await;
+        permits
+            .ok()
+            .flatten()
+            .ok_or(Error::of("LOADING too many scripts are running; this one has not started, try again"))
+    }
+}

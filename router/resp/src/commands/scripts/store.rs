@@ -1,0 +1,145 @@
+//! The scripts that clients have loaded. Each tenant has one hash from SHA-1 to text, in the cluster's own namespace.
+//!
+//! Routers of release `1f45d4b` store each script under a key of its own, for all tenants. Those keys are still read, and short scripts are
+//! copied there, so that a script works whichever release has loaded it.
+
+use std::collections::HashSet;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use ringhold_commands::{Error, Value};
+use ringhold_model::{
+    config::Backend,
+    key::OWN_NAMESPACE,
+    members::Member,
+    value::Kind,
+    wire::{Action, Condition, Edit, Found, NewRecord, Pick, Ttl},
+};
+use ringhold_router_core::cache::{One, Outcome, Reads};
+use ringhold_script::{Script, Sha1};
+
+use super::home;
+use crate::{context::Context, errors::unexpected};
+
+/// The most scripts of one tenant.
+const SCRIPTS_MAX: u32 = 1_024;
+/// The most bytes of one tenant's scripts.
+const BYTES_MAX: u64 = 4 * 1024 * 1024;
+/// The time for which scripts are kept after the last one was loaded.
+const TTL: Ttl = Ttl::Millis(30 * 24 * 60 * 60 * 1_000);
+/// The most scripts that one load evicts.
+const EVICTIONS_MAX: usize = 1_024;
+
+/// The most copies for older routers that one process makes.
+const COPIES_MAX: usize = 1_024;
+/// Older routers recognise no longer script.
+const COPY_BYTES_MAX: usize = 4 * 1024;
+/// Starts a copy. Older routers skip it as a comment, and this release knows that the script belongs to some tenant's hash.
+const COPY_MARK: &[u8] = b"-- copy\n";
+
+/// The scripts that this process has copied for older routers.
+#[derive(Debug, Default)]
+pub(super) struct Copies(Mutex<HashSet<Sha1>>);
+
+fn hash_key(cx: &Context<'_>) -> String {
+    format!("scripts:{}", home(cx))
+}
+
+fn old_key(sha1: Sha1) -> String {
+    format!("script:{sha1}")
+}
+
+/// Returns the text of a loaded script.
+pub(super) async fn fetch(cx: &Context<'_>, sha1: Sha1) -> Result<Option<Bytes>, Error> {
+    let first_value =
+        |found: &[u8]| Some(Bytes::copy_from_slice(Found::read(found).ok()?.members.first()?.as_ref()?.value));
+    let text =
+        match read(cx, &hash_key(cx), Action::Pick(Pick::Named(vec![&sha1.0]))).await?.as_deref().and_then(first_value)
+        {
+            Some(text) => Some(text),
+            None => read(cx, &old_key(sha1), Action::Get)
+                .await?
+                .map(|stored| Bytes::copy_from_slice(&Value { kind: Kind::Text, stored: &stored }.bytes())),
+        };
+    // A copy has another hash than its name says.
+    Ok(text.filter(|text| Sha1::of(text) == sha1))
+}
+
+/// Stores a script, and evicts others while the tenant has too many.
+pub(super) async fn save(cx: &Context<'_>, script: &Script) -> Result<(), Error> {
+    let (key, sha1) = (hash_key(cx), script.sha1());
+    let put = vec![Member { name: &sha1.0, value: script.text() }];
+    let mut count = edit(cx, &key, Edit { put, ttl: Some(TTL), ..Edit::new(Kind::Hash) }).await?;
+    for _ in 0..EVICTIONS_MAX {
+        if count <= SCRIPTS_MAX && size(cx, &key).await? <= BYTES_MAX {
+            break;
+        }
+        let position = rand::random_range(0..u64::from(count.max(1)));
+        let Some(picked) = read(cx, &key, Action::Pick(Pick::At(vec![position]))).await? else { break };
+        let names = Found::read(&picked).unwrap_or_default().members.into_iter().flatten().map(|member| member.name);
+        count =
+            edit(cx, &key, Edit { remove: names.filter(|name| *name != sha1.0).collect(), ..Edit::new(Kind::Hash) })
+                .await?;
+    }
+    copy_for_older_routers(cx, script).await
+}
+
+/// Removes all scripts of the tenant.
+pub(super) async fn clear(cx: &Context<'_>) -> Result<(), Error> {
+    write(cx, &hash_key(cx), Action::Delete { n: 0, when: Vec::new() }).await.map(drop)
+}
+
+async fn copy_for_older_routers(cx: &Context<'_>, script: &Script) -> Result<(), Error> {
+    let copies = &cx.front.common.scripts.copies.0;
+    let is_wanted = |copies: &HashSet<Sha1>| copies.len() < COPIES_MAX && !copies.contains(&script.sha1());
+    if script.text().len() <= COPY_BYTES_MAX && std::str::from_utf8(script.text()).is_ok() && is_wanted(&copies.lock())
+    {
+        let text = [COPY_MARK, script.text()].concat();
+        let record = NewRecord { ttl: TTL, when: vec![Condition::Absent], ..NewRecord::new(&text, Kind::Text) };
+        write(cx, &old_key(script.sha1()), Action::Set { n: 0, record }).await?;
+        copies.lock().insert(script.sha1());
+    }
+    Ok(())
+}
+
+/// The bytes of a hash. Nodes below feature level 3 do not report them, and then only the number of scripts is limited.
+async fn size(cx: &Context<'_>, key: &str) -> Result<u64, Error> {
+    let summary = read(cx, key, Action::Pick(Pick::Nothing)).await?.unwrap_or_default();
+    Ok(summary.get(8..).and_then(|size| size.first_chunk()).map_or(0, |size| u64::from_le_bytes(*size)))
+}
+
+/// Returns the number of members after the edit.
+async fn edit(cx: &Context<'_>, key: &str, edit: Edit<'_>) -> Result<u32, Error> {
+    write(cx, key, Action::Edit { n: 0, edit }).await
+}
+
+async fn write(cx: &Context<'_>, key: &str, action: Action<'_>) -> Result<u32, Error> {
+    apply(cx, key, action, |outcome| match outcome {
+        Outcome::Edited { length, .. } => Ok(length),
+        Outcome::Failed(_) => Err(unexpected(&outcome)),
+        _ => Ok(0),
+    })
+    .await
+}
+
+async fn read(cx: &Context<'_>, key: &str, action: Action<'_>) -> Result<Option<Vec<u8>>, Error> {
+    apply(cx, key, action, |outcome| match outcome {
+        Outcome::Hit(item) => Ok(Some(item.value.to_vec())),
+        Outcome::Miss => Ok(None),
+        other => Err(unexpected(&other)),
+    })
+    .await
+}
+
+async fn apply<T: Send>(
+    cx: &Context<'_>,
+    key: &str,
+    action: Action<'_>,
+    answer: fn(Outcome<'_>) -> Result<T, Error>,
+) -> Result<T, Error> {
+    let op = One { key, backend: Some(Backend::Memory), action };
+    let mut result = Err(Error::of("ERR the cluster has not answered about the loaded scripts"));
+    let mut on_outcome = |_: usize, outcome: Outcome<'_>| result = answer(outcome);
+    cx.cache.run_in(OWN_NAMESPACE, (Reads::Strict, cx.deadline), &std::slice::from_ref(&op), &mut on_outcome).await;
+    result
+}

@@ -1,0 +1,119 @@
+//! Commands about the server, answered as one that stands alone: for clients that look before they begin, and for programs that watch it.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::Bytes;
+use ringhold_commands::{Error, Keys, Reply, number};
+use ringhold_model::{
+    FeatureLevel,
+    wire::{Action, Pick},
+};
+use ringhold_router_core::cache::{Outcome, Permission, Reads};
+
+use super::{
+    config, info,
+    table::{Command, NO_KEYS, READ, command},
+};
+use crate::context::Context;
+use crate::errors;
+use crate::errors::unexpected;
+
+/// The commands of this file.
+pub(super) const COMMANDS: &[Command] = &[
+    command("acl", -2, Permission::Known, NO_KEYS),
+    command("cluster", -2, Permission::Known, NO_KEYS),
+    command("config", -2, Permission::Known, NO_KEYS),
+    command("info", -1, Permission::Known, NO_KEYS),
+    command("latency", -2, Permission::Known, NO_KEYS),
+    command("memory", -2, READ, Keys::fixed(2, 2, 1)),
+    command("readonly", 1, Permission::Known, NO_KEYS),
+    command("readwrite", 1, Permission::Known, NO_KEYS),
+    command("role", 1, Permission::Known, NO_KEYS),
+    command("slowlog", -2, Permission::Known, NO_KEYS),
+    command("time", 1, Permission::Known, NO_KEYS),
+    command("wait", 3, Permission::Known, NO_KEYS),
+];
+
+/// What an item takes in memory beside its key and value, about, in bytes.
+const ITEM_BYTES: u64 = 100;
+
+/// See the module.
+pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    let part = args.first().map(|part| String::from_utf8_lossy(part).to_lowercase()).unwrap_or_default();
+    let after = args.get(1..).unwrap_or_default();
+    match (name, &part[..], after) {
+        // Redis calls the user `default` where nobody logs in.
+        ("acl", "whoami", []) => match cx.session.caller.grant() {
+            Some(_) => reply.bulk(cx.session.caller.payer().to_string().as_bytes()),
+            None => reply.bulk(b"default"),
+        },
+        ("acl", "whoami", _) => return Err(Error::arity("acl|whoami")),
+        ("wait", ..) => return wait(cx, args, reply),
+        ("cluster" | "readonly" | "readwrite", ..) => return Err(errors::NO_CLUSTER),
+        ("config", ..) => return Box::pin(config::run(cx, (&part, after), &args[0], reply)).await,
+        ("info", ..) => reply.verbatim(&info::text(cx, args).await),
+        // Nothing of the kind is kept: latencies are in `/metrics` and traces.
+        ("latency", "latest" | "history", _) | ("slowlog", "get", _) => reply.array(0),
+        ("latency", "histogram", _) => reply.map(0),
+        ("latency", "reset", _) | ("slowlog", "len", []) => reply.integer(0),
+        ("slowlog", "reset", []) => reply.ok(),
+        ("memory", "usage", [key, options @ ..]) => {
+            check_samples(options)?;
+            return memory_usage(cx, key, reply).await;
+        }
+        ("memory", "usage", []) => return Err(Error::arity("memory|usage")),
+        ("role", ..) => {
+            reply.array(3);
+            reply.bulk(b"master");
+            reply.integer(0);
+            reply.array(0);
+        }
+        ("time", ..) => {
+            let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+            reply.time(now.as_micros() as u64);
+        }
+        _ => return Err(Error::unknown_subcommand(name, &args[0])),
+    }
+    Ok(())
+}
+
+/// `WAIT replicas timeout`. Every in-sync replica had the connection's writes before they were acknowledged, so there is nothing to wait
+/// for. The reply is the smallest number of in-sync replicas that any range has, not counting its primary.
+fn wait(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    number::whole(&args[0]).ok_or(Error::NOT_INTEGER)?;
+    let timeout = number::whole(&args[1]).ok_or_else(|| Error::new("timeout is not an integer or out of range"))?;
+    if timeout < 0 {
+        return Err(Error::new("timeout is negative"));
+    }
+    let view = cx.front.shared.view.load();
+    let fewest = view.state.ranges.iter().map(|range| range.in_sync.len().saturating_sub(1)).min();
+    reply.integer(fewest.unwrap_or(0) as i64);
+    Ok(())
+}
+
+/// Checks the option `SAMPLES` of `MEMORY USAGE`. It has no effect, because nodes know the size of every item.
+fn check_samples(options: &[Bytes]) -> Result<(), Error> {
+    options.chunks(2).try_for_each(|option| match option {
+        [name, count] if name.eq_ignore_ascii_case(b"samples") && number::integer(count)? >= 0 => Ok(()),
+        _ => Err(Error::SYNTAX),
+    })
+}
+
+async fn memory_usage(cx: &Context<'_>, key: &[u8], reply: &mut Reply) -> Result<(), Error> {
+    // Older nodes report the size only together with the value.
+    let has_size = cx.cache.supports(FeatureLevel::V3, cx.deadline).await?;
+    let action = if has_size { Action::Pick(Pick::Nothing) } else { Action::Peek };
+    let answer = |outcome: Outcome<'_>| match outcome {
+        Outcome::Hit(item) => {
+            let size = item.value.last_chunk().filter(|_| has_size).map_or(item.size, |size| u64::from_le_bytes(*size));
+            Ok(Some((key.len() + item.metadata.map_or(0, <[u8]>::len)) as u64 + size + ITEM_BYTES))
+        }
+        Outcome::Miss => Ok(None),
+        other => Err(unexpected(&other)),
+    };
+    match cx.point(key, (Reads::Fresh, action), answer).await? {
+        Some(bytes) => reply.integer(bytes as i64),
+        None => reply.null(),
+    }
+    Ok(())
+}

@@ -1,0 +1,153 @@
+//! The table of all commands: the data commands of the commands crate, and those that the router answers itself.
+
+use std::{collections::HashMap, sync::LazyLock};
+
+use ringhold_commands::{CommandSpec, Keys};
+use ringhold_router_core::cache::{Permission, Reach, Scope};
+
+use super::{client, connection, describe, keyspace, loads, pubsub, scripts, server, transactions};
+
+/// A command that the router answers itself.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Command {
+    /// The name in lower case.
+    name: &'static str,
+    /// The number of arguments including the name; a negative number is a minimum.
+    arity: i16,
+    pub(crate) permission: Permission,
+    keys: Keys,
+}
+
+/// The file that implements such a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Family {
+    Client,
+    Connection,
+    Describe,
+    PubSub,
+    Keyspace,
+    Loads,
+    Scripts,
+    Server,
+    Transactions,
+}
+
+const FAMILIES: [(Family, &[Command]); 9] = [
+    (Family::Client, client::COMMANDS),
+    (Family::Connection, connection::COMMANDS),
+    (Family::Describe, describe::COMMANDS),
+    (Family::PubSub, pubsub::COMMANDS),
+    (Family::Keyspace, keyspace::COMMANDS),
+    (Family::Loads, loads::COMMANDS),
+    (Family::Scripts, scripts::COMMANDS),
+    (Family::Server, server::COMMANDS),
+    (Family::Transactions, transactions::COMMANDS),
+];
+
+/// Reads keys.
+pub(super) const READ: Permission = Permission::Granted(Scope::Read, Reach::Keys);
+/// Changes keys, and returns no stored content.
+pub(super) const WRITE: Permission = Permission::Granted(Scope::Write, Reach::Keys);
+/// Changes keys, and returns stored content.
+pub(super) const READ_WRITE: Permission = Permission::Granted(Scope::ReadWrite, Reach::Keys);
+
+pub(super) const NO_KEYS: Keys = Keys::NONE;
+
+/// Makes a row of the table.
+pub(super) const fn command(name: &'static str, arity: i16, permission: Permission, keys: Keys) -> Command {
+    Command { name, arity, permission, keys }
+}
+
+/// The implementation of a command.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Handler {
+    Data(&'static CommandSpec),
+    Router(Family, &'static Command),
+}
+
+/// Any command that the Redis port has.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Known {
+    /// The name in lower case.
+    pub(crate) name: &'static str,
+    /// The number of arguments including the name; a negative number is a minimum.
+    pub(crate) arity: i16,
+    /// Its position in the order of names, by which metrics count it.
+    pub(crate) number: usize,
+    pub(crate) handler: Handler,
+}
+
+/// All commands, ordered by name.
+pub(super) static ALL_COMMANDS: LazyLock<Vec<Known>> = LazyLock::new(|| {
+    let data = ringhold_commands::all().map(|spec| (spec.name, spec.arity, Handler::Data(spec)));
+    let own = FAMILIES.iter().flat_map(|(family, commands)| {
+        commands.iter().map(|command| (command.name, command.arity, Handler::Router(*family, command)))
+    });
+    let mut all: Vec<_> = data.chain(own).collect();
+    all.sort_unstable_by_key(|(name, ..)| *name);
+    all.into_iter().enumerate().map(|(number, (name, arity, handler))| Known { name, arity, number, handler }).collect()
+});
+
+static BY_NAME: LazyLock<HashMap<&str, &Known>> =
+    LazyLock::new(|| ALL_COMMANDS.iter().map(|known| (known.name, known)).collect());
+
+/// Looks a command up by its name, in any letter case.
+pub(crate) fn find(name: &[u8]) -> Option<&'static Known> {
+    /// Longer than every name.
+    const BYTES_MAX: usize = 32;
+    let mut lower = [0; BYTES_MAX];
+    let lower = lower.get_mut(..name.len())?;
+    lower.copy_from_slice(name);
+    lower.make_ascii_lowercase();
+    BY_NAME.get(std::str::from_utf8(lower).ok()?).copied()
+}
+
+impl Known {
+    /// Its row in the commands crate, if it is a data command.
+    pub(crate) const fn spec(&self) -> Option<&'static CommandSpec> {
+        if let Handler::Data(spec) = self.handler { Some(spec) } else { None }
+    }
+
+    /// Whether it may wait for a key outside a transaction.
+    pub(crate) const fn is_blocking(&self) -> bool {
+        matches!(self.handler, Handler::Data(spec) if spec.blocking.is_some())
+    }
+
+    /// The positions of its keys.
+    pub(crate) const fn keys(&self) -> Keys {
+        match self.handler {
+            Handler::Data(spec) => spec.keys,
+            Handler::Router(_, command) => command.keys,
+        }
+    }
+
+    /// Whether it may change data.
+    pub(crate) const fn is_write(&self) -> bool {
+        match self.handler {
+            Handler::Data(spec) => spec.is_write(),
+            Handler::Router(_, command) => {
+                matches!(command.permission, Permission::Granted(Scope::Write | Scope::ReadWrite | Scope::Admin, _))
+            }
+        }
+    }
+
+    /// Whether it takes this many arguments, its name included.
+    pub(crate) const fn takes(&self, args: usize) -> bool {
+        if self.arity < 0 { args >= self.arity.unsigned_abs() as usize } else { args == self.arity as usize }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_name_stands_once_and_is_found_in_any_case() {
+        assert_eq!(BY_NAME.len(), ALL_COMMANDS.len());
+        for known in &*ALL_COMMANDS {
+            let found = find(known.name.to_uppercase().as_bytes()).expect("it is there");
+            assert_eq!(found.number, known.number);
+        }
+        assert!(find(b"nosuch").is_none() && find(&[b'x'; 99]).is_none() && find(b"").is_none());
+    }
+}

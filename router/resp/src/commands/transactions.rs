@@ -1,0 +1,110 @@
+//! `MULTI`, `DISCARD` and `WATCH`: the state of a connection that `EXEC` acts on.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use ringhold_commands::{Error, Keys, Reply};
+use ringhold_model::wire::{Action, Pick};
+use ringhold_router_core::cache::{Outcome, Permission, Watched};
+
+use super::{
+    exec::exec,
+    multi_key,
+    table::{Command, NO_KEYS, READ, command, find},
+};
+use crate::{
+    context::{Context, cache_key},
+    errors::unexpected,
+    request::Request,
+    session::{Queue, Session},
+};
+
+/// The commands of this file.
+pub(super) const COMMANDS: &[Command] = &[
+    command("discard", 1, Permission::Known, NO_KEYS),
+    command("exec", 1, Permission::Known, NO_KEYS),
+    command("multi", 1, Permission::Known, NO_KEYS),
+    command("unwatch", 1, Permission::Known, NO_KEYS),
+    command("watch", -2, READ, Keys::ALL),
+];
+
+/// Most keys that a connection watches.
+const WATCHED_MAX: usize = 10_000;
+/// Most bytes of commands that wait for EXEC, with what it takes to keep each.
+const QUEUE_BYTES_MAX: usize = 256 * 1024 * 1024;
+
+pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    match name {
+        "multi" if cx.session.queue.is_some() => return Err(Error::new("MULTI calls can not be nested")),
+        "multi" => cx.session.queue = Some(Queue::default()),
+        "discard" => {
+            cx.session.queue.take().ok_or_else(|| Error::new("DISCARD without MULTI"))?;
+            cx.session.watched.clear();
+        }
+        "unwatch" => cx.session.watched.clear(),
+        "watch" if cx.session.queue.is_some() => return Err(Error::new("WATCH inside MULTI is not allowed")),
+        "watch" => watch(cx, args).await?,
+        "exec" => {
+            let queue = cx.session.queue.take().ok_or_else(|| Error::new("EXEC without MULTI"))?;
+            let watched = std::mem::take(&mut cx.session.watched).into_iter();
+            let watched = watched.map(|((namespace, key), version)| Watched { namespace, key, version }).collect();
+            return Box::pin(exec(cx, queue, watched, reply)).await;
+        }
+        _ => return Err(Error::arity(name)),
+    }
+    reply.ok();
+    Ok(())
+}
+
+/// Whether a command is done at once though others are queued.
+pub(crate) fn stays_outside(name: &str) -> bool {
+    matches!(name, "multi" | "exec" | "discard" | "watch" | "quit" | "reset")
+}
+
+/// Discards the transaction when its `EXEC` or `DISCARD` is refused: the client takes it for ended, so later commands must not be queued.
+pub(crate) fn end_refused(session: &mut Session, request: &Request) {
+    let is_end = find(&request.args[0]).is_some_and(|known| matches!(known.name, "exec" | "discard"));
+    if is_end && session.queue.take().is_some() {
+        session.watched.clear();
+    }
+}
+
+/// Keeps a command for EXEC.
+pub(crate) fn queue(session: &mut Session, request: &Request, reply: &mut Reply) -> Result<(), Error> {
+    let Some(queue) = &mut session.queue else { return Ok(()) };
+    queue.bytes += request.args.iter().map(|arg| arg.len() + size_of::<Bytes>()).sum::<usize>() + size_of::<Request>();
+    if queue.bytes > QUEUE_BYTES_MAX {
+        (queue.requests, queue.is_broken) = (Vec::new(), true);
+        return Err(Error::new(format!("a transaction may have {QUEUE_BYTES_MAX} bytes of commands")));
+    }
+    queue.requests.push(request.clone());
+    reply.status("QUEUED");
+    Ok(())
+}
+
+async fn watch(cx: &mut Context<'_>, keys: &[Bytes]) -> Result<(), Error> {
+    let (namespace, mut new) = (cx.session.namespace().to_owned(), BTreeMap::new());
+    for key in keys {
+        let text = cache_key(key)?;
+        cx.session.caller.check_key(&text)?;
+        let place = (namespace.clone(), text.into_owned());
+        if !cx.session.watched.contains_key(&place) {
+            new.insert(place, &key[..]);
+        }
+        if cx.session.watched.len() + new.len() > WATCHED_MAX {
+            return Err(Error::new(format!("a connection may watch {WATCHED_MAX} keys")));
+        }
+    }
+    let mut versions = vec![None; new.len()];
+    let mut on_outcome = |at: usize, outcome: Outcome<'_>| match outcome {
+        Outcome::Hit(item) => {
+            versions[at] = Some(item.version);
+            Ok(())
+        }
+        Outcome::Miss => Ok(()),
+        other => Err(unexpected(&other)),
+    };
+    multi_key::each(cx, new.values().copied().collect(), &|_| Action::Pick(Pick::Nothing), &mut on_outcome).await?;
+    cx.session.watched.extend(new.into_keys().zip(versions));
+    Ok(())
+}

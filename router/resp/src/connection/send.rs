@@ -1,0 +1,158 @@
+//! Sends replies, and reads ahead while the client does not take them.
+//!
+//! Most clients write a whole pipeline before they read. Its requests are buffered up to a limit. If the client still does not read then,
+//! both sides would wait for each other. So the rest of the pipeline is discarded, each of its commands gets an error, and the connection
+//! is closed.
+
+use std::{
+    future::poll_fn,
+    io,
+    pin::Pin,
+    task::{Poll, ready},
+    time::Duration,
+};
+
+use ringhold_commands::Error;
+use ringhold_router_core::connections::Stream;
+use tokio::{
+    io::{AsyncWrite, AsyncWriteExt},
+    time::{Instant, timeout, timeout_at},
+};
+
+use super::{Connection, OUT_BYTES, REQUESTS_MAX};
+
+/// The most bytes that are read while replies wait for the client to take them.
+const INBOX_BYTES_MAX: usize = 256 * 1024 * 1024;
+/// That limit for a client that has not logged in.
+const STRANGER_INBOX_BYTES_MAX: usize = 1024 * 1024;
+/// A client that has sent this many more bytes is still writing its pipeline, and has not stalled.
+const PROGRESS_BYTES: usize = 512 * 1024;
+/// A client with a full inbox must read within this fraction of the write-stall timeout.
+const FULL_INBOX_STALL_DIVISOR: u32 = 6;
+/// How long the last requests of a refused pipeline may take to arrive.
+const LAST_REQUESTS_WAIT: Duration = Duration::from_secs(1);
+
+impl<S: Stream> Connection<'_, S> {
+    /// Sends all replies. Returns whether there are new requests to answer.
+    pub(super) async fn send(&mut self) -> io::Result<bool> {
+        if self.reply.out.is_empty() {
+            return Ok(false);
+        }
+        let (before, mut sent) = (self.io.inbox.len(), 0);
+        while !self.write_from(&mut sent, true).await? {
+            Box::pin(self.handle_full_inbox(&mut sent)).await?;
+        }
+        self.reply.out.clear();
+        if self.reply.out.capacity() > OUT_BYTES {
+            // Shrinking it instead would copy it, and so would growing it again.
+            self.reply.out = Vec::new();
+        }
+        self.io.flush().await?;
+        Ok(self.io.inbox.len() > before || self.refused.is_some())
+    }
+
+    fn inbox_bytes_max(&self) -> usize {
+        if self.bounds().is_stranger { STRANGER_INBOX_BYTES_MAX } else { INBOX_BYTES_MAX }
+    }
+
+    /// Writes the replies from the offset `sent` on, and advances it. Returns false if it was reading ahead and the inbox is full.
+    async fn write_from(&mut self, sent: &mut usize, reads_ahead: bool) -> io::Result<bool> {
+        let inbox_max = self.inbox_bytes_max();
+        let (io, is_closed, out) = (&mut self.io, &mut self.is_closed, &self.reply.out);
+        let mut progress_at = io.inbox.len() + PROGRESS_BYTES;
+        let sending = poll_fn(|context| {
+            while *sent < out.len() {
+                if let Poll::Ready(written) = Pin::new(&mut *io).poll_write(context, &out[*sent..]) {
+                    match written? {
+                        0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                        written => *sent += written,
+                    }
+                } else if *is_closed || !reads_ahead {
+                    return Poll::Pending;
+                } else if io.inbox.len() >= inbox_max {
+                    return Poll::Ready(Ok(false));
+                } else {
+                    *is_closed = ready!(io.poll_fill(0, context))? == 0;
+                    if io.inbox.len() >= progress_at {
+                        progress_at = io.inbox.len() + PROGRESS_BYTES;
+                        io.restart_write_stall();
+                    }
+                }
+            }
+            Poll::Ready(Ok::<_, io::Error>(true))
+        });
+        let overflowed = async {
+            let Some(own) = &self.session.subscriptions else { return std::future::pending().await };
+            own.outbox.closed().await;
+        };
+        tokio::select! {
+            biased;
+            is_done = sending => is_done,
+            () = overflowed => Err(io::Error::other("the subscriber has missed messages")),
+            _ = self.front.cache.lapsed(&self.session.caller) => Err(io::ErrorKind::PermissionDenied.into()),
+        }
+    }
+
+    /// A client that reads is only slowed down. One that does not has sent too long a pipeline.
+    async fn handle_full_inbox(&mut self, sent: &mut usize) -> io::Result<()> {
+        if self.refused.is_none() {
+            let (before, stall) = (*sent, self.front.shared.options.patience.write_stall / FULL_INBOX_STALL_DIVISOR);
+            if let Ok(written) = timeout(stall, self.write_from(sent, false)).await {
+                written?;
+            }
+            if *sent > before {
+                return Ok(());
+            }
+        }
+        self.discard_requests().await?;
+        match self.io.inbox.len() < self.inbox_bytes_max() {
+            true => Ok(()),
+            false => Err(io::Error::other("one request fills the inbox of a client that does not read")),
+        }
+    }
+
+    /// Counts the complete requests in the inbox as refused, and drops them.
+    async fn discard_requests(&mut self) -> io::Result<()> {
+        let (bounds, refused) = (self.bounds(), self.refused.get_or_insert(0));
+        while self.parser.next(&mut self.io.inbox, bounds).map_err(|_| io::ErrorKind::InvalidData)?.is_some() {
+            *refused += 1;
+            if refused.is_multiple_of(REQUESTS_MAX) {
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Answers every discarded request with an error, and ends the connection. It cannot go on, because a discarded command may have been
+    /// a `SELECT` or an `EXEC`.
+    pub(super) async fn refuse_rest(&mut self) -> io::Result<()> {
+        let error = Error::new(format!(
+            "not executed: more than {} bytes of commands were sent without reading any reply; use shorter pipelines",
+            self.inbox_bytes_max()
+        ));
+        self.session.is_over = true;
+        let mut end = None;
+        loop {
+            self.discard_requests().await?;
+            while let Some(refused @ 1..) = self.refused {
+                self.refused = Some(refused - 1);
+                self.reply.error(&error);
+                if self.reply.out.len() >= OUT_BYTES {
+                    self.send().await?;
+                }
+            }
+            self.send().await?;
+            let end = *end.get_or_insert_with(|| Instant::now() + LAST_REQUESTS_WAIT);
+            if Instant::now() >= end {
+                return Ok(());
+            }
+            self.discard_requests().await?;
+            if self.refused == Some(0) {
+                let read = timeout_at(end, poll_fn(|context| self.io.poll_fill(0, context))).await;
+                if !matches!(read, Ok(Ok(1..))) {
+                    return Ok(());
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,301 @@
+//! Who has subscribed to what, on the connections of one worker.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, HashMap},
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use ringhold_commands::Error;
+use ringhold_commands::glob::prefix_of;
+use ringhold_model::{
+    key::key_text,
+    pattern::{Pattern, PatternMap},
+    wire::{Message, Topic},
+};
+use ringhold_rpc::Deadline;
+use tokio::sync::{Notify, watch};
+
+use super::outbox::{Backlog, Delivery, Outbox, Published};
+
+/// Most memory for the subscriptions of one namespace on one worker, in bytes as [`cost`] estimates them.
+const SUBSCRIPTION_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// Most total [`weight`] of the patterns of one namespace on one worker. It bounds the time for which a publish holds up the worker and
+/// the node's pub/sub lock, which all namespaces share.
+const PATTERN_WEIGHT_MAX: usize = 1_024;
+/// Most bytes of messages that wait for the subscribers of one namespace on one worker. Beyond that, the slowest are disconnected.
+const BACKLOG_BYTES_MAX: usize = 128 * 1024 * 1024;
+
+/// See the module.
+#[derive(Debug, Default)]
+pub(crate) struct Hub {
+    /// Never locked across a wait.
+    state: Mutex<State>,
+    /// Rung with each change.
+    pub(super) changed: Notify,
+    /// The number of the last change that the feed acts by.
+    confirmed: watch::Sender<u64>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    /// How often somebody subscribed or unsubscribed.
+    changes: u64,
+    /// The numbers of the connections that have subscribed to each topic.
+    topics: HashMap<Topic, BTreeSet<u64>>,
+    /// Topics whose number of subscribers the feed does not know.
+    unknown: BTreeSet<Topic>,
+    /// The namespaces that have subscribers.
+    namespaces: HashMap<String, Namespace>,
+}
+
+#[derive(Debug, Default)]
+struct Namespace {
+    /// By the numbers of their connections.
+    outboxes: BTreeMap<u64, Outbox>,
+    /// Its topics that are patterns.
+    patterns: PatternMap<Topic, ()>,
+    pattern_weight: usize,
+    subscription_bytes: usize,
+    backlog: Backlog,
+}
+
+impl Hub {
+    /// Refuses subscriptions that a namespace has no room for beside its present ones.
+    pub(crate) fn check_room<'t>(&self, namespace: &str, topics: impl Iterator<Item = &'t Topic>) -> Result<(), Error> {
+        let state = self.state.lock();
+        let own = state.namespaces.get(namespace);
+        let (mut bytes, mut weights) = own.map_or((0, 0), |own| (own.subscription_bytes, own.pattern_weight));
+        for topic in topics {
+            bytes += cost(topic);
+            weights += if state.topics.contains_key(topic) { 0 } else { weight(topic) };
+        }
+        if bytes > SUBSCRIPTION_BYTES_MAX {
+            let text = format!(
+                "the subscriptions of this namespace may take {SUBSCRIPTION_BYTES_MAX} bytes on a router worker"
+            );
+            return Err(Error::new(text));
+        }
+        if weights > PATTERN_WEIGHT_MAX {
+            return Err(Error::new(format!(
+                "this namespace may have {PATTERN_WEIGHT_MAX} short patterns on a router worker, not counting those of the form prefix*"
+            )));
+        }
+        Ok(())
+    }
+
+    /// Notes a new subscription of a connection. Answers the number of the change.
+    pub(super) fn subscribe(&self, id: u64, outbox: &Outbox, topic: &Topic) -> u64 {
+        let state = &mut *self.state.lock();
+        let own = state.namespaces.entry(topic.namespace.clone()).or_default();
+        own.outboxes.entry(id).or_insert_with(|| outbox.clone());
+        own.subscription_bytes += cost(topic);
+        let subscribers = state.topics.entry(topic.clone()).or_default();
+        if subscribers.is_empty()
+            && let Some(pattern) = compiled(topic)
+        {
+            own.patterns.insert(pattern, topic.clone(), ());
+            own.pattern_weight += weight(topic);
+        }
+        subscribers.insert(id);
+        self.note(state, topic)
+    }
+
+    /// Notes the end of a subscription, which may be the connection's last one. Answers the number of the change.
+    pub(super) fn unsubscribe(&self, id: u64, topic: &Topic, is_last: bool) -> u64 {
+        let state = &mut *self.state.lock();
+        if let (Some(subscribers), Some(own)) =
+            (state.topics.get_mut(topic), state.namespaces.get_mut(&topic.namespace))
+        {
+            subscribers.remove(&id);
+            own.subscription_bytes -= cost(topic);
+            if subscribers.is_empty() {
+                state.topics.remove(topic);
+                if let Some(pattern) = compiled(topic) {
+                    own.patterns.remove(&pattern, topic);
+                    own.pattern_weight -= weight(topic);
+                }
+            }
+            if is_last && own.outboxes.remove(&id).is_some() && own.outboxes.is_empty() {
+                state.namespaces.remove(&topic.namespace);
+            }
+        }
+        self.note(state, topic)
+    }
+
+    fn note(&self, state: &mut State, topic: &Topic) -> u64 {
+        state.changes += 1;
+        state.unknown.insert(topic.clone());
+        self.changed.notify_one();
+        state.changes
+    }
+
+    /// Waits until publishes through any router know of a change. False: the deadline came first.
+    pub(super) async fn confirmed(&self, change: u64, deadline: Deadline) -> bool {
+        let mut confirmed = self.confirmed.subscribe();
+        let waited = tokio::time::timeout(deadline.remaining(), confirmed.wait_for(|known| *known >= change)).await;
+        waited.is_ok_and(|known| known.is_ok())
+    }
+
+    /// Whether nobody wants anything.
+    pub(super) fn is_idle(&self) -> bool {
+        self.state.lock().topics.is_empty()
+    }
+
+    /// Confirms all changes if nobody wants anything any more: there is nothing to wait for. False: somebody does.
+    pub(super) fn rest(&self) -> bool {
+        let mut state = self.state.lock();
+        let is_idle = state.topics.is_empty();
+        if is_idle {
+            state.unknown.clear();
+            self.confirm(state.changes);
+        }
+        is_idle
+    }
+
+    /// Marks every topic as changed, for a new feed.
+    pub(super) fn announce_all(&self) {
+        let mut state = self.state.lock();
+        let State { unknown, topics, .. } = &mut *state;
+        unknown.extend(topics.keys().cloned());
+        self.changed.notify_one();
+    }
+
+    /// All topics, with their numbers of subscribers.
+    pub(super) fn all_topics(&self) -> Vec<(Topic, u64)> {
+        self.state.lock().topics.iter().map(|(topic, subscribers)| (topic.clone(), subscribers.len() as u64)).collect()
+    }
+
+    /// Takes the topics that changed, with their numbers of subscribers, and returns the number of the last change with them.
+    pub(super) fn changes(&self) -> (Vec<(Topic, u64)>, u64) {
+        let mut state = self.state.lock();
+        let unknown = std::mem::take(&mut state.unknown);
+        let count = |topic: &Topic| state.topics.get(topic).map_or(0, |subscribers| subscribers.len() as u64);
+        let changes = unknown.into_iter().map(|topic| {
+            let count = count(&topic);
+            (topic, count)
+        });
+        (changes.collect(), state.changes)
+    }
+
+    /// The feed acts by a change.
+    pub(super) fn confirm(&self, change: u64) {
+        self.confirmed.send_modify(|known| *known = change.max(*known));
+    }
+
+    /// Gives a message to who wants it.
+    pub(super) fn deliver(&self, message: &Message<'_>) {
+        self.deliver_to(message, |_| true);
+    }
+
+    /// The same, but only to the connections whose ids `is_allowed`.
+    pub(crate) fn deliver_to(&self, message: &Message<'_>, is_allowed: impl Fn(u64) -> bool) {
+        let state = self.state.lock();
+        let Some(own) = state.namespaces.get(&*message.namespace) else { return };
+        let exact = Topic { namespace: message.namespace.to_string(), name: message.channel.to_vec(), pattern: None };
+        let text = key_text(&message.channel);
+        let patterns = own.patterns.matching(&text).into_iter().map(|(topic, ())| topic);
+        let matches: Vec<_> =
+            std::iter::once(&exact).chain(patterns).filter_map(|topic| state.topics.get_key_value(topic)).collect();
+        if matches.is_empty() {
+            return;
+        }
+        let receivers = matches.iter().map(|(_, subscribers)| subscribers.len()).sum();
+        let published = Arc::new(Published::new(message, receivers, &own.backlog));
+        for (topic, subscribers) in matches {
+            let pattern = topic.pattern.as_ref().map(|_| Bytes::copy_from_slice(&topic.name));
+            for outbox in subscribers.iter().filter(|id| is_allowed(**id)).filter_map(|id| own.outboxes.get(id)) {
+                outbox.push(Delivery { pattern: pattern.clone(), message: published.clone() });
+            }
+        }
+        drop(published);
+        while own.backlog.bytes() > BACKLOG_BYTES_MAX {
+            let behind = own.outboxes.values().filter(|outbox| outbox.bytes() > 0);
+            let Some(slowest) = behind.max_by_key(|outbox| outbox.bytes()) else { break };
+            slowest.close();
+        }
+    }
+
+    /// Messages for one subscriber may have been missed: it loses its connection.
+    pub(crate) fn disconnect(&self, namespace: &str, id: u64) {
+        self.state
+            .lock()
+            .namespaces
+            .get(namespace)
+            .and_then(|own| own.outboxes.get(&id))
+            .into_iter()
+            .for_each(Outbox::close);
+    }
+
+    /// Messages may have been missed: all subscribers lose their connections.
+    pub(super) fn break_off(&self) {
+        let state = self.state.lock();
+        state.namespaces.values().flat_map(|own| own.outboxes.values()).for_each(Outbox::close);
+    }
+}
+
+/// The approximate memory use of one subscription, in bytes. A pattern costs more because it is compiled.
+fn cost(topic: &Topic) -> usize {
+    128 + 2 * topic.name.len() + topic.pattern.as_ref().map_or(0, |text| 1_024 + 8 * text.len())
+}
+
+fn compiled(topic: &Topic) -> Option<Pattern> {
+    Pattern::parse(topic.pattern.as_deref()?).ok()
+}
+
+/// The work that a topic can add to every publish in its namespace: one unit for each 64 bytes of a pattern. Channels and patterns of the
+/// form `prefix*` add none, because they are looked up.
+fn weight(topic: &Topic) -> usize {
+    let Some(text) = &topic.pattern else { return 0 };
+    let prefix = prefix_of(&topic.name);
+    // Bytes that are not text match each other, so any number of such prefixes can match one channel.
+    let is_looked_up = matches!(&topic.name[prefix.len()..], b"" | b"*") && std::str::from_utf8(prefix).is_ok();
+    if is_looked_up { 0 } else { text.len().div_ceil(64) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_namespace_has_its_own_budget_for_subscriptions() {
+        let (hub, outbox) = (Hub::default(), Outbox::default());
+        let topic = |namespace: &str, n: usize| Topic {
+            namespace: namespace.into(),
+            name: [&n.to_be_bytes()[..], &[0; 4_000]].concat(),
+            pattern: None,
+        };
+        let has_room = |namespace| hub.check_room(namespace, std::iter::once(&topic(namespace, 0))).is_ok();
+        for n in 0..SUBSCRIPTION_BYTES_MAX / cost(&topic("greedy", 0)) {
+            hub.subscribe(1, &outbox, &topic("greedy", n));
+        }
+        assert!(!has_room("greedy") && has_room("other"));
+        hub.unsubscribe(1, &topic("greedy", 0), false);
+        assert!(has_room("greedy"));
+    }
+
+    #[test]
+    fn the_slowest_subscriber_of_a_namespace_pays_for_its_backlog() {
+        let (hub, payload) = (Hub::default(), vec![0; 1 << 20]);
+        let subscribe = |id, namespace: &str, channel: u8| {
+            let outbox = Outbox::default();
+            hub.subscribe(id, &outbox, &Topic { namespace: namespace.into(), name: vec![channel], pattern: None });
+            outbox
+        };
+        let publish = |namespace: &str, channel: u8, count| {
+            let message =
+                Message { namespace: namespace.into(), channel: vec![channel].into(), payload: (&payload[..]).into() };
+            (0..count).for_each(|_| hub.deliver(&message));
+        };
+        let audience: Vec<_> = (0..200).map(|id| subscribe(id, "calm", 0)).collect();
+        publish("calm", 0, 31);
+        let stuck: Vec<_> = (0..5).map(|channel| subscribe(200 + u64::from(channel), "busy", channel)).collect();
+        (0..5).for_each(|channel| publish("busy", channel, if channel == 2 { 30 } else { 25 }));
+        assert_eq!(
+            stuck.iter().map(|outbox| outbox.next().is_err()).collect::<Vec<_>>(),
+            [false, false, true, false, false]
+        );
+        assert!(audience.iter().all(|outbox| outbox.next().is_ok()), "a message counts once for all its receivers");
+    }
+}

@@ -1,0 +1,162 @@
+//! Messages that wait for one client.
+
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use ringhold_commands::Reply;
+use ringhold_model::wire::Message;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+/// Most bytes that wait for a client. Then it loses the connection: nobody waits for who does not read.
+const BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// The bytes of all messages that wait for the subscribers of one namespace; cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Backlog(Arc<AtomicUsize>);
+
+impl Backlog {
+    pub(super) fn bytes(&self) -> usize {
+        self.0.load(Relaxed)
+    }
+}
+
+/// A message that its receivers share. It counts towards a backlog until the last of them has taken it.
+#[derive(Debug)]
+pub(super) struct Published {
+    channel: Box<[u8]>,
+    payload: Box<[u8]>,
+    backlog: Backlog,
+    charged_bytes: usize,
+}
+
+impl Published {
+    pub(super) fn new(message: &Message<'_>, receivers: usize, backlog: &Backlog) -> Self {
+        let charged_bytes =
+            size_of::<Self>() + message.channel.len() + message.payload.len() + receivers * size_of::<Delivery>();
+        backlog.0.fetch_add(charged_bytes, Relaxed);
+        let (channel, payload) = (Box::from(&*message.channel), Box::from(&*message.payload));
+        Self { channel, payload, backlog: backlog.clone(), charged_bytes }
+    }
+}
+
+impl Drop for Published {
+    fn drop(&mut self) {
+        self.backlog.0.fetch_sub(self.charged_bytes, Relaxed);
+    }
+}
+
+/// A message for a client.
+#[derive(Clone, Debug)]
+pub(crate) struct Delivery {
+    /// The pattern that it came by.
+    pub(super) pattern: Option<Bytes>,
+    pub(super) message: Arc<Published>,
+}
+
+impl Delivery {
+    /// Writes it as clients read it.
+    pub(crate) fn write(&self, reply: &mut Reply) {
+        match &self.pattern {
+            None => {
+                reply.push(3);
+                reply.bulk(b"message");
+            }
+            Some(pattern) => {
+                reply.push(4);
+                reply.bulk(b"pmessage");
+                reply.bulk(pattern);
+            }
+        }
+        reply.bulk(&self.message.channel);
+        reply.bulk(&self.message.payload);
+    }
+
+    fn size(&self) -> usize {
+        size_of::<Self>() + self.message.channel.len() + self.message.payload.len()
+    }
+}
+
+/// See the module; cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Outbox(Arc<Inner>);
+
+#[derive(Debug, Default)]
+struct Inner {
+    waiting: Mutex<Waiting>,
+    news: Notify,
+    closed: CancellationToken,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    all: VecDeque<Delivery>,
+    bytes: usize,
+}
+
+impl Outbox {
+    /// Adds a message. One that does not fit ends the connection.
+    pub(super) fn push(&self, delivery: Delivery) {
+        if self.0.closed.is_cancelled() {
+            return;
+        }
+        let mut waiting = self.0.waiting.lock();
+        waiting.bytes += delivery.size();
+        waiting.all.push_back(delivery);
+        let is_full = waiting.bytes > BYTES_MAX && waiting.all.len() > 1;
+        drop(waiting);
+        if is_full { self.close() } else { self.0.news.notify_one() }
+    }
+
+    /// Frees the messages, and has the connection ended.
+    pub(super) fn close(&self) {
+        self.0.closed.cancel();
+        *self.0.waiting.lock() = Waiting::default();
+        self.0.news.notify_one();
+    }
+
+    /// Waits until it is closed.
+    pub(crate) async fn closed(&self) {
+        self.0.closed.cancelled().await;
+    }
+
+    /// The bytes of the messages that wait.
+    pub(super) fn bytes(&self) -> usize {
+        self.0.waiting.lock().bytes
+    }
+
+    /// Has the next wait end at once.
+    pub(crate) fn remind(&self) {
+        self.0.news.notify_one();
+    }
+
+    /// Waits until there is something to look for.
+    pub(crate) async fn news(&self) {
+        self.0.news.notified().await;
+    }
+
+    /// Takes the next message. `None`: there is none now.
+    ///
+    /// # Errors
+    /// Some may have been missed: the connection is to be closed.
+    pub(crate) fn next(&self) -> Result<Option<Delivery>, Closed> {
+        let mut waiting = self.0.waiting.lock();
+        if self.0.closed.is_cancelled() {
+            return Err(Closed);
+        }
+        let next = waiting.all.pop_front();
+        waiting.bytes -= next.as_ref().map_or(0, Delivery::size);
+        Ok(next)
+    }
+}
+
+/// Messages may have been missed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Closed;

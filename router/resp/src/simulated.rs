@@ -1,0 +1,44 @@
+//! The Redis front end without a socket, for tests and simulations.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use ringhold_router_core::{
+    Options, Shared,
+    cache::{Cache, ViewCell},
+    connections::{Activity, Front, ServeOptions, TimedIo},
+    metrics::Metrics,
+};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+use tokio_util::sync::CancellationToken;
+
+use crate::{Common, Redis};
+
+/// The front for clients of Redis as a router has it.
+pub fn redis_front(view: &ViewCell, cache: &Cache) -> Redis {
+    let shared =
+        Shared::new(Options::default(), view.clone(), Metrics::new(Vec::new(), &[]), None, CancellationToken::new());
+    Redis::new(Arc::new(shared), cache.clone(), Arc::new(Common::default()))
+}
+
+/// Has a client say something, all at once, and hears all that comes back.
+pub async fn exchange(front: &Redis, said: &str) -> String {
+    converse(front, said, true).await
+}
+
+/// Like [`exchange`], but the client may leave its side of the connection open, as one must that sends a blocking command.
+pub(crate) async fn converse(front: &Redis, said: &str, half_closes: bool) -> String {
+    const MINUTE: Duration = Duration::from_secs(60);
+    let (mut client, server) = duplex(1 << 20);
+    let serving = ServeOptions { head_timeout: MINUTE, idle_timeout: MINUTE, write_stall: MINUTE, grace: MINUTE };
+    let io = TimedIo::new(server, Activity::begin(CancellationToken::new()), serving);
+    let heard = async {
+        client.write_all(said.as_bytes()).await?;
+        if half_closes {
+            client.shutdown().await?;
+        }
+        let mut heard = String::new();
+        client.read_to_string(&mut heard).await.map(|_| heard)
+    };
+    let ((), heard) = tokio::join!(front.serve(io, SocketAddr::from(([127, 0, 0, 1], 1))), heard);
+    heard.expect("both ends are in this process")
+}

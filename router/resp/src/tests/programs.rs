@@ -1,0 +1,159 @@
+//! Programs, holds and conditional writes before scripted nodes: the round trips that commands take.
+
+use std::time::Duration;
+
+use ringhold_model::{
+    FeatureLevel, Version,
+    cluster::Plan,
+    wire::{Action, Condition, Conflict, Fault, Method, Pick, PointOp, PointResult, Step},
+};
+use ringhold_router_core::cache::mock_cluster::{Answer, Asked, MockCluster, alike, each};
+
+use super::{stored, told};
+
+fn cluster(level: FeatureLevel, members: &[u64]) -> MockCluster {
+    let mut state = alike(9, 3, members);
+    (state.level, state.plan) = (level, Some(Plan { id: 1, owners: Vec::new(), absent: Default::default() }));
+    MockCluster::start(state)
+}
+
+/// Every program has the reply 7, and everything else succeeds.
+fn ran(op: &PointOp<'_>) -> PointResult<'static> {
+    let ran = PointResult::Ran { replies: b":7\r\n"[..].into(), has_written: true };
+    match &op.action {
+        Action::Query(_) | Action::Run { .. } => ran,
+        Action::Transact { step, .. } => match **step {
+            Step::Run(_) => ran,
+            Step::Commit => PointResult::Committed { version: None, has_written: true },
+            Step::Read { .. } => stored(&PointOp { action: Action::Get, ..op.clone() }),
+            _ => PointResult::Miss,
+        },
+        _ => stored(op),
+    }
+}
+
+/// The keys of each request to node 1, with a word for what is done to them.
+fn requests(mock: &MockCluster) -> Vec<String> {
+    let word = |op: &PointOp<'_>| match &op.action {
+        Action::Transact { step, .. } => {
+            format!("{step:?}").split(['(', ' ']).next().unwrap_or_default().to_owned() + op.key
+        }
+        action => format!("{action:?}").split(['(', ' ']).next().unwrap_or_default().to_owned() + op.key,
+    };
+    let words = |asked: &Asked| {
+        let mut words: Vec<String> = asked.point().ops.iter().map(word).collect();
+        words.sort();
+        words.dedup();
+        words.join(" ")
+    };
+    mock.asked(1, Method::Point).iter().map(words).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn commands_of_any_kind_on_different_keys_take_one_round_trip() {
+    let mock = cluster(FeatureLevel::V3, &[1]);
+    mock.script(1, |asked| Answer::After(Duration::from_millis(10), each(asked, ran)));
+    let start = tokio::time::Instant::now();
+    let said =
+        told(&mock, "HGETALL a\r\nMGET b c\r\nZADD d 1 x\r\nDEL e f\r\nGET g\r\nEXPIRETIME g\r\nSPOP h\r\nSET i 1\r\n")
+            .await;
+    assert_eq!(said, ":7\r\n*2\r\n$1\r\n1\r\n$1\r\n1\r\n:7\r\n:2\r\n$1\r\n1\r\n:7\r\n:7\r\n+OK\r\n");
+    assert!(start.elapsed() < Duration::from_millis(20), "{:?}", start.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_takes_one_round_trip_on_one_key_and_two_on_several() {
+    let mock = cluster(FeatureLevel::V3, &[1]);
+    mock.script(1, |asked| Answer::Now(each(asked, ran)));
+    told(&mock, "MULTI\r\nINCR a\r\nEXEC\r\nMULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\nRENAME a b\r\n").await;
+    assert_eq!(
+        requests(&mock),
+        ["Runa", "Runa Runb", "Commita Commitb", "Holdb Reada", "Deletea Namea Nameb Setb", "Commitb", "Commita"]
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_hold_is_retried_silently_unless_a_part_was_applied() {
+    for (lost, expected) in
+        [(&["a", "b"][..], "*2\r\n:7\r\n:7\r\n"), (&["b"], "unknown whether the command was done\r\n")]
+    {
+        let (mock, mut commits) = (cluster(FeatureLevel::V3, &[1]), 0);
+        mock.script(1, move |asked| {
+            let is_commit =
+                matches!(&asked.point().ops[0].action, Action::Transact { step, .. } if **step == Step::Commit);
+            commits += usize::from(is_commit);
+            let is_lost = |op: &PointOp<'_>| is_commit && commits == 1 && lost.contains(&op.key);
+            Answer::Now(each(asked, |op| if is_lost(op) { PointResult::Failed(Fault::HoldLost) } else { ran(op) }))
+        });
+        let said = told(&mock, "MULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\n").await;
+        assert!(said.ends_with(expected), "{said}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_of_a_held_key_waits_at_the_primary_and_is_not_hedged() {
+    let mock = cluster(FeatureLevel::V3, &[1, 2]);
+    mock.script(1, |asked| match asked.method {
+        Method::PointWait => Answer::After(Duration::from_secs(2), each(asked, ran)),
+        _ => Answer::Now(each(asked, |_| PointResult::Failed(Fault::Held))),
+    });
+    assert_eq!(told(&mock, "GET a\r\n").await, "$1\r\n1\r\n");
+    assert_eq!((mock.points(1), mock.asked(1, Method::PointWait).len(), mock.points(2)), (1, 1, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_primary_is_asked_for_a_deadline() {
+    for level in [FeatureLevel::V2, FeatureLevel::V3] {
+        let mock = cluster(level, &[1, 2]);
+        mock.script(1, |asked| Answer::After(Duration::from_secs(2), each(asked, ran)));
+        mock.script(2, |asked| Answer::Now(each(asked, ran)));
+        for commands in ["EXPIRETIME a\r\n", "PEXPIRETIME a\r\nPEXPIRETIME b\r\n", "MULTI\r\nPEXPIRETIME a\r\nEXEC\r\n"]
+        {
+            let said = told(&mock, commands).await;
+            assert!(!said.contains("-ERR") && mock.points(2) == 0, "{level:?} {commands}: {said}");
+        }
+        told(&mock, "PEXPIRETIME a\r\nGET b\r\n").await;
+        let hedged = mock.asked(2, Method::Point);
+        let keys: Vec<_> = hedged.iter().flat_map(|asked| asked.point().ops).map(|op| op.key).collect();
+        assert_eq!(keys, ["b"], "the other reads of a pipeline are hedged");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn on_older_nodes_a_command_runs_again_when_somebody_was_faster() {
+    let (mock, mut is_late) = (cluster(FeatureLevel::V2, &[1]), true);
+    mock.script(1, move |asked| {
+        let unmet = PointResult::Conflict(Conflict::Unmet { at: 0, version: None });
+        let is_refused = !asked.point().ops[0].action.is_read() && std::mem::take(&mut is_late);
+        Answer::Now(each(asked, |op| if is_refused { unmet.clone() } else { stored(op) }))
+    });
+    assert_eq!(told(&mock, "APPEND a xy\r\n").await, ":3\r\n");
+    assert_eq!(requests(&mock), ["Geta Picka", "Seta", "Geta Picka", "Seta"]);
+    let asked = mock.asked(1, Method::Point);
+    let last = asked[3].point();
+    let Action::Set { record, .. } = &last.ops[0].action else { panic!("it is stored") };
+    assert_eq!((record.value, &record.when[..]), (&b"1xy"[..], &[Condition::OneOf(vec![Version::default()])][..]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn on_older_nodes_a_conflict_on_one_key_does_not_write_the_others_twice() {
+    let (mock, mut is_late) = (cluster(FeatureLevel::V2, &[1]), true);
+    mock.script(1, move |asked| {
+        let unmet = PointResult::Conflict(Conflict::Unmet { at: 0, version: None });
+        let is_refused = !asked.point().ops[0].action.is_read() && std::mem::take(&mut is_late);
+        Answer::Now(each(asked, |op| if is_refused && op.key == "c" { unmet.clone() } else { stored(op) }))
+    });
+    let said = told(&mock, "MULTI\r\nDEL h\r\nHSET h a 1\r\nINCR c\r\nEXEC\r\n").await;
+    assert!(said.ends_with("*3\r\n:1\r\n:1\r\n:2\r\n"), "{said}");
+    assert_eq!(requests(&mock)[1..], ["Setc Seth", "Getc Pickc", "Setc"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn on_older_nodes_a_replica_is_asked_for_the_same_members() {
+    let mock = cluster(FeatureLevel::V2, &[1, 2]);
+    mock.script(1, |_| Answer::Never);
+    mock.script(2, |asked| Answer::Now(each(asked, |_| PointResult::Miss)));
+    assert_eq!(told(&mock, "HGET h field\r\n").await, "$-1\r\n");
+    let asked = mock.asked(2, Method::Point);
+    assert_eq!(asked[0].point().ops[1].action, Action::Pick(Pick::Named(vec![b"field"])));
+}

@@ -1,0 +1,110 @@
+//! The way in: who calls is settled before a handler sees the request.
+
+use std::sync::Arc;
+
+use axum::{
+    body::HttpBody,
+    extract::{Request, State},
+    middleware::Next,
+    response::Response,
+};
+use ringhold_model::wire::Fault;
+use ringhold_router_core::{
+    cache::{ADMIN, Cache, Caller, Failure, Permission, RateLimitStatus, Reach, Reason},
+    connections::Peer,
+};
+
+use super::{
+    calls::need_of, origin::Origin, parsed_headers::ParsedHeaders, respond, revocable::RevocableBody, state::ApiState,
+};
+use crate::rest::{ApiError, CallKind};
+
+/// Lets a request through to the routes, or answers it.
+pub(super) async fn admit(
+    State(api): State<Arc<ApiState>>,
+    mut request: Request,
+    next: Next,
+) -> Result<Response, ApiError> {
+    let origin = request.extensions().get::<Origin>();
+    let peer = origin.ok_or_else(|| ApiError::Internal("the request has no origin".into()))?.peer.clone();
+    let (method, uri) = (request.method(), request.uri());
+    let parsed = ParsedHeaders::new(&api, method, uri.authority(), request.headers());
+    let need = need_of(method, uri.path());
+    let (caller, standing) = api.admit(need, &parsed, &peer).await?;
+    request.extensions_mut().insert(caller.clone());
+    let response = match caller.grant() {
+        None => next.run(request).await,
+        Some(_) => {
+            api.to_api_error(run_while_valid(&api.cache, (&caller, need), request, next).await, CallKind::Read)?
+        }
+    };
+    Ok(respond::with_standing(response, standing))
+}
+
+/// Runs a handler, and ends its upload, its work and its streamed response when the caller's credential lapses.
+async fn run_while_valid(
+    cache: &Cache,
+    (caller, need): (&Caller, Permission),
+    request: Request,
+    next: Next,
+) -> Result<Response, Failure> {
+    let response = tokio::select! {
+        biased;
+        response = next.run(request.map(|body| RevocableBody::wrap(body, cache, caller))) => response,
+        // Admin calls end within the request deadline, and one that rotates its own key must still deliver the new key.
+        // A transaction, whose route takes any known caller, checks the credential before its commit and must then report the result.
+        failure = cache.lapsed(caller), if need != ADMIN && need != Permission::Known => return Err(failure),
+    };
+    if response.status().is_client_error() {
+        // The handler takes an upload that was cut off for a malformed one.
+        cache.confirm(caller)?;
+    }
+    let is_streamed = response.body().size_hint().exact().is_none();
+    Ok(if is_streamed { response.map(|body| RevocableBody::wrap(body, cache, caller)) } else { response })
+}
+
+impl ApiState {
+    /// Refuses a request that is not its caller's to make, or not now. Answers who that is, and how the caller's account stands, if
+    /// anything limits it.
+    pub(super) async fn admit(
+        &self,
+        need: Permission,
+        parsed: &ParsedHeaders,
+        peer: &Peer,
+    ) -> Result<(Caller, Option<RateLimitStatus>), ApiError> {
+        if let Err(error) = &parsed.welcome {
+            return Err(error.clone());
+        }
+        if need == Permission::Public {
+            return Ok((Caller::anyone(peer.address), None));
+        }
+        let caller = self.cache.identify(parsed.credential.as_deref(), peer.address).await;
+        if !peer.activity.is_assigned(caller.tenant()) {
+            self.to_api_error(Box::pin(self.await_slot(&caller, peer)).await, CallKind::Read)?;
+        }
+        // Who guesses keys pays for that too.
+        let standing = self.to_api_error(self.cache.charge_request(&caller).await, CallKind::Read)?;
+        // A name that is none is told by the handler.
+        let namespace = parsed.namespace().ok();
+        self.to_api_error(caller.check(need, namespace), CallKind::Read)?;
+        if let (Permission::Granted(_, Reach::Keys), Some(name)) = (need, namespace) {
+            self.to_api_error(self.cache.check_operations(name), CallKind::Read)?;
+        }
+        Ok((caller, standing))
+    }
+
+    /// Waits until the connection has a slot of the caller's tenant.
+    ///
+    /// # Errors
+    /// The caller's credential lapsed meanwhile, or the request timeout passed.
+    async fn await_slot(&self, caller: &Caller, peer: &Peer) -> Result<(), Failure> {
+        tokio::select! {
+            biased;
+            () = peer.activity.assign(caller.tenant()) => self.cache.confirm(caller),
+            failure = self.cache.lapsed(caller) => Err(failure),
+            () = tokio::time::sleep_until(self.deadline().instant()) => {
+                Err(Failure::not_applied(Reason::Refused(Fault::Overloaded)))
+            }
+        }
+    }
+}

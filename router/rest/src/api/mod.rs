@@ -1,0 +1,166 @@
+//! The path from an HTTP request to its endpoint: admission, routing, tracing and error responses.
+//!
+//! Each endpoint is defined once, in `endpoints`, and [`calls`] looks it up. Handlers return `Result<Response, ApiError>`. The error becomes
+//! a body in [`respond`], because only there the request's id is known.
+
+mod admit;
+pub(crate) mod call;
+pub(crate) mod calls;
+mod credential;
+pub(crate) mod failure;
+pub(crate) mod item_request;
+pub(crate) mod origin;
+pub(crate) mod parsed_headers;
+pub(crate) mod respond;
+mod revocable;
+mod routes;
+mod site;
+pub(crate) mod state;
+mod traced;
+
+use std::{
+    panic::AssertUnwindSafe,
+    pin::{Pin, pin},
+    sync::Arc,
+};
+
+use axum::{body::Body, response::IntoResponse};
+use futures_util::FutureExt;
+use http::{HeaderMap, Method, Request, Response, header::ORIGIN};
+use ringhold_model::RouterId;
+use ringhold_router_core::{
+    Shared,
+    cache::{Cache, Permission},
+    connections::Peer,
+};
+use tokio::time::Instant;
+use tower::ServiceExt;
+
+use self::{origin::Origin, site::check_host_field};
+use crate::{
+    http::{RequestIds, RequestTag},
+    rest::ApiError,
+};
+
+pub use self::state::Common;
+pub(crate) use self::{
+    calls::frequent_call,
+    item_request::{ItemCall, ItemRequest},
+    parsed_headers::ParsedHeaders,
+    respond::Finished,
+    state::ApiState,
+};
+
+/// The API of one worker.
+#[derive(Debug)]
+pub struct Api {
+    state: Arc<ApiState>,
+    routes: axum::Router,
+}
+
+impl Api {
+    /// The API of the worker that has `cache`.
+    pub fn new(shared: Arc<Shared>, cache: Cache, common: Arc<Common>, router: RouterId) -> Self {
+        let state = Arc::new(ApiState::new(shared, cache, common, router));
+        let routes = routes::routes(state.clone());
+        Self { state, routes }
+    }
+
+    /// Whether the router was told to stop.
+    pub(crate) fn is_leaving(&self) -> bool {
+        self.state.shared.is_leaving()
+    }
+
+    /// Answers one request from `peer`, whatever happens.
+    pub(crate) async fn handle(&self, request: Request<Body>, peer: &Peer) -> Response<Body> {
+        let start = Instant::now();
+        let call = frequent_call(request.method(), request.uri().path());
+        if let Some(call) =
+            call.filter(|_| !request.headers().contains_key(ORIGIN) && check_host_field(&request).is_ok())
+        {
+            let (head, mut body) = request.into_parts();
+            let (method, uri, headers) = (&head.method, &head.uri, &head.headers);
+            let parsed = &ParsedHeaders::new(&self.state, method, uri.authority(), headers);
+            let request =
+                ItemRequest { method, path: uri.path(), query: uri.query(), headers, parsed, body: &mut body, start };
+            return self.answer(call, request, peer).await.into_response();
+        }
+        match self.span(request.method(), request.uri().path(), request.headers()) {
+            None => self.handle_plain(request, peer, start).await,
+            // Apart, so that requests without a span do not pay for what only these hold.
+            Some(span) => {
+                Box::pin(self.answer_for(span, self.handle_plain(request, peer, start), Response::status)).await
+            }
+        }
+    }
+
+    async fn handle_plain(&self, request: Request<Body>, peer: &Peer, start: Instant) -> Response<Body> {
+        let id = self.state.ids.choose(RequestIds::given(request.headers()));
+        let (method, uri) = (request.method().clone(), request.uri().clone());
+        let response = respond::finish(caught(pin!(self.route(request, peer, &id))).await, &id);
+        self.state.note(&method, uri.path(), response.status(), start.elapsed(), &id);
+        response
+    }
+
+    async fn route(
+        &self,
+        mut request: Request<Body>,
+        peer: &Peer,
+        id: &RequestTag,
+    ) -> Result<Response<Body>, ApiError> {
+        check_host_field(&request)?;
+        request.extensions_mut().insert(Origin { peer: peer.clone(), tag: id.clone() });
+        match self.routes.clone().oneshot(request).await {
+            Ok(response) => Ok(response),
+            Err(never) => match never {},
+        }
+    }
+
+    /// Parses the headers of a request for items.
+    pub(crate) fn parse_headers(&self, method: &Method, headers: &HeaderMap) -> ParsedHeaders {
+        ParsedHeaders::new(&self.state, method, None, headers)
+    }
+
+    /// Answers a frequent call about items, however it was read. It says exactly once whom it calls, and has no `Origin`.
+    pub(crate) async fn answer(&self, call: (ItemCall, Permission), request: ItemRequest<'_>, peer: &Peer) -> Finished {
+        match self.span(request.method, request.path, request.headers) {
+            None => self.answer_plain(call, request, peer).await,
+            Some(span) => {
+                Box::pin(self.answer_for(span, self.answer_plain(call, request, peer), Finished::status)).await
+            }
+        }
+    }
+
+    async fn answer_plain(
+        &self,
+        (call, need): (ItemCall, Permission),
+        request: ItemRequest<'_>,
+        peer: &Peer,
+    ) -> Finished {
+        let ItemRequest { method, path, parsed, start, .. } = request;
+        let answering = pin!(async {
+            let (caller, standing) = self.state.admit(need, parsed, peer).await?;
+            Ok((call.answer(&self.state, &caller, request).await, standing))
+        });
+        let (reply, standing) = caught(answering).await.unwrap_or_else(|error| (Err(error), None));
+        let finished = Finished { reply, standing, id: self.state.ids.choose(parsed.id.as_ref()), at: Instant::now() };
+        self.state.note(method, path, finished.status(), finished.at - start, &finished.id);
+        finished
+    }
+
+    /// Waits for the transactions that have outlived their requests, so that stopping the worker does not cut off a commit.
+    pub async fn finish_transactions(&self) {
+        self.state.transactions.finish().await;
+    }
+
+    /// Tells the cluster which keys were used, for as long as it is polled.
+    pub async fn note_uses(&self) {
+        self.state.cache.note_uses().await;
+    }
+}
+
+/// Awaits a handler and turns a panic into an error. The future is pinned by the caller, because moving it is expensive.
+async fn caught<A>(answering: Pin<&mut impl Future<Output = Result<A, ApiError>>>) -> Result<A, ApiError> {
+    let answer = AssertUnwindSafe(answering).catch_unwind().await;
+    answer.unwrap_or_else(|_| Err(ApiError::Internal("The router failed on this request; please report it".into())))
+}

@@ -1,0 +1,52 @@
+//! The request headers that admission and the item endpoints need, in parsed form.
+//!
+//! Most clients repeat the same headers, so the fast path parses them once and reuses the result until they change.
+
+use http::{HeaderMap, HeaderValue, Method, uri::Authority};
+use ringhold_model::wire::Condition;
+
+use super::{
+    credential::credential,
+    site::{check_host, check_site},
+    state::{ApiState, Declared, namespace_name},
+};
+use crate::{
+    http::RequestIds,
+    rest::{ApiError, condition},
+};
+
+/// The parsed headers of a request.
+pub(crate) struct ParsedHeaders {
+    /// The client's name for the request.
+    pub(crate) id: Option<HeaderValue>,
+    /// Whether pages and names of hosts allow the call at all.
+    pub(super) welcome: Result<(), ApiError>,
+    pub(super) credential: Option<String>,
+    pub(crate) body: Declared,
+    namespace: Result<String, ApiError>,
+    conditions: Result<Vec<Condition>, ApiError>,
+}
+
+impl ParsedHeaders {
+    /// Reads the headers. `target`: the host that the request's target names.
+    pub(crate) fn new(api: &ApiState, method: &Method, target: Option<&Authority>, headers: &HeaderMap) -> Self {
+        Self {
+            id: RequestIds::given(headers).cloned(),
+            welcome: check_site(api, method, headers).and_then(|()| check_host(api, target, headers)),
+            credential: credential(headers).map(str::to_owned),
+            body: Declared::of(headers),
+            namespace: namespace_name(headers).map(str::to_owned),
+            conditions: condition::in_headers(headers),
+        }
+    }
+
+    /// The name of the namespace.
+    pub(crate) fn namespace(&self) -> Result<&str, ApiError> {
+        self.namespace.as_deref().map_err(ApiError::clone)
+    }
+
+    /// On what conditions the call is to be done.
+    pub(crate) fn conditions(&self) -> Result<&[Condition], ApiError> {
+        self.conditions.as_deref().map_err(ApiError::clone)
+    }
+}

@@ -1,0 +1,136 @@
+// The Usage screen: which keys are used most, and what takes the memory. The memory reports scan all items, so they wait for a button.
+
+import { call, session } from './api.js';
+import { button, foreign, h, part, show } from './dom.js';
+import { attempt, follow } from './parts.js';
+import { link } from './route.js';
+import { bytes, count, duration, many, matchedAs, percent, rate } from './text.js';
+import { card, emptyState, gauge, gauges, numeric, table, typeLabel } from './widgets.js';
+
+const USAGE_SECONDS = 15;
+const USAGE_ROWS = 10;
+
+/**
+ * @param {HTMLElement} main
+ * @param {Record<string, string>} _
+ * @param {AbortSignal} signal
+ */
+export async function usageScreen(main, _, signal) {
+  const query = { backend: session.backend, limit: USAGE_ROWS };
+  show(main, h('div', { class: 'columns', id: 'traffic' }), h('section', { id: 'survey' }));
+  showSurvey(null, signal);
+  await follow(USAGE_SECONDS, signal, async () => {
+    const [hot, patterns] = await Promise.all([
+      call('GET', 'cache/analytics/hot-keys', { query, signal }),
+      call('GET', 'cache/analytics/access-patterns', { query, signal }),
+    ]);
+    if (!signal.aborted) show(part('#traffic'), hotKeys(hot), trafficByPrefix(patterns));
+  });
+}
+
+/** @param {any} answer */
+function hotKeys({ hot_keys: keys, window_seconds: seconds }) {
+  const rows = keys.map((/** @type {any} */ one) => [
+    h('a', { class: 'key', href: link('keys', { key: one.key }) }, foreign(one.key)),
+    gauge(count(one.count), one.count, keys[0].count),
+    rate(one.per_second),
+  ]);
+  return card(
+    { title: 'Hot keys', about: `The most used keys of the last ${duration(seconds)}`, id: 'hot' },
+    rows.length
+      ? table('Hot keys', ['Key', gauges('Operations'), numeric('Per second')], rows)
+      : emptyState('No hot keys', 'No key was used in the last few minutes.'),
+  );
+}
+
+/**
+ * Links to the keys with a prefix.
+ * @param {string | null} prefix
+ */
+const prefixLink = (prefix) =>
+  prefix === null
+    ? h('span', { class: 'faint' }, 'no prefix')
+    : h(
+        'a',
+        { class: 'key', href: link('keys', { by: 'prefix', text: `${matchedAs(prefix)}:` }) },
+        foreign(`${prefix}:`),
+      );
+
+/** @param {any} answer */
+function trafficByPrefix({ prefixes }) {
+  const rows = prefixes.map((/** @type {any} */ one) => [
+    prefixLink(one.prefix),
+    gauge(count(one.operations), one.operations, prefixes[0].operations),
+    percent((100 * one.writes) / (one.operations || 1)),
+    one.hits + one.misses ? percent(one.hit_rate) : '–',
+  ]);
+  return card(
+    { title: 'Traffic by prefix', about: 'Since the nodes started', id: 'prefixes' },
+    rows.length
+      ? table('Traffic by prefix', ['Prefix', gauges('Operations'), numeric('Writes'), numeric('Hit rate')], rows)
+      : emptyState('No traffic yet'),
+  );
+}
+
+/**
+ * @param {{memory: any, ttl: any} | null} reports
+ * @param {AbortSignal} signal
+ * @param {boolean} [isScanning]
+ */
+function showSurvey(reports, signal, isScanning = false) {
+  if (signal.aborted) return;
+  const scan = async () => {
+    showSurvey(reports, signal, true);
+    let newest = reports;
+    try {
+      const query = { backend: session.backend };
+      const memory = await call('GET', 'cache/analytics/memory', { query: { ...query, limit: USAGE_ROWS }, signal });
+      newest = { memory, ttl: await call('GET', 'cache/analytics/ttl', { query, signal }) };
+    } finally {
+      showSurvey(newest, signal);
+    }
+  };
+  const { total_items: items = 0, total_memory_usage: size = 0, is_sample: isSample = false } = reports?.memory || {};
+  const about = reports
+    ? `${many(items, 'item')} in ${bytes(size)}, without replicas${isSample ? ', estimated from a sample' : ''}`
+    : 'Shows what takes the memory, by prefix, type and TTL. The nodes scan all items for this, so it runs only on request.';
+  const text = isScanning ? 'Scanning …' : reports ? 'Analyse again' : 'Analyse memory';
+  const tools = button(text, () => isScanning || attempt(scan), { class: reports ? '' : 'main' });
+  show(part('#survey'), card({ title: 'Memory', about, tools }), reports && surveyCards(reports));
+}
+
+/** @param {{memory: any, ttl: any}} reports */
+function surveyCards({ memory, ttl }) {
+  /** @type {(title: string, name: string, groups: Array<[import('./dom.js').Child, any]>) => HTMLElement} */
+  const breakdown = (title, name, groups) => {
+    const most = Math.max(...groups.map(([, held]) => held.bytes));
+    const rows = groups.map(([label, held]) => [
+      label,
+      gauge(bytes(held.bytes), held.bytes, most),
+      percent(held.percent_of_bytes),
+      count(held.items),
+    ]);
+    const columns = [name, gauges('Memory'), numeric('Share'), numeric('Items')];
+    return card(title, rows.length ? table(title, columns, rows) : emptyState('No items'));
+  };
+  const prefixes = memory.prefixes.map((/** @type {any} */ one) => [prefixLink(one.prefix), one]);
+  if (memory.other_prefixes.items) prefixes.push([h('span', { class: 'faint' }, 'all others'), memory.other_prefixes]);
+  const types = memory.data_types.map((/** @type {any} */ one) => [typeLabel(one.data_type), one]);
+  const buckets = ttl.buckets.map((/** @type {any} */ one, /** @type {number} */ at) => [
+    one.within_seconds === null
+      ? 'later'
+      : `${at ? duration(ttl.buckets[at - 1].within_seconds) : 0} to ${duration(one.within_seconds)}`,
+    one,
+  ]);
+  return h(
+    'div',
+    { class: 'columns' },
+    breakdown('By prefix', 'Prefix', prefixes),
+    h(
+      'div',
+      { class: 'stack' },
+      breakdown('By TTL', 'Expires', [...buckets, ['never', ttl.never]]),
+      breakdown('By JSON type', 'Type', types),
+    ),
+  );
+}

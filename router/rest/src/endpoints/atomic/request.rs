@@ -1,0 +1,179 @@
+//! Bodies of incr and touch. Both may be empty: every field has a default.
+
+use std::borrow::Cow;
+
+use ringhold_model::{
+    config::{Backend, Strategy},
+    value::Kind,
+    wire::{NewRecord, Ttl},
+};
+
+use crate::{
+    endpoints::set::request::{chosen, kept},
+    json,
+    rest::{
+        body,
+        fault::ApiError,
+        field::{FieldFault, Location},
+        limits::Limits,
+        names::Names,
+        tags::{self, Metadata},
+        value, word,
+    },
+};
+
+const INCR_NAMES: [&str; 6] = ["by", "initial", "ttl", "backend", "strategy", "metadata"];
+const TOUCH_NAMES: [&str; 2] = ["ttl", "backend"];
+/// The names that `incr` accepts.
+pub const INCR: Names<'static> = Names::lenient(&[], &INCR_NAMES);
+/// The names that `touch` accepts.
+pub const TOUCH: Names<'static> = Names::lenient(&[], &TOUCH_NAMES);
+const BODY: Location<'static> = Location::BODY;
+
+/// A valid incr request.
+#[derive(Clone, Debug, PartialEq)]
+pub struct IncrRequest<'a> {
+    /// The amount to add.
+    pub by: i64,
+    /// The value to start from if the item does not exist.
+    pub initial: i64,
+    /// Of an item that is made.
+    pub ttl: Ttl,
+    /// `None`: the default backend.
+    pub backend: Option<Backend>,
+    /// Of an item that is made; `None`: the config's.
+    pub strategy: Option<Strategy>,
+    /// Of an item that is made: compact text of an object; `None`: null.
+    pub metadata: Option<Cow<'a, [u8]>>,
+    /// The tags in the metadata, distinct.
+    pub tags: Vec<Cow<'a, str>>,
+}
+
+/// A valid touch request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TouchRequest {
+    /// How long the item lives from now on.
+    pub ttl: Ttl,
+    /// `None`: the default backend.
+    pub backend: Option<Backend>,
+}
+
+impl IncrRequest<'_> {
+    /// The record to make where none is.
+    pub fn record(&self) -> NewRecord<'_> {
+        NewRecord {
+            metadata: self.metadata.as_deref(),
+            tags: self.tags.iter().map(AsRef::as_ref).collect(),
+            strategy: self.strategy,
+            ttl: self.ttl,
+            ..NewRecord::new(&[], Kind::Number)
+        }
+    }
+}
+
+/// Reads the body of an incr call.
+pub fn incr<'a>(bytes: &'a [u8], limits: &Limits) -> Result<IncrRequest<'a>, ApiError> {
+    let (fields, mut faults) = body::object(body::given(bytes), &INCR_NAMES, &INCR)?;
+    incr_fields(fields, &BODY, limits, &mut faults).filter(|_| faults.is_empty()).ok_or(ApiError::Invalid(faults))
+}
+
+/// Reads the raw fields of an increment, and appends what is wrong with them to `faults`.
+pub(crate) fn incr_fields<'a>(
+    [by, initial, ttl, backend, strategy, metadata]: [Option<&'a str>; 6],
+    location: &Location<'_>,
+    limits: &Limits,
+    faults: &mut Vec<FieldFault>,
+) -> Option<IncrRequest<'a>> {
+    let Metadata { text: metadata, tags } =
+        metadata.map(|raw| tags::metadata(json::Value::of(raw), location, faults)).unwrap_or_default();
+    let by = kept(integer(by, location, "by", 1), faults);
+    let initial = kept(integer(initial, location, "initial", 0), faults);
+    let ttl = kept(ttl.map_or(Ok(Ttl::Default), |raw| value::ttl(raw, location, limits)), faults);
+    let backend = kept(chosen(backend, &["backend"], location, word::backend), faults);
+    let strategy = kept(chosen(strategy, &["strategy"], location, word::strategy), faults);
+    Some(IncrRequest { by: by?, initial: initial?, ttl: ttl?, backend: backend?, strategy: strategy?, metadata, tags })
+}
+
+/// Reads the body of a touch call.
+pub fn touch(bytes: &[u8], limits: &Limits) -> Result<TouchRequest, ApiError> {
+    let ([ttl, backend], mut faults) = body::object(body::given(bytes), &TOUCH_NAMES, &TOUCH)?;
+    let ttl = kept(ttl.map_or(Ok(Ttl::Default), |raw| value::ttl(raw, &BODY, limits)), &mut faults);
+    let backend = kept(chosen(backend, &["backend"], &BODY, word::backend), &mut faults);
+    match (ttl, backend, faults.is_empty()) {
+        (Some(ttl), Some(backend), true) => Ok(TouchRequest { ttl, backend }),
+        _ => Err(ApiError::Invalid(faults)),
+    }
+}
+
+fn integer(raw: Option<&str>, location: &Location<'_>, name: &str, default: i64) -> Result<i64, FieldFault> {
+    raw.filter(|raw| body::is_given(raw)).map_or(Ok(default), |raw| word::integer(raw, location, &[name]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn counted(body: &str) -> Result<IncrRequest<'_>, ApiError> {
+        incr(body.as_bytes(), &Limits::default())
+    }
+
+    fn kinds<T: std::fmt::Debug>(result: Result<T, ApiError>) -> Vec<&'static str> {
+        match result {
+            Err(ApiError::Invalid(faults)) => faults.into_iter().map(|fault| fault.kind).collect(),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn every_field_has_a_default() {
+        for body in ["", "{}", r#"{"by":null,"initial":null,"ttl":null,"backend":null,"strategy":null}"#] {
+            let request = counted(body).unwrap();
+            assert_eq!((request.by, request.initial, request.ttl), (1, 0, Ttl::Default), "{body}");
+        }
+        let sliding = TouchRequest { ttl: Ttl::Default, backend: None };
+        assert_eq!(touch(b"", &Limits::default()), Ok(sliding));
+        assert_eq!(touch(br#"{"ttl":0}"#, &Limits::default()), Ok(TouchRequest { ttl: Ttl::Never, ..sliding }));
+    }
+
+    #[test]
+    fn numbers_are_whole_and_fit_64_bits() {
+        for (text, value) in [
+            ("-9223372036854775808", i64::MIN),
+            ("9223372036854775807", i64::MAX),
+            ("-0", 0),
+            ("2.0", 2),
+            ("-1e3", -1_000),
+        ] {
+            let body = format!("{{\"by\":{text},\"initial\":{text}}}");
+            let request = counted(&body).unwrap();
+            assert_eq!((request.by, request.initial), (value, value), "{text}");
+        }
+        for (text, kind) in [
+            ("9223372036854775808", "less_than_equal"),
+            ("-9223372036854775809", "greater_than_equal"),
+            ("1e99", "less_than_equal"),
+            ("-1e99", "greater_than_equal"),
+            ("0.5", "int_from_float"),
+            ("-0.5", "int_from_float"),
+            ("\"1\"", "int_type"),
+            ("\"0\"", "int_type"),
+            ("\"\"", "int_type"),
+            ("true", "int_type"),
+            ("[]", "int_type"),
+        ] {
+            assert_eq!(kinds(counted(&format!("{{\"by\":{text}}}"))), [kind], "{text}");
+        }
+    }
+
+    #[test]
+    fn every_fault_is_listed() {
+        let body = r#"{"by":"x","initial":0.5,"ttl":-1,"backend":"floppy","strategy":"best","metadata":[],"by":"y"}"#;
+        let found = kinds(counted(body));
+        assert_eq!(
+            found,
+            ["duplicate_field", "dict_type", "int_type", "int_from_float", "greater_than_equal", "enum", "enum"]
+        );
+        assert_eq!(kinds(counted(r#"{"amount":5,"note":1}"#)), ["extra_forbidden"], "another word for `by`");
+        assert_eq!(kinds(touch(br#"{"ttl":"1","backend":1}"#, &Limits::default())), ["int_type", "string_type"]);
+    }
+}

@@ -1,0 +1,56 @@
+//! The responses of `incr`, `getset` and `touch`.
+
+use ringhold_model::{Version, wire::ItemRef};
+
+use crate::{
+    endpoints::{
+        get::response::cache_item,
+        set::response::{Stored, outcome},
+    },
+    rest::render::splice::{number, raw, string, ttl, version},
+};
+
+/// Answer of getset: that of set, and the item that was there.
+pub fn swapped(out: &mut Vec<u8>, key: &str, stored: &Stored, previous: Option<&ItemRef<'_>>) {
+    raw(out, "{\"success\":true,\"found\":");
+    raw(out, if previous.is_some() { "true" } else { "false" });
+    string(out, ",\"message\":\"Stored\",\"key\":", key);
+    raw(out, ",\"cache_item\":");
+    match previous {
+        Some(item) => cache_item(out, key, item, stored.backend),
+        None => raw(out, "null"),
+    }
+    outcome(out, stored);
+}
+
+/// The result of a successful increment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Counted {
+    /// The sum.
+    pub value: i64,
+    /// Its version.
+    pub version: Version,
+    /// How many copies hold it.
+    pub copies: u8,
+    /// Milliseconds that remain; `None`: it does not expire.
+    pub ttl_ms: Option<u64>,
+}
+
+/// Answer of incr.
+pub fn counted(out: &mut Vec<u8>, key: &str, counted: &Counted) {
+    string(out, "{\"success\":true,\"key\":", key);
+    raw(out, ",\"value\":");
+    raw(out, itoa::Buffer::new().format(counted.value));
+    version(out, ",\"version\":", counted.version);
+    number(out, ",\"copies\":", u64::from(counted.copies));
+    ttl(out, ",\"ttl\":", counted.ttl_ms);
+    out.push(b'}');
+}
+
+/// Answer of touch when there is an item: its version and the time that it has.
+pub fn touched(out: &mut Vec<u8>, key: &str, item: Version, ttl_ms: Option<u64>) {
+    string(out, "{\"success\":true,\"found\":true,\"message\":\"Touched\",\"key\":", key);
+    ttl(out, ",\"ttl\":", ttl_ms);
+    version(out, ",\"version\":", item);
+    out.push(b'}');
+}

@@ -1,0 +1,86 @@
+//! The OpenAPI schemas of `incr`, `getset` and `touch`.
+
+use serde_json::json;
+use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, SchemaFormat, Type};
+
+use crate::{
+    endpoints::set::schemas::{set_request, stored},
+    openapi::schema::{
+        AnySchema, Field, Named, any_of, boolean, count, count_or_null, item, key_field, may, message, must, named,
+        named_or_null, object, success,
+    },
+    rest::Limits,
+};
+
+pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
+    all.push(("IncrRequest", incr_request()));
+    all.push(("IncrResponse", incr().into()));
+    all.push(("GetsetRequest", set_request([], limits)));
+    all.push(("GetsetResponse", getset().into()));
+    all.push(("TouchRequest", touch_request()));
+    all.push(("TouchHit", touch_hit().into()));
+    all.push((
+        "TouchResponse",
+        any_of(
+            "The item's new TTL, or a miss if it does not exist. Both have status 200.",
+            [named("TouchHit"), named("GetMiss")],
+        ),
+    ));
+}
+
+fn incr_request() -> AnySchema {
+    object("The amount to add. `ttl`, `strategy` and `metadata` apply only if the item is created.", incr_fields())
+        .into()
+}
+
+pub(in crate::endpoints) fn incr_fields() -> [Field; 6] {
+    [
+        may("by", item::integer_or_null("The amount to add; may be negative.").default(Some(json!(1)))),
+        may("initial", item::integer_or_null("The starting value if the item does not exist.").default(Some(json!(0)))),
+        may("ttl", named("Ttl")),
+        may("backend", item::backend_choice()),
+        may("strategy", item::strategy_choice()),
+        may("metadata", named("Metadata")),
+    ]
+}
+
+fn touch_request() -> AnySchema {
+    object("The new TTL of an item.", [may("ttl", named("Ttl")), may("backend", item::backend_choice())]).into()
+}
+
+fn incr() -> ObjectBuilder {
+    let sum = ObjectBuilder::new()
+        .schema_type(Type::Integer)
+        .format(Some(SchemaFormat::KnownFormat(KnownFormat::Int64)))
+        .description(Some("The value after the increment."));
+    object(
+        "",
+        [
+            success(),
+            key_field(),
+            must("value", sum),
+            must("version", item::version()),
+            must("copies", count("The number of replicas that hold the write, including the primary.")),
+            must("ttl", count_or_null("The remaining TTL in seconds; null if the item never expires.")),
+        ],
+    )
+}
+
+fn getset() -> ObjectBuilder {
+    let fields = [
+        success(),
+        must("found", boolean("Whether the key had an item before this write.")),
+        message(),
+        key_field(),
+        must("cache_item", named_or_null("CacheItem")),
+    ];
+    object(
+        "The previous item (`cache_item`, null if there was none) and the details of the new one.",
+        fields.into_iter().chain(stored()),
+    )
+}
+
+fn touch_hit() -> ObjectBuilder {
+    let ttl = must("ttl", count_or_null("The TTL in seconds; null if the item never expires."));
+    object("", [success(), item::found(true), message(), key_field(), ttl, must("version", item::version())])
+}

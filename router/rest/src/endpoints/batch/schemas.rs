@@ -1,0 +1,96 @@
+//! The OpenAPI schemas of the batch endpoints.
+
+use utoipa::openapi::schema::ObjectBuilder;
+
+use crate::{
+    openapi::schema::{
+        AnySchema, Named, any, any_of, count, covered_object, fixed, list, message, must, named, object, success,
+        text_or_null,
+    },
+    rest::Limits,
+};
+
+pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
+    all.push(("SetBatchRequest", set_batch_request(limits)));
+    all.push(("GetBatchRequest", keys(limits, "The keys to read. An invalid key fails without affecting the others.")));
+    all.push((
+        "DeleteBatchRequest",
+        keys(limits, "The keys to delete. An invalid key fails without affecting the others."),
+    ));
+    all.push(("SetBatchResponse", set_batch().into()));
+    all.push(("GetBatchResponse", get_batch().into()));
+    all.push(("DeleteBatchResponse", delete_batch().into()));
+}
+
+fn set_batch_request(limits: &Limits) -> AnySchema {
+    let item = any_of(
+        "",
+        [
+            named("CacheRequest"),
+            any("Any other value is reported as a failed entry and does not affect the others.").into(),
+        ],
+    );
+    list("The items to store, which are processed in order. An invalid item fails without affecting the others.", item)
+        .max_items(Some(limits.batch_items))
+        .into()
+}
+
+fn keys(limits: &Limits, description: &str) -> AnySchema {
+    let item = any_of(
+        "",
+        [named("Key"), any("Any other value is reported as a failed entry and does not affect the others.").into()],
+    );
+    list(description, item).max_items(Some(limits.batch_items)).into()
+}
+
+/// The results of a batch: each succeeded with a result or failed with an error.
+fn results(result: &str) -> AnySchema {
+    let item_key = || must("key", text_or_null("The item's key. Null if the request gave no usable key for it."));
+    let good = object("", [item_key(), must("success", fixed(true, "")), must("result", named(result))]);
+    let bad = object("", [item_key(), must("success", fixed(false, "")), must("error", named("ItemError"))]);
+    list("One result for each entry of the request, in the same order.", any_of("", [good.into(), bad.into()])).into()
+}
+
+fn set_batch() -> ObjectBuilder {
+    covered_object(
+        "",
+        [
+            success(),
+            message(),
+            must("total_items", count("")),
+            must("successful_count", count("")),
+            must("failed_count", count("")),
+            must("results", results("SetResponse")),
+        ],
+    )
+}
+
+fn get_batch() -> ObjectBuilder {
+    covered_object(
+        "",
+        [
+            success(),
+            message(),
+            must("total_keys", count("")),
+            must("found_count", count("")),
+            must("not_found_count", count("")),
+            must("failed_count", count("The number of keys that were invalid or could not be read.")),
+            must("results", results("GetResponse")),
+        ],
+    )
+}
+
+fn delete_batch() -> ObjectBuilder {
+    covered_object(
+        "",
+        [
+            success(),
+            message(),
+            must("total_keys", count("")),
+            must("deleted_count", count("")),
+            must("not_found_count", count("")),
+            must("failed_count", count("The number of keys that were invalid or could not be deleted.")),
+            must("results", results("DeleteResponse")),
+        ],
+    )
+}

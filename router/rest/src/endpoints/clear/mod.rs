@@ -1,0 +1,237 @@
+//! The endpoints that delete items by pattern, by tag or all at once. They return 200 only if every range has done so.
+
+pub(super) mod preview;
+
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use http::Method;
+use ringhold_model::{config::Backend, key::TAGS_MAX};
+use ringhold_router_core::cache::{Afterwards, Filter, Permission, Reach, Removed, Scope};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use utoipa::{
+    ToSchema,
+    openapi::schema::{ArrayBuilder, ObjectBuilder, Type},
+};
+
+use super::config::is_configured;
+use crate::{
+    api::{
+        call::{Ask, Call, Covered, Draft, Nothing, word},
+        origin::caller,
+        state::{ApiState, shown},
+    },
+    openapi::{example::COVERAGE, schema},
+    rest::{self, ApiError, CallKind},
+};
+
+pub(super) fn calls() -> [Call; 2] {
+    let need = Permission::Granted(Scope::Write, Reach::Namespace);
+    let done = "The items were removed from every range.";
+    let cleared = Cleared { message: message("Cleared", 42), deleted_count: 42, pattern: Some("user:*".into()) };
+    let tags = vec!["user".into(), "profile".into()];
+    let pattern = Some("temp:*".into());
+    let invalidated = Invalidated { message: message("Invalidated", 7), deleted_count: 7, tags, pattern };
+    [
+        Draft::new(Method::POST, "/api/cache/clear", need, clear)
+            .about(
+                "clear",
+                "keys",
+                "Delete items",
+                "Deletes the items that match `pattern`. Without a pattern, it deletes all items of the namespace in \
+                 the selected backend.",
+            )
+            .in_namespace()
+            .of_pattern("Include only the keys that match this glob.")
+            .of_backend()
+            .answers(done, Covered(cleared, COVERAGE), &[422, 500, 5030, 504]),
+        Draft::new(Method::POST, "/api/cache/invalidate", need, invalidate)
+            .about(
+                "invalidate",
+                "keys",
+                "Delete items by tag or pattern",
+                "Deletes the items that match the pattern or have any of the tags.",
+            )
+            .in_namespace()
+            .takes(json!({"tags": ["user", "profile"], "pattern": "temp:*"}))
+            .at_least_one("At least one of `tags` and `pattern` must be given.", &["backend"])
+            .answers(done, Covered(invalidated, COVERAGE), &[400, 408, 413, 415, 422, 500, 5030, 504]),
+    ]
+}
+
+#[derive(Deserialize)]
+pub(super) struct ClearParams {
+    pub(super) pattern: Option<String>,
+    #[serde(default, deserialize_with = "word")]
+    pub(super) backend: Option<Backend>,
+}
+
+/// Selects the items to delete: those that match the pattern or have any of the tags.
+#[derive(Deserialize, ToSchema)]
+#[schema(as = InvalidateRequest)]
+pub(super) struct Outdated {
+    #[schema(schema_with = tags)]
+    pub(super) tags: Option<Vec<String>>,
+    #[schema(schema_with = pattern)]
+    pub(super) pattern: Option<String>,
+    #[serde(default, deserialize_with = "word")]
+    #[schema(schema_with = backend)]
+    pub(super) backend: Option<Backend>,
+}
+
+fn tags() -> ArrayBuilder {
+    let tags = schema::list("Items that have any of these tags are deleted.", schema::tag())
+        .schema_type(schema::or_null(Type::Array));
+    tags.max_items(Some(TAGS_MAX)).unique_items(true)
+}
+
+fn pattern() -> ObjectBuilder {
+    schema::pattern().schema_type(schema::or_null(Type::String))
+}
+
+fn backend() -> ObjectBuilder {
+    schema::backend_choice().description(Some(
+        "The backend to delete from. If null or omitted, items are deleted from every backend of the namespace.",
+    ))
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = ClearResponse)]
+struct Cleared {
+    /// A human-readable message; its wording may change.
+    message: String,
+    /// The number of items that were deleted. Without a pattern it may be an estimate, and `message` then says "about".
+    deleted_count: u64,
+    /// The `pattern` of the request. Null if it had none.
+    #[schema(required)]
+    pattern: Option<String>,
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = InvalidateResponse)]
+struct Invalidated {
+    /// A human-readable message; its wording may change.
+    message: String,
+    /// The number of items that were deleted.
+    deleted_count: u64,
+    /// The `tags` of the request.
+    tags: Vec<String>,
+    /// The `pattern` of the request. Null if it had none.
+    #[schema(required)]
+    pattern: Option<String>,
+}
+
+fn message(verb: &str, count: u64) -> String {
+    format!("{verb} {count} item{}", if count == 1 { "" } else { "s" })
+}
+
+async fn clear(api: Arc<ApiState>, ask: Ask<Nothing, ClearParams>) -> Result<Covered<Cleared>, ApiError> {
+    let (deadline, ClearParams { pattern, backend: named }) = (ask.deadline, ask.query);
+    let backend = api.backend(named, deadline, CallKind::Write).await?;
+    if let Some(named) = named {
+        is_configured(&api, named, &["query", "backend"], deadline).await?;
+    }
+    let namespace = api.namespace(&ask.head.headers, deadline, CallKind::Write).await?;
+    let filter = namespace.map(|namespace| Filter { namespace, backend, pattern: pattern.as_deref() });
+    let removed = match filter {
+        None => Ok(api.cache.nothing_removed()),
+        Some(filter) if pattern.is_some() => api.cache.remove(filter, &[], deadline).await,
+        Some(filter) => api.cache.clear(filter, caller(&ask.head.extensions), Afterwards::Speak, deadline).await,
+    };
+    let removed = removed.map_err(|failure| api.undone(&failure, 0))?;
+    let coverage = complete(&removed)?;
+    let verb = if removed.is_estimate { "Cleared about" } else { "Cleared" };
+    let (message, deleted_count) = (message(verb, removed.count), removed.count);
+    Ok(Covered(Cleared { message, deleted_count, pattern }, coverage))
+}
+
+async fn invalidate(api: Arc<ApiState>, ask: Ask<Outdated>) -> Result<Covered<Invalidated>, ApiError> {
+    named_something(&ask)?;
+    let (deadline, Outdated { tags, pattern, backend: named }) = (ask.deadline, ask.body);
+    let tags = tags.unwrap_or_default();
+    if let Some(backend) = named {
+        is_configured(&api, backend, &["body", "backend"], deadline).await?;
+    }
+    let namespace = api.namespace(&ask.head.headers, deadline, CallKind::Write).await?;
+    let mut all = api.cache.nothing_removed();
+    let words: Vec<&str> = tags.iter().map(String::as_str).collect();
+    // Without a backend all of the namespace is meant. Each removal waits for a round trip to the slowest replica, so they run together.
+    let backends = Backend::ALL.iter().filter(|backend| named.is_none_or(|named| named == **backend));
+    let filters =
+        backends.filter_map(|&backend| Some(Filter { namespace: namespace?, backend, pattern: pattern.as_deref() }));
+    let mut failure = None;
+    for removed in join_all(filters.map(|filter| api.cache.remove(filter, &words, deadline))).await {
+        match removed {
+            Ok(removed) => {
+                all.count += removed.count;
+                all.coverage.join(&removed.coverage);
+            }
+            Err(failed) => failure = failure.or(Some(failed)),
+        }
+    }
+    if let Some(failure) = failure {
+        return Err(api.undone(&failure, all.count));
+    }
+    let coverage = complete(&all)?;
+    let (message, deleted_count) = match all.count {
+        0 => ("No item has such a tag or matches the pattern".into(), 0),
+        count => (message("Invalidated", count), count),
+    };
+    Ok(Covered(Invalidated { message, deleted_count, tags, pattern }, coverage))
+}
+
+/// Refuses what would remove nothing: something was to be named.
+pub(super) fn named_something(ask: &Ask<Outdated>) -> Result<(), ApiError> {
+    let is_empty = ask.body.tags.as_ref().is_none_or(Vec::is_empty) && ask.body.pattern.is_none();
+    if is_empty { Err(ask.invalid_body("Give `tags`, `pattern` or both")) } else { Ok(()) }
+}
+
+/// Refuses to call done what not every range did.
+pub(super) fn complete(removed: &Removed) -> Result<rest::Coverage, ApiError> {
+    let (coverage, deleted_count) = (shown(&removed.coverage), removed.count);
+    if removed.is_done && coverage.is_complete() {
+        return Ok(coverage);
+    }
+    let detail = format!(
+        "Some ranges could not be reached; {deleted_count} items were removed so far. It is safe to repeat the call"
+    );
+    Err(ApiError::Incomplete { detail, deleted_count, coverage })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn faults(at: usize, query: &str, body: &str) -> usize {
+        match calls()[at].read(Some(query), body.as_bytes()) {
+            Ok(()) => 0,
+            Err(ApiError::Invalid(faults)) => faults.len(),
+            Err(other) => panic!("{other:?}"),
+        }
+    }
+
+    #[test]
+    fn a_removal_takes_nothing_that_it_does_not_know() {
+        for query in ["patern=a*", "prefix=a", "tags=a", "namespace=b", "x", "%70attern%20=a", "%ff=1"] {
+            assert_eq!(faults(0, query, "{}"), 1, "{query}");
+        }
+        assert_eq!(faults(0, &"x=1&".repeat(9_000), "{}"), 20, "of many the first are told");
+        assert_eq!(faults(0, "&=&=1&pattern=a*", "{}"), 0, "nothing is named");
+        for bad in [
+            r#"{"tags": "a"}"#,
+            r#"{"tags": [1]}"#,
+            r#"{"tags": ["a", "a"]}"#,
+            r#"{"tags": [""]}"#,
+            r#"{"pattern": ""}"#,
+            r#"{"pattern": 1}"#,
+            r#"{"pattern": "*", "pattern": "*"}"#,
+            r#"{"pattern": "*", "backend": "floppy"}"#,
+            r#"{"pattern": "*", "more": 1}"#,
+            r#"["a"]"#,
+        ] {
+            assert_eq!(faults(1, "", bad), 1, "{bad}");
+        }
+        assert_eq!(faults(1, "", r#"{"tags": ["a", "b"], "pattern": "t:*", "backend": null}"#), 0);
+    }
+}

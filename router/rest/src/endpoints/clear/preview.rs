@@ -1,0 +1,142 @@
+//! Previews of bulk deletions.
+//!
+//! They are separate endpoints, because an older router would ignore a `preview` parameter and delete the items.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use http::Method;
+use ringhold_model::{NamespaceId, config::Backend};
+use ringhold_router_core::cache::{self, Filter, Permission, Reach, Scope, Tagged};
+use ringhold_rpc::Deadline;
+use serde::Serialize;
+use serde_json::json;
+use utoipa::ToSchema;
+
+use super::{ClearParams, Outdated, named_something};
+use crate::{
+    api::{
+        call::{Ask, Call, Covered, Draft, Nothing},
+        state::{ApiState, shown},
+    },
+    openapi::example::{COVERAGE, KEY},
+    rest::{ApiError, CallKind},
+};
+
+/// Keys that are shown.
+const KEYS_MAX: usize = 20;
+
+pub(in crate::endpoints) fn calls() -> [Call; 2] {
+    let need = Permission::Granted(Scope::Read, Reach::Namespace);
+    let example = || Covered(Preview { count: 42, keys: vec![KEY.into()] }, COVERAGE);
+    [
+        Draft::new(Method::POST, "/api/cache/clear/preview", need, clear)
+            .about(
+                "previewClear",
+                "keys",
+                "Preview a clear",
+                "Shows how many items would be deleted, and their first 20 keys. Nothing is deleted.",
+            )
+            .in_namespace()
+            .of_pattern("Include only the keys that match this glob, as `clear` does.")
+            .of_backend()
+            .answers("The number of items that match now, and their first keys.", example(), &[422, 500, 503, 504]),
+        Draft::new(Method::POST, "/api/cache/invalidate/preview", need, invalidate)
+            .about(
+                "previewInvalidate",
+                "keys",
+                "Preview an invalidation",
+                "Shows how many items would be deleted, and their first 20 keys. Nothing is deleted.",
+            )
+            .in_namespace()
+            .takes(json!({"tags": ["user", "profile"], "pattern": "temp:*"}))
+            .at_least_one("At least one of `tags` and `pattern` must be given.", &["backend"])
+            .answers(
+                "The number of items that match now, and their first keys.",
+                example(),
+                &[400, 408, 413, 415, 422, 500, 503, 504],
+            ),
+    ]
+}
+
+#[derive(Serialize, ToSchema)]
+#[schema(as = PreviewResponse)]
+struct Preview {
+    /// The number of items that would be deleted, if nothing is written in the meantime.
+    count: u64,
+    /// The first 20 keys that would be deleted, in key order.
+    #[schema(max_items = 20)]
+    keys: Vec<String>,
+}
+
+async fn clear(api: Arc<ApiState>, ask: Ask<Nothing, ClearParams>) -> Result<Covered<Preview>, ApiError> {
+    let backend = api.backend(ask.query.backend, ask.deadline, CallKind::Read).await?;
+    let namespace = api.namespace(&ask.head.headers, ask.deadline, CallKind::Read).await?;
+    let mut found = Found::new(&api);
+    if let Some(namespace) = namespace {
+        let filter = Filter { namespace, backend, pattern: ask.query.pattern.as_deref() };
+        found.add(&api, filter, &[], ask.deadline).await?;
+    }
+    Ok(found.told())
+}
+
+async fn invalidate(api: Arc<ApiState>, ask: Ask<Outdated>) -> Result<Covered<Preview>, ApiError> {
+    named_something(&ask)?;
+    let (deadline, Outdated { tags, pattern, backend: named }) = (ask.deadline, ask.body);
+    let tags = tags.unwrap_or_default();
+    let tags: Vec<&str> = tags.iter().map(String::as_str).collect();
+    let mut found = Found::new(&api);
+    if let Some(namespace) = api.namespace(&ask.head.headers, deadline, CallKind::Read).await? {
+        let backends = match named {
+            Some(backend) => BTreeSet::from([backend]),
+            None => in_use(&api, namespace, deadline).await,
+        };
+        for backend in backends {
+            let filter = Filter { namespace, backend, pattern: pattern.as_deref() };
+            found.add(&api, filter, &tags, deadline).await?;
+        }
+    }
+    Ok(found.told())
+}
+
+/// Backends that hold something of a namespace: nodes refuse to look into others that they do not have.
+async fn in_use(api: &ApiState, namespace: NamespaceId, deadline: Deadline) -> BTreeSet<Backend> {
+    let nodes = api.cache.node_stats(Some(namespace), deadline).await;
+    let spaces = nodes.iter().filter_map(|(_, stats)| stats.as_ref()).flat_map(|stats| &stats.spaces);
+    let used = spaces.filter(|space| space.namespace == namespace && space.items > 0).map(|space| space.backend);
+    used.chain([Backend::Memory]).collect()
+}
+
+/// The matching items found so far.
+struct Found {
+    preview: Preview,
+    coverage: cache::Coverage,
+}
+
+impl Found {
+    fn new(api: &ApiState) -> Self {
+        Self { preview: Preview { count: 0, keys: Vec::new() }, coverage: api.whole() }
+    }
+
+    /// Adds what matches the filter's pattern or carries one of `tags`; without either, all there is.
+    async fn add(
+        &mut self,
+        api: &ApiState,
+        filter: Filter<'_>,
+        tags: &[&str],
+        deadline: Deadline,
+    ) -> Result<(), ApiError> {
+        let found = api.cache.first_keys(filter, Tagged { tags, is_union: true }, KEYS_MAX, deadline).await;
+        let found = api.to_api_error(found, CallKind::Read)?;
+        self.preview.count += found.total;
+        self.preview.keys.extend(found.keys);
+        self.coverage.join(&found.coverage);
+        Ok(())
+    }
+
+    fn told(mut self) -> Covered<Preview> {
+        self.preview.keys.sort_unstable();
+        self.preview.keys.dedup();
+        self.preview.keys.truncate(KEYS_MAX);
+        Covered(self.preview, shown(&self.coverage))
+    }
+}

@@ -1,0 +1,31 @@
+//! `DELETE /api/cache/delete/{key}`: deletes one item.
+
+pub(crate) mod response;
+pub(super) mod route;
+pub(super) mod schemas;
+
+use ringhold_model::wire::Action;
+use ringhold_router_core::cache::{Caller, One, Outcome};
+
+use super::items::{ANSWER_BYTES, path_key};
+use crate::{
+    api::{item_request::ItemRequest, respond::Reply, state::ApiState},
+    rest::{self, ApiError, query::DELETE},
+};
+
+/// Path of a removal, before the key.
+const DELETE_PATH: &str = "/api/cache/delete/";
+
+/// Removes one item.
+pub(crate) async fn delete(api: &ApiState, caller: &Caller, mut request: ItemRequest<'_>) -> Result<Reply, ApiError> {
+    let deadline = request.deadline(api);
+    request.check_no_body(api, &DELETE).await?;
+    let key = path_key(api, caller, request.path, DELETE_PATH)?;
+    let backend = rest::query::backend_of(request.query, &DELETE)?.backend;
+    let op = One { key: &key, backend, action: Action::Delete { n: 0, when: Vec::new() } };
+    let answer = |outcome: Outcome<'_>, _| {
+        let Outcome::Deleted { found } = outcome else { return None };
+        Some(Reply::json(ANSWER_BYTES, |out| response::deleted(out, &key, found)))
+    };
+    api.write((caller, request.parsed, deadline), op, answer).await
+}

@@ -1,0 +1,13 @@
+//! The OpenAPI schemas of `delete`.
+
+use utoipa::openapi::schema::ObjectBuilder;
+
+use crate::openapi::schema::{Named, boolean, key_field, message, must, object, success};
+
+pub(in crate::endpoints) fn add(all: &mut Named) {
+    all.push(("DeleteResponse", delete().into()));
+}
+
+fn delete() -> ObjectBuilder {
+    object("", [success(), must("found", boolean("Whether the item existed.")), message(), key_field()])
+}

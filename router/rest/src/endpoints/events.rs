@@ -1,0 +1,214 @@
+//! Streams the change feed of a namespace as server-sent events.
+
+use std::{convert::Infallible, sync::Arc, time::Duration};
+
+use axum::{
+    body::Body,
+    response::{IntoResponse, Response},
+};
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use http::{HeaderName, Method, header::CONTENT_TYPE};
+use ringhold_model::{
+    FeatureLevel,
+    config::Backend,
+    events::EventKind,
+    pattern::Pattern,
+    wire::{ChangeEvent, Fault},
+};
+use ringhold_router_core::cache::{
+    Batch, Caller, Failure, Listener, Notice, Permission, Position, Reach, Reason, Scope,
+};
+use serde::Deserialize;
+use tokio::time::{Instant, sleep_until, timeout};
+
+use crate::{
+    api::{
+        call::{Ask, Call, Draft, Nothing, word},
+        origin::settled,
+        state::{ApiState, namespace_name},
+    },
+    openapi::{
+        operation::{text_content, text_response},
+        schema,
+    },
+    rest::{ApiError, CallKind, FieldFault, render::splice},
+};
+
+/// The header with which a client resumes.
+pub(crate) const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
+const EVENT_STREAM: &str = "text/event-stream";
+/// The longest silence of a stream. It keeps proxies from closing it, and lets clients notice a dead router.
+const HEARTBEAT_PERIOD: Duration = Duration::from_secs(3);
+
+const EXAMPLE: &str = "event: ready\nid: 8cGv2gUJAQEDBA\ndata: {}\n\nevent: set\nid: 8cGv2gUJAQEDBQ\n\
+    data: {\"kind\":\"set\",\"key\":\"user:1\",\"event\":\"set\",\"version\":\"9-1\",\"backend\":\"memory\"}\n\n";
+
+pub(super) fn calls() -> [Call; 1] {
+    let about = "An endless stream of server-sent events, without values. After `ready`, every change is reported at least once, in order for \
+                 each key, until a `reset` says that events may have been lost.";
+    let content = text_content(
+        "The events `ready`, `set`, `delete`, `expire`, `evict`, `clear`, `reset` and `heartbeat`.",
+        Some(EXAMPLE.into()),
+    );
+    let call = Draft::new(Method::GET, "/api/cache/events", Permission::Granted(Scope::Read, Reach::Keys), events)
+        .about("events", "keys", "Watch changes", about)
+        .in_namespace()
+        .header(
+            "Last-Event-ID",
+            schema::text(""),
+            "Resume after the event with this id, which may come from any router.",
+        )
+        .of_pattern("Only keys that match. Clears are always reported, unless `kinds` leaves them out.")
+        .query("kinds", schema::text(""), "Only these kinds, separated by commas: set, delete, expire, evict, clear.")
+        .query(
+            "backend",
+            schema::backend_word(),
+            "Report only the events of this backend. If omitted, all backends are included.",
+        )
+        .sends(text_response("The stream of events.", EVENT_STREAM, content), &[422, 500, 503, 504]);
+    [call]
+}
+
+#[derive(Deserialize)]
+struct EventsParams {
+    pattern: Option<String>,
+    kinds: Option<String>,
+    #[serde(default, deserialize_with = "word")]
+    backend: Option<Backend>,
+}
+
+/// The events that a client wants and may see.
+struct Filter {
+    caller: Caller,
+    pattern: Option<Pattern>,
+    kinds: Vec<EventKind>,
+    backend: Option<Backend>,
+}
+
+impl Filter {
+    fn new(caller: Caller, EventsParams { pattern, kinds, backend }: EventsParams) -> Result<Self, ApiError> {
+        let invalid = |name, text: &str, why: String| {
+            ApiError::invalid(FieldFault::new("value_error", &["query", name], why).with_text(text))
+        };
+        let kind = |word: &str| {
+            let found = EventKind::ALL.into_iter().find(|kind| kind.as_str() == word);
+            found.ok_or_else(|| invalid("kinds", word, "The kinds are set, delete, expire, evict and clear".into()))
+        };
+        let kinds = kinds.map_or(Ok(EventKind::ALL.into()), |kinds| kinds.split(',').map(kind).collect())?;
+        let pattern =
+            pattern.map(|text| Pattern::parse(&text).map_err(|fault| invalid("pattern", &text, fault.to_string())));
+        Ok(Self { caller, pattern: pattern.transpose()?, kinds, backend })
+    }
+
+    fn passes(&self, ChangeEvent { kind, key, backend, .. }: &ChangeEvent) -> bool {
+        let has_key =
+            || self.pattern.as_ref().is_none_or(|pattern| pattern.matches(key)) && self.caller.check_key(key).is_ok();
+        self.kinds.contains(kind)
+            && self.backend.is_none_or(|wanted| wanted == *backend)
+            && (*kind == EventKind::Clear || has_key())
+    }
+}
+
+async fn events(api: Arc<ApiState>, ask: Ask<Nothing, EventsParams>) -> Result<Response, ApiError> {
+    let (headers, deadline) = (&ask.head.headers, ask.deadline);
+    let filter = Filter::new(settled(&ask.head.extensions)?.clone(), ask.query)?;
+    let namespace = namespace_name(headers)?;
+    if !api.to_api_error(api.cache.supports(FeatureLevel::V3, deadline).await, CallKind::Read)? {
+        let fault = Fault::Unsupported("change events work when all nodes are upgraded".into());
+        return Err(api.error(&Failure::not_applied(Reason::Refused(fault)), CallKind::Read));
+    }
+    let id = headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty());
+    let mut listener = api.cache.changes(namespace, id.map(|id| Position::from_text(id.to_str().unwrap_or_default())));
+    // The first notice is awaited before the head leaves, so that a cluster out of reach is a clear error.
+    let first = timeout(deadline.remaining(), listener.next()).await;
+    let first = first.map_err(|_| {
+        ApiError::unavailable("Change events need all primaries, and one cannot be reached", CallKind::Read)
+    })?;
+    let events = EventStream { api, listener, filter };
+    let first = events.render(&first);
+    let rest = stream::unfold(events, async |mut events| Some((events.next_chunk().await?, events)));
+    let chunks = stream::iter([first]).chain(rest).map(|chunk| Ok::<_, Infallible>(Bytes::from(chunk)));
+    // nginx would otherwise collect events until its buffer is full.
+    let headers = [(CONTENT_TYPE, EVENT_STREAM), (HeaderName::from_static("x-accel-buffering"), "no")];
+    Ok((headers, Body::from_stream(chunks)).into_response())
+}
+
+struct EventStream {
+    api: Arc<ApiState>,
+    listener: Listener,
+    filter: Filter,
+}
+
+impl EventStream {
+    /// The next events, or a heartbeat. `None` when the router is about to stop, so that the client resumes at another one.
+    async fn next_chunk(&mut self) -> Option<Vec<u8>> {
+        let heartbeat_at = Instant::now() + HEARTBEAT_PERIOD;
+        while Instant::now() < heartbeat_at && !self.api.shared.is_leaving() {
+            let notice = tokio::select! {
+                biased;
+                notice = self.listener.next() => notice,
+                () = sleep_until(heartbeat_at) => break,
+                () = self.api.shared.leaving.cancelled() => break,
+            };
+            let chunk = self.render(&notice);
+            if !chunk.is_empty() {
+                return Some(chunk);
+            }
+        }
+        (!self.api.shared.is_leaving()).then(|| self.signal("heartbeat"))
+    }
+
+    fn render(&self, notice: &Notice) -> Vec<u8> {
+        match notice {
+            Notice::Ready => self.signal("ready"),
+            Notice::Events(batch) => self.changes(batch),
+            Notice::Reset(cause) => {
+                // The empty id makes the client forget its position.
+                let mut out = Vec::new();
+                splice::string(&mut out, "event: reset\nid:\ndata: {\"reason\":", cause.as_str());
+                splice::raw(&mut out, "}\n\n");
+                out
+            }
+        }
+    }
+
+    /// An event that carries nothing but the position.
+    fn signal(&self, name: &str) -> Vec<u8> {
+        let mut out = Vec::new();
+        write_head(&mut out, name, self.listener.position());
+        splice::raw(&mut out, "{}\n\n");
+        out
+    }
+
+    fn changes(&self, batch: &Batch) -> Vec<u8> {
+        let mut out = Vec::new();
+        let Some(last) = batch.events.iter().rposition(|event| self.filter.passes(&event.change)) else { return out };
+        let mut position = batch.start.clone();
+        for event in &batch.events[..=last] {
+            position.pass(event);
+            if self.filter.passes(&event.change) {
+                write_head(&mut out, event.change.kind.as_str(), Some(&position));
+                write_change(&mut out, &event.change);
+            }
+        }
+        out
+    }
+}
+
+fn write_head(out: &mut Vec<u8>, name: &str, position: Option<&Position>) {
+    let id = position.map(Position::to_text);
+    let id = id.iter().flat_map(|id| ["\nid: ", id]);
+    ["event: ", name].into_iter().chain(id).chain(["\ndata: "]).for_each(|part| splice::raw(out, part));
+}
+
+fn write_change(out: &mut Vec<u8>, change: &ChangeEvent) {
+    splice::string(out, "{\"kind\":", change.kind.as_str());
+    if let Some(name) = change.names.iter().next() {
+        splice::key(out, ",\"key\":", &change.key);
+        splice::string(out, ",\"event\":", name.as_str());
+        splice::version(out, ",\"version\":", change.version);
+    }
+    splice::string(out, ",\"backend\":", change.backend.as_str());
+    splice::raw(out, "}\n\n");
+}

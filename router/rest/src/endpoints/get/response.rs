@@ -1,0 +1,87 @@
+//! The responses of `get`, and the JSON form of a cache item.
+
+use ringhold_model::{
+    Version,
+    config::Backend,
+    wire::{Item, ItemRef},
+};
+
+use crate::rest::render::splice::{self, number, raw, stamp, string, ttl, version};
+
+/// Answer of get when there is a record. `now_ms`: the wall clock, milliseconds since 1970.
+pub fn hit(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, (backend, now_ms): (Backend, u64), loader: Loader) {
+    raw(out, "{\"success\":true,\"found\":true");
+    if is_stale(item) {
+        raw(out, ",\"stale\":true");
+    }
+    if let Loader::Caller(token) = loader {
+        version(out, ",\"token\":", token);
+    }
+    raw(out, ",\"cache_item\":");
+    cache_item(out, key, item, backend);
+    out.pop();
+    // Whoever writes it back as it is shown would make JSON of it.
+    if let Some(name) = item.data_type.structure() {
+        string(out, ",\"structure\":", name);
+    }
+    match item.ttl_ms {
+        Some(ttl_ms) => stamp(out, ",\"expires_at\":", now_ms.saturating_add(ttl_ms)),
+        None => raw(out, ",\"expires_at\":null"),
+    }
+    raw(out, "}}");
+}
+
+/// Whether an item is past its time, and shown to those who take it all the same.
+pub fn is_stale<B>(item: &Item<B>) -> bool {
+    item.ttl_ms == Some(0)
+}
+
+/// The client that loads an item that is missing or about to expire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loader {
+    /// Any client; no lease was requested.
+    Anybody,
+    /// The caller, by this token.
+    Caller(Version),
+    /// Somebody else.
+    Another,
+}
+
+/// Answer of get when there is none.
+pub fn miss(out: &mut Vec<u8>, key: &str, loader: Loader) {
+    let message = match loader {
+        Loader::Anybody => "No such key",
+        Loader::Caller(_) => "No such key: load it, and store it with the token as if_version",
+        Loader::Another => "No such key: another caller loads it",
+    };
+    string(out, "{\"success\":true,\"found\":false,\"message\":", message);
+    string(out, ",\"key\":", key);
+    match loader {
+        Loader::Anybody => {}
+        Loader::Caller(token) => version(out, ",\"token\":", token),
+        Loader::Another => raw(out, ",\"token\":null"),
+    }
+    out.push(b'}');
+}
+
+/// The item with everything that is known of it.
+pub(crate) fn cache_item(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, backend: Backend) {
+    splice::key(out, "{\"key\":", key);
+    raw(out, ",\"value\":");
+    out.extend_from_slice(&item.json());
+    raw(out, ",\"data_type\":\"");
+    raw(out, item.data_type.data_type().as_str());
+    ttl(out, "\",\"ttl\":", item.ttl_ms);
+    stamp(out, ",\"created_at\":", item.created_at_ms);
+    stamp(out, ",\"accessed_at\":", item.accessed_at_ms);
+    number(out, ",\"access_count\":", item.access_count);
+    number(out, ",\"size\":", item.size);
+    raw(out, ",\"metadata\":");
+    out.extend_from_slice(item.metadata.unwrap_or(b"null"));
+    version(out, ",\"version\":", item.version);
+    raw(out, ",\"strategy\":\"");
+    raw(out, item.strategy.as_str());
+    raw(out, "\",\"backend\":\"");
+    raw(out, backend.as_str());
+    raw(out, "\"}");
+}

@@ -1,0 +1,30 @@
+//! The OpenAPI schemas of `get`.
+
+use utoipa::openapi::schema::ObjectBuilder;
+
+use crate::openapi::schema::{
+    Field, Named, any_of, fixed, item, key_field, may, message, must, named, object, success, text_or_null,
+};
+
+pub(in crate::endpoints) fn add(all: &mut Named) {
+    all.push(("GetHit", hit().into()));
+    all.push(("GetMiss", object("", [success(), item::found(false), message(), key_field(), token()]).into()));
+    all.push(("GetResponse", any_of("A hit or a miss. Both have status 200.", [named("GetHit"), named("GetMiss")])));
+}
+
+fn hit() -> ObjectBuilder {
+    let stale = may(
+        "stale",
+        fixed(true, "Present, and true, if the item has expired. Only reads with `stale=true` return such items."),
+    );
+    object("", [success(), item::found(true), stale, token(), must("cache_item", named("CacheItem"))])
+}
+
+fn token() -> Field {
+    may(
+        "token",
+        text_or_null(
+            "With `lease`, the `if_version` for the caller that should load the item; null if another caller is loading it.",
+        ),
+    )
+}

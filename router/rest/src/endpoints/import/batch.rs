@@ -1,0 +1,161 @@
+//! Parses and stores one batch of an import.
+
+use ringhold_model::{Generation, config::Backend, wire::Action};
+use ringhold_router_core::cache::{One, Outcome, Reads, wall_ms};
+
+use super::{
+    Import, Mode,
+    request::{self, ImportItem, ImportPiece},
+    room::Prediction,
+};
+use crate::{
+    endpoints::set::request::ItemFault,
+    json::Piece,
+    rest::{self, ApiError, CallKind},
+};
+
+/// An item that waits for its batch.
+pub(super) struct Held {
+    at: u64,
+    name: Option<Vec<u8>>,
+    /// A value by its key.
+    is_plain: bool,
+    /// `None`: it was too large to be held.
+    text: Option<Vec<u8>>,
+}
+
+impl Held {
+    pub(super) fn of(piece: Piece<'_>) -> Self {
+        match piece {
+            Piece::Item { at, name, text } => {
+                Self { at, name: name.map(<[u8]>::to_vec), is_plain: false, text: Some(text.to_vec()) }
+            }
+            Piece::Plain { at, name, text } => {
+                Self { at, name: Some(name.to_vec()), is_plain: true, text: Some(text.to_vec()) }
+            }
+            Piece::TooLarge { at } => Self { at, name: None, is_plain: false, text: None },
+        }
+    }
+
+    /// The length of its JSON.
+    pub(super) fn bytes(&self) -> usize {
+        self.text.as_ref().map_or(0, Vec::len)
+    }
+
+    fn piece(&self) -> Piece<'_> {
+        let at = self.at;
+        match (&self.text, &self.name) {
+            (None, _) => Piece::TooLarge { at },
+            (Some(text), Some(name)) if self.is_plain => Piece::Plain { at, name, text },
+            (Some(text), name) => Piece::Item { at, name: name.as_deref(), text },
+        }
+    }
+}
+
+impl Import<'_> {
+    /// Stores the items that are held, or predicts their outcomes.
+    pub(super) async fn flush(&mut self) -> Result<(), ApiError> {
+        let held = std::mem::take(&mut self.held);
+        self.held_bytes = 0;
+        self.terms.now_ms = wall_ms();
+        let mut valid = Vec::with_capacity(held.len());
+        for held in &held {
+            let piece = self.parse(held);
+            let at = held.at.saturating_sub(self.ahead);
+            match piece {
+                Ok(ImportPiece::Item(item)) => valid.push((at, item)),
+                Ok(ImportPiece::Expired) => self.told.expired += 1,
+                Ok(ImportPiece::Tail { .. }) => {}
+                Err(ItemFault { key, error }) => self.told.fail(at, key.as_deref(), error),
+            }
+        }
+        let (mut places, mut items): (Vec<u64>, Vec<&ImportItem<'_>>) =
+            valid.iter().map(|(at, item)| (*at, &**item)).unzip();
+        match self.mode {
+            Mode::Evict => {}
+            Mode::Refuse => {
+                let exceeded = self.room.admit(&items).await?;
+                let checked = places.into_iter().zip(items).zip(exceeded);
+                let admitted = checked.filter_map(|((at, item), exceeded)| {
+                    exceeded.inspect(|limit| self.told.refuse(at, &item.set.key, limit)).is_none().then_some((at, item))
+                });
+                (places, items) = admitted.unzip();
+            }
+            Mode::Preview => return self.predict(&places, &items).await,
+        }
+        self.store(&places, &items).await
+    }
+
+    /// Reads a piece. A closing line that comes first, which `ringhold import` sends so, tells when the others were exported.
+    fn parse<'h>(&mut self, held: &'h Held) -> Result<ImportPiece<'h>, ItemFault<'h>> {
+        let limits = &self.api.options().limits;
+        let mut piece = request::parse(&held.piece(), limits, self.terms)?;
+        // Until all nodes can hold a list, it is stored as the JSON array that stands for it.
+        if let ImportPiece::Item(item) = &mut piece
+            && item.set.data_type.level() > self.api.shared.view.load().state.level
+        {
+            item.set.value = item.set.data_type.to_json(&item.set.value).into_owned().into();
+            item.set.data_type = item.set.data_type.data_type().into();
+            rest::value::check_size(&item.set.value, limits)
+                .map_err(|error| ItemFault { key: Some(item.set.key.clone()), error })?;
+        }
+        match &piece {
+            ImportPiece::Tail { exported_at_ms } => {
+                if held.at == 1 {
+                    self.terms.exported_at_ms = *exported_at_ms;
+                    self.ahead = 1;
+                }
+                self.is_open = false;
+            }
+            ImportPiece::Item(item) => self.is_open |= item.is_exported,
+            ImportPiece::Expired => self.is_open = true,
+        }
+        Ok(piece)
+    }
+
+    async fn store(&mut self, places: &[u64], items: &[&ImportItem<'_>]) -> Result<(), ApiError> {
+        let writes = items.iter().map(|item| One {
+            key: &item.set.key,
+            backend: item.set.backend,
+            action: Action::Set { n: 0, record: item.record(self.if_absent) },
+        });
+        let writes: Vec<One<'_>> = writes.collect();
+        self.api.to_api_error(self.api.cache.await_operations(self.namespace, &&writes[..]).await, CallKind::Write)?;
+        self.check_generations()?;
+        for write in &writes {
+            let space = (self.namespace, self.api.backend_now(write.backend));
+            self.evictions.note(&self.api.cache, space, self.api.deadline()).await;
+        }
+        let mut settle =
+            |at: usize, outcome: Outcome<'_>| self.told.settle(self.api, (places[at], writes[at].key), outcome);
+        let scope = (Reads::Fresh, self.api.deadline());
+        let coverage = self.api.cache.run_in(self.namespace, scope, &&writes[..], &mut settle).await;
+        self.coverage.join(&coverage);
+        self.check_generations()
+    }
+
+    async fn predict(&mut self, places: &[u64], items: &[&ImportItem<'_>]) -> Result<(), ApiError> {
+        for ((at, item), prediction) in places.iter().zip(items).zip(self.room.predict(items).await?) {
+            match prediction {
+                Prediction::Stored => self.told.counts.stored += 1,
+                Prediction::Skipped => self.told.counts.skipped += 1,
+                Prediction::Failed(error) => self.told.fail(*at, Some(&item.set.key), error),
+            }
+        }
+        Ok(())
+    }
+
+    fn check_generations(&self) -> Result<(), ApiError> {
+        let view = self.api.shared.view.load();
+        let changed = |(backend, generation): &(Backend, Generation)| {
+            view.state.generation(self.namespace, *backend) != *generation
+        };
+        if self.generations.iter().any(changed) {
+            let count = self.told.counts.stored;
+            return Err(ApiError::Conflict(format!(
+                "The cache was cleared during the import, which stopped after {count} items"
+            )));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,283 @@
+//! Parses the items of an import.
+
+mod ttl;
+mod value;
+
+use std::borrow::Cow;
+
+use ringhold_model::{
+    config::Strategy,
+    key::KEY_BYTES_LIMIT,
+    structure::STRUCTURE_BYTES_MAX,
+    wire::{Condition, History, NewRecord},
+};
+use serde_json::value::RawValue;
+
+use self::value::Form;
+use crate::{
+    endpoints::set::request::{ItemFault, SetRequest},
+    json::{self, Fields, Piece, SplitFault, parse_stamp},
+    rest::{
+        batch, body,
+        fault::ApiError,
+        field::{FieldFault, Location},
+        limits::Limits,
+        set, word,
+    },
+};
+
+const NAMES: [&str; NAMES_LENGTH] = [
+    "key",
+    "value",
+    "data_type",
+    "ttl",
+    "backend",
+    "strategy",
+    "metadata",
+    "created_at",
+    "accessed_at",
+    "access_count",
+    "coverage",
+    "strategy_from",
+    "exported_at",
+    "total_items",
+    "raw",
+    "structure",
+    "ttl_ms",
+    "stale_ttl",
+    "ttl_jitter",
+];
+const NAMES_LENGTH: usize = 19;
+
+/// An item with its past.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ImportItem<'a> {
+    /// The item to store. Its TTL is the remaining one, and null means no expiry.
+    pub set: SetRequest<'a>,
+    /// Its past, where the import names it.
+    pub history: Option<History>,
+    /// It has what only an export writes.
+    pub is_exported: bool,
+}
+
+/// By what an import acts; times in milliseconds since 1970.
+#[derive(Clone, Copy, Debug)]
+pub struct Terms {
+    /// The past of items that name only part of it.
+    pub now_ms: u64,
+    /// When items were exported that do not say it themselves: their times to live count from then on.
+    pub exported_at_ms: Option<u64>,
+    /// Whether all nodes can hold bytes that are no JSON; until then the JSON that stands for them is stored.
+    pub takes_bytes: bool,
+}
+
+impl ImportItem<'_> {
+    /// The record to store.
+    pub fn record(&self, if_absent: bool) -> NewRecord<'_> {
+        let when = if if_absent { vec![Condition::Absent] } else { Vec::new() };
+        NewRecord { history: self.history, when, ..self.set.record() }
+    }
+}
+
+/// A parsed piece of an import.
+#[derive(Clone, Debug, PartialEq)]
+pub enum ImportPiece<'a> {
+    /// An item.
+    Item(Box<ImportItem<'a>>),
+    /// An item whose time was over before it came here.
+    Expired,
+    /// The last line of an ndjson export, which holds no item.
+    Tail {
+        /// When the export began.
+        exported_at_ms: Option<u64>,
+    },
+}
+
+/// Reads a piece of an import. A piece that is wrong fails alone.
+pub fn parse<'a>(piece: &Piece<'a>, limits: &Limits, terms: Terms) -> Result<ImportPiece<'a>, ItemFault<'a>> {
+    let without_key = |error| ItemFault { key: None, error };
+    let (at, name, text) = match *piece {
+        Piece::TooLarge { .. } => return Err(without_key(too_large(limits))),
+        Piece::Plain { name, text, .. } => return plain(name, text, limits),
+        Piece::Item { at, name, text } => (at, name, text),
+    };
+    let location = Location::item(usize::try_from(at).unwrap_or(usize::MAX));
+    let malformed = |what: String| without_key(ApiError::Malformed(format!("The item is not valid JSON: {what}")));
+    let text = std::str::from_utf8(text).map_err(|_| malformed("not UTF-8".into()))?;
+    let name = name.map(serde_json::from_slice::<&RawValue>).transpose();
+    let name = name.map_err(|fault| malformed(fault.to_string()))?.map(RawValue::get);
+    let fields = json::object(text, &NAMES, 0).map_err(|error| match error {
+        json::Error::Malformed(what) => malformed(what),
+        json::Error::Kind(_) => {
+            let fault = location.fault("model_attributes_type", &[], "Input should be a valid object").with_raw(text);
+            ItemFault { key: name.and_then(set::key_text), error: ApiError::invalid(fault) }
+        }
+    })?;
+    let [key, .., coverage, _, exported_at, total_items, _, _, _, _, _] = &fields.values;
+    if name.is_none() && key.is_none() && coverage.is_some() && total_items.is_some() {
+        return Ok(ImportPiece::Tail {
+            exported_at_ms: exported_at.as_ref().and_then(|value| exported(value.raw.as_bytes())),
+        });
+    }
+    build(fields, name, &location, limits, terms)
+}
+
+/// When an export says that it was made, from a raw JSON string.
+pub fn exported(raw: &[u8]) -> Option<u64> {
+    parse_stamp(&serde_json::from_slice::<Cow<'_, str>>(raw).ok()?)
+}
+
+/// A key and its value, without anything else.
+fn plain<'a>(name: &'a [u8], text: &'a [u8], limits: &Limits) -> Result<ImportPiece<'a>, ItemFault<'a>> {
+    let raw = |bytes: &'a [u8]| {
+        let read = serde_json::from_slice::<&RawValue>(bytes);
+        let malformed = |fault: serde_json::Error| ApiError::Malformed(format!("The value is not valid JSON: {fault}"));
+        read.map(RawValue::get).map_err(|fault| ItemFault { key: None, error: malformed(fault) })
+    };
+    let (name, text) = (raw(name)?, raw(text)?);
+    if matches!(name, "\"key\"" | "\"value\"") {
+        let msg = "This is the field of an item, among keys and values without such fields. Give all of them as items";
+        let error = ApiError::invalid(Location::BODY.fault("value_error", &[name.trim_matches('"')], msg));
+        return Err(ItemFault { key: None, error });
+    }
+    let set = batch::warm_item(name, json::Value::of(text), limits)?;
+    Ok(ImportPiece::Item(Box::new(ImportItem { set, history: None, is_exported: false })))
+}
+
+/// The error for a stream that cannot be split any further.
+pub fn refusal(fault: SplitFault) -> ApiError {
+    let at = Location::BODY;
+    match fault {
+        SplitFault::Malformed { .. } | SplitFault::Truncated => {
+            ApiError::Malformed(format!("The body is not valid JSON: {fault}"))
+        }
+        SplitFault::NotObject => ApiError::invalid(at.fault("dict_type", &[], "Input should be a valid dictionary")),
+        SplitFault::NoData => ApiError::invalid(at.fault("missing", &["data"], "Field required: this is no export")),
+        SplitFault::BadData => {
+            ApiError::invalid(at.fault("dict_type", &["data"], "Input should be one valid dictionary"))
+        }
+        SplitFault::Rows { line } => {
+            let msg = format!(
+                "The object in line {line} repeats a name of the one before it, so these are rows of a table and not keys with values. \
+                 Send items with `key` and `value`, or name the key with `ringhold import --key 'user:{{id}}'`"
+            );
+            ApiError::invalid(at.fault("value_error", &[], msg))
+        }
+    }
+}
+
+/// The longest JSON text of an item that an export writes. JSON needs up to six bytes for one byte of a string or structure.
+pub(super) fn exported_bytes_max(limits: &Limits) -> usize {
+    let value_bytes = limits.value_bytes.max(STRUCTURE_BYTES_MAX as usize);
+    6 * value_bytes + Limits { key_bytes: KEY_BYTES_LIMIT, value_bytes: 0, ..*limits }.item_bytes()
+}
+
+fn too_large(limits: &Limits) -> ApiError {
+    let max = limits.value_bytes;
+    ApiError::TooLarge(format!("The item is too long; a value may have {max} bytes (CACHE_MAX_VALUE_SIZE)"))
+}
+
+fn build<'a>(
+    fields: Fields<'a, NAMES_LENGTH>,
+    name: Option<&'a str>,
+    location: &Location<'_>,
+    limits: &Limits,
+    terms: Terms,
+) -> Result<ImportPiece<'a>, ItemFault<'a>> {
+    let raw = fields.values.each_ref().map(|value| value.as_ref().map(|value| value.raw));
+    let [own_key, _, _, ttl_s, .., strategy_from, exported_at, _, is_raw, structure, ttl_ms, _, _] = raw;
+    let key = own_key.or(name).and_then(set::key_text);
+    let mut faults = Vec::new();
+    if let (Some(own), Some(name)) = (own_key, name)
+        && set::key_text(own) != set::key_text(name)
+    {
+        faults
+            .push(location.fault("value_error", &["key"], "The item names another key than `data` does").with_raw(own));
+    }
+    let history = history(&raw, location, terms.now_ms, &mut faults);
+    let exported_at = time(exported_at, "exported_at", location, &mut faults);
+    let is_exported = exported_at.is_some() || strategy_from.is_some();
+    let form = Form::of(is_raw, structure);
+    // What was stored through the Redis port need not be within the REST API's limits for keys and TTLs.
+    let wide = Limits { key_bytes: KEY_BYTES_LIMIT, ttl_seconds: limits.ttl_seconds.max(ttl::SECONDS_MAX), ..*limits };
+    let limits = if is_exported || form != Form::Json { &wide } else { limits };
+    let ttl_ms = ttl_ms.filter(|raw| body::is_given(raw)).and_then(|raw| {
+        set::kept(word::number(raw, location, &["ttl_ms"], 0, limits.ttl_seconds.saturating_mul(1_000)), &mut faults)
+    });
+
+    let Fields { whole, values, repeated: all_repeated, others } = fields;
+    let [key_value, value, data_type, ttl, backend, strategy, metadata, .., stale_ttl, jitter] = values;
+    let key_value = key_value.or_else(|| name.map(json::Value::of));
+    let values = [key_value, value, data_type, ttl, backend, strategy, metadata, None, None, stale_ttl, jitter];
+    let mut repeated = [false; set::FIELDS];
+    repeated[..7].copy_from_slice(&all_repeated[..7]);
+    // The size is checked later, on the value as it will be stored.
+    let any_size = Limits { value_bytes: usize::MAX, ..*limits };
+    let set = set::build(&mut Fields { whole, values, repeated, others }, location, &any_size, None);
+    match set.and_then(|set| if terms.takes_bytes { form } else { Form::Json }.decode(set, location, limits)) {
+        Ok(mut set) if faults.is_empty() => {
+            // A clock that is ahead has exported it just now.
+            let age_ms = exported_at.or(terms.exported_at_ms).map_or(0, |since| terms.now_ms.saturating_sub(since));
+            let Some(ttl) = ttl::aged(ttl::exact(set.ttl, ttl_s, ttl_ms), age_ms) else {
+                return Ok(ImportPiece::Expired);
+            };
+            set.ttl = ttl;
+            if strategy_from == Some("\"config\"") {
+                // Such an item was stored before the configuration changed to this strategy, which would reject it now.
+                let is_memory_only = set.data_type.is_structure() || ttl.stale_ms() > 0;
+                let predates_config = is_memory_only && set.strategy.is_some_and(Strategy::is_in_tiers);
+                set.strategy = predates_config.then_some(Strategy::Lru);
+            }
+            Ok(ImportPiece::Item(Box::new(ImportItem { set, history, is_exported })))
+        }
+        Ok(_) => Err(ItemFault { key, error: ApiError::Invalid(faults) }),
+        Err(ApiError::Invalid(mut all)) => {
+            all.append(&mut faults);
+            Err(ItemFault { key, error: ApiError::Invalid(all) })
+        }
+        Err(error) => Err(ItemFault { key, error }),
+    }
+}
+
+fn history(
+    raw: &[Option<&str>; NAMES_LENGTH],
+    location: &Location<'_>,
+    now_ms: u64,
+    faults: &mut Vec<FieldFault>,
+) -> Option<History> {
+    let given = |n: usize| raw[n].filter(|raw| body::is_given(raw));
+    let [created, accessed, count] = [given(7), given(8), given(9)];
+    if created.is_none() && accessed.is_none() && count.is_none() {
+        return None;
+    }
+    let created = time(raw[7], "created_at", location, faults);
+    let accessed = time(raw[8], "accessed_at", location, faults);
+    let count = count.map(|raw| word::number(raw, location, &["access_count"], 0, u64::MAX));
+    let access_count = match count {
+        Some(Err(fault)) => {
+            faults.push(fault);
+            0
+        }
+        Some(Ok(count)) => count,
+        None => 0,
+    };
+    let created_at_ms = created.or(accessed).unwrap_or(now_ms);
+    Some(History { created_at_ms, accessed_at_ms: accessed.unwrap_or(created_at_ms), access_count })
+}
+
+/// The time in a field, if it is given.
+fn time(raw: Option<&str>, name: &'static str, location: &Location<'_>, faults: &mut Vec<FieldFault>) -> Option<u64> {
+    let raw = raw.filter(|raw| body::is_given(raw))?;
+    stamp(raw, location, name).map_err(|fault| faults.push(fault)).ok()
+}
+
+fn stamp(raw: &str, location: &Location<'_>, name: &'static str) -> Result<u64, FieldFault> {
+    let text = word::string(raw, location, &[name])?;
+    parse_stamp(&text).ok_or_else(|| {
+        let msg = "Input should be a valid datetime, as 2026-01-02T03:04:05.678Z";
+        location.fault("datetime_parsing", &[name], msg).with_text(&text)
+    })
+}
+
+#[cfg(test)]
+mod tests;

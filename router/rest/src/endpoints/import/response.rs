@@ -1,0 +1,183 @@
+//! The response of `import`, which `warm` from a backend also uses.
+
+use ringhold_router_core::cache::{Evicted, Limit, LimitScope, Outcome};
+use serde::{Serialize, Serializer, ser::Error};
+use serde_json::value::RawValue;
+use utoipa::ToSchema;
+
+use super::preview::name_of;
+use crate::{
+    api::state::ApiState,
+    openapi::schema,
+    rest::{ApiError, CallKind},
+};
+
+/// Faults that are told one by one; the others are counted.
+const FAULTS_MAX: usize = 100;
+
+/// What became of them so far.
+#[derive(Clone, Copy, Debug, Default, Serialize, ToSchema)]
+pub(crate) struct Counts {
+    /// The number of items that were stored.
+    #[serde(rename = "successful_count")]
+    pub(crate) stored: u64,
+    /// The number of items that were skipped because their key already existed.
+    #[serde(rename = "skipped_count")]
+    pub(crate) skipped: u64,
+    #[serde(rename = "failed_count")]
+    pub(crate) failed: u64,
+}
+
+/// The outcome of an import.
+#[derive(Debug, Default, Serialize, ToSchema)]
+#[schema(as = ImportResponse)]
+pub(crate) struct Imported {
+    /// A human-readable message; its wording may change.
+    message: String,
+    total_items: u64,
+    #[serde(flatten)]
+    #[schema(inline)]
+    pub(crate) counts: Counts,
+    /// The number of items that were not stored because they have expired since the export.
+    #[serde(rename = "expired_count")]
+    pub(crate) expired: u64,
+    /// The number of items evicted from the namespace during the import. It may include evictions that other writers caused.
+    evicted_count: u64,
+    /// The cause of most evictions: `max_items`, `max_memory` or `room_for_copies`. Null if nothing was evicted.
+    #[schema(required)]
+    evicted_by: Option<&'static str>,
+    /// With `on_full=refuse`, a description of the first limit that an item would have exceeded. Omitted if all items fit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    refused_by: Option<String>,
+    /// Whether an NDJSON export lacked its closing line. If so, it was truncated and items may be missing.
+    pub(super) is_cut: bool,
+    /// The first 100 items that failed, with their errors.
+    #[schema(inline)]
+    errors: Vec<Failed>,
+    /// They were keys and values, without anything else.
+    #[serde(skip)]
+    pub(crate) is_plain: bool,
+    /// The first member beside `data` that no export has, as a JSON string.
+    #[serde(skip)]
+    pub(super) ignored: Option<String>,
+}
+
+#[derive(Debug, Serialize, ToSchema)]
+struct Failed {
+    /// The item's line number, or its position in `data` or the list, counted from 1.
+    item: u64,
+    /// The item's key. Null if the request gave no usable key for it.
+    #[schema(required)]
+    key: Option<String>,
+    #[serde(serialize_with = "of_item")]
+    #[schema(schema_with = schema::item_error)]
+    error: ApiError,
+}
+
+/// Writes an error as that of one item among others.
+pub(crate) fn of_item<S: Serializer>(error: &ApiError, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut text = Vec::new();
+    error.write_item(&mut text);
+    serde_json::from_slice::<&RawValue>(&text).map_err(S::Error::custom)?.serialize(serializer)
+}
+
+impl Counts {
+    /// All that there is an outcome of.
+    pub(crate) const fn total(&self) -> u64 {
+        self.stored + self.skipped + self.failed
+    }
+}
+
+impl Imported {
+    /// An account without faults yet.
+    pub(crate) fn new(counts: Counts, expired: u64) -> Self {
+        Self { counts, expired, ..Self::default() }
+    }
+
+    /// Notes what became of an item that was sent to be stored, by its place and key.
+    pub(crate) fn settle(&mut self, api: &ApiState, (item, key): (u64, &str), outcome: Outcome<'_>) {
+        match outcome {
+            Outcome::Stored { .. } => self.counts.stored += 1,
+            Outcome::Conflict(_) => self.counts.skipped += 1,
+            outcome => self.fail(item, Some(key), api.unexpected(Some(outcome), CallKind::Write)),
+        }
+    }
+
+    /// Notes an item that was not stored, by its place.
+    pub(crate) fn fail(&mut self, item: u64, key: Option<&str>, error: ApiError) {
+        self.counts.failed += 1;
+        // The failures of a batch are not noted in the order of their places.
+        let at = self.errors.partition_point(|failed| failed.item <= item);
+        if at < FAULTS_MAX {
+            self.errors.insert(at, Failed { item, key: key.map(str::to_owned), error });
+            self.errors.truncate(FAULTS_MAX);
+        }
+    }
+
+    /// Notes an item that was not stored because it would have exceeded a limit.
+    pub(super) fn refuse(&mut self, item: u64, key: &str, limit: &Limit) {
+        let (name, Limit { setting, node, .. }) = (name_of(limit), limit);
+        let reason = match limit.scope {
+            LimitScope::Node => format!("node {node} has reached {name}={setting}"),
+            LimitScope::Namespace => format!("the namespace has reached its own {name}={setting} on node {node}"),
+            LimitScope::Quota => format!("the namespace has reached its quota {name}={setting} on node {node}"),
+        };
+        self.fail(item, Some(key), ApiError::OverQuota(format!("The item does not fit: {reason}")));
+        self.refused_by.get_or_insert(reason);
+    }
+
+    /// Completes the outcome of a preview.
+    pub(super) fn predicted(self) -> Self {
+        let mut outcome = self.told(None);
+        outcome.message = outcome.message.replacen("Imported", "Would import", 1);
+        outcome
+    }
+
+    pub(crate) fn told(mut self, evicted: Option<Evicted>) -> Self {
+        self.total_items = self.counts.total() + self.expired;
+        (self.evicted_count, self.evicted_by) = evicted.map_or((0, None), |evicted| (evicted.count, Some(evicted.by)));
+        self.message = format!("Imported {} of {} items", self.counts.stored, self.total_items);
+        if self.is_plain {
+            self.message += ", read as keys and values, as warm takes them";
+        }
+        if let Some(name) = &self.ignored {
+            self.message +=
+                &format!("; `data` holds items, so this was read as an export and {name} beside it was ignored");
+        }
+        if self.expired > 0 {
+            self.message += &format!("; {} had expired since they were exported", self.expired);
+        }
+        if let Some(Evicted { count, by, limit }) = evicted {
+            self.message += &format!("; {count} were evicted meanwhile, because the cache is full ({by}");
+            self.message += &limit.map_or_else(|| ")".to_owned(), |limit| format!(" is {limit} for each node)"));
+        }
+        if let Some(reason) = &self.refused_by {
+            self.message += &format!("; not all fit, because {reason}");
+        }
+        if self.is_cut {
+            self.message += "; the closing line of the export is missing, and maybe items with it";
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_message_tells_what_is_not_there() {
+        let counts = Counts { stored: 7, ..Counts::default() };
+        let imported = Imported { counts, expired: 2, ..Imported::default() }.told(None);
+        assert_eq!(imported.message, "Imported 7 of 9 items; 2 had expired since they were exported");
+        let evicted = Evicted { count: 3, by: "max_items", limit: Some(4) };
+        let memory = Evicted { count: 1, by: "max_memory", limit: Some(5) };
+        let imported = Imported { is_cut: true, ..Imported::default() }.told(Some(memory.and(evicted)));
+        assert_eq!(
+            imported.message,
+            "Imported 0 of 0 items; 4 were evicted meanwhile, because the cache is full (max_items is 4 for each node); \
+             the closing line of the export is missing, and maybe items with it"
+        );
+    }
+}

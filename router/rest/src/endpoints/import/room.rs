@@ -1,0 +1,126 @@
+//! Checks the items of an import against the room that the nodes have, for `on_full=refuse` and for previews.
+
+use std::collections::{BTreeMap, btree_map::Entry};
+
+use ringhold_model::{
+    NamespaceId,
+    config::Backend,
+    key::NO_NAMESPACE,
+    wire::{Action, Pick},
+};
+use ringhold_router_core::cache::{Capacity, Footprint, Limit, One, Outcome, Reads};
+
+use super::request::ImportItem;
+use crate::{
+    api::state::ApiState,
+    rest::{ApiError, CallKind},
+};
+
+/// The capacity of each backend that the items name.
+pub(super) struct Room<'c> {
+    api: &'c ApiState,
+    namespace: NamespaceId,
+    if_absent: bool,
+    capacities: BTreeMap<Backend, Capacity>,
+}
+
+/// The predicted outcome of one item.
+pub(super) enum Prediction {
+    Stored,
+    Skipped,
+    Failed(ApiError),
+}
+
+impl<'c> Room<'c> {
+    pub(super) const fn new(api: &'c ApiState, namespace: NamespaceId, if_absent: bool) -> Self {
+        Self { api, namespace, if_absent, capacities: BTreeMap::new() }
+    }
+
+    /// All limits, with what the predicted items need of them.
+    pub(super) fn limits(&self) -> impl Iterator<Item = (Backend, &Limit)> {
+        self.capacities.iter().flat_map(|(backend, capacity)| capacity.limits().iter().map(|limit| (*backend, limit)))
+    }
+
+    /// Returns for each item of a batch the limit that it would exceed, if any, by the nodes' present statistics.
+    pub(super) async fn admit(&mut self, items: &[&ImportItem<'_>]) -> Result<Vec<Option<Limit>>, ApiError> {
+        self.capacities.clear();
+        self.fetch_capacities(items).await?;
+        let exceeded = self.fit(items, &vec![None; items.len()]);
+        if exceeded.iter().all(Option::is_none) {
+            return Ok(exceeded);
+        }
+        // Keys that exist need less room, which is worth looking up only now.
+        Ok(self.fit(items, &self.existing_sizes(items).await?))
+    }
+
+    /// Predicts the outcome of each item of a batch, and adds it to what the earlier batches need.
+    pub(super) async fn predict(&mut self, items: &[&ImportItem<'_>]) -> Result<Vec<Prediction>, ApiError> {
+        self.fetch_capacities(items).await?;
+        let sizes = self.existing_sizes(items).await?;
+        let predict = |(item, size): (&&ImportItem<'_>, Option<u64>)| {
+            let capacity = self.capacities.get_mut(&self.api.backend_now(item.set.backend));
+            let Some(capacity) = capacity else { return Prediction::Stored };
+            if let Some(fault) = capacity.refusal(&item.record(false)) {
+                return Prediction::Failed(ApiError::from_fault(&fault, CallKind::Write));
+            }
+            capacity.charge(&item.set.key, footprint(capacity, item, size, self.if_absent));
+            if self.if_absent && size.is_some() { Prediction::Skipped } else { Prediction::Stored }
+        };
+        Ok(items.iter().zip(sizes).map(predict).collect())
+    }
+
+    fn fit(&self, items: &[&ImportItem<'_>], sizes: &[Option<u64>]) -> Vec<Option<Limit>> {
+        let mut capacities = self.capacities.clone();
+        let fit = |(item, size): (&&ImportItem<'_>, &Option<u64>)| {
+            let capacity = capacities.get_mut(&self.api.backend_now(item.set.backend))?;
+            let footprint = footprint(capacity, item, *size, self.if_absent);
+            let exceeded = capacity.exceeded(&item.set.key, footprint);
+            if exceeded.is_none() {
+                capacity.charge(&item.set.key, footprint);
+            }
+            exceeded
+        };
+        items.iter().zip(sizes).map(fit).collect()
+    }
+
+    async fn fetch_capacities(&mut self, items: &[&ImportItem<'_>]) -> Result<(), ApiError> {
+        for item in items {
+            let backend = self.api.backend_now(item.set.backend);
+            if let Entry::Vacant(entry) = self.capacities.entry(backend) {
+                let capacity = self.api.cache.capacity(self.namespace, backend, self.api.deadline()).await;
+                entry.insert(self.api.to_api_error(capacity, CallKind::Read)?);
+            }
+        }
+        Ok(())
+    }
+
+    /// The size of the value that each key has now. A key that cannot be read counts as absent.
+    async fn existing_sizes(&self, items: &[&ImportItem<'_>]) -> Result<Vec<Option<u64>>, ApiError> {
+        let mut sizes = vec![None; items.len()];
+        if self.namespace == NO_NAMESPACE {
+            return Ok(sizes);
+        }
+        let looks: Vec<One<'_>> = items
+            .iter()
+            .map(|item| One { key: &item.set.key, backend: item.set.backend, action: Action::Pick(Pick::Nothing) })
+            .collect();
+        let cache = &self.api.cache;
+        self.api.to_api_error(cache.await_operations(self.namespace, &&looks[..]).await, CallKind::Read)?;
+        let mut note = |at: usize, outcome: Outcome<'_>| {
+            if let Outcome::Hit(item) = outcome {
+                sizes[at] = Some(item.value.last_chunk().copied().map_or(0, u64::from_le_bytes));
+            }
+        };
+        cache.run_in(self.namespace, (Reads::Fresh, self.api.deadline()), &&looks[..], &mut note).await;
+        Ok(sizes)
+    }
+}
+
+fn footprint(capacity: &Capacity, item: &ImportItem<'_>, existing_size: Option<u64>, if_absent: bool) -> Footprint {
+    let record = item.record(false);
+    match existing_size {
+        None => capacity.footprint(&item.set.key, &record),
+        Some(_) if if_absent => Footprint::default(),
+        Some(size) => capacity.footprint(&item.set.key, &record).replacing(&record, size),
+    }
+}

@@ -1,0 +1,97 @@
+//! The code that the endpoints for single items and batches share.
+//!
+//! These endpoints carry most of the traffic, so their bodies are parsed and written by hand.
+
+use std::borrow::Cow;
+
+use ringhold_model::{config::Backend, wire};
+use ringhold_router_core::cache::{Call, Caller, Failure, One, Outcome, Reads};
+use ringhold_rpc::Deadline;
+use serde_json::json;
+use utoipa::openapi::schema::ObjectBuilder;
+
+use super::get::query::Consistency;
+use crate::{
+    api::{parsed_headers::ParsedHeaders, respond::Reply, state::ApiState},
+    openapi::schema,
+    rest::{self, ApiError, CallKind},
+};
+
+/// Room for a small answer without its key.
+pub(super) const ANSWER_BYTES: usize = 256;
+/// Room for an item without key, value and metadata.
+pub(super) const ITEM_BYTES: usize = 448;
+/// The error statuses of conditional endpoints without a body, of `set`, and of batches.
+pub(super) const GUARDED: &[u16] = &[412, 422, 500, 503, 504];
+pub(super) const SET: &[u16] = &[400, 408, 4091, 412, 413, 415, 422, 500, 503, 504, 507];
+pub(super) const BATCH: &[u16] = &[400, 408, 413, 415, 422, 500, 503, 504];
+pub(super) const STORED: &str = "Every in-sync replica has the item.";
+
+/// A definition by route, scope and call.
+macro_rules! item_call {
+    ($method:ident $path:literal, $scope:ident, $call:ident) => {
+        Draft::of_items(Method::$method, $path, Permission::Granted(Scope::$scope, Reach::Keys), ItemCall::$call)
+    };
+}
+pub(super) use item_call;
+
+pub(super) fn switch() -> ObjectBuilder {
+    schema::boolean("").default(Some(json!(false)))
+}
+
+/// The key that stands in a path after its route. If it is not the caller's, nothing else of the request is looked at.
+pub(super) fn path_key<'p>(
+    api: &ApiState,
+    caller: &Caller,
+    path: &'p str,
+    route: &str,
+) -> Result<Cow<'p, str>, ApiError> {
+    let key = rest::path_key(path.strip_prefix(route).unwrap_or_default(), &api.options().limits)?;
+    api.to_api_error(caller.check_key(&key), CallKind::Read)?;
+    Ok(key)
+}
+
+/// Maps the requested consistency to the replicas that may answer.
+pub(super) fn reads(consistency: Consistency) -> Reads {
+    match consistency {
+        Consistency::Fresh => Reads::Fresh,
+        Consistency::Strict => Reads::Strict,
+    }
+}
+
+impl ApiState {
+    /// Does one write, under the conditions in the request's headers too. `answer` makes the response of its success, and is told where
+    /// the item is.
+    pub(super) async fn write(
+        &self,
+        (caller, parsed, deadline): (&Caller, &ParsedHeaders, Deadline),
+        mut op: One<'_>,
+        answer: impl FnOnce(Outcome<'_>, Backend) -> Option<Reply> + Send,
+    ) -> Result<Reply, ApiError> {
+        let (when, backend) = (parsed.conditions()?, op.backend);
+        let in_headers = when.len();
+        if let Some(own) = op.action.when_mut() {
+            own.splice(0..0, when.iter().cloned());
+        }
+        let answer = |outcome: Outcome<'_>| match outcome {
+            Outcome::Conflict(conflict) => Err(ApiError::from_conflict(conflict, in_headers)),
+            Outcome::Failed(failure) => Err(self.error(&failure, CallKind::Write)),
+            outcome => answer(outcome, self.backend_now(backend)).ok_or_else(another_answer),
+        };
+        let call = Call { caller, namespace: parsed.namespace()?, reads: Reads::Fresh, deadline };
+        self.to_api_error(self.cache.one(call, &op, answer).await, CallKind::Write)?
+    }
+
+    /// The error for an outcome that is not one of the call's successes.
+    pub(super) fn unexpected<I>(&self, outcome: Option<wire::Outcome<I, Failure>>, kind: CallKind) -> ApiError {
+        match outcome {
+            Some(wire::Outcome::Failed(failure)) => self.error(&failure, kind),
+            Some(wire::Outcome::Conflict(conflict)) => ApiError::from_conflict(conflict, 0),
+            _ => another_answer(),
+        }
+    }
+}
+
+fn another_answer() -> ApiError {
+    ApiError::Internal("A node returned an unexpected reply".into())
+}

@@ -1,0 +1,94 @@
+//! Applies the changes of a request, all or none.
+
+use std::sync::Arc;
+
+use ringhold_router_core::cache::{Permission, Reach, Scope};
+use ringhold_rpc::Deadline;
+
+use super::{
+    Structure,
+    replies::{Value, unexpected},
+    request::{self, Changes, Form},
+    run::{KeyCommand, Rollback, Target, run},
+    write_member, write_score, wrong_type,
+};
+use crate::{
+    api::{
+        call::{Ask, Raw},
+        respond::Reply,
+        state::ApiState,
+    },
+    rest::{
+        ApiError, CallKind, FieldFault, StructureError, condition,
+        render::splice::{self, number, raw},
+    },
+};
+
+pub(super) async fn post(api: Arc<ApiState>, mut ask: Ask<Raw>) -> Result<Reply, ApiError> {
+    let target = Target::of(&api, &ask)?;
+    if !condition::in_headers(&ask.head.headers)?.is_empty() {
+        let message = "Changes of members take no If-Match or If-None-Match";
+        return Err(ApiError::invalid(FieldFault::new("extra_forbidden", &["header"], message)));
+    }
+    let body = api.json_body(&ask.head.headers, &mut ask.body.0).await?;
+    let (own_api, bytes, deadline) = (api.clone(), body.len(), api.deadline());
+    let task = async move { apply(&own_api, &target, &body, deadline).await };
+    api.transactions.run(bytes, deadline, CallKind::Write, task).await
+}
+
+async fn apply(api: &ApiState, target: &Target, body: &[u8], deadline: Deadline) -> Result<Reply, ApiError> {
+    let Changes { structure, forms, mut commands, ttl } = request::parse(body, &api.options().limits)?;
+    if forms.iter().any(|form| form.returns_content()) {
+        let permission = Permission::Granted(Scope::ReadWrite, Reach::Keys);
+        api.to_api_error(target.caller.check(permission, Some(&target.namespace)), CallKind::Read)?;
+    }
+    // On a key of another type every change fails, but a new TTL would not.
+    let may_fail_in_part = ttl.is_some() || (commands.len() > 1 && forms.iter().any(|form| form.may_fail()));
+    let rollback = if may_fail_in_part { Rollback::Needed } else { Rollback::NotNeeded };
+    commands.extend(ttl.map(|seconds| match seconds {
+        0 => KeyCommand::new("persist", &[]),
+        _ => KeyCommand::new("expire", &[seconds.to_string().as_bytes()]),
+    }));
+    commands.extend([KeyCommand::new("type", &[]), KeyCommand::new(structure.size_command(), &[])]);
+    let respond = |replies: &[Value<'_>]| response(&target.key, structure, &forms, replies);
+    let body = run(api, (target, deadline), (&commands, rollback), respond).await?;
+    Ok(Reply::json(0, |out| *out = body))
+}
+
+fn response(key: &str, structure: Structure, forms: &[&Form], replies: &[Value<'_>]) -> Result<Vec<u8>, ApiError> {
+    let (mut replies, [found, size]) = replies.split_last_chunk().ok_or_else(unexpected)?;
+    if let Value::Error(_) = size {
+        return Err(wrong_type(found.bytes()?, &format!("a {}", structure.as_str())));
+    }
+    let mut out = Vec::new();
+    splice::key(&mut out, "{\"success\":true,\"key\":", key);
+    splice::string(&mut out, ",\"type\":", structure.as_str());
+    number(&mut out, ",\"size\":", size.count()?);
+    raw(&mut out, ",\"results\":[");
+    for (index, form) in forms.iter().enumerate() {
+        let own = replies.split_off(..form.command_count()).ok_or_else(unexpected)?;
+        if let Some(Value::Error(text)) = own.iter().find(|reply| matches!(reply, Value::Error(_))) {
+            return Err(refusal(form, index, text));
+        }
+        raw(&mut out, if index == 0 { "" } else { "," });
+        match (form.op, own.last().ok_or_else(unexpected)?) {
+            ("increment", sum) => write_score(&mut out, sum.bytes()?),
+            ("push", size) => number(&mut out, "", size.count()?),
+            ("pop", Value::Null) => raw(&mut out, "null"),
+            ("pop", element) => write_member(&mut out, element.bytes()?),
+            (_, reply) => raw(&mut out, if *reply == Value::Integer(1) { "true" } else { "false" }),
+        }
+    }
+    raw(&mut out, "]}");
+    Ok(out)
+}
+
+/// The error for the change at `index`, whose command has failed with `text`.
+fn refusal(form: &Form, index: usize, text: &[u8]) -> ApiError {
+    let (what, reason) = match form.op {
+        "increment" => (StructureError::NotANumber, "the value is not a number, or the sum is not finite"),
+        _ if form.may_fail() => (StructureError::IndexOutOfRange, "the list has no element at this index"),
+        _ => return ApiError::Conflict(format!("Change {index}: {}", String::from_utf8_lossy(text))),
+    };
+    ApiError::Structure { what, detail: format!("Change {index}: {reason}; nothing was changed"), index: Some(index) }
+}

@@ -1,0 +1,106 @@
+//! Runs commands on one key, so that either all of them are applied or none.
+
+use std::borrow::Cow;
+
+use ringhold_commands::{Protocol, Reply};
+use ringhold_model::{key::key_bytes, wire::PROGRAM_COMMANDS_MAX};
+use ringhold_router_core::cache::{Abort, Caller, Command, Isolation, Terms, Transaction};
+use ringhold_rpc::Deadline;
+
+use super::replies::{self, Value};
+use crate::{
+    api::{
+        call::Ask,
+        origin::settled,
+        state::{ApiState, namespace_name},
+    },
+    rest::{self, ApiError, CallKind},
+};
+
+/// The most bytes of members that one response may hold: twice the largest structure, because members may be stored compressed.
+const REPLY_BYTES_MAX: usize = 64 << 20;
+
+/// The key of a request, and who asks for it.
+pub(super) struct Target {
+    pub(super) caller: Caller,
+    pub(super) namespace: String,
+    pub(super) key: String,
+}
+
+impl Target {
+    pub(super) fn of<B, Q>(api: &ApiState, ask: &Ask<B, Q>) -> Result<Self, ApiError> {
+        let key = rest::path_key(ask.segment(), &api.options().limits)?.into_owned();
+        let caller = settled(&ask.head.extensions)?.clone();
+        api.to_api_error(caller.check_key(&key), CallKind::Read)?;
+        Ok(Self { caller, namespace: namespace_name(&ask.head.headers)?.to_owned(), key })
+    }
+}
+
+/// A command on the target's key.
+pub(super) struct KeyCommand<'a> {
+    pub(super) name: &'static str,
+    /// The arguments after the key.
+    pub(super) args: Vec<Cow<'a, [u8]>>,
+}
+
+impl KeyCommand<'_> {
+    pub(super) fn new(name: &'static str, args: &[&[u8]]) -> Self {
+        Self { name, args: args.iter().map(|arg| arg.to_vec().into()).collect() }
+    }
+}
+
+/// Whether a command may fail while another one writes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Rollback {
+    /// It may, so the replies must be checked before the commit.
+    Needed,
+    /// It cannot, so the key's owner runs and commits the commands in one round trip.
+    NotNeeded,
+}
+
+/// Runs the commands, and returns what `respond` makes of their replies. If that is an error, nothing was written.
+///
+/// The future must be polled to its end: dropping it may leave a hold on the key.
+pub(super) async fn run(
+    api: &ApiState,
+    (target, deadline): (&Target, Deadline),
+    (commands, rollback): (&[KeyCommand<'_>], Rollback),
+    respond: impl Fn(&[Value<'_>]) -> Result<Vec<u8>, ApiError>,
+) -> Result<Vec<u8>, ApiError> {
+    let (key, namespace, options) = (key_bytes(&target.key), &*target.namespace, api.options());
+    let mut resolved = Vec::with_capacity(commands.len());
+    for command in commands {
+        let spec = ringhold_commands::find(command.name.as_bytes()).ok_or_else(replies::unexpected)?;
+        let args = std::iter::once(&*key).chain(command.args.iter().map(AsRef::as_ref)).collect();
+        resolved.push(Command { spec, args, namespace, copy_namespace: None });
+    }
+    let is_write = resolved.iter().any(|command| command.spec.is_write());
+    let error = |failure| api.error(&failure, if is_write { CallKind::Write } else { CallKind::Read });
+    let (timeout, value_bytes_max) = (options.request_timeout, options.limits.value_bytes);
+    let terms = Terms { caller: &target.caller, deadline, timeout, value_bytes_max };
+    let mut reply = Reply::new(Protocol::Resp2, REPLY_BYTES_MAX);
+    // Without a program, `execute` would count each command against the quota.
+    if rollback == Rollback::NotNeeded && commands.len() <= PROGRAM_COMMANDS_MAX && api.cache.runs_programs(namespace) {
+        api.cache.execute(terms, &resolved, &[], &mut reply).await.map_err(error)?;
+        return respond(&replies::decode(&reply.out)?);
+    }
+    let mut transaction = Transaction::new(&api.cache, terms, is_write, Isolation::WherePossible);
+    let declared = transaction.declare(namespace, &target.key).map_err(error)?;
+    transaction.charge(&[declared]).await.map_err(error)?;
+    loop {
+        let attempt = async {
+            transaction.run(&resolved, &mut reply).await?;
+            let response = replies::decode(&reply.out).and_then(|replies| respond(&replies));
+            match response {
+                Ok(_) => transaction.commit().await?,
+                Err(_) => transaction.abandon().await,
+            }
+            Ok::<_, Abort>(response)
+        };
+        match attempt.await {
+            Ok(response) => return response,
+            Err(abort) => transaction.restart(abort).await.map_err(|abort| error(abort.into_failure()))?,
+        }
+        reply.truncate(0);
+    }
+}

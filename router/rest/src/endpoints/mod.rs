@@ -1,0 +1,92 @@
+//! The REST endpoints, one module per topic.
+//!
+//! A topic keeps its routes, request parsing, handlers, responses and OpenAPI schemas together. A small topic is one file.
+
+mod analytics;
+mod api_keys;
+pub(crate) mod atomic;
+mod audit;
+mod backup;
+pub(crate) mod batch;
+mod clear;
+pub(crate) mod cluster;
+pub(crate) mod config;
+pub(crate) mod delete;
+pub(crate) mod events;
+pub(crate) mod export;
+pub(crate) mod get;
+mod health;
+pub(crate) mod import;
+mod items;
+pub(crate) mod keys;
+mod locate;
+mod members;
+mod namespaces;
+mod notifications;
+pub(crate) mod pages;
+pub(crate) mod set;
+pub(crate) mod stats;
+pub(crate) mod transaction;
+mod warm;
+mod whoami;
+mod write_behind;
+
+use crate::{api::call::Call, openapi::schema::Named, rest::Limits};
+
+/// Every endpoint except the pages. The metrics count each under its own route.
+pub(crate) fn calls(limits: &Limits) -> impl Iterator<Item = Call> {
+    let groups: [Vec<Call>; _] = [
+        // The most frequent ones come first: routes are looked up in this order.
+        vec![
+            get::route::get(limits),
+            set::route::set(),
+            batch::route::get_batch(),
+            batch::route::set_batch(),
+            delete::route::delete(limits),
+            batch::route::delete_batch(),
+            atomic::route::incr(limits),
+            atomic::route::getset(limits),
+            atomic::route::touch(limits),
+            transaction::route::call(),
+        ],
+        members::route::calls(limits).into(),
+        warm::calls(limits).into(),
+        warm::from_backend::calls().into(),
+        keys::calls().into(),
+        locate::calls(limits).into(),
+        events::calls().into(),
+        clear::calls().into(),
+        clear::preview::calls().into(),
+        export::calls().into(),
+        import::calls().into(),
+        stats::calls().into(),
+        config::calls(limits).into(),
+        analytics::calls().into(),
+        write_behind::calls().into(),
+        namespaces::calls().into(),
+        notifications::calls().into(),
+        api_keys::calls().into(),
+        audit::calls().into(),
+        whoami::calls().into(),
+        cluster::calls().collect(),
+        backup::calls().into(),
+        health::calls().into(),
+    ];
+    groups.into_iter().flatten()
+}
+
+/// The schemas of the bodies that are parsed and written by hand.
+pub(crate) fn schemas(limits: &Limits) -> Named {
+    let mut all = Named::new();
+    get::schemas::add(&mut all);
+    set::schemas::add(&mut all, limits);
+    delete::schemas::add(&mut all);
+    atomic::schemas::add(&mut all, limits);
+    batch::schemas::add(&mut all, limits);
+    transaction::schemas::add(&mut all, limits);
+    members::schemas::add(&mut all, limits);
+    warm::schemas::add(&mut all, limits);
+    import::schemas::add(&mut all);
+    export::schemas::add(&mut all);
+    all
+}

@@ -1,0 +1,209 @@
+//! Parses the body of `set`, or one item of a batch, into a typed request.
+
+use std::borrow::Cow;
+
+use ringhold_model::{
+    config::{Backend, Strategy},
+    value::Kind,
+    wire::{Condition, NewRecord, Ttl},
+};
+
+use crate::{
+    json::{Fields, JsonKind, Member, Reader, Value},
+    rest::{
+        body, condition,
+        fault::ApiError,
+        field::{FieldFault, Location},
+        key,
+        limits::Limits,
+        names::{Names, TOLD_MAX},
+        tags::{self, Metadata},
+        value, word,
+    },
+};
+
+pub(crate) const NAMES: [&str; FIELDS] = [
+    "key",
+    "value",
+    "data_type",
+    "ttl",
+    "backend",
+    "strategy",
+    "metadata",
+    "if_absent",
+    "if_version",
+    "stale_ttl",
+    "ttl_jitter",
+];
+pub(crate) const FIELDS: usize = 11;
+
+/// The names that `set-batch` and `getset` accept.
+pub const ITEM: Names<'static> = Names::lenient(&[], &NAMES);
+/// The names that `set` accepts.
+pub const ONE: Names<'static> = Names::lenient(&["keep_ttl", "keep_kind"], &NAMES);
+
+/// A valid set request. Borrows from the body whatever came without whitespace and escapes.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SetRequest<'a> {
+    /// The key.
+    pub key: Cow<'a, str>,
+    /// The value: JSON text without insignificant whitespace, but for what an import says is none.
+    pub value: Cow<'a, [u8]>,
+    /// Given and checked, or inferred.
+    pub data_type: Kind,
+    /// How long to keep it.
+    pub ttl: Ttl,
+    /// `None`: the default backend.
+    pub backend: Option<Backend>,
+    /// `None`: the config's.
+    pub strategy: Option<Strategy>,
+    /// Compact text of an object; `None`: null. Left out reads as `{}`.
+    pub metadata: Option<Cow<'a, [u8]>>,
+    /// The tags in the metadata, distinct.
+    pub tags: Vec<Cow<'a, str>>,
+    /// `if_absent` and `if_version`: all must hold.
+    pub when: Vec<Condition>,
+}
+
+/// Its key.
+impl AsRef<str> for SetRequest<'_> {
+    fn as_ref(&self) -> &str {
+        &self.key
+    }
+}
+
+impl SetRequest<'_> {
+    /// The record to store.
+    pub fn record(&self) -> NewRecord<'_> {
+        NewRecord {
+            metadata: self.metadata.as_deref(),
+            tags: self.tags.iter().map(AsRef::as_ref).collect(),
+            strategy: self.strategy,
+            ttl: self.ttl,
+            when: self.when.clone(),
+            ..NewRecord::new(&self.value, self.data_type)
+        }
+    }
+}
+
+/// Reads the body of a set call.
+pub fn parse<'a>(bytes: &'a [u8], limits: &Limits) -> Result<SetRequest<'a>, ApiError> {
+    parse_body(bytes, None, limits)
+}
+
+/// Reads the body of a getset call, whose key stands in the path; one in the body does not count.
+pub fn parse_keyed<'a>(bytes: &'a [u8], key: Cow<'a, str>, limits: &Limits) -> Result<SetRequest<'a>, ApiError> {
+    parse_body(bytes, Some(key), limits)
+}
+
+fn parse_body<'a>(bytes: &'a [u8], key: Option<Cow<'a, str>>, limits: &Limits) -> Result<SetRequest<'a>, ApiError> {
+    build(&mut body::members(bytes, &NAMES)?, &Location::BODY, limits, key)
+}
+
+/// Reads one item of a set-batch; `None`: it is no JSON.
+pub(crate) fn read_item<'a>(
+    reader: &mut Reader<'a>,
+    location: &Location<'_>,
+    limits: &Limits,
+) -> Option<Result<SetRequest<'a>, ItemFault<'a>>> {
+    if reader.kind() != JsonKind::Object {
+        let fault = location.fault("model_attributes_type", &[], "Input should be a valid object");
+        let error = ApiError::invalid(fault.with_raw(reader.value()?.raw));
+        return Some(Err(ItemFault { key: None, error }));
+    }
+    let mut fields = Fields::default();
+    reader.object(&NAMES, TOLD_MAX, &mut fields)?;
+    let key = fields.values[0].as_ref().map(|key| key.raw);
+    Some(build(&mut fields, location, limits, None).map_err(|error| ItemFault { key: key.and_then(key_text), error }))
+}
+
+/// An item of a batch that does not validate. Its neighbours are not affected.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ItemFault<'a> {
+    /// The key, where it had one.
+    pub key: Option<Cow<'a, str>>,
+    /// The reason why the item is invalid.
+    pub error: ApiError,
+}
+
+/// The key that a raw value is, if it is a text.
+pub(crate) fn key_text(raw: &str) -> Option<Cow<'_, str>> {
+    word::string(raw, &Location::BODY, &[]).ok()
+}
+
+pub(crate) fn build<'a>(
+    fields: &mut Fields<'a, FIELDS>,
+    location: &Location<'_>,
+    limits: &Limits,
+    path_key: Option<Cow<'a, str>>,
+) -> Result<SetRequest<'a>, ApiError> {
+    let Fields { whole, values, repeated, others } = fields;
+    let mut faults = Vec::new();
+    if *repeated != [false; FIELDS] {
+        for ((name, raw), _) in NAMES.iter().zip(&*values).zip(repeated).filter(|(_, twice)| **twice) {
+            faults.push(word::repeated(raw.as_ref().map_or("null", |raw| raw.raw), location, &[name]));
+        }
+    }
+    let [key, value, data_type, ttl, backend, strategy, metadata, if_absent, if_version, stale_ttl, jitter] = values;
+    let raw = |value: &Option<Value<'a>>| value.as_ref().map(|value| value.raw);
+    let (has_ttl, missing) =
+        (ttl.is_some(), |name| location.fault("missing", &[name], "Field required").with_raw(whole));
+    let key = match path_key {
+        Some(key) => Ok(key),
+        None => raw(key).ok_or_else(|| missing("key")).and_then(|raw| key::body_key(raw, location, &["key"], limits)),
+    };
+    let data_type = raw(data_type).map(|raw| word::data_type(raw, location)).transpose();
+    let ttl = raw(ttl).map_or(Ok(Ttl::Default), |raw| value::ttl(raw, location, limits));
+    let ttl = ttl.and_then(|ttl| value::shaped(ttl, (raw(stale_ttl), raw(jitter)), location, limits));
+    let backend = chosen(raw(backend), &["backend"], location, word::backend);
+    let strategy = chosen(raw(strategy), &["strategy"], location, word::strategy);
+    let Metadata { text: metadata, tags } =
+        metadata.take().map(|value| tags::metadata(value, location, &mut faults)).unwrap_or_default();
+    let when = condition::in_body(raw(if_absent), raw(if_version), location, &mut faults);
+    let value = value
+        .take()
+        .ok_or_else(|| missing("value"))
+        .and_then(|value| value::value(value, *data_type.as_ref().unwrap_or(&None), location));
+
+    let key = kept(key, &mut faults);
+    let data_type = kept(data_type, &mut faults);
+    let ttl = kept(ttl, &mut faults);
+    let backend = kept(backend, &mut faults);
+    let strategy = kept(strategy, &mut faults);
+    let value = kept(value, &mut faults);
+    // An item may come back as get gave it: `expires_at` says there what `ttl` says.
+    let is_told = |(name, _): &Member<'_>| has_ttl && *name == "\"expires_at\"";
+    if !others.is_empty() {
+        faults.append(&mut ONE.faults(others.drain(..).filter(|other| !is_told(other)), location));
+    }
+    let (Some(key), Some(data_type), Some(ttl), Some(backend), Some(strategy), Some(value), true) =
+        (key, data_type, ttl, backend, strategy, value, faults.is_empty())
+    else {
+        return Err(ApiError::Invalid(faults));
+    };
+    value::check_size(&value, limits)?;
+    let data_type = data_type.unwrap_or_else(|| value::inferred(&value)).into();
+    Ok(SetRequest { key, value, data_type, ttl, backend, strategy, metadata, tags, when })
+}
+
+/// An optional word: left out and null both mean the default.
+#[inline(always)]
+pub(crate) fn chosen<T>(
+    raw: Option<&str>,
+    path: &[&str],
+    location: &Location<'_>,
+    read: impl Fn(&str, &Location<'_>) -> Result<T, FieldFault>,
+) -> Result<Option<T>, FieldFault> {
+    match raw.filter(|raw| body::is_given(raw)) {
+        None => Ok(None),
+        Some(raw) => read(&word::string(raw, location, path)?, location).map(Some),
+    }
+}
+
+#[inline(always)]
+pub(crate) fn kept<T>(result: Result<T, FieldFault>, faults: &mut Vec<FieldFault>) -> Option<T> {
+    result.map_err(|fault| faults.push(fault)).ok()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,83 @@
+//! The OpenAPI schemas of `set`.
+
+use utoipa::openapi::schema::{ObjectBuilder, Type};
+
+use crate::{
+    openapi::schema::{
+        AnySchema, Field, Named, all_of, any, any_of, boolean, count, count_or_null, item, key_field, list, may,
+        message, must, named, object, or_null, success, text, text_or_null, word,
+    },
+    rest::Limits,
+};
+
+/// Padded base64 in its one canonical spelling.
+const BASE64_REGEX: &str = r"^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)?$";
+
+pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
+    all.push(("CacheRequest", set_request([must("key", named("Key"))], limits)));
+    all.push(("SetResponse", set().into()));
+}
+
+pub(in crate::endpoints) fn set_request(key: impl IntoIterator<Item = Field>, limits: &Limits) -> AnySchema {
+    let seconds = |about| count_or_null(about).maximum(Some(limits.ttl_seconds));
+    let if_absent = boolean("Store only if the key does not exist.").schema_type(or_null(Type::Boolean));
+    let if_version = text_or_null("Store only if the existing item has this `version`; otherwise 409.");
+    let fields = [
+        must("value", named("Value")),
+        may("data_type", named("DataType")),
+        may("ttl", named("Ttl")),
+        may(
+            "stale_ttl",
+            seconds(
+                "The number of seconds for which the item is kept after it expires, for reads with `stale=true`. \
+                This needs the `memory` backend without write-through or write-behind.",
+            ),
+        ),
+        may(
+            "ttl_jitter",
+            seconds(
+                "The `ttl` is shortened by a random time of up to this many seconds, so that items do not expire together.",
+            ),
+        ),
+        may("backend", item::backend_choice()),
+        may("strategy", item::strategy_choice()),
+        may("metadata", named("Metadata")),
+        may("if_absent", if_absent),
+        may("if_version", if_version),
+    ];
+    let fields = object("An item to store.", key.into_iter().chain(fields));
+    let typed = |word_: &'static str, value: AnySchema| -> AnySchema {
+        object("", [may("data_type", word("", [word_])), may("value", value)]).title(Some(word_)).into()
+    };
+    let plain = |plain: Type| -> AnySchema { ObjectBuilder::new().schema_type(plain).into() };
+    let items = list("", any("")).into();
+    let matching = any_of(
+        "If `data_type` is given, the value must match it.",
+        [
+            typed("json", any("").into()),
+            typed("string", plain(Type::String)),
+            typed("number", plain(Type::Number)),
+            typed("boolean", plain(Type::Boolean)),
+            typed("list", items),
+            typed("dictionary", plain(Type::Object)),
+            typed("binary", text("").content_encoding("base64").pattern(Some(BASE64_REGEX)).into()),
+        ],
+    );
+    all_of("", [fields.into(), matching])
+}
+
+fn set() -> ObjectBuilder {
+    object("", [success(), message(), key_field()].into_iter().chain(stored()))
+}
+
+/// What is said of an item that was stored.
+pub(in crate::endpoints) fn stored() -> [Field; 6] {
+    [
+        must("size", count("The size of the stored value in bytes.")),
+        must("ttl", count_or_null("The TTL in seconds; null if the item never expires.")),
+        must("backend", named("Backend")),
+        must("strategy", named("Strategy")),
+        must("version", item::version()),
+        must("copies", count("The number of replicas that hold the write, including the primary.")),
+    ]
+}

@@ -1,0 +1,203 @@
+//! Parses the body of a transaction. Unlike in a batch, one invalid operation fails the whole request.
+
+use std::borrow::Cow;
+
+use ringhold_model::{
+    Version,
+    config::Backend,
+    wire::{Condition, NewRecord, Step},
+};
+use ringhold_router_core::cache::Scope;
+
+use crate::{
+    endpoints::{
+        atomic::request::{IncrRequest, incr_fields},
+        set::request::{self as set, SetRequest, chosen, kept},
+    },
+    json::{self, JsonKind},
+    rest::{
+        ApiError, FieldFault, Limits, Location, body, condition, key,
+        names::{Names, TOLD_MAX},
+        word,
+    },
+};
+
+/// The fields of `get` and `delete`.
+const KEYED_FIELDS: [&str; 5] = ["op", "key", "if_absent", "if_version", "backend"];
+const INCR_FIELDS: [&str; 10] =
+    ["op", "key", "if_absent", "if_version", "by", "initial", "ttl", "backend", "strategy", "metadata"];
+/// The most validation faults that one response lists.
+const FAULTS_MAX: usize = 100;
+
+/// One valid operation.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Operation<'a> {
+    Get(Target<'a>),
+    Set(SetRequest<'a>),
+    Delete(Target<'a>),
+    Incr(Target<'a>, IncrRequest<'a>),
+}
+
+/// A key, and the conditions that its item must meet.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Target<'a> {
+    key: Cow<'a, str>,
+    when: Vec<Condition>,
+}
+
+impl Operation<'_> {
+    pub(super) fn key(&self) -> &str {
+        match self {
+            Self::Set(set) => &set.key,
+            Self::Get(target) | Self::Delete(target) | Self::Incr(target, _) => &target.key,
+        }
+    }
+
+    pub(super) fn conditions(&self) -> &[Condition] {
+        match self {
+            Self::Set(set) => &set.when,
+            Self::Get(target) | Self::Delete(target) | Self::Incr(target, _) => &target.when,
+        }
+    }
+
+    pub(super) const fn scope(&self) -> Scope {
+        match self {
+            Self::Get(_) => Scope::Read,
+            Self::Set(_) | Self::Delete(_) => Scope::Write,
+            Self::Incr(..) => Scope::ReadWrite,
+        }
+    }
+
+    pub(super) const fn is_write(&self) -> bool {
+        !matches!(self, Self::Get(_))
+    }
+
+    /// The step for the key's owner. A read carries no conditions; the router checks those.
+    pub(super) fn step(&self) -> Step<'_> {
+        match self {
+            Self::Get(_) => Step::Read { pick: None, is_access: true },
+            Self::Set(set) => Step::Set(set.record()),
+            Self::Delete(target) => Step::Delete(target.when.clone()),
+            Self::Incr(target, incr) => {
+                let record = NewRecord { when: target.when.clone(), ..incr.record() };
+                Step::Increment { by: incr.by, initial: incr.initial, record }
+            }
+        }
+    }
+
+    /// Removes the placeholder version of staged writes from the conditions, so that `if_version` never matches one.
+    fn without_staged_version(mut self) -> Self {
+        let when = match &mut self {
+            Self::Set(set) => &mut set.when,
+            Self::Get(target) | Self::Delete(target) | Self::Incr(target, _) => &mut target.when,
+        };
+        for condition in when {
+            if let Condition::OneOf(versions) = condition {
+                versions.retain(|version| *version != Version::default());
+            }
+        }
+        self
+    }
+}
+
+/// Reads a list of operations.
+pub(super) fn parse<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<Operation<'a>>, ApiError> {
+    let (text, max) = (body::text(bytes)?, limits.batch_items);
+    let (items, total) = json::list(text, max)
+        .map_err(|error| body::refusal(error, text, "list_type", "Input should be a valid list"))?;
+    if total > max {
+        let detail =
+            format!("The transaction has {total} operations; at most {max} are allowed (CACHE_MAX_BATCH_SIZE)");
+        return Err(ApiError::TooLarge(detail));
+    }
+    let (mut operations, mut faults) = (Vec::with_capacity(total), Vec::new());
+    for (index, item) in items.iter().enumerate() {
+        match operation(item.raw, &Location::item(index), limits) {
+            Ok(operation) => operations.push(operation.without_staged_version()),
+            Err(ApiError::Invalid(own)) => faults.extend(own.into_iter().take(FAULTS_MAX - faults.len())),
+            Err(error) => return Err(error.in_operation(index)),
+        }
+    }
+    if faults.is_empty() { Ok(operations) } else { Err(ApiError::Invalid(faults)) }
+}
+
+fn operation<'a>(raw: &'a str, location: &Location<'_>, limits: &Limits) -> Result<Operation<'a>, ApiError> {
+    if json::kind(raw) != JsonKind::Object {
+        let fault = location.fault("model_attributes_type", &[], "Input should be a valid object");
+        return Err(ApiError::invalid(fault.with_raw(raw)));
+    }
+    let ([op, keep_ttl], faults) =
+        body::object_at(raw.as_bytes(), &["op", "keep_ttl"], &Names::lenient(&[], &[]), location)?;
+    if !faults.is_empty() {
+        return Err(ApiError::Invalid(faults));
+    }
+    let op = op.ok_or_else(|| location.fault("missing", &["op"], "Field required").with_raw(raw));
+    let op = op.and_then(|op| word::string(op, location, &["op"])).map_err(ApiError::invalid)?;
+    let fields = OperationFields { raw, location, limits };
+    match &*op {
+        "get" => fields.keyed(&Names::lenient(&[], &KEYED_FIELDS)).map(Operation::Get),
+        "set" => fields.set(keep_ttl).map(Operation::Set),
+        // A condition under a name that is not known must not be dropped from a removal.
+        "delete" => fields.keyed(&Names::strict(&[], &KEYED_FIELDS)).map(Operation::Delete),
+        "incr" => fields.incr(),
+        _ => {
+            let fault = location.fault("enum", &["op"], "Input should be 'get', 'set', 'delete' or 'incr'");
+            Err(ApiError::invalid(fault.with_text(&op)))
+        }
+    }
+}
+
+/// The JSON object of one operation.
+struct OperationFields<'a, 'p> {
+    raw: &'a str,
+    location: &'p Location<'p>,
+    limits: &'p Limits,
+}
+
+impl<'a> OperationFields<'a, '_> {
+    fn keyed(&self, names: &Names<'_>) -> Result<Target<'a>, ApiError> {
+        let (fields, mut faults) = body::object_at(self.raw.as_bytes(), &KEYED_FIELDS, names, self.location)?;
+        let [_, key, if_absent, if_version, backend] = fields;
+        let backend = kept(chosen(backend, &["backend"], self.location, word::backend), &mut faults);
+        let target = self.target([key, if_absent, if_version], &mut faults);
+        let target = target.filter(|_| faults.is_empty()).ok_or(ApiError::Invalid(faults))?;
+        self.check_backend(backend.flatten()).map(|()| target)
+    }
+
+    fn set(&self, keep_ttl: Option<&str>) -> Result<SetRequest<'a>, ApiError> {
+        let keep_ttl = keep_ttl.filter(|raw| body::is_given(raw));
+        let keep_ttl = keep_ttl.map(|raw| word::boolean(raw, self.location, &["keep_ttl"])).transpose();
+        let mut fields = json::object(self.raw, &set::NAMES, TOLD_MAX)
+            .map_err(|error| body::refusal(error, self.raw, "dict_type", "Input should be a valid object"))?;
+        fields.others.retain(|(name, _)| *name != "\"keep_ttl\"");
+        let mut set = set::build(&mut fields, self.location, self.limits, None)?;
+        if keep_ttl.map_err(ApiError::invalid)? == Some(true) {
+            set.ttl = set.ttl.or_keep();
+        }
+        self.check_backend(set.backend).map(|()| set)
+    }
+
+    fn incr(&self) -> Result<Operation<'a>, ApiError> {
+        let names = Names::lenient(&[], &INCR_FIELDS);
+        let (fields, mut faults) = body::object_at(self.raw.as_bytes(), &INCR_FIELDS, &names, self.location)?;
+        let [_, key, if_absent, if_version, rest @ ..] = fields;
+        let target = self.target([key, if_absent, if_version], &mut faults);
+        let incr = incr_fields(rest, self.location, self.limits, &mut faults);
+        let (target, incr) = target.zip(incr).filter(|_| faults.is_empty()).ok_or(ApiError::Invalid(faults))?;
+        self.check_backend(incr.backend).map(|()| Operation::Incr(target, incr))
+    }
+
+    fn target(&self, fields: [Option<&'a str>; 3], faults: &mut Vec<FieldFault>) -> Option<Target<'a>> {
+        let ([key, if_absent, if_version], location) = (fields, self.location);
+        let key = key.ok_or_else(|| location.fault("missing", &["key"], "Field required").with_raw(self.raw));
+        let key = kept(key.and_then(|raw| key::body_key(raw, location, &["key"], self.limits)), faults);
+        let when = condition::in_body(if_absent, if_version, location, faults);
+        Some(Target { key: key?, when })
+    }
+
+    fn check_backend(&self, backend: Option<Backend>) -> Result<(), ApiError> {
+        let Some(backend) = backend.filter(|backend| *backend != Backend::Memory) else { return Ok(()) };
+        let message = format!("the transaction cannot be isolated, because the backend `{backend}` is not memory");
+        Err(ApiError::invalid(self.location.fault("not_available", &["backend"], message).with_text(backend.as_str())))
+    }
+}

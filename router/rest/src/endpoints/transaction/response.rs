@@ -1,0 +1,35 @@
+//! The response of a committed transaction. Each result is the body that the operation's own endpoint would return.
+
+use ringhold_model::config::Backend;
+use ringhold_router_core::cache::{OwnedOutcome, wall_ms};
+
+use super::request::Operation;
+use crate::rest::render::{
+    self, Counted, Loader, Stored,
+    splice::{number, raw, string},
+};
+
+pub(super) fn committed(out: &mut Vec<u8>, operations: &[Operation<'_>], outcomes: &[OwnedOutcome]) {
+    let (backend, now_ms) = (Backend::Memory, wall_ms());
+    number(out, "{\"success\":true,\"message\":\"Committed\",\"total_operations\":", operations.len() as u64);
+    raw(out, ",\"results\":[");
+    for (index, (operation, outcome)) in operations.iter().zip(outcomes).enumerate() {
+        let key = operation.key();
+        string(out, if index == 0 { "{\"key\":" } else { ",{\"key\":" }, key);
+        raw(out, ",\"success\":true,\"result\":");
+        match (outcome, operation) {
+            (OwnedOutcome::Hit(item), _) => render::hit(out, key, &item.borrow(), (backend, now_ms), Loader::Anybody),
+            (&OwnedOutcome::Stored { version, ttl_ms, strategy, copies }, Operation::Set(set)) => {
+                let size = set.value.len() as u64;
+                render::stored(out, key, &Stored { size, ttl_ms, backend, strategy, version, copies });
+            }
+            (&OwnedOutcome::Counted { value, version, ttl_ms, copies }, _) => {
+                render::counted(out, key, &Counted { value, version, copies, ttl_ms });
+            }
+            (&OwnedOutcome::Deleted { found }, _) => render::deleted(out, key, found),
+            _ => render::miss(out, key, Loader::Anybody),
+        }
+        out.push(b'}');
+    }
+    raw(out, "]}");
+}

@@ -1,0 +1,45 @@
+//! The route of `transaction`, with examples for the OpenAPI document.
+
+use http::Method;
+use ringhold_router_core::cache::{OwnedOutcome, Permission};
+use serde_json::{Value, json};
+
+use super::{request, response, transaction};
+use crate::{
+    api::call::{Call, Draft},
+    openapi::{
+        example::{VERSION, body},
+        operation::answer,
+    },
+    rest::Limits,
+};
+
+const ERRORS: &[u16] = &[400, 403, 408, 4096, 413, 415, 422, 500, 503, 504, 507];
+const ABOUT: &str = "Runs the operations in order, isolated from all other requests, and applies all of them or none. \
+    Only after a 503 with `outcome: unknown` may some of them have been applied. A transaction that cannot be \
+    isolated is refused with 422: it may have at most 1,000 keys, and its items must be in the `memory` backend \
+    without write-through or write-behind. `get` needs the scope `read`, `set` and `delete` need `write`, and `incr` \
+    needs both.";
+
+pub(in crate::endpoints) fn call() -> Call {
+    // The scopes depend on the body, so the handler checks them.
+    Draft::new(Method::POST, "/api/cache/transaction", Permission::Known, transaction)
+        .about("transaction", "atomic", "Read and change several items together", ABOUT)
+        .in_namespace()
+        .takes_named("TransactionRequest", operations())
+        .sends(answer("All operations were applied.", "TransactionResponse", committed()), ERRORS)
+}
+
+fn operations() -> Value {
+    json!([{"op": "incr", "key": "orders:count"}, {"op": "delete", "key": "cart:7"}])
+}
+
+fn committed() -> Value {
+    let text = operations().to_string();
+    let operations = request::parse(text.as_bytes(), &Limits::default()).unwrap_or_default();
+    let outcomes = [
+        OwnedOutcome::Counted { value: 42, version: VERSION, ttl_ms: None, copies: 2 },
+        OwnedOutcome::Deleted { found: true },
+    ];
+    body(|out| response::committed(out, &operations, &outcomes))
+}

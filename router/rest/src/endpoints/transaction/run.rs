@@ -1,0 +1,172 @@
+//! Runs the operations of a transaction under holds, and commits them if every condition is met.
+
+use std::collections::HashMap;
+
+use ringhold_model::{
+    Version,
+    wire::{Condition, Conflict, Fault, Pick, REPLY_BYTES_MAX, Step},
+};
+use ringhold_router_core::cache::{
+    Abort, Applied, Failure, Isolation, KeyIndex, OwnedOutcome, Reason, Terms, Transaction,
+};
+
+use super::request::Operation;
+use crate::{
+    api::state::ApiState,
+    rest::{ApiError, CallKind, Outcome},
+};
+
+/// Returns the outcome of each operation after the commit.
+///
+/// The future must be polled to its end: dropping it may leave holds behind, or a part of the commit.
+pub(super) async fn run(
+    api: &ApiState,
+    terms: Terms<'_>,
+    namespace: &str,
+    operations: &[Operation<'_>],
+) -> Result<Vec<OwnedOutcome>, ApiError> {
+    let is_write = operations.iter().any(Operation::is_write);
+    let error = |failure: Failure| error_of(api, &failure, if is_write { CallKind::Write } else { CallKind::Read });
+    // Holds need a namespace, but only a write may create one.
+    let stores = operations.iter().any(|operation| matches!(operation, Operation::Set(_) | Operation::Incr(..)));
+    if operations.is_empty()
+        || (!stores && api.cache.find_namespace(namespace, terms.deadline).await.map_err(error)?.is_none())
+    {
+        return in_empty_namespace(operations);
+    }
+    let mut transaction = Transaction::new(&api.cache, terms, is_write, Isolation::Required);
+    let keys = operations.iter().map(|operation| transaction.declare(namespace, operation.key()));
+    let keys = keys.collect::<Result<Vec<_>, _>>().map_err(error)?;
+    transaction.charge(&keys).await.map_err(error)?;
+    let plan = Plan::new(operations, keys);
+    loop {
+        let attempt = async {
+            let mut staged = plan.stage(&mut transaction).await?;
+            if let Ok(outcomes) = &mut staged {
+                // The credential may have been revoked while the transaction waited for its keys.
+                api.cache.confirm(terms.caller).map_err(Abort::Failed)?;
+                plan.complete(outcomes, &transaction.commit_holds().await?, |key| copies(api, namespace, key));
+            }
+            Ok(staged)
+        };
+        match attempt.await {
+            Ok(Ok(outcomes)) => return Ok(outcomes),
+            Ok(Err(refusal)) => {
+                transaction.abandon().await;
+                return Err(refusal);
+            }
+            Err(abort) => transaction.restart(abort).await.map_err(|abort| error(abort.into_failure()))?,
+        }
+    }
+}
+
+/// The steps of a transaction, which are the same in every attempt.
+struct Plan<'a> {
+    operations: &'a [Operation<'a>],
+    /// The key of each operation.
+    keys: Vec<KeyIndex>,
+    /// A look at each key that has several operations, and then the operations. A conflict with a staged write reports the version
+    /// that the look has found, because the item still has it.
+    steps: Vec<(KeyIndex, Step<'a>)>,
+}
+
+impl<'a> Plan<'a> {
+    fn new(operations: &'a [Operation<'a>], keys: Vec<KeyIndex>) -> Self {
+        let mut sorted = keys.clone();
+        sorted.sort_unstable();
+        let repeated = sorted.chunk_by(|one, other| one == other).filter(|same| same.len() > 1);
+        let looks = repeated.map(|same| (same[0], Step::Read { pick: Some(Pick::Nothing), is_access: false }));
+        let steps = looks.chain(keys.iter().copied().zip(operations.iter().map(Operation::step))).collect();
+        Self { operations, keys, steps }
+    }
+
+    /// Stages all steps, and returns the outcomes of the operations. The inner error is a refusal, after which the keys are still held.
+    async fn stage(&self, transaction: &mut Transaction<'_>) -> Result<Result<Vec<OwnedOutcome>, ApiError>, Abort> {
+        let mut looks = transaction.stage(&self.steps).await?;
+        if looks.iter().any(|outcome| matches!(outcome, OwnedOutcome::Failed(_))) {
+            let detail =
+                format!("The transaction reads more than {REPLY_BYTES_MAX} bytes from one node; nothing was changed");
+            return Ok(Err(ApiError::TooLarge(detail)));
+        }
+        let outcomes = looks.split_off(self.steps.len() - self.operations.len());
+        for (index, (operation, outcome)) in self.operations.iter().zip(&outcomes).enumerate() {
+            let Some(conflict) = conflict_of(operation, outcome) else { continue };
+            let look = self.steps.iter().zip(&looks).find(|((key, _), _)| *key == self.keys[index]);
+            let error = match (ApiError::from_conflict(conflict, 0), look) {
+                (ApiError::Unmet { what, .. }, Some((_, look))) => ApiError::Unmet { what, version: version_of(look) },
+                (error, _) => error,
+            };
+            return Ok(Err(error.in_operation(index)));
+        }
+        Ok(Ok(outcomes))
+    }
+
+    /// Fills in the versions and replica counts, which staged writes do not have. A value that a later operation has replaced was never
+    /// stored, so it keeps the placeholder version, which matches no item.
+    fn complete(&self, outcomes: &mut [OwnedOutcome], versions: &[Option<Version>], copies_of: impl Fn(&str) -> u8) {
+        let writes = self.operations.iter().zip(&self.keys).enumerate().filter(|(_, (own, _))| own.is_write());
+        let last_writes: HashMap<KeyIndex, usize> = writes.map(|(index, (_, key))| (*key, index)).collect();
+        for (index, (outcome, key)) in outcomes.iter_mut().zip(&self.keys).enumerate() {
+            let is_final = last_writes.get(key).is_some_and(|last| *last <= index);
+            let committed = versions[key.position()].filter(|_| is_final).unwrap_or_default();
+            match outcome {
+                OwnedOutcome::Hit(item) if is_final => item.version = committed,
+                OwnedOutcome::Stored { version, copies, .. } | OwnedOutcome::Counted { version, copies, .. } => {
+                    (*version, *copies) = (committed, copies_of(self.operations[index].key()));
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+fn conflict_of(operation: &Operation<'_>, outcome: &OwnedOutcome) -> Option<Conflict> {
+    match (operation, outcome) {
+        (_, OwnedOutcome::Conflict(conflict)) => Some(*conflict),
+        (Operation::Get(_), read) => unmet(operation, version_of(read)),
+        _ => None,
+    }
+}
+
+fn unmet(operation: &Operation<'_>, version: Option<Version>) -> Option<Conflict> {
+    Condition::first_unmet(operation.conditions(), version).map(|at| Conflict::Unmet { at, version })
+}
+
+const fn version_of(read: &OwnedOutcome) -> Option<Version> {
+    if let OwnedOutcome::Hit(item) = read { Some(item.version) } else { None }
+}
+
+/// The outcomes of gets and deletes where there are no items.
+fn in_empty_namespace(operations: &[Operation<'_>]) -> Result<Vec<OwnedOutcome>, ApiError> {
+    let outcome = |(index, operation): (usize, &Operation<'_>)| match unmet(operation, None) {
+        Some(conflict) => Err(ApiError::from_conflict(conflict, 0).in_operation(index)),
+        None if operation.is_write() => Ok(OwnedOutcome::Deleted { found: false }),
+        None => Ok(OwnedOutcome::Miss),
+    };
+    operations.iter().enumerate().map(outcome).collect()
+}
+
+/// The number of in-sync replicas of a key, its primary included. Each of them has a committed write.
+fn copies(api: &ApiState, namespace: &str, key: &str) -> u8 {
+    let view = api.shared.view.load();
+    let hash = view.hash(view.namespace(namespace).unwrap_or_default(), key);
+    view.route(hash).copies().len() as u8 + 1
+}
+
+/// Only 503 with the outcome `unknown` may mean that something was applied. Every other error says that nothing was.
+fn error_of(api: &ApiState, failure: &Failure, kind: CallKind) -> ApiError {
+    if failure.applied == Applied::Unknown && kind == CallKind::Write {
+        let detail = "A node did not confirm its part of the commit; any of the writes may have been applied";
+        return ApiError::unknown(detail, kind);
+    }
+    if matches!(failure.reason, Reason::Refused(Fault::Held)) {
+        return ApiError::unavailable("Other transactions held a key for too long; try again shortly", kind);
+    }
+    let mut error = api.error(failure, kind);
+    if let ApiError::Unavailable { outcome: Some(outcome), .. } | ApiError::DeadlinePassed { outcome: Some(outcome) } =
+        &mut error
+    {
+        *outcome = Outcome::NotApplied;
+    }
+    error
+}

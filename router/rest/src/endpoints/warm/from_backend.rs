@@ -1,0 +1,282 @@
+//! Copies items from one backend to another, for example from a database into memory.
+//!
+//! The response streams a line of counts after each page and ends with the response of an import. The job stops when the client stops
+//! reading. Items that the target already has are kept, so nothing newer is overwritten. A clear of either backend ends the job, which would
+//! otherwise bring back cleared items.
+
+use std::{sync::Arc, time::Duration};
+
+use axum::{
+    body::Body,
+    response::{IntoResponse, Response},
+};
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use http::{Method, header::CONTENT_TYPE};
+use ringhold_model::{
+    Generation, NamespaceId,
+    config::Backend,
+    wire::{Action, Condition, History, ItemRef, NewRecord, ScanContent, Ttl},
+};
+use ringhold_router_core::cache::{
+    Coverage, Evictions, Filter, One, Outcome, PageRequest, Permission, Reach, Reads, Scope,
+};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::time::{Instant, sleep_until};
+
+use crate::{
+    api::{
+        call::{Answer, Ask, Call, Covered, Draft, Nothing, word},
+        state::{ApiState, shown},
+    },
+    endpoints::import::response::{Counts, Imported, of_item},
+    openapi::{
+        example::COVERAGE,
+        operation::{text_content, text_response},
+        schema,
+    },
+    rest::{self, ApiError, CallKind},
+};
+
+const PAGE_ITEMS: u32 = 500;
+/// Bytes of values stored in one go; one item may pass it.
+const BATCH_BYTES: usize = 1024 * 1024;
+/// Above this a pace is none.
+const PACE_MAX: u32 = 1_000_000;
+
+pub(in crate::endpoints) fn calls() -> [Call; 1] {
+    let about = "Copies the items of one backend into another, such as from a database into memory, with their remaining TTLs. Existing \
+        items in the target are kept. Copying stops if the client stops reading the response.";
+    let progress = "One line of running counts after each page of items. The last line has the format of an import's \
+        response. If the copy ends early, the last line has `success: false` and an `error` instead.";
+    let counts = |stored, skipped| Counts { stored, skipped, ..Counts::default() };
+    let first = line(&Progress { total_items: 800, counts: counts(500, 0) });
+    let last = Covered(Imported::new(counts(780, 20), 0).told(None), COVERAGE).json();
+    let lines = format!("{}{}\n", String::from_utf8_lossy(&first), String::from_utf8_lossy(&last));
+    let pace = schema::count("").minimum(Some(1)).maximum(Some(PACE_MAX));
+    let call = Draft::new(Method::POST, PATH, Permission::Granted(Scope::Write, Reach::Namespace), warm_from)
+        .about("warmFrom", "transfer", "Copy items from another backend", about)
+        .in_namespace()
+        .path("source", schema::backend_word(), "The backend to copy from.")
+        .query("backend", schema::backend_word(), "The backend to copy to. If omitted, the default backend is used.")
+        .of_pattern("Include only the keys that match this glob.")
+        .query(
+            "items_per_second",
+            pace,
+            "The maximum number of items to copy per second. If omitted, there is no limit.",
+        )
+        .sends(
+            text_response(
+                "A stream of progress reports.",
+                "application/x-ndjson",
+                text_content(progress, Some(json!(lines))),
+            ),
+            &[4095, 422, 500, 503, 504],
+        );
+    [call]
+}
+
+const PATH: &str = "/api/cache/warm/{source}";
+
+#[derive(Deserialize)]
+struct WarmFromParams {
+    #[serde(default, deserialize_with = "word")]
+    backend: Option<Backend>,
+    pattern: Option<String>,
+    items_per_second: Option<u32>,
+}
+
+#[derive(Serialize)]
+struct Progress {
+    total_items: u64,
+    #[serde(flatten)]
+    counts: Counts,
+}
+
+/// Why it ended early.
+#[derive(Serialize)]
+struct Ended {
+    success: bool,
+    #[serde(serialize_with = "of_item")]
+    error: ApiError,
+    #[serde(flatten)]
+    counts: Counts,
+}
+
+fn line(told: &impl Serialize) -> Vec<u8> {
+    // Our own types cannot fail to be written.
+    let mut out = serde_json::to_vec(told).unwrap_or_default();
+    out.push(b'\n');
+    out
+}
+
+struct Warming {
+    api: Arc<ApiState>,
+    /// `None`: nobody has written to the namespace yet.
+    namespace: Option<NamespaceId>,
+    source: Backend,
+    target: Backend,
+    /// Of source and target, as they were at the start.
+    generations: [Generation; 2],
+    pattern: Option<String>,
+    /// Most items a second.
+    pace: Option<u32>,
+    began: Instant,
+    /// Items that matched at the start.
+    total: u64,
+    told: Imported,
+    evictions: Evictions,
+    coverage: Coverage,
+    /// Where the walk goes on; `None`: it is over.
+    from_hash: Option<u64>,
+    /// Whether the last line was written.
+    is_told: bool,
+}
+
+async fn warm_from(api: Arc<ApiState>, ask: Ask<Nothing, WarmFromParams>) -> Result<Response, ApiError> {
+    let source = rest::path_backend(ask.segment(), "source")?;
+    let target = api.backend(ask.query.backend, ask.deadline, CallKind::Read).await?;
+    if source == target {
+        let detail = format!("The items are in `{source}` already; name another backend as the target");
+        return Err(ApiError::Conflict(detail));
+    }
+    let namespace = api.namespace(&ask.head.headers, ask.deadline, CallKind::Read).await?;
+    let mut warming = Warming {
+        namespace,
+        source,
+        target,
+        generations: generations(&api, namespace, [source, target]),
+        pattern: ask.query.pattern,
+        pace: ask.query.items_per_second,
+        began: Instant::now(),
+        total: 0,
+        told: Imported::default(),
+        evictions: Evictions::default(),
+        coverage: api.whole(),
+        from_hash: namespace.map(|_| 0),
+        is_told: false,
+        api,
+    };
+    // Before the head leaves, so that a backend that is not there is a clear error.
+    warming.count_all().await?;
+    let lines = stream::unfold(warming, async |mut warming| Some((warming.next().await?, warming)));
+    let body = Body::from_stream(lines.map(Ok::<Bytes, std::io::Error>));
+    Ok(([(CONTENT_TYPE, "application/x-ndjson")], body).into_response())
+}
+
+fn generations(api: &ApiState, namespace: Option<NamespaceId>, backends: [Backend; 2]) -> [Generation; 2] {
+    let view = api.shared.view.load();
+    backends
+        .map(|backend| namespace.map_or(Generation::default(), |namespace| view.state.generation(namespace, backend)))
+}
+
+impl Warming {
+    async fn count_all(&mut self) -> Result<(), ApiError> {
+        let Some(namespace) = self.namespace else { return Ok(()) };
+        for backend in [self.target, self.source] {
+            let pattern = self.pattern.as_deref();
+            let counted =
+                self.api.cache.count_records(Filter { namespace, backend, pattern }, None, self.api.deadline()).await;
+            self.total = counted.map_err(|failure| self.api.error(&failure, CallKind::Read))?.count;
+        }
+        Ok(())
+    }
+
+    /// The next line; `None`: the last one was given.
+    async fn next(&mut self) -> Option<Bytes> {
+        if self.is_told {
+            return None;
+        }
+        let page = self.page().await;
+        let counts = self.told.counts;
+        if page.is_ok() && self.from_hash.is_some() {
+            return Some(line(&Progress { total_items: self.total, counts }).into());
+        }
+        self.is_told = true;
+        if let Err(error) = page {
+            return Some(line(&Ended { success: false, error, counts }).into());
+        }
+        let evicted = match self.namespace {
+            Some(namespace) => self.evictions.since(&self.api.cache, namespace, self.api.deadline()).await,
+            None => None,
+        };
+        let told = std::mem::take(&mut self.told).told(evicted);
+        let mut last = Covered(told, shown(&self.coverage)).json();
+        last.push(b'\n');
+        Some(last.into())
+    }
+
+    async fn page(&mut self) -> Result<(), ApiError> {
+        let (Some(namespace), Some(from_hash)) = (self.namespace, self.from_hash) else { return Ok(()) };
+        if let Some(pace) = self.pace {
+            let seen = self.told.counts.total() as f64;
+            sleep_until(self.began + Duration::from_secs_f64(seen / f64::from(pace))).await;
+        }
+        let filter = Filter { namespace, backend: self.source, pattern: self.pattern.as_deref() };
+        let records_max = self.pace.unwrap_or(PAGE_ITEMS).min(PAGE_ITEMS) as usize;
+        let request = PageRequest { filter, from_hash, records_max, content: ScanContent::Full };
+        let page = self.api.cache.page(request, self.api.deadline()).await;
+        let page = page.map_err(|failure| self.api.error(&failure, CallKind::Read))?;
+        let items: Vec<(&str, ItemRef<'_>)> =
+            page.entries.iter().map(|entry| (entry.key(), entry.item.borrow())).collect();
+        let mut rest = &items[..];
+        while !rest.is_empty() {
+            let (batch, more) = rest.split_at(batch_of(rest));
+            self.store(namespace, batch).await?;
+            rest = more;
+        }
+        self.coverage.join(&page.coverage);
+        self.from_hash = page.next_hash;
+        Ok(())
+    }
+
+    async fn store(&mut self, namespace: NamespaceId, items: &[(&str, ItemRef<'_>)]) -> Result<(), ApiError> {
+        let tags: Vec<_> = items.iter().map(|(_, item)| rest::known_tags(item.metadata)).collect();
+        let writes = items.iter().zip(&tags).map(|((key, item), tags)| {
+            let record = record(item, tags.iter().map(AsRef::as_ref).collect());
+            One { key, backend: Some(self.target), action: Action::Set { n: 0, record } }
+        });
+        let writes: Vec<One<'_>> = writes.collect();
+        self.api.to_api_error(self.api.cache.await_operations(namespace, &&writes[..]).await, CallKind::Write)?;
+        if generations(&self.api, Some(namespace), [self.source, self.target]) != self.generations {
+            return Err(ApiError::Conflict(format!(
+                "The cache was cleared meanwhile; {} items were stored before",
+                self.told.counts.stored
+            )));
+        }
+        self.evictions.note(&self.api.cache, (namespace, self.target), self.api.deadline()).await;
+        let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
+            self.told.settle(&self.api, (self.told.counts.total() + 1, writes[at].key), outcome);
+        };
+        let scope = (Reads::Fresh, self.api.deadline());
+        self.api.cache.run_in(namespace, scope, &&writes[..], &mut on_outcome).await;
+        Ok(())
+    }
+}
+
+/// How many of the items are stored in one go; at least one.
+fn batch_of(items: &[(&str, ItemRef<'_>)]) -> usize {
+    let mut bytes = 0;
+    let fits = items.iter().take_while(|(_, item)| {
+        bytes += item.value.len();
+        bytes <= BATCH_BYTES
+    });
+    fits.count().max(1)
+}
+
+/// The item with its past, under the strategy of the target, if that has none of the key.
+fn record<'a>(item: &ItemRef<'a>, tags: Vec<&'a str>) -> NewRecord<'a> {
+    NewRecord {
+        metadata: item.metadata,
+        tags,
+        ttl: item.ttl_ms.map_or(Ttl::Never, |ttl| Ttl::Millis(ttl.max(1))),
+        history: Some(History {
+            created_at_ms: item.created_at_ms,
+            accessed_at_ms: item.accessed_at_ms,
+            access_count: item.access_count,
+        }),
+        when: vec![Condition::Absent],
+        ..NewRecord::new(item.value, item.data_type)
+    }
+}

@@ -1,0 +1,73 @@
+//! The `warm` endpoint: stores many keys and values with the same settings.
+
+pub(super) mod from_backend;
+pub(super) mod schemas;
+
+use std::sync::Arc;
+
+use http::Method;
+use ringhold_model::{config::Backend, wire::Ttl};
+use ringhold_router_core::cache::{Permission, Reach, Scope};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{
+    batch::{request::parse_warm, store},
+    items::BATCH,
+};
+use crate::{
+    api::{
+        call::{Ask, Call, Draft, Raw, word},
+        origin::settled,
+        respond::Reply,
+        state::{ApiState, namespace_name},
+    },
+    openapi::{
+        example::{COVERAGE, body, stored},
+        operation::covered,
+        schema,
+    },
+    rest::{ApiError, Limits, lifetime, render},
+};
+
+pub(super) fn calls(limits: &Limits) -> [Call; 1] {
+    let mut results = render::Results::new(2);
+    ["config:app", "stats:daily"].iter().for_each(|key| results.stored(key, &stored()));
+    let answer = body(|out| out.extend(results.into_writes(&COVERAGE)));
+    let items =
+        json!({"config:app": {"version": "1.0.0", "features": ["auth", "api"]}, "stats:daily": {"users": 1000}});
+    let about = "Stores the keys and values of one JSON object. Data types are inferred, and whatever no query \
+        parameter sets takes its default.";
+    let ttl = schema::count("").maximum(Some(limits.ttl_seconds));
+    let call = Draft::new(Method::POST, "/api/cache/warm", Permission::Granted(Scope::Write, Reach::Keys), warm)
+        .about("warm", "batches", "Store values by key", about)
+        .lenient()
+        .in_namespace()
+        .query(
+            "ttl",
+            ttl,
+            "The TTL of all items in seconds; 0 means no expiry. If omitted, the configured `default_ttl` applies.",
+        )
+        .of_backend()
+        .takes_named("WarmRequest", items)
+        .sends(covered("The result for each item.", "SetBatchResponse", answer), BATCH);
+    [call]
+}
+
+#[derive(Deserialize)]
+struct WarmParams {
+    ttl: Option<u64>,
+    #[serde(default, deserialize_with = "word")]
+    backend: Option<Backend>,
+}
+
+async fn warm(api: Arc<ApiState>, ask: Ask<Raw, WarmParams>) -> Result<Reply, ApiError> {
+    let Ask { head, query, mut body, .. } = ask;
+    let body = api.json_body(&head.headers, &mut body.0).await?;
+    let mut items = parse_warm(&body, &api.options().limits)?;
+    for item in items.iter_mut().flatten() {
+        item.backend = query.backend;
+        item.ttl = query.ttl.map_or(Ttl::Default, lifetime);
+    }
+    store(&api, settled(&head.extensions)?, namespace_name(&head.headers)?, &items).await
+}

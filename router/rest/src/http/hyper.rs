@@ -1,0 +1,117 @@
+//! Serves the requests that the fast path declines: hyper parses them and axum routes them.
+//!
+//! The connection returns to the fast path between requests.
+
+use std::{
+    convert::Infallible,
+    future::poll_fn,
+    pin::Pin,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    task::Poll,
+};
+
+use axum::body::Body;
+use http::{
+    HeaderValue, Request, Response, StatusCode, Version,
+    header::{CONNECTION, TRANSFER_ENCODING, UPGRADE},
+};
+use hyper::{
+    body::{Body as _, Incoming},
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use ringhold_router_core::connections::{Activity, BUFFER_BYTES, Peer, Phase, REFUSAL_PAUSE, TimedIo};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::watched_body::{AnswerBody, WatchedBody};
+use crate::api::Api;
+
+/// Most headers of a request; more are answered 431.
+const HEADERS_MAX: usize = 100;
+/// Bound of the request line and headers together, in bytes: the longest key, each byte as three, the longest credential, and what
+/// browsers and proxies add.
+const HEAD_BYTES_MAX: usize = 32 * 1024;
+
+/// Serves requests, at least one. Answers the connection when another request may begin on it; `None`: it is over.
+pub(super) async fn serve<S>(io: TimedIo<S>, api: &Api, peer: &Peer) -> Option<TimedIo<S>>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let (activity, is_scan) = (io.activity.clone(), is_scan(&io.inbox));
+    // Whether hyper surely stands before another request once the answer is out.
+    let is_between = AtomicBool::new(false);
+    let service = service_fn(|request: Request<Incoming>| {
+        let (answering, is_plain) = (activity.answer(), is_plain(&request));
+        let (activity, is_between) = (&activity, &is_between);
+        async move {
+            let response = answer(api, request, peer, activity).await;
+            is_between.store(is_plain && !response.headers().contains_key(CONNECTION), Relaxed);
+            Ok::<_, Infallible>(response.map(|body| AnswerBody::new(body, answering)))
+        }
+    });
+    let mut connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        // The socket keeps the deadlines. This one only has it looked at after each answer, and comes after them.
+        .header_read_timeout(io.patience())
+        // Like the fast path, answer a client that has shut down its sending side (RFC 9112, section 9.6). That looks just like a
+        // client that has gone, whose scan must be cancelled.
+        .half_close(!is_scan)
+        .max_headers(HEADERS_MAX)
+        .max_header_size(HEAD_BYTES_MAX)
+        .max_buf_size(BUFFER_BYTES)
+        .writev(false)
+        .serve_connection(TokioIo::new(io), service);
+    let ended = poll_fn(|context| match Pin::new(&mut connection).poll(context) {
+        Poll::Ready(ended) => Poll::Ready(Some(ended)),
+        Poll::Pending if is_between.load(Relaxed) && matches!(activity.phase(), Phase::Idle(_)) => Poll::Ready(None),
+        Poll::Pending => Poll::Pending,
+    });
+    match ended.await {
+        None => {
+            let parts = connection.into_parts();
+            let mut io = parts.io.into_inner();
+            io.put_back(&parts.read_buf);
+            return Some(io);
+        }
+        Some(Err(error)) => tracing::debug!(%error, "a connection ended early"),
+        Some(Ok(())) => {}
+    }
+    None
+}
+
+/// Whether the request that begins with these bytes makes the nodes walk their keys, or is an endless stream.
+fn is_scan(head: &[u8]) -> bool {
+    let target = head.split(|byte| *byte == b' ').nth(1).unwrap_or_default();
+    let Some(call) = target.strip_prefix(b"/api/cache/") else { return false };
+    ["keys", "export", "analytics/", "clear", "invalidate", "warm/", "events"]
+        .iter()
+        .any(|scan| call.starts_with(scan.as_bytes()))
+}
+
+/// Whether nothing in a request's head speaks of where it or the connection ends but perhaps a length.
+fn is_plain(request: &Request<Incoming>) -> bool {
+    let headers = request.headers();
+    let is_told = [CONNECTION, TRANSFER_ENCODING, UPGRADE].iter().any(|name| headers.contains_key(name));
+    request.version() == Version::HTTP_11 && !is_told
+}
+
+/// Answers one request. A client whose body was not read to its end is told that the connection closes: the next request
+/// would be lost on it. So is every client of a router that was told to stop, or needs the place.
+async fn answer(api: &Api, request: Request<Incoming>, peer: &Peer, activity: &Activity) -> Response<Body> {
+    let (mut response, is_read) = if request.body().is_end_stream() {
+        (api.handle(request.map(Body::new), peer).await, true)
+    } else {
+        let (head, body) = request.into_parts();
+        let (body, watch) = WatchedBody::new(body);
+        let response = api.handle(Request::from_parts(head, Body::new(body)), peer).await;
+        (response, watch.is_read())
+    };
+    if !is_read || api.is_leaving() || activity.is_leaving() {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    if response.status() == StatusCode::TOO_MANY_REQUESTS {
+        tokio::time::sleep(REFUSAL_PAUSE).await;
+    }
+    response
+}

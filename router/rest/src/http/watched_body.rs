@@ -1,0 +1,93 @@
+//! A request's body that remembers whether it was read to its end, and an answer's that ends the answering with it.
+
+use std::{
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    task::{Context, Poll, ready},
+};
+
+use bytes::Bytes;
+use hyper::body::{Body, Frame, Incoming, SizeHint};
+use ringhold_router_core::connections::Answering;
+
+/// Passes on what comes.
+pub(super) struct WatchedBody {
+    body: Incoming,
+    is_read: Arc<AtomicBool>,
+}
+
+/// Tells whether all of the body was read.
+pub(super) struct Watch(Arc<AtomicBool>);
+
+impl WatchedBody {
+    pub(super) fn new(body: Incoming) -> (Self, Watch) {
+        let is_read = Arc::new(AtomicBool::new(body.is_end_stream()));
+        (Self { body, is_read: is_read.clone() }, Watch(is_read))
+    }
+}
+
+impl Watch {
+    /// True when nothing of the body is left on the connection, so that another request may follow.
+    pub(super) fn is_read(&self) -> bool {
+        self.0.load(Relaxed)
+    }
+}
+
+impl Body for WatchedBody {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        if frame.is_none() || self.body.is_end_stream() {
+            self.is_read.store(true, Relaxed);
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+/// The body of an answer: its request is being answered until this was sent or dropped.
+pub(super) struct AnswerBody {
+    body: axum::body::Body,
+    _answering: Answering,
+}
+
+impl AnswerBody {
+    pub(super) fn new(body: axum::body::Body, answering: Answering) -> Self {
+        Self { body, _answering: answering }
+    }
+}
+
+impl Body for AnswerBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        Pin::new(&mut self.body).poll_frame(context)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}

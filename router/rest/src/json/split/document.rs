@@ -1,0 +1,225 @@
+//! The JSON form: one object, whose member `data` holds the items. The other members are stepped over. Or objects of keys and
+//! values, one or several, without anything around them.
+
+use super::{
+    SplitFault,
+    rows::RowDetector,
+    scan::{Value, ValueScan},
+    window::{Cut, Window},
+};
+
+/// Longest name of a member, in bytes of JSON text: six times the longest key, and more than any name of ours.
+const NAME_BYTES_MAX: usize = 64 * 1024;
+
+/// Where in the document the splitter is.
+#[derive(Default)]
+pub(super) struct Document {
+    state: State,
+    /// The object itself is the data.
+    is_plain: bool,
+    /// Within `data`.
+    is_in_data: bool,
+    /// `data` was there.
+    has_data: bool,
+    scan: ValueScan,
+    value: Value,
+    /// Raw name of the current member.
+    name: Vec<u8>,
+    /// Raw time of the export, where that stands before the data.
+    exported_at: Option<Vec<u8>>,
+    /// Raw name of the first member beside `data` that no export has.
+    ignored: Option<Vec<u8>>,
+    rows: RowDetector,
+    /// Members of `data` so far.
+    items: u64,
+}
+
+#[derive(Clone, Copy, Default)]
+enum State {
+    #[default]
+    Start,
+    /// After `{`: a name or `}`.
+    NameOrEnd,
+    /// After `,`: a name.
+    Name,
+    /// Inside a name.
+    InName,
+    Colon,
+    Value,
+    /// Inside a value.
+    InValue,
+    /// After a value: `,` or `}`.
+    CommaOrEnd,
+    /// After the whole object.
+    Done,
+}
+
+impl Document {
+    /// Objects of keys and values.
+    pub(super) fn plain() -> Self {
+        Self { is_plain: true, ..Self::default() }
+    }
+
+    /// Whether it is one of those.
+    pub(super) fn is_plain(&self) -> bool {
+        self.is_plain
+    }
+
+    /// Raw JSON string that tells when it was exported.
+    pub(super) fn exported_at(&self) -> Option<&[u8]> {
+        self.exported_at.as_deref()
+    }
+
+    /// Raw name of the first member beside `data` that no export has.
+    pub(super) fn ignored(&self) -> Option<&[u8]> {
+        self.ignored.as_deref()
+    }
+
+    /// Raw JSON string that names the item found last.
+    pub(super) fn name(&self) -> &[u8] {
+        &self.name
+    }
+
+    pub(super) fn next(
+        &mut self,
+        window: &mut Window,
+        item_bytes_max: usize,
+    ) -> Result<Option<(u64, Cut)>, SplitFault> {
+        loop {
+            let cut = match self.state {
+                State::InName => self.in_name(window)?,
+                State::InValue => self.in_value(window, item_bytes_max)?,
+                _ => match window.peek() {
+                    Some(byte) => {
+                        self.between(byte, window)?;
+                        continue;
+                    }
+                    None => Step::Wait,
+                },
+            };
+            match cut {
+                Step::On => {}
+                Step::Found(cut) => return Ok(Some((self.items, cut))),
+                Step::Wait => return self.pause(window),
+            }
+        }
+    }
+
+    /// No more bytes: is that all?
+    fn pause(&self, window: &Window) -> Result<Option<(u64, Cut)>, SplitFault> {
+        match self.state {
+            State::Done if !self.has_data => Err(SplitFault::NoData),
+            State::Done => Ok(None),
+            State::Start if self.is_plain && self.has_data => Ok(None),
+            _ if window.is_ended() => Err(SplitFault::Truncated),
+            _ => Ok(None),
+        }
+    }
+
+    /// A byte between tokens.
+    fn between(&mut self, byte: u8, window: &mut Window) -> Result<(), SplitFault> {
+        match (self.state, byte) {
+            (State::Start, b'{') => {
+                self.state = State::NameOrEnd;
+                self.is_in_data = self.is_plain;
+                self.has_data |= self.is_plain;
+            }
+            (State::Start, b'[' | b'"' | b'-' | b'0'..=b'9' | b't' | b'f' | b'n') => return Err(SplitFault::NotObject),
+            (State::NameOrEnd | State::Name, b'"') => {
+                window.mark();
+                self.scan = ValueScan::default();
+                self.state = State::InName;
+                return Ok(());
+            }
+            (State::NameOrEnd | State::CommaOrEnd, b'}') => self.close(),
+            (State::CommaOrEnd, b',') => self.state = State::Name,
+            (State::Colon, b':') => self.state = State::Value,
+            (State::Value, _) => return self.begin_value(byte, window),
+            _ => return Err(SplitFault::Malformed { line: window.line() }),
+        }
+        window.advance(1);
+        Ok(())
+    }
+
+    fn close(&mut self) {
+        self.rows.end_object();
+        self.state = match (self.is_plain, self.is_in_data) {
+            (true, _) => State::Start,
+            (false, true) => State::CommaOrEnd,
+            (false, false) => State::Done,
+        };
+        self.is_in_data = false;
+    }
+
+    fn begin_value(&mut self, byte: u8, window: &mut Window) -> Result<(), SplitFault> {
+        self.value = Value::default();
+        self.state = State::InValue;
+        if self.is_plain && self.rows.is_repeated(&self.name) {
+            return Err(SplitFault::Rows { line: window.line() });
+        }
+        if self.is_in_data {
+            self.items += 1;
+            window.mark();
+        } else if self.name == b"\"exported_at\"" {
+            window.mark();
+        } else if is_data(&self.name) {
+            if byte != b'{' || self.has_data {
+                return Err(SplitFault::BadData);
+            }
+            self.has_data = true;
+            self.is_in_data = true;
+            self.state = State::NameOrEnd;
+            window.advance(1);
+        } else if self.ignored.is_none() && !is_of_export(&self.name) {
+            self.ignored = Some(self.name.clone());
+        }
+        Ok(())
+    }
+
+    fn in_name(&mut self, window: &mut Window) -> Result<Step, SplitFault> {
+        let end = self.scan.run(window.rest());
+        window.advance(end.unwrap_or(window.rest().len()));
+        if window.marked() > NAME_BYTES_MAX {
+            return Err(SplitFault::Malformed { line: window.line() });
+        }
+        if end.is_none() {
+            return Ok(Step::Wait);
+        }
+        let range = window.take();
+        self.name.clear();
+        self.name.extend_from_slice(window.slice(range));
+        self.state = State::Colon;
+        Ok(Step::On)
+    }
+
+    fn in_value(&mut self, window: &mut Window, item_bytes_max: usize) -> Result<Step, SplitFault> {
+        let Some(cut) = self.value.run(window, item_bytes_max) else { return Ok(Step::Wait) };
+        self.state = State::CommaOrEnd;
+        if self.is_in_data {
+            return Ok(Step::Found(cut));
+        }
+        if let Cut::Whole(range) = cut
+            && !range.is_empty()
+        {
+            self.exported_at = Some(window.slice(range).to_vec());
+        }
+        Ok(Step::On)
+    }
+}
+
+enum Step {
+    On,
+    Wait,
+    Found(Cut),
+}
+
+/// True for the raw names of the members that an export has beside `data`.
+pub(super) fn is_of_export(raw: &[u8]) -> bool {
+    let names = ["success", "message", "format", "namespace", "exported_at", "total_items", "coverage", "complete"];
+    raw.get(1..raw.len().saturating_sub(1)).is_some_and(|name| names.iter().any(|known| known.as_bytes() == name))
+}
+
+/// True for the raw name of the member `data`.
+pub(super) fn is_data(raw: &[u8]) -> bool {
+    std::str::from_utf8(raw).is_ok_and(|raw| crate::json::unescape(raw).is_ok_and(|name| name == "data"))
+}

@@ -1,0 +1,76 @@
+//! Puts the document together.
+
+use utoipa::openapi::{
+    Info, OpenApi, OpenApiBuilder, PathItem, Paths,
+    info::{InfoBuilder, LicenseBuilder},
+    schema::ComponentsBuilder,
+    server::Server,
+    tag::TagBuilder,
+};
+
+use super::{
+    Documented, enums, guard, operation,
+    schema::{self, Named},
+};
+use crate::rest::Limits;
+
+const ABOUT: &str = "Ringhold is a distributed cache. Requests and responses are JSON in UTF-8, and times are RFC 3339 in UTC.\n\nA \
+    successful response has `\"success\": true`. An error has `detail` in FastAPI's format, a stable `code` and the `request_id`. \
+    A miss is 200. If a write fails with 503 or 504, `outcome` says whether it was certainly not applied (`not_applied`) or may \
+    have been (`unknown`).\n\nResponses that several nodes contribute to have the field `coverage` and the header \
+    `X-Cache-Coverage: 3/3`.";
+
+/// The OpenAPI document of these calls under these limits. `is_guarded`: with what each asks of its caller. The same arguments always give
+/// the same document.
+pub(crate) fn openapi(mut calls: Vec<Documented>, schemas: Named, limits: &Limits, is_guarded: bool) -> OpenApi {
+    let components = schema::components(ComponentsBuilder::new(), schemas, limits);
+    let components = operation::shared_parameters()
+        .into_iter()
+        .fold(components, |components, (name, parameter)| components.parameter(name, parameter));
+    let components = operation::shared_responses()
+        .fold(components, |components, (name, response)| components.response(name, response));
+    let components = if is_guarded { guard::schemes(components) } else { components };
+    // The last of a name stays: where a strict call takes what others answer, that takes no other fields.
+    let schemas = calls.iter_mut().flat_map(|call| std::mem::take(&mut call.schemas));
+    let (closed, open): (Vec<_>, Vec<_>) = schemas.partition(|(_, schema)| schema::derived::is_closed(schema));
+    let components = open.into_iter().chain(closed).fold(components, |all, (name, schema)| all.schema(name, schema));
+    let tags = operation::TAGS.map(|(name, about)| TagBuilder::new().name(name).description(Some(about)).build());
+    let mut document = OpenApiBuilder::new()
+        .info(info())
+        // Where the document is, whatever prefix a proxy puts before it.
+        .servers(Some([Server::new(".")]))
+        .tags(Some(tags))
+        .paths(paths(calls, is_guarded))
+        .components(Some(components.build()))
+        .build();
+    enums::refer_to_named(&mut document);
+    document
+}
+
+fn info() -> Info {
+    InfoBuilder::new()
+        .title("Ringhold Cache Management API")
+        .version(env!("CARGO_PKG_VERSION"))
+        .description(Some(ABOUT))
+        .license(Some(LicenseBuilder::new().name("MIT").identifier(Some("MIT")).build()))
+        .build()
+}
+
+fn paths(calls: Vec<Documented>, is_guarded: bool) -> Paths {
+    let mut paths = Paths::new();
+    for Documented { path, method, need, operation, .. } in calls {
+        let operation = guard::limited(need, operation);
+        let operation = if is_guarded { guard::guarded(need, operation) } else { operation };
+        let item = PathItem::new(method, operation);
+        match paths.paths.get_mut(&path) {
+            Some(known) => known.merge_operations(item),
+            None => {
+                paths.paths.insert(path, item);
+            }
+        }
+    }
+    paths
+}
+
+#[cfg(test)]
+mod tests;

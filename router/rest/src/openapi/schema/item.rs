@@ -1,0 +1,311 @@
+//! The small parts: keys, words, times to live, values, metadata, and the item that is made of them.
+
+use ringhold_model::{
+    config::{Backend, DataType, Strategy},
+    key::{TAG_BYTES_MAX, TAGS_MAX},
+};
+use serde_json::json;
+use utoipa::openapi::schema::{KnownFormat, ObjectBuilder, SchemaFormat, Type};
+
+use super::{
+    AnySchema, Field, Named, any, boolean, count, count_or_null, list, may, must, named, object, or_null, text, time,
+    word, words_and_null,
+};
+use crate::rest::{Limits, OFFSET_MAX, PAGE_KEYS_DEFAULT, PAGE_KEYS_MAX, PATTERN_BYTES_MAX, shape};
+
+/// `*`, or entity tags with commas between them.
+const ENTITY_TAGS_REGEX: &str = r#"^(\*|(W/)?"[!#-~]*"( *, *(W/)?"[!#-~]*")*)$"#;
+
+pub(crate) fn add(all: &mut Named, limits: &Limits) {
+    all.push(("Key", key(limits).into()));
+    all.push(("Tag", tag().into()));
+    all.push(("Value", any(VALUE).into()));
+    all.push(("Metadata", metadata()));
+    all.push(("Ttl", ttl(limits).into()));
+    all.push(("DataType", word(DATA_TYPE, DataType::ALL.iter().map(|word| word.as_str())).into()));
+    all.push(("Backend", backend_word().into()));
+    all.push(("Strategy", word(&strategy(), strategies()).into()));
+    all.push(("CacheItem", cache_item().into()));
+}
+
+const VALUE: &str = "Any JSON value. It is returned as it was sent, including the spelling of numbers (a 20-digit \
+    integer, `1.50`, `1E5`), the order of keys and Unicode; only insignificant whitespace is dropped. It may be \
+    nested at most 128 levels deep and must not contain unpaired surrogates.";
+const DATA_TYPE: &str = "The type of the value. If omitted, it is inferred as `string`, `number`, `boolean`, `list` \
+    or `dictionary`, or as `json` for null. If given, the value must match it: `json` accepts any value, and `binary` \
+    a base64 string.";
+const BACKEND: &str =
+    "The backend that stores items. A backend that is not configured on the nodes is refused with 422.";
+const TIERS: &str = "With `write_through`, an item is written to a backend first and then kept in memory; a read loads it again if it \
+    was evicted. Items of the backend `memory` are written to CACHE_WRITE_STORE. With `write_behind`, a write is acknowledged once \
+    it is in memory and in the journals, and reaches the backend later.";
+
+/// The key of an item.
+pub(crate) fn key(limits: &Limits) -> ObjectBuilder {
+    text("A cache key: 1 to `maxLength` bytes of UTF-8 (CACHE_MAX_KEY_LENGTH), without control characters.")
+        .min_length(Some(1))
+        .max_length(Some(limits.key_bytes))
+        .pattern(Some(shape::PLAIN))
+        .examples(["user:123"])
+}
+
+pub(crate) fn pattern() -> ObjectBuilder {
+    text("An fnmatch glob over the whole key: `*`, `?`, `[seq]`, `[!seq]`; `*` also matches `/` and `:`.")
+        .min_length(Some(1))
+        .max_length(Some(PATTERN_BYTES_MAX))
+        .examples(["user:*"])
+}
+
+/// A backend of this version.
+pub(crate) fn backend_word() -> ObjectBuilder {
+    word(BACKEND, backends())
+}
+
+pub(crate) fn namespace() -> ObjectBuilder {
+    text("1 to 64 letters, digits, dots, dashes or underscores.")
+        .min_length(Some(1))
+        .max_length(Some(64))
+        .pattern(Some(shape::NAMESPACE))
+}
+
+pub(crate) fn access_key_id() -> ObjectBuilder {
+    ObjectBuilder::new().schema_type(Type::String).pattern(Some("^[0-9a-f]{16}$"))
+}
+
+pub(crate) fn node_id() -> ObjectBuilder {
+    ObjectBuilder::new()
+        .schema_type(Type::Integer)
+        .format(Some(SchemaFormat::KnownFormat(KnownFormat::Int64)))
+        .minimum(Some(1))
+}
+
+/// Any namespace but `default`.
+pub(crate) fn removable_namespace() -> ObjectBuilder {
+    namespace().pattern(Some("^(?!default$)[A-Za-z0-9._-]{1,64}$"))
+}
+
+pub(crate) fn limit() -> ObjectBuilder {
+    page_number().minimum(Some(1)).maximum(Some(PAGE_KEYS_MAX)).default(Some(json!(PAGE_KEYS_DEFAULT)))
+}
+
+pub(crate) fn rows(max: u32, default: u32) -> ObjectBuilder {
+    page_number().minimum(Some(1)).maximum(Some(max)).default(Some(json!(default)))
+}
+
+/// Keys to leave out.
+pub(crate) fn offset() -> ObjectBuilder {
+    page_number().minimum(Some(0)).maximum(Some(OFFSET_MAX))
+}
+
+/// Place in a walk. The format is ours: no other text than a `next_cursor` is accepted, and the empty one.
+pub(crate) fn cursor() -> ObjectBuilder {
+    text("The `next_cursor` of the previous page, or empty for the first page.")
+        .format(Some(SchemaFormat::Custom("cursor".into())))
+}
+
+fn page_number() -> ObjectBuilder {
+    ObjectBuilder::new().schema_type(Type::Integer)
+}
+
+pub(crate) fn consistency() -> ObjectBuilder {
+    word("", ["fresh", "strict"]).default(Some(json!("fresh")))
+}
+
+/// A list of entity tags, or `*` (RFC 9110, section 13.1).
+pub(crate) fn entity_tags() -> ObjectBuilder {
+    text("Either `*` or a comma-separated list of entity tags, which are item versions in double quotes.")
+        .format(Some(SchemaFormat::Custom("entity-tags".into())))
+        .pattern(Some(ENTITY_TAGS_REGEX))
+        .examples(["\"12-345\""])
+}
+
+/// A whole number of 64 bits, or null.
+pub(crate) fn integer_or_null(description: &str) -> ObjectBuilder {
+    ObjectBuilder::new()
+        .schema_type(or_null(Type::Integer))
+        .format(Some(SchemaFormat::KnownFormat(KnownFormat::Int64)))
+        .minimum(Some(i64::MIN as isize))
+        .maximum(Some(i64::MAX as isize))
+        .description(Some(description))
+}
+
+pub(crate) fn tag() -> ObjectBuilder {
+    text("A label for invalidation.").min_length(Some(1)).max_length(Some(TAG_BYTES_MAX))
+}
+
+pub(crate) fn tags(description: &str) -> utoipa::openapi::schema::ArrayBuilder {
+    list(description, named("Tag")).max_items(Some(TAGS_MAX)).unique_items(true)
+}
+
+/// A field that chooses a backend; null is the default one.
+pub(crate) fn backend_choice() -> ObjectBuilder {
+    text("The backend. If null or omitted, the default backend is used.")
+        .schema_type(or_null(Type::String))
+        .enum_values(Some(words_and_null(backends())))
+}
+
+/// A field that chooses a strategy; null is the configured one.
+pub(crate) fn strategy_choice() -> ObjectBuilder {
+    text("The item's strategy. If null or omitted, the configured strategy is used.")
+        .schema_type(or_null(Type::String))
+        .enum_values(Some(words_and_null(strategies())))
+}
+
+fn strategy() -> String {
+    let policies = Strategy::ALL.iter().filter(|strategy| !strategy.is_in_tiers());
+    let policies: Vec<_> = policies.map(|policy| format!("`{policy}`: {}", policy.about())).collect();
+    format!("The eviction policy. {} {TIERS}", policies.join(" "))
+}
+
+pub(crate) fn strategies() -> impl Iterator<Item = &'static str> {
+    Strategy::ALL.iter().map(|word| word.as_str())
+}
+
+fn backends() -> impl Iterator<Item = &'static str> {
+    Backend::ALL.iter().map(|word| word.as_str())
+}
+
+fn ttl(limits: &Limits) -> ObjectBuilder {
+    count_or_null("The TTL in seconds; 0 means no expiry. If null or omitted, the configured `default_ttl` applies.")
+        .maximum(Some(limits.ttl_seconds))
+        .examples([3600])
+}
+
+fn metadata() -> AnySchema {
+    object(
+        "Your own data about the item, at most 16 KiB. If omitted, it is `{}`.",
+        [may("tags", tags("The tags by which the item can be invalidated."))],
+    )
+    .schema_type(or_null(Type::Object))
+    .into()
+}
+
+/// The key of an item that there is.
+pub(crate) fn shown_key() -> [Field; 2] {
+    let bytes = "The key in base64; present only for a binary key. `key` is then U+0010 followed by the \
+        percent-encoded bytes, a form that every endpoint accepts.";
+    [must("key", text("The key.")), may("key_base64", text(bytes))]
+}
+
+fn cache_item() -> ObjectBuilder {
+    object(
+        "A cached item.",
+        shown_key().into_iter().chain([
+            must("value", named("Value")),
+            must("data_type", named("DataType")),
+            must("ttl", count_or_null("The remaining TTL in seconds, rounded up; null if the item never expires.")),
+            must("created_at", time("When the item was written.")),
+            must("accessed_at", time("When the item was last read, or when it was written if it has never been read.")),
+            must("access_count", count("The number of reads that have hit the item.")),
+            must("size", count("The size of the stored value in bytes.")),
+            must("metadata", named("Metadata")),
+            must("version", version()),
+            must("strategy", named("Strategy")),
+            may(
+                "strategy_from",
+                text(
+                    "Present only in exports. The value `config` means that the item's strategy is the one \
+                    configured for its namespace.",
+                ),
+            ),
+            must("backend", named("Backend")),
+            may(
+                "raw",
+                boolean(
+                    "Present only in exports. If true, the item holds raw bytes instead of JSON: the text of the \
+                    string in `value`, or its decoded base64 if `data_type` is `binary`.",
+                ),
+            ),
+            may("structure", structure()),
+            may("expires_at", expires_at()),
+            may("ttl_ms", count("The remaining TTL in milliseconds. Present only in exports.")),
+            may(
+                "stale_ttl",
+                count(
+                    "The number of seconds for which the item is kept for stale reads after it expires. Present \
+                    only in exports.",
+                ),
+            ),
+            may("exported_at", time("When the item was exported. Present only in exports.")),
+        ]),
+    )
+}
+
+pub(crate) fn structure() -> ObjectBuilder {
+    text(
+        "The type of the structure, if the item is a hash, list, set or sorted set. Its value is then the members as \
+        JSON. Present only in exports, key listings and the responses to reads.",
+    )
+    .enum_values(Some(["hash", "list", "set", "sorted_set"]))
+}
+
+fn expires_at() -> ObjectBuilder {
+    time("When the item expires. Null if it never expires. Present only in the responses to reads.")
+        .schema_type(or_null(Type::String))
+}
+
+pub(crate) fn version() -> ObjectBuilder {
+    text(
+        "An opaque version that changes with every write, including `touch`. In double quotes, it is the item's \
+        entity tag.",
+    )
+    .examples(["12-345"])
+}
+
+/// An item as import takes it.
+pub(crate) fn import_item() -> ObjectBuilder {
+    object(
+        "An item in the format of an export. It needs at least `value`, and a `ttl` of null means no expiry here. An \
+         invalid item fails without affecting the others.",
+        [
+            may("key", named("Key")),
+            may("value", named("Value")),
+            may("data_type", named("DataType")),
+            may("ttl", named("Ttl")),
+            may(
+                "ttl_ms",
+                count(
+                    "The TTL in milliseconds. It is used if `ttl` is omitted or equals this value rounded up to \
+                    seconds.",
+                ),
+            ),
+            may(
+                "stale_ttl",
+                count("The number of seconds for which the item is kept for stale reads after it expires."),
+            ),
+            may("created_at", time("")),
+            may("accessed_at", time("")),
+            may("access_count", count("")),
+            may("metadata", named("Metadata")),
+            may("strategy", strategy_choice()),
+            may(
+                "strategy_from",
+                text(
+                    "With the value `config`, the item gets the strategy that is configured for the target namespace \
+                    instead of `strategy`.",
+                ),
+            ),
+            may("backend", backend_choice()),
+            may(
+                "raw",
+                boolean(
+                    "If true, the item is stored as raw bytes instead of JSON: the text of the string in `value`, \
+                    or its decoded base64 if `data_type` is `binary`.",
+                ),
+            ),
+            may("structure", structure()),
+            may(
+                "exported_at",
+                time(
+                    "When the item was exported; its TTL counts from then. If omitted, the TTL counts from the \
+                    `exported_at` of the whole export, or else from the time of the import.",
+                ),
+            ),
+        ],
+    )
+}
+
+/// Which answers are whole.
+pub(crate) fn found(value: bool) -> super::Field {
+    must("found", boolean("").enum_values(Some([value])))
+}

@@ -1,0 +1,202 @@
+//! Schemas of bodies and parameters: what is accepted and what is answered, to the letter.
+//!
+//! They are built by hand, so that bounds come from the limits in force and every rule that JSON Schema can say is said.
+
+pub(crate) mod derived;
+mod error;
+pub(crate) mod item;
+
+use serde_json::{Value, json};
+use utoipa::openapi::{
+    Ref, RefOr,
+    schema::{
+        AdditionalProperties, AllOfBuilder, AnyOfBuilder, Array, ArrayBuilder, ComponentsBuilder, KnownFormat, Object,
+        ObjectBuilder, Schema, SchemaFormat, SchemaType, Type,
+    },
+};
+
+use crate::rest::Limits;
+
+pub(crate) use item::{
+    access_key_id, backend_choice, backend_word, consistency, cursor, entity_tags, key, limit, namespace, node_id,
+    offset, pattern, removable_namespace, rows, strategies, tag,
+};
+
+/// A schema or a reference to one.
+pub(crate) type AnySchema = RefOr<Schema>;
+
+pub(super) fn components(builder: ComponentsBuilder, mut all: Named, limits: &Limits) -> ComponentsBuilder {
+    item::add(&mut all, limits);
+    all.push(("Coverage", coverage_schema().into()));
+    error::add(&mut all);
+    all.into_iter().fold(builder, |builder, (name, schema)| builder.schema(name, schema))
+}
+
+/// Schemas by name.
+pub(crate) type Named = Vec<(&'static str, AnySchema)>;
+
+pub(crate) struct Field {
+    name: &'static str,
+    is_required: bool,
+    schema: AnySchema,
+}
+
+/// A field that is always there.
+pub(crate) fn must(name: &'static str, schema: impl Into<AnySchema>) -> Field {
+    Field { name, is_required: true, schema: schema.into() }
+}
+
+/// A field that may be left out.
+pub(crate) fn may(name: &'static str, schema: impl Into<AnySchema>) -> Field {
+    Field { name, is_required: false, schema: schema.into() }
+}
+
+/// An object with these fields and perhaps others.
+pub(crate) fn object(description: &str, fields: impl IntoIterator<Item = Field>) -> ObjectBuilder {
+    let builder = ObjectBuilder::new().schema_type(Type::Object).description(some(description));
+    fields.into_iter().fold(builder, |builder, field| {
+        let builder = builder.property(field.name, field.schema);
+        if field.is_required { builder.required(field.name) } else { builder }
+    })
+}
+
+/// An object whose members all have one schema.
+pub(crate) fn map(description: &str, values: impl Into<AnySchema>) -> ObjectBuilder {
+    object(description, []).additional_properties(Some(AdditionalProperties::RefOr(values.into())))
+}
+
+pub(crate) fn list(description: &str, items: impl Into<AnySchema>) -> ArrayBuilder {
+    ArrayBuilder::from(Array::new(items)).description(some(description))
+}
+
+pub(crate) fn any(description: &str) -> ObjectBuilder {
+    ObjectBuilder::new().schema_type(SchemaType::AnyValue).description(some(description))
+}
+
+pub(crate) fn text(description: &str) -> ObjectBuilder {
+    ObjectBuilder::new().schema_type(Type::String).description(some(description))
+}
+
+pub(crate) fn text_or_null(description: &str) -> ObjectBuilder {
+    text(description).schema_type(or_null(Type::String))
+}
+
+/// One of these words.
+pub(crate) fn word(description: &str, words: impl IntoIterator<Item = &'static str>) -> ObjectBuilder {
+    text(description).enum_values(Some(words))
+}
+
+/// A time in UTC.
+pub(crate) fn time(description: &str) -> ObjectBuilder {
+    text(description).format(Some(SchemaFormat::KnownFormat(KnownFormat::DateTime)))
+}
+
+/// A count: a whole number from 0.
+pub(crate) fn count(description: &str) -> ObjectBuilder {
+    ObjectBuilder::new()
+        .schema_type(Type::Integer)
+        .format(Some(SchemaFormat::KnownFormat(KnownFormat::Int64)))
+        .minimum(Some(0))
+        .description(some(description))
+}
+
+pub(crate) fn count_or_null(description: &str) -> ObjectBuilder {
+    count(description).schema_type(or_null(Type::Integer))
+}
+
+pub(crate) fn boolean(description: &str) -> ObjectBuilder {
+    ObjectBuilder::new().schema_type(Type::Boolean).description(some(description))
+}
+
+/// Always true, or always false.
+pub(crate) fn fixed(value: bool, description: &str) -> ObjectBuilder {
+    boolean(description).enum_values(Some([Value::Bool(value)]))
+}
+
+pub(crate) fn success() -> Field {
+    must("success", fixed(true, ""))
+}
+
+pub(crate) fn message() -> Field {
+    must("message", text("A human-readable message; its wording may change."))
+}
+
+/// `coverage` and `complete`, which every fan-out carries.
+fn coverage() -> [Field; 2] {
+    [
+        must("coverage", named("Coverage")),
+        must("complete", boolean("False when part of the cluster did not contribute.")),
+    ]
+}
+
+pub(crate) fn named(name: &str) -> AnySchema {
+    RefOr::Ref(Ref::from_schema_name(name))
+}
+
+pub(crate) fn backend() -> AnySchema {
+    named("Backend")
+}
+
+pub(crate) fn strategy() -> AnySchema {
+    named("Strategy")
+}
+
+pub(crate) fn item_error() -> AnySchema {
+    named("ItemError")
+}
+
+pub(crate) fn cache_key() -> AnySchema {
+    named("Key")
+}
+
+pub(crate) fn data_type() -> AnySchema {
+    named("DataType")
+}
+
+pub(crate) fn named_or_null(name: &str) -> AnySchema {
+    any_of("", [named(name), Object::with_type(Type::Null).into()])
+}
+
+/// What fits at least one of these.
+pub(crate) fn any_of(description: &str, schemas: impl IntoIterator<Item = AnySchema>) -> AnySchema {
+    let builder = AnyOfBuilder::new().description(some(description));
+    schemas.into_iter().fold(builder, AnyOfBuilder::item).into()
+}
+
+pub(crate) fn all_of(description: &str, schemas: impl IntoIterator<Item = AnySchema>) -> AnySchema {
+    let builder = AllOfBuilder::new().description(some(description));
+    schemas.into_iter().fold(builder, AllOfBuilder::item).into()
+}
+
+pub(crate) fn or_null(plain: Type) -> SchemaType {
+    [plain, Type::Null].into_iter().collect()
+}
+
+fn some(description: &str) -> Option<&str> {
+    Some(description).filter(|text| !text.is_empty())
+}
+
+fn words_and_null(words: impl IntoIterator<Item = &'static str>) -> Vec<Value> {
+    words.into_iter().map(Value::from).chain([json!(null)]).collect()
+}
+
+pub(crate) fn key_field() -> Field {
+    must("key", named("Key"))
+}
+
+pub(crate) fn covered_object(description: &str, fields: impl IntoIterator<Item = Field>) -> ObjectBuilder {
+    object(description, fields.into_iter().chain(coverage()))
+}
+
+fn coverage_schema() -> ObjectBuilder {
+    object(
+        "How much of the cluster contributed to the response. The node counts are also in the header \
+         `X-Cache-Coverage`.",
+        [
+            must("nodes", count("The number of nodes that responded.")),
+            must("nodes_total", count("The number of nodes that should have responded.")),
+            must("ranges", count("The number of ranges that the response covers.")),
+            must("ranges_total", count("The number of ranges that the response should cover.")),
+        ],
+    )
+}

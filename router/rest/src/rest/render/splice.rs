@@ -1,0 +1,89 @@
+//! Small writers that all answers share. Inlined, because a label of a known length is copied without a call.
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use ringhold_model::{
+    Version,
+    key::{is_escaped, key_bytes},
+};
+
+use crate::json::{write_number, write_stamp, write_string};
+
+#[inline(always)]
+pub(crate) fn raw(out: &mut Vec<u8>, text: &str) {
+    out.extend_from_slice(text.as_bytes());
+}
+
+#[inline(always)]
+pub(crate) fn number(out: &mut Vec<u8>, label: &str, value: u64) {
+    raw(out, label);
+    write_number(out, value);
+}
+
+#[inline(always)]
+pub(crate) fn string(out: &mut Vec<u8>, label: &str, text: &str) {
+    raw(out, label);
+    write_string(out, text);
+}
+
+/// Appends a label and a key, with the bytes of one that is no text.
+#[inline(always)]
+pub(crate) fn key(out: &mut Vec<u8>, label: &str, key: &str) {
+    string(out, label, key);
+    if let Some(bytes) = key_base64(key) {
+        string(out, ",\"key_base64\":", &bytes);
+    }
+}
+
+/// The bytes of a key that is no text.
+pub(crate) fn key_base64(key: &str) -> Option<String> {
+    is_escaped(key).then(|| STANDARD.encode(key_bytes(key)))
+}
+
+#[inline(always)]
+pub(crate) fn optional_string(out: &mut Vec<u8>, label: &str, text: Option<&str>) {
+    raw(out, label);
+    match text {
+        Some(text) => write_string(out, text),
+        None => raw(out, "null"),
+    }
+}
+
+#[inline(always)]
+pub(crate) fn stamp(out: &mut Vec<u8>, label: &str, ms: u64) {
+    raw(out, label);
+    out.push(b'"');
+    write_stamp(out, ms);
+    out.push(b'"');
+}
+
+pub(crate) fn time(ms: u64) -> String {
+    let mut out = Vec::new();
+    write_stamp(&mut out, ms);
+    String::from_utf8_lossy(&out).into_owned()
+}
+
+/// Appends a label and a version, in quotes.
+#[inline(always)]
+pub(crate) fn version(out: &mut Vec<u8>, label: &str, version: Version) {
+    raw(out, label);
+    number(out, "\"", version.epoch.0);
+    number(out, "-", version.seq);
+    out.push(b'"');
+}
+
+/// The whole seconds that remain, rounded up: only a stale item shows 0.
+pub(crate) fn seconds(ms: u64) -> u64 {
+    ms.div_ceil(1_000)
+}
+
+/// Appends a label and the seconds that remain; null: for ever.
+#[inline(always)]
+pub(crate) fn ttl(out: &mut Vec<u8>, label: &str, ttl_ms: Option<u64>) {
+    match ttl_ms {
+        Some(ms) => number(out, label, seconds(ms)),
+        None => {
+            raw(out, label);
+            raw(out, "null");
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! The arguments of `backup` and `restore`.
+
+use std::{path::PathBuf, time::Duration};
+
+use clap::Args;
+
+use super::{client::Conflict, parse};
+
+/// `backup`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct BackupArgs {
+    /// File to write, or a folder for a file named by the time. The file gets its name only once it is complete
+    pub(crate) path: PathBuf,
+    /// Number of backups to keep in the folder; the oldest are deleted
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
+    pub(crate) keep: Option<u32>,
+    /// Keep running, and take a backup whenever the newest one in the folder is this old, such as 30m, 6h or 1d
+    #[arg(long, value_name = "TIME", value_parser = parse::period)]
+    pub(crate) every: Option<Duration>,
+}
+
+/// `restore`.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct RestoreBackupArgs {
+    /// File that `ringhold backup` wrote; a folder stands for the newest backup in it
+    pub(crate) path: PathBuf,
+    /// How to handle keys that already exist. Without it, a cluster that holds items is refused
+    #[arg(long, value_enum)]
+    pub(crate) on_conflict: Option<Conflict>,
+    /// Restore even if not all items and reservations fit
+    #[arg(long)]
+    pub(crate) allow_eviction: bool,
+    /// Leave out the items of backends that the nodes do not have or cannot reach
+    #[arg(long)]
+    pub(crate) skip_missing_backends: bool,
+    /// Verify the backup and check the cluster, but change nothing
+    #[arg(long)]
+    pub(crate) dry_run: bool,
+}

@@ -1,0 +1,162 @@
+//! Calls that outlast a failover and a rate limit, for commands that make many of them. Only idempotent calls may be made this way.
+
+use std::{cell::Cell, time::Duration};
+
+use reqwest::{Method, RequestBuilder, Response, StatusCode, header::RETRY_AFTER};
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use super::{Answer, Client, Path, explain};
+use crate::failure::Failure;
+
+/// Pause after a failure that may pass.
+const PAUSE: Duration = Duration::from_millis(500);
+/// A call gets this many attempts, however long each of them takes.
+const ATTEMPTS_MIN: u32 = 3;
+/// A rate limit's window lasts a minute, so no longer `Retry-After` is obeyed.
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(61);
+/// How long one call waits for a rate limit that other clients keep exhausting.
+const RATE_LIMIT_WAIT_MAX: Duration = Duration::from_secs(600);
+
+/// A client that retries for as long as its timeout.
+#[derive(Debug)]
+pub(crate) struct Retrying {
+    pub(crate) client: Client,
+    /// Until the router has responded once, a connection failure means a wrong URL rather than a restart.
+    was_reached: Cell<bool>,
+}
+
+/// Why an attempt failed.
+#[derive(Debug)]
+pub(crate) enum Setback {
+    /// A retry would fail again.
+    Permanent(Failure),
+    /// The cluster or the connection may recover.
+    Transient(Failure),
+    /// A rate limit asks for this pause.
+    RateLimited(Failure, Duration),
+    /// The backend that the call names is not configured.
+    Unconfigured(Failure),
+}
+
+/// The retries of one call.
+#[derive(Debug)]
+pub(crate) struct Retries {
+    patience: Duration,
+    first_failure: Option<Instant>,
+    failures: u32,
+    rate_limited: Duration,
+}
+
+impl Retrying {
+    pub(crate) const fn new(client: Client) -> Self {
+        Self { client, was_reached: Cell::new(false) }
+    }
+
+    pub(crate) const fn retries(&self) -> Retries {
+        Retries { patience: self.client.timeout, first_failure: None, failures: 0, rate_limited: Duration::ZERO }
+    }
+
+    /// Builds a request in `namespace`, whichever one the command line names.
+    pub(crate) fn request(&self, method: Method, namespace: &str, path: &Path) -> RequestBuilder {
+        Client { namespace: Some(namespace.to_owned()), ..self.client.clone() }.request(method, path)
+    }
+
+    /// Makes a call with an optional JSON body, with retries.
+    pub(crate) async fn call(
+        &self,
+        method: Method,
+        namespace: &str,
+        path: &Path,
+        body: Option<&Value>,
+    ) -> Result<Answer, Failure> {
+        let mut retries = self.retries();
+        loop {
+            let request = self.request(method.clone(), namespace, path);
+            match self.attempt(body.into_iter().fold(request, RequestBuilder::json)).await {
+                Ok(answer) => return Ok(answer),
+                Err(setback) => retries.pause(setback).await?,
+            }
+        }
+    }
+
+    /// Sends a request once and reads the whole response.
+    pub(crate) async fn attempt(&self, request: RequestBuilder) -> Result<Answer, Setback> {
+        let response = self.open(request.timeout(self.client.timeout)).await?;
+        let text = response.text().await.map_err(|error| Setback::Transient(self.client.explain(&error)))?;
+        Answer::new(text).map_err(Setback::Permanent)
+    }
+
+    /// Sends a request once and returns the response for streaming.
+    pub(crate) async fn open(&self, request: RequestBuilder) -> Result<Response, Setback> {
+        let send = async { request.send().await.map_err(|error| self.client.explain(&error)) };
+        let setback = if self.was_reached.get() { Setback::Transient } else { Setback::Permanent };
+        let response = self.client.patiently(|| 0, send).await.map_err(setback)?;
+        self.was_reached.set(true);
+        let status = response.status();
+        if status.is_success() {
+            return Ok(response);
+        }
+        let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+        let body = tokio::time::timeout(self.client.timeout, response.text()).await;
+        let body = body.ok().and_then(Result::ok).unwrap_or_default();
+        let failure = explain::refusal(status, &body);
+        Err(match status {
+            StatusCode::TOO_MANY_REQUESTS => {
+                Setback::RateLimited(failure, Duration::from_secs(seconds.unwrap_or(1)).clamp(PAUSE, RETRY_AFTER_MAX))
+            }
+            StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => {
+                Setback::Transient(failure)
+            }
+            _ if explain::is_unconfigured(&body) => Setback::Unconfigured(failure),
+            _ => Setback::Permanent(failure),
+        })
+    }
+}
+
+impl Retries {
+    /// Waits until the next attempt is due, or returns the failure if there is to be none.
+    pub(crate) async fn pause(&mut self, setback: Setback) -> Result<(), Failure> {
+        let pause = match setback {
+            Setback::Permanent(failure) | Setback::Unconfigured(failure) => return Err(failure),
+            Setback::Transient(failure) => {
+                self.failures += 1;
+                let failing_for = self.first_failure.get_or_insert_with(Instant::now).elapsed();
+                if self.failures >= ATTEMPTS_MIN && failing_for >= self.patience {
+                    return Err(failure);
+                }
+                PAUSE
+            }
+            Setback::RateLimited(failure, pause) => {
+                self.rate_limited += pause;
+                if self.rate_limited > RATE_LIMIT_WAIT_MAX {
+                    return Err(failure);
+                }
+                pause
+            }
+        };
+        sleep(pause).await;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn gives_up_after(setback: impl Fn(Failure) -> Setback) -> Duration {
+        let patience = Duration::from_secs(30);
+        let mut retries = Retries { patience, first_failure: None, failures: 0, rate_limited: Duration::ZERO };
+        let start = Instant::now();
+        while retries.pause(setback(Failure::failed("no"))).await.is_ok() {}
+        start.elapsed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn every_kind_of_retry_ends() {
+        assert_eq!(gives_up_after(Setback::Permanent).await, Duration::ZERO);
+        assert_eq!(gives_up_after(Setback::Transient).await, Duration::from_secs(30));
+        let limited = |failure| Setback::RateLimited(failure, Duration::from_secs(60));
+        assert_eq!(gives_up_after(limited).await, RATE_LIMIT_WAIT_MAX);
+    }
+}

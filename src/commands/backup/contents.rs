@@ -1,0 +1,102 @@
+//! The first pass of a restore: verifies the whole backup, and adds up how much room its items need.
+
+use std::collections::BTreeMap;
+
+use ringhold_model::{cluster::ClusterState, config::Strategy};
+use serde::{Deserialize, de::IgnoredAny};
+use time::{Duration, OffsetDateTime, format_description::well_known::Rfc3339};
+
+use super::file::{Header, Part, Reader, Space};
+use crate::commands::progress;
+
+/// An item with more TTL left than this is expected to outlive the restore.
+const LASTING: Duration = Duration::minutes(30);
+
+/// A backup that has been verified.
+#[derive(Debug)]
+pub(super) struct Contents {
+    pub(super) state: ClusterState,
+    pub(super) spaces: BTreeMap<Space, Demand>,
+}
+
+/// The items of one space.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Demand {
+    /// All of them, expired ones included.
+    pub(super) items: u64,
+    /// Live items that are lost if a node evicts them, and the bytes that they count against `max_memory`.
+    pub(super) evictable: u64,
+    pub(super) evictable_bytes: u64,
+    /// Live write-through and write-behind items. An eviction drops only their values from memory.
+    pub(super) tiered: u64,
+    /// Items that do not expire soon.
+    pub(super) lasting: u64,
+    /// The size of the largest live value that is not a structure.
+    pub(super) largest_value: u64,
+}
+
+/// The fields of an exported item that matter here.
+#[derive(Deserialize)]
+struct Item<'a> {
+    strategy: &'a str,
+    ttl: Option<i64>,
+    /// The first release does not export this, so its TTLs count from the start of the backup.
+    exported_at: Option<&'a str>,
+    size: u64,
+    structure: Option<IgnoredAny>,
+    stale_ttl: Option<IgnoredAny>,
+}
+
+/// Reads the backup to its end.
+pub(super) async fn verify(reader: &mut Reader, header: &Header) -> anyhow::Result<Contents> {
+    let (state, now) = (reader.state()?, OffsetDateTime::now_utc());
+    let bar = progress::bytes("verify", Some(reader.size));
+    let mut spaces = BTreeMap::<Space, Demand>::new();
+    let sizes = loop {
+        match reader.next()? {
+            Part::End(sizes) => break sizes,
+            Part::Items(space, lines) => {
+                let demand = spaces.entry(space).or_default();
+                let mut lines = lines.split_inclusive(|byte| *byte == b'\n');
+                lines
+                    .try_for_each(|line| demand.add(line, &header.created_at, now))
+                    .ok_or_else(|| reader.damaged("an item is invalid"))?;
+            }
+        }
+        bar.set_position(reader.offset);
+        // Lets the caller notice a signal.
+        tokio::task::yield_now().await;
+    };
+    bar.finish_and_clear();
+    if !sizes.iter().map(|size| (&size.space, size.items)).eq(spaces.iter().map(|(space, all)| (space, all.items))) {
+        return Err(reader.damaged("its items do not match its last block"));
+    }
+    for (size, demand) in sizes.iter().zip(spaces.values_mut()) {
+        demand.evictable_bytes = size.memory / size.items.max(1) * demand.evictable;
+    }
+    Ok(Contents { state, spaces })
+}
+
+impl Demand {
+    fn add(&mut self, line: &[u8], created_at: &str, now: OffsetDateTime) -> Option<()> {
+        let item: Item<'_> = serde_json::from_slice(line).ok()?;
+        let left = match item.ttl {
+            Some(ttl) => {
+                let saved_at = OffsetDateTime::parse(item.exported_at.unwrap_or(created_at), &Rfc3339).ok()?;
+                Duration::seconds(ttl).saturating_sub(now - saved_at)
+            }
+            None => Duration::MAX,
+        };
+        self.items += 1;
+        self.lasting += u64::from(left > LASTING);
+        if left.is_positive() {
+            if item.structure.is_none() {
+                self.largest_value = self.largest_value.max(item.size);
+            }
+            let is_memory_only = item.structure.is_some() || item.stale_ttl.is_some();
+            let is_tiered = !is_memory_only && item.strategy.parse().is_ok_and(Strategy::is_in_tiers);
+            *(if is_tiered { &mut self.tiered } else { &mut self.evictable }) += 1;
+        }
+        Some(())
+    }
+}

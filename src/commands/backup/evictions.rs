@@ -1,0 +1,60 @@
+//! Counts the items that a restore evicts. The imports' own counts would miss those that one namespace pushes out of another.
+
+use std::collections::BTreeMap;
+
+use reqwest::Method;
+
+use super::{
+    contents::Contents,
+    file::{Space, SpaceSize},
+    source,
+};
+use crate::{
+    client::{Path, Retrying},
+    failure::Failure,
+};
+
+/// The eviction counters of the spaces that hold items or will get some.
+pub(super) struct Evictions(Vec<Watched>);
+
+struct Watched {
+    space: Space,
+    counter: u64,
+    /// The number of items that it should hold at the end. It is set if the counter may include values that only left memory, as those
+    /// of write-through and write-behind items do.
+    expected: Option<u64>,
+}
+
+impl Evictions {
+    /// Reads the counters before the first change.
+    pub(super) async fn watch(api: &Retrying, backup: &Contents, held: &[SpaceSize]) -> Result<Self, Failure> {
+        let mut spaces: BTreeMap<_, _> = held.iter().map(|size| (&size.space, Some(size.items))).collect();
+        for (space, demand) in &backup.spaces {
+            spaces.insert(space, (demand.tiered > 0).then_some(demand.lasting));
+        }
+        let mut watched = Vec::new();
+        for (space, expected) in spaces {
+            watched.push(Watched { space: space.clone(), counter: counter(api, space).await?, expected });
+        }
+        Ok(Self(watched))
+    }
+
+    /// The number of items that were evicted since [`Evictions::watch`].
+    pub(super) async fn count(&self, api: &Retrying) -> Result<u64, Failure> {
+        let mut total = 0;
+        for Watched { space, counter: before, expected } in &self.0 {
+            let mut evicted = counter(api, space).await?.saturating_sub(*before);
+            if let Some(expected) = expected.filter(|_| evicted > 0) {
+                evicted = evicted.min(expected.saturating_sub(source::count(api, space).await?.unwrap_or(0)));
+            }
+            total += evicted;
+        }
+        Ok(total)
+    }
+}
+
+async fn counter(api: &Retrying, space: &Space) -> Result<u64, Failure> {
+    let path = Path::new("/api/cache/stats").query("backend", Some(space.backend));
+    let answer = api.call(Method::GET, &space.namespace, &path, None).await?;
+    Ok(answer.object("statistics")?.number("eviction_count").unwrap_or(0))
+}

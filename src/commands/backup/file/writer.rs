@@ -1,0 +1,137 @@
+//! Writes a backup under a temporary name, and renames it once it is complete and on disk.
+
+use std::{
+    fs::{self, File},
+    io::{self, Seek, SeekFrom, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, anyhow, ensure};
+use ring::aead::{Aad, NONCE_LEN, Nonce};
+
+use super::{
+    Checksum, DataKey, END, HEADER, Header, ITEMS, MAGIC, PAYLOAD_BYTES_MAX, STATE, Space, SpaceSize, VERSION,
+    associated_data, checksum,
+};
+
+/// A backup that is being written. Dropping it before [`Writer::finish`] deletes it.
+pub(in super::super) struct Writer {
+    file: File,
+    path: PathBuf,
+    /// `None` once the file has its final name.
+    partial: Option<PathBuf>,
+    key: Option<DataKey>,
+    end: Mark,
+}
+
+/// A position between two blocks.
+#[derive(Clone, Copy, Debug)]
+pub(in super::super) struct Mark {
+    offset: u64,
+    checksum: Checksum,
+}
+
+impl Writer {
+    /// Creates the temporary file, readable by its owner alone, and writes the header and the state.
+    pub(in super::super) fn create(
+        path: &Path,
+        header: &Header,
+        key: Option<DataKey>,
+        state: &[u8],
+    ) -> anyhow::Result<Self> {
+        // The rename must replace the file that a symbolic link points to, and never a device.
+        let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
+        ensure!(path.is_file() || path.symlink_metadata().is_err(), "{} is not a regular file", path.display());
+        let partial = path.with_added_extension("partial");
+        let mut file = create_private(&partial).with_context(|| format!("{} cannot be written", path.display()))?;
+        let first_line = format!("{MAGIC}{VERSION}\n");
+        let written = file.write_all(first_line.as_bytes());
+        let end = Mark { offset: first_line.len() as u64, checksum: checksum(&[first_line.as_bytes()]) };
+        let mut writer = Self { file, path, partial: Some(partial), key, end };
+        written.with_context(|| writer.unwritable())?;
+        writer.block(HEADER, &serde_json::to_vec(header)?)?;
+        writer.packed(STATE, state)?;
+        Ok(writer)
+    }
+
+    /// Appends whole lines of an export.
+    pub(in super::super) fn items(&mut self, space: &Space, lines: &[u8]) -> anyhow::Result<()> {
+        self.packed(ITEMS, &[&serde_json::to_vec(space)?[..], b"\n", lines].concat())
+    }
+
+    pub(in super::super) const fn mark(&self) -> Mark {
+        self.end
+    }
+
+    /// Discards everything after `mark`.
+    pub(in super::super) fn truncate(&mut self, mark: Mark) -> anyhow::Result<()> {
+        self.end = mark;
+        let truncated = self.file.set_len(mark.offset).and_then(|()| self.file.seek(SeekFrom::Start(mark.offset)));
+        truncated.map(drop).with_context(|| self.unwritable())
+    }
+
+    /// Writes the end block and gives the file its name. Returns its size in bytes.
+    pub(in super::super) fn finish(mut self, spaces: &[SpaceSize]) -> anyhow::Result<u64> {
+        self.packed(END, &serde_json::to_vec(spaces)?)?;
+        self.publish().with_context(|| self.unwritable())?;
+        Ok(self.end.offset)
+    }
+
+    fn publish(&mut self) -> io::Result<()> {
+        self.file.sync_all()?;
+        self.partial.iter().try_for_each(|partial| fs::rename(partial, &self.path))?;
+        self.partial = None;
+        let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
+        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
+    }
+
+    fn packed(&mut self, kind: u8, plain: &[u8]) -> anyhow::Result<()> {
+        ensure!(plain.len() <= PAYLOAD_BYTES_MAX / 2, "an item is too large for a backup");
+        let mut payload = lz4_flex::compress_prepend_size(plain);
+        if let Some(DataKey(key)) = &self.key {
+            // Not a counter, because `truncate` makes the writer encrypt other bytes at the same position.
+            let nonce: [u8; NONCE_LEN] = rand::random();
+            let bound_to = Aad::from(associated_data(&self.end.checksum, kind));
+            key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), bound_to, &mut payload)
+                .map_err(|_| anyhow!("a block cannot be encrypted"))?;
+            payload.extend(nonce);
+        }
+        self.block(kind, &payload)
+    }
+
+    fn block(&mut self, kind: u8, payload: &[u8]) -> anyhow::Result<()> {
+        let length = u32::try_from(payload.len())?;
+        let head = [&[kind][..], &length.to_le_bytes(), &(!length).to_le_bytes()].concat();
+        let checksum = checksum(&[&self.end.checksum, &head, payload]);
+        let parts = [&head[..], payload, &checksum];
+        parts.iter().try_for_each(|part| self.file.write_all(part)).with_context(|| self.unwritable())?;
+        self.end = Mark { offset: self.end.offset + parts.iter().map(|part| part.len() as u64).sum::<u64>(), checksum };
+        Ok(())
+    }
+
+    fn unwritable(&self) -> String {
+        format!("{} cannot be written", self.path.display())
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        if let Some(partial) = &self.partial {
+            // If this fails, the next backup to the same path removes it.
+            let _ = fs::remove_file(partial);
+        }
+    }
+}
+
+/// Creates a new file with mode 0600. A leftover of a killed backup is replaced, but not the file of one that is running.
+fn create_private(path: &Path) -> io::Result<File> {
+    let busy = || io::Error::other("another backup is writing it");
+    if path.is_file() && matches!(File::open(path)?.try_lock(), Err(fs::TryLockError::WouldBlock)) {
+        return Err(busy());
+    }
+    let _ = fs::remove_file(path);
+    let file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
+    // Some network file systems have no locks; the backup works without one.
+    if matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock)) { Err(busy()) } else { Ok(file) }
+}

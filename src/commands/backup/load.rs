@@ -1,0 +1,112 @@
+//! The second pass of a restore: imports the items, one block per request.
+
+use reqwest::{Method, header::CONTENT_TYPE};
+use serde::Serialize;
+use serde_json::json;
+
+use super::{
+    contents::Contents,
+    file::{Header, Part, Reader, Space},
+    source::number,
+};
+use crate::{
+    cli::{Conflict, word},
+    client::{Answer, Path, Retrying, Setback, reason},
+    commands::progress,
+    failure::Failure,
+    fields::Fields,
+};
+
+/// Rejected items that are reported by name.
+const ERRORS_MAX: usize = 10;
+
+/// The outcomes of a backup's items.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct Counts {
+    pub(crate) restored_count: u64,
+    /// Their keys existed, and the conflict rule is `skip`.
+    pub(super) skipped_count: u64,
+    pub(crate) expired_count: u64,
+    pub(super) failed_count: u64,
+    /// Items that were evicted meanwhile, whether they were the backup's or the cluster's.
+    pub(crate) evicted_count: u64,
+    /// The first rejected items, each with the reason.
+    pub(super) errors: Vec<String>,
+}
+
+/// Imports the items of the spaces in `contents`, and passes over any others.
+pub(super) async fn load(
+    api: &Retrying,
+    reader: &mut Reader,
+    header: &Header,
+    contents: &Contents,
+    conflict: Conflict,
+) -> Result<Counts, Failure> {
+    let mut counts = Counts::default();
+    let bar = progress::items("restore", contents.spaces.values().map(|demand| demand.items).sum());
+    reader.state()?;
+    while let Part::Items(space, lines) = reader.next()? {
+        if contents.spaces.contains_key(&space) {
+            let body = as_export(&lines, header);
+            import(api, &space, body, conflict, &mut counts).await.map_err(|failure| failure.about(&space))?;
+            bar.set_position(counts.restored_count + counts.skipped_count + counts.expired_count + counts.failed_count);
+        }
+    }
+    bar.finish_and_clear();
+    Ok(counts)
+}
+
+/// Puts a block between two closing lines of an export. The first one dates the items that lack `exported_at`. Without the second one,
+/// the router would take the block for a cut file.
+fn as_export(lines: &[u8], header: &Header) -> Vec<u8> {
+    let items = lines.iter().filter(|byte| **byte == b'\n').count();
+    let closing = json!({"total_items": items, "coverage": {}, "complete": true, "exported_at": header.created_at});
+    let closing = format!("{closing}\n");
+    [closing.as_bytes(), lines, closing.as_bytes()].concat()
+}
+
+/// Imports one block. It is sent again as a whole if any of its items met a failover.
+async fn import(
+    api: &Retrying,
+    space: &Space,
+    body: Vec<u8>,
+    conflict: Conflict,
+    counts: &mut Counts,
+) -> Result<(), Failure> {
+    let path = Path::new("/api/cache/import").query("on_conflict", Some(word(&conflict)));
+    let request = api.request(Method::POST, &space.namespace, &path);
+    let request = request.header(CONTENT_TYPE, "application/x-ndjson").body(body);
+    let (mut retries, mut stored_earlier) = (api.retries(), 0);
+    let answer = loop {
+        let request = request.try_clone().ok_or_else(|| Failure::failed("the request cannot be built"))?;
+        match api.attempt(request).await {
+            Ok(answer) => {
+                let Some(failure) = transient_failure(&answer)? else { break answer };
+                stored_earlier += number(&answer, "successful_count")?;
+                retries.pause(Setback::Transient(failure)).await?;
+            }
+            Err(setback) => retries.pause(setback).await?,
+        }
+    };
+    let skipped = number(&answer, "skipped_count")?;
+    counts.restored_count += number(&answer, "successful_count")? + skipped.min(stored_earlier);
+    counts.skipped_count += skipped.saturating_sub(stored_earlier);
+    counts.expired_count += number(&answer, "expired_count")?;
+    counts.failed_count += number(&answer, "failed_count")?;
+    let room = ERRORS_MAX.saturating_sub(counts.errors.len());
+    counts.errors.extend(answer.list("errors")?.iter().take(room).map(|error| format!("{space}, {}", describe(error))));
+    Ok(())
+}
+
+/// Returns the first failure of an item that a retry may store.
+fn transient_failure(answer: &Answer) -> Result<Option<Failure>, Failure> {
+    let is_transient = |item: &&Fields<'_>| {
+        let code = item.get("error").and_then(Fields::of).and_then(|error| error.text("code"));
+        matches!(code.as_deref(), Some("unavailable" | "outcome_unknown" | "deadline_passed"))
+    };
+    Ok(answer.list("errors")?.iter().find(is_transient).map(|item| Failure::failed(describe(item))))
+}
+
+fn describe(item: &Fields<'_>) -> String {
+    format!("key {:?}: {}", item.text("key").unwrap_or_default(), item.get("error").map(reason).unwrap_or_default())
+}

@@ -1,0 +1,302 @@
+//! Decides how a restore changes the configuration, without IO.
+//!
+//! Every step is first applied to a copy of the cluster's state. So whatever the cluster would refuse halfway is refused before anything
+//! has changed. Only what differs becomes a step.
+
+use std::collections::BTreeMap;
+
+use ringhold_model::{
+    cluster::{ClusterState, NodeState, Quota, Reservation, SettingsPatch},
+    config::{Backend, CacheConfig},
+    key::DEFAULT_NAMESPACE,
+};
+
+use super::{
+    contents::Contents,
+    file::{Space, SpaceSize},
+    step::Step,
+    target::Target,
+};
+use crate::failure::Failure;
+
+/// The changes of a restore.
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    /// Made before the items are loaded.
+    pub(super) before: Vec<Step>,
+    /// Made after them, because they could reject items: quotas and `min_in_sync`.
+    pub(super) after: Vec<Step>,
+    /// The expected differences between the restored cluster and the backup, with their reasons.
+    pub(super) warnings: Vec<String>,
+}
+
+struct Planner<'a> {
+    backup: &'a Contents,
+    target: &'a Target,
+    allows_eviction: bool,
+    /// The target's state after all steps so far.
+    state: ClusterState,
+    steps: Vec<Step>,
+    warnings: Vec<String>,
+}
+
+/// One of a configuration's two limits per node.
+struct Limit {
+    name: &'static str,
+    saved: u64,
+    /// The target's value, unless the namespace has neither items nor a configuration there.
+    present: Option<u64>,
+    /// Whether the target holds items under this limit, which a lower one could evict.
+    is_in_use: bool,
+    /// How much the items need in the whole cluster, without replicas.
+    demand: u64,
+}
+
+pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) -> Result<Plan, Failure> {
+    let (steps, warnings) = (Vec::new(), Vec::new());
+    let mut planner = Planner { backup, target, allows_eviction, state: target.state.clone(), steps, warnings };
+    // The present reservations may not fit under the restored limits, nor the restored ones under the present limits.
+    for (name, quota, reservation) in namespaces(&target.state) {
+        let saved = namespaces(&backup.state).find(|(saved, ..)| *saved == name);
+        if reservation != Reservation::default() && saved.is_some_and(|(.., saved)| saved != reservation) {
+            planner.namespace(name, quota, Reservation::default())?;
+        }
+    }
+    planner.configs()?;
+    for (name, quota, reservation) in namespaces(&backup.state) {
+        // A namespace may hold more than its quota, which can be lowered at any time.
+        let has_items = backup.spaces.keys().any(|space| space.namespace == name);
+        planner.reserve(name, if has_items { Quota::default() } else { quota }, reservation)?;
+    }
+    planner.settings(planner.state.settings.min_in_sync.min(backup.state.settings.min_in_sync))?;
+    planner.api_keys()?;
+    let before = std::mem::take(&mut planner.steps);
+
+    for (name, quota, _) in namespaces(&backup.state) {
+        let reservation = namespaces(&planner.state).find(|(other, ..)| *other == name).map(|(.., kept)| kept);
+        planner.namespace(name, quota, reservation.unwrap_or_default())?;
+    }
+    // After the items, so that restoring them notifies nobody who has not asked this cluster for it.
+    for (id, flags) in &backup.state.notifications {
+        let Some(namespace) = backup.state.namespaces.get(id) else { continue };
+        planner.push(Step::Notifications { namespace: namespace.name.clone(), flags: *flags })?;
+    }
+    let (saved, nodes) = (backup.state.settings.min_in_sync, planner.nodes());
+    if u64::from(saved) > nodes {
+        planner.warnings.push(format!("min_in_sync is {nodes} instead of {saved}, because there are no more nodes"));
+    }
+    planner.settings(saved.min(nodes.try_into().unwrap_or(u8::MAX)))?;
+    Ok(Plan { before, after: planner.steps, warnings: planner.warnings })
+}
+
+fn namespaces(state: &ClusterState) -> impl Iterator<Item = (&str, Quota, Reservation)> {
+    let reservation = |id| state.reservations.get(id).copied().unwrap_or_default();
+    state.namespaces.iter().map(move |(id, namespace)| (&*namespace.name, namespace.quota, reservation(id)))
+}
+
+/// The configuration that a space has of its own. The namespace `default` always has one.
+fn own_config(state: &ClusterState, space: &Space) -> Option<CacheConfig> {
+    let id = state.namespace_id(&space.namespace)?;
+    let is_own = space.namespace == DEFAULT_NAMESPACE || state.configs.contains_key(&(id, space.backend));
+    is_own.then(|| state.config_of(id, space.backend).0)
+}
+
+/// The configuration that applies to a space. A namespace that does not exist yet inherits that of `default`.
+fn config_in_force(state: &ClusterState, space: &Space) -> CacheConfig {
+    let id = state.namespace_id(&space.namespace).or(state.namespace_id(DEFAULT_NAMESPACE)).unwrap_or_default();
+    state.config_of(id, space.backend).0
+}
+
+impl Planner<'_> {
+    fn push(&mut self, step: Step) -> Result<(), Failure> {
+        let refused = |rejection| Failure::failed(format!("{step} cannot be restored: {rejection}"));
+        step.simulate(&mut self.state).map_err(refused)?;
+        self.steps.push(step);
+        Ok(())
+    }
+
+    fn namespace(&mut self, name: &str, quota: Quota, reservation: Reservation) -> Result<(), Failure> {
+        if namespaces(&self.state).any(|present| present == (name, quota, reservation)) {
+            return Ok(());
+        }
+        self.push(Step::Namespace { name: name.to_owned(), quota, reservation })
+    }
+
+    fn reserve(&mut self, name: &str, quota: Quota, reservation: Reservation) -> Result<(), Failure> {
+        match self.namespace(name, quota, reservation) {
+            Err(_) if self.allows_eviction => {
+                self.warnings.push(format!("the reservation of namespace {name} does not fit and is left out"));
+                self.namespace(name, quota, Reservation::default())
+            }
+            planned => planned,
+        }
+    }
+
+    fn configs(&mut self) -> Result<(), Failure> {
+        let backup = &self.backup.state;
+        for (name, ..) in namespaces(backup) {
+            for &backend in Backend::ALL {
+                let space = Space { backend, namespace: name.to_owned() };
+                let is_saved = backup.namespace_id(name).is_some_and(|id| backup.configs.contains_key(&(id, backend)));
+                let saved = if is_saved { own_config(backup, &space) } else { self.inherited_config(&space) };
+                match saved {
+                    Some(saved) if self.target.backends.contains(&backend) => self.config(space, saved)?,
+                    Some(_) if is_saved => {
+                        self.warnings
+                            .push(format!("the configuration of {space} is left out: the nodes lack that backend"));
+                    }
+                    _ => {}
+                }
+            }
+        }
+        match backup.default_backend.filter(|saved| Some(*saved) != self.state.default_backend) {
+            Some(saved) if self.target.backends.contains(&saved) => self.push(Step::DefaultBackend(saved))?,
+            Some(saved) => self.warnings.push(format!("the default backend is unchanged: the nodes lack {saved}")),
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// The new configuration of a space that has its own in the target but not in the backup. A namespace cannot go back to inheriting,
+    /// so it gets a copy of what it inherited in the backup, with its present limits.
+    fn inherited_config(&self, space: &Space) -> Option<CacheConfig> {
+        let (own, backup) = (own_config(&self.target.state, space)?, &self.backup.state);
+        let inherited = backup.namespace_id(DEFAULT_NAMESPACE).and_then(|id| backup.configs.get(&(id, space.backend)));
+        let config = inherited.map_or(&own, |record| &record.config).clone();
+        Some(CacheConfig { max_items: own.max_items, max_memory: own.max_memory, ..config })
+    }
+
+    fn config(&mut self, space: Space, mut config: CacheConfig) -> Result<(), Failure> {
+        let target = self.target;
+        let (own, in_force) = (own_config(&target.state, &space), config_in_force(&target.state, &space));
+        let is_in_use = target.down.contains(&space.backend)
+            || target.held.iter().any(|held| self.counts_against(&held.space, &space));
+        let limit = |name, saved, present, demand| Limit {
+            name,
+            saved,
+            present: (own.is_some() || is_in_use).then_some(present),
+            is_in_use,
+            demand,
+        };
+        let (items, bytes) = self.demand(&space);
+        config.max_items = self.limit(&space, &limit("max_items", config.max_items, in_force.max_items, items))?;
+        config.max_memory = self.limit(&space, &limit("max_memory", config.max_memory, in_force.max_memory, bytes))?;
+
+        if in_force.encryption_enabled && !config.encryption_enabled {
+            self.warnings.push(format!("encryption stays on for {space}; it was off in the backup"));
+            config.encryption_enabled = true;
+        }
+        // The router would refuse the change. A configuration that needs none stays as it is.
+        if own.as_ref() != Some(&config) && config.default_ttl > target.max_ttl {
+            self.warnings.push(format!(
+                "default_ttl of {space} is {} instead of {}, because CACHE_MAX_TTL allows no more",
+                target.max_ttl, config.default_ttl
+            ));
+            config.default_ttl = target.max_ttl;
+        }
+        if own.as_ref() == Some(&config) {
+            return Ok(());
+        }
+        self.push(Step::Config { namespace: space.namespace, config })
+    }
+
+    /// Whether the items of `space` count against the configuration of `limited`.
+    fn counts_against(&self, space: &Space, limited: &Space) -> bool {
+        let has_own = || own_config(&self.backup.state, space).or(own_config(&self.target.state, space)).is_some();
+        let is_shared = limited.namespace == DEFAULT_NAMESPACE && (limited.backend == Backend::Memory || !has_own());
+        space.backend == limited.backend && (space == limited || is_shared)
+    }
+
+    /// The items and bytes that count against the configuration of `limited` after the restore, at least.
+    fn demand(&self, limited: &Space) -> (u64, u64) {
+        let saved = self.backup.spaces.iter();
+        let mut spaces: BTreeMap<_, _> =
+            saved.map(|(space, all)| (space, (all.evictable, all.evictable_bytes))).collect();
+        for SpaceSize { space, items, memory } in &self.target.held {
+            let is_tiered = config_in_force(&self.target.state, space).strategy.is_in_tiers()
+                || self.backup.spaces.get(space).is_some_and(|demand| demand.tiered > 0);
+            if !is_tiered {
+                // The target's items may have the same keys as the backup's.
+                let demand = spaces.entry(space).or_default();
+                *demand = (demand.0.max(*items), demand.1.max(*memory));
+            }
+        }
+        let counted = spaces.into_iter().filter(|(space, _)| self.counts_against(space, limited));
+        let (items, bytes) = counted.fold((0, 0), |(items, bytes), (_, more)| (items + more.0, bytes + more.1));
+        let is_node_limit = limited.namespace == DEFAULT_NAMESPACE && limited.backend == Backend::Memory;
+        if !is_node_limit {
+            return (items, bytes);
+        }
+        // Reservations may take half of a node.
+        let reserved = |figure: fn(&Reservation) -> u64| {
+            self.backup.state.reservations.values().map(figure).fold(0, u64::saturating_add).saturating_mul(2)
+        };
+        (items.max(reserved(|own| own.items)), bytes.max(reserved(|own| own.memory)))
+    }
+
+    /// Chooses the backup's limit, unless the target has a higher one that is in use, or that the backup needs on these nodes.
+    fn limit(&mut self, space: &Space, limit: &Limit) -> Result<u64, Failure> {
+        let Limit { name, saved, present, is_in_use, demand } = *limit;
+        let (nodes, replicas) = (self.nodes(), u64::from(self.backup.state.settings.replication_factor));
+        let per_node = demand.saturating_mul(replicas.min(nodes)).div_ceil(nodes);
+        // Keys never spread evenly, so the last tenth of a limit is tight.
+        let is_tight = per_node > saved - saved / 10;
+        if saved == 0 || !(is_tight || is_in_use) {
+            return Ok(saved);
+        }
+        let chosen = present.filter(|present| *present == 0 || *present > saved).unwrap_or(saved);
+        // A cache that was full needs about all of its limit again, and must not be refused for a rounding error.
+        if chosen != 0 && per_node > chosen + chosen / 20 && !self.allows_eviction {
+            return Err(Failure::failed(format!(
+                "the backup does not fit: {space} needs {name} of about {per_node} per node, and the limit is {chosen}. Add nodes, \
+                 or raise it with `ringhold -n {} cluster config set {name}={} --backend {}`, or give --allow-eviction",
+                space.namespace,
+                per_node.saturating_add(per_node / 4),
+                space.backend
+            )));
+        }
+        if chosen != saved {
+            let reason = if is_tight { "is too low here" } else { "could evict items that the cluster holds" };
+            self.warnings.push(format!("{name} of {space} stays {chosen}: the backup's {saved} {reason}"));
+        }
+        Ok(chosen)
+    }
+
+    fn settings(&mut self, min_in_sync: u8) -> Result<(), Failure> {
+        let saved = &self.backup.state.settings;
+        let patch = SettingsPatch {
+            replication_factor: Some(saved.replication_factor),
+            min_in_sync: Some(min_in_sync),
+            // A pause belongs to some maintenance, not to the configuration.
+            moves_paused: None,
+            fill_bytes_per_s: Some(saved.fill_bytes_per_s),
+            rehome_after_s: Some(saved.rehome_after_s),
+            reset_after_s: Some(saved.reset_after_s),
+        };
+        if patch.applied_to(&self.state.settings) == self.state.settings {
+            Ok(())
+        } else {
+            self.push(Step::Settings(patch))
+        }
+    }
+
+    /// Adds the API keys that the target lacks. Its own are never changed or removed, so the operator's stays valid.
+    fn api_keys(&mut self) -> Result<(), Failure> {
+        let (backup, target) = (&self.backup.state, self.target);
+        for (&id, key) in backup.keys.iter().filter(|(id, _)| !target.state.keys.contains_key(id)) {
+            let step = Step::ApiKey { id, key: key.clone(), per_minute: backup.key_limits.get(&id).copied() };
+            if target.has_authentication {
+                self.push(step)?;
+            } else {
+                self.warnings.push(format!(
+                    "{step} is left out, because authentication is off; turn it on and repeat with --on-conflict skip"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    fn nodes(&self) -> u64 {
+        self.target.state.nodes.values().filter(|node| node.state == NodeState::Active).count().max(1) as u64
+    }
+}

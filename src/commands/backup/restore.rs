@@ -1,0 +1,180 @@
+//! A restore, in two phases: [`Restore::prepare`] checks everything and changes nothing, and [`Restore::run`] makes the changes.
+
+use std::{collections::BTreeSet, path::Path as FilePath};
+
+use reqwest::Method;
+use ringhold_model::config::Backend;
+use serde::Serialize;
+
+use super::{
+    contents::{self, Contents},
+    data_key,
+    evictions::Evictions,
+    file::{Header, Reader, SpaceSize},
+    load::{Counts, load},
+    plan::{Plan, plan},
+    source,
+    step::{Step, id_text, scope_words},
+    target::{self, Importance, Target},
+};
+use crate::{
+    cli::Conflict,
+    client::{Path, Retrying},
+    failure::Failure,
+};
+
+const CHOOSE: &str = "give --on-conflict skip to keep existing items, or --on-conflict replace to overwrite them";
+
+/// How to restore.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Rules {
+    /// `None` refuses a cluster that holds items.
+    pub(crate) on_conflict: Option<Conflict>,
+    pub(crate) allows_eviction: bool,
+    /// Whether to restore the rest if a backend that has items in the backup is not configured or does not respond.
+    pub(crate) skips_missing_backends: bool,
+}
+
+/// A restore that has passed all checks.
+pub(crate) struct Restore<'a> {
+    api: &'a Retrying,
+    reader: Reader,
+    pub(super) header: Header,
+    contents: Contents,
+    target: Target,
+    plan: Plan,
+    conflict: Conflict,
+}
+
+/// An API key that a restore brings back.
+#[derive(Debug, Serialize)]
+pub(super) struct RestoredKey {
+    pub(super) id: String,
+    pub(super) name: String,
+    pub(super) scopes: Vec<&'static str>,
+}
+
+impl<'a> Restore<'a> {
+    /// Verifies the whole file, and checks that the cluster can take it.
+    pub(crate) async fn prepare(api: &'a Retrying, path: &FilePath, rules: Rules) -> Result<Self, Failure> {
+        let (mut reader, header) = Reader::open(path)?;
+        if let Some(wrapped) = &header.encryption {
+            reader.key = Some(data_key::unwrap(api, wrapped).await?);
+        }
+        let mut contents = contents::verify(&mut reader, &header).await?;
+
+        let needed: BTreeSet<Backend> = contents.spaces.keys().map(|space| space.backend).collect();
+        let importance = |backend| match (needed.contains(&backend), rules.skips_missing_backends) {
+            (true, true) => Importance::Wanted,
+            (false, _) if rules.on_conflict.is_some() => Importance::Unused,
+            _ => Importance::Required,
+        };
+        let target = target::inspect(api, importance).await?;
+        let is_usable = |backend: &Backend| target.backends.contains(backend) && !target.down.contains(backend);
+        let missing = needed.iter().filter(|backend| !is_usable(backend)).map(|backend| {
+            let reason = if target.down.contains(backend) { "does not respond" } else { "the nodes lack" };
+            format!("the backup has items on backend {backend}, which {reason}")
+        });
+        let missing: Vec<_> = missing.collect();
+        if !missing.is_empty() && !rules.skips_missing_backends {
+            let missing = missing.join("; ");
+            return Err(Failure::failed(format!("{missing}. Configure it, or give --skip-missing-backends")));
+        }
+        contents.spaces.retain(|space, _| is_usable(&space.backend));
+        if rules.on_conflict.is_none() {
+            check_empty(api, &target.held, &contents).await?;
+        }
+        let mut plan = plan(&contents, &target, rules.allows_eviction)?;
+        plan.warnings.extend(missing.into_iter().map(|missing| format!("{missing}; they are left out")));
+        for (space, demand) in contents.spaces.iter().filter(|(_, demand)| demand.largest_value > target.max_value_size)
+        {
+            plan.warnings.push(format!(
+                "{space} has values of up to {} bytes, and those above CACHE_MAX_VALUE_SIZE={} are rejected",
+                demand.largest_value, target.max_value_size
+            ));
+        }
+        // In an empty cluster, a key that exists when its turn comes was written during the restore, and is newer.
+        let conflict = rules.on_conflict.unwrap_or(Conflict::Skip);
+        Ok(Self { api, reader, header, contents, target, plan, conflict })
+    }
+
+    /// Restores the configuration and the items.
+    pub(crate) async fn run(&mut self) -> Result<Counts, Failure> {
+        let evictions = Evictions::watch(self.api, &self.contents, &self.target.held).await?;
+        let loaded = async {
+            make(self.api, &self.plan.before).await?;
+            load(self.api, &mut self.reader, &self.header, &self.contents, self.conflict).await
+        };
+        let loaded = loaded.await;
+        // Also after a failure, so that no namespace is left without its quota.
+        let finished = make(self.api, &self.plan.after).await;
+        let mut counts = loaded?;
+        finished?;
+        counts.evicted_count = evictions.count(self.api).await?;
+        source::check_no_loss(&self.target.state, &source::state(self.api).await?)?;
+        Ok(counts)
+    }
+
+    /// Sets the quotas after [`Restore::run`] was cancelled.
+    pub(crate) async fn abandon(&self) -> Result<(), Failure> {
+        make(self.api, &self.plan.after).await
+    }
+
+    /// The differences between the restored cluster and the backup.
+    pub(crate) fn warnings(&self) -> &[String] {
+        &self.plan.warnings
+    }
+
+    /// Whether no value is too large for the router.
+    pub(super) fn takes_all_values(&self) -> bool {
+        self.contents.spaces.values().all(|demand| demand.largest_value <= self.target.max_value_size)
+    }
+
+    pub(super) fn items(&self) -> u64 {
+        self.contents.spaces.values().map(|demand| demand.items).sum()
+    }
+
+    pub(super) fn namespaces(&self) -> usize {
+        self.contents.state.namespaces.len()
+    }
+
+    pub(super) fn api_keys(&self) -> Vec<RestoredKey> {
+        let restored = |step: &Step| match step {
+            Step::ApiKey { id, key, .. } => {
+                Some(RestoredKey { id: id_text(*id), name: key.name.clone(), scopes: scope_words(key) })
+            }
+            _ => None,
+        };
+        self.plan.before.iter().filter_map(restored).collect()
+    }
+}
+
+async fn make(api: &Retrying, steps: &[Step]) -> Result<(), Failure> {
+    for step in steps {
+        step.make(api).await?;
+    }
+    Ok(())
+}
+
+/// Refuses a cluster that holds items, and backends that hold another cluster's.
+async fn check_empty(api: &Retrying, held: &[SpaceSize], contents: &Contents) -> Result<(), Failure> {
+    if let Some(first) = held.first() {
+        let items = super::counted(held.iter().map(|size| size.items).sum(), "item");
+        return Err(Failure::failed(format!("the cluster holds {items}, for example in {}; {CHOOSE}", first.space)));
+    }
+    let namespaces: BTreeSet<&str> = contents.spaces.keys().map(|space| &*space.namespace).collect();
+    for namespace in namespaces {
+        let answer = api.call(Method::GET, namespace, &Path::new("/api/cluster/backup/foreign-rows"), None).await;
+        let answer =
+            answer.map_err(|failure| failure.about("the backends cannot be checked; --on-conflict skips that"))?;
+        let backends: Vec<String> =
+            serde_json::from_str(answer.field("backends")?.get()).map_err(anyhow::Error::new)?;
+        if let Some(backend) = backends.first() {
+            return Err(Failure::failed(format!(
+                "backend {backend} holds items that another cluster wrote in namespace {namespace}, and a restore overwrites them. \
+                 If that cluster is gone, give --on-conflict replace; otherwise give this one a database of its own"
+            )));
+        }
+    }
+    Ok(())
+}

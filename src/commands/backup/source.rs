@@ -1,0 +1,110 @@
+//! Reads what a running cluster has: its replicated state, and the number of items in each namespace and backend.
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use reqwest::Method;
+use ringhold_model::{cluster::ClusterState, config::Backend, key::DEFAULT_NAMESPACE};
+
+use super::file::{Space, SpaceSize};
+use crate::{
+    client::{Answer, Path, Retrying, Setback, gap},
+    failure::Failure,
+    fields::Fields,
+};
+
+/// The items of a cluster.
+#[derive(Debug, Default)]
+pub(super) struct Inventory {
+    /// The backends that the nodes have.
+    pub(super) backends: Vec<Backend>,
+    /// The spaces that hold items, those in memory first.
+    pub(super) spaces: Vec<SpaceSize>,
+}
+
+pub(super) async fn state(api: &Retrying) -> Result<ClusterState, Failure> {
+    let answer = api.call(Method::GET, DEFAULT_NAMESPACE, &Path::new("/api/cluster/backup"), None).await?;
+    let saved = STANDARD.decode(answer.fields().text("state").unwrap_or_default()).map_err(anyhow::Error::new)?;
+    Ok(ClusterState::from_saved(&saved).map_err(anyhow::Error::new)?)
+}
+
+/// Fails if the cluster has lost items between two states, or is another cluster by now. Listings do not show that: a range that was
+/// reset counts as complete.
+pub(super) fn check_no_loss(before: &ClusterState, after: &ClusterState) -> Result<(), Failure> {
+    let reset = before.ranges.iter().zip(&after.ranges).filter(|(then, now)| then.resets != now.resets).count();
+    match reset {
+        _ if before.cluster != after.cluster => Err(Failure::failed("the URL leads to another cluster by now")),
+        0 => Ok(()),
+        _ => Err(Failure::failed(format!(
+            "{reset} of {} ranges lost all their replicas meanwhile; see `ringhold cluster status`",
+            after.ranges.len()
+        ))),
+    }
+}
+
+/// Counts the items of every namespace on these backends.
+pub(super) async fn inventory(api: &Retrying, state: &ClusterState, wanted: &[Backend]) -> Result<Inventory, Failure> {
+    let mut inventory = Inventory { backends: wanted.to_vec(), spaces: Vec::new() };
+    for namespace in state.namespaces.values().map(|namespace| &namespace.name) {
+        // Statistics give the sizes. They cannot give the counts, because they leave out what a rebuild of the index has not found yet.
+        let usage = api.call(Method::GET, namespace, &Path::new("/api/cache/analytics/backends"), None).await?;
+        let usage = usage.list("backends")?;
+        for &backend in wanted {
+            let row = usage.iter().find(|row| row.text("backend").as_deref() == Some(backend.as_str()));
+            let figure = |name| row.and_then(|row| row.number(name)).unwrap_or(0);
+            let space = Space { backend, namespace: namespace.clone() };
+            let counted = if inventory.backends.contains(&backend) { count(api, &space).await? } else { None };
+            match counted {
+                None if figure("total_items") > 0 => {
+                    return Err(Failure::failed(format!("{space} has items, but some nodes lack that backend")));
+                }
+                None => inventory.backends.retain(|other| *other != backend),
+                Some(0) => {}
+                Some(items) => inventory.spaces.push(SpaceSize { space, items, memory: figure("total_memory_usage") }),
+            }
+        }
+    }
+    inventory.spaces.sort_by(|one, other| one.space.cmp(&other.space));
+    Ok(inventory)
+}
+
+/// Counts the items of a space in all ranges. Returns `None` if its backend is not configured.
+pub(super) async fn count(api: &Retrying, space: &Space) -> Result<Option<u64>, Failure> {
+    let mut retries = api.retries();
+    loop {
+        match first_page(api, space).await {
+            Ok(answer) => return number(&answer, "total_keys").map(Some),
+            Err(Setback::Unconfigured(_)) => return Ok(None),
+            Err(setback) => retries.pause(setback).await.map_err(|failure| failure.about(space))?,
+        }
+    }
+}
+
+/// Whether a backend is configured and cannot list its items. This does not wait for it to recover.
+pub(crate) async fn is_down(api: &Retrying, backend: Backend) -> Result<bool, Failure> {
+    let (space, mut retries) = (Space::of_default(backend), api.retries());
+    loop {
+        match first_page(api, &space).await {
+            Ok(_) | Err(Setback::Unconfigured(_)) => return Ok(false),
+            Err(Setback::Transient(_)) => return Ok(true),
+            Err(setback) => retries.pause(setback).await?,
+        }
+    }
+}
+
+async fn first_page(api: &Retrying, space: &Space) -> Result<Answer, Setback> {
+    let path = Path::new("/api/cache/keys?cursor=&limit=1").query("backend", Some(space.backend));
+    let answer = api.attempt(api.request(Method::GET, &space.namespace, &path)).await?;
+    check_coverage(&answer.fields())?;
+    Ok(answer)
+}
+
+/// Rejects a response to which not every range has contributed.
+pub(super) fn check_coverage(fields: &Fields<'_>) -> Result<(), Setback> {
+    let Some(coverage) = gap(fields) else { return Ok(()) };
+    let message = format!("the items are incomplete: only {coverage} answered; see `ringhold cluster status`");
+    Err(Setback::Transient(Failure::failed(message)))
+}
+
+/// Returns a number that the response must have.
+pub(super) fn number(answer: &Answer, name: &str) -> Result<u64, Failure> {
+    answer.field(name)?.get().parse().map_err(|_| Failure::failed(format!("{name} in the response is not a number")))
+}

@@ -1,0 +1,161 @@
+//! One change of the configuration in a restore. It can be tried on a copy of the replicated state, and made through the API.
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use reqwest::Method;
+use ringhold_model::{
+    KeyId,
+    cluster::{
+        AccessCommand, AccessKey, ClusterState, Command, Proposal, Quota, Rejection, RequestId, Reservation,
+        SettingsPatch,
+    },
+    config::{Backend, CacheConfig, ConfigPatch},
+    events::NotifyFlags,
+    key::DEFAULT_NAMESPACE,
+};
+use serde_json::{Value, json};
+
+use crate::{
+    client::{Path, Retrying},
+    failure::Failure,
+};
+
+/// An idempotent change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    /// Creates a namespace if necessary, and sets its quota and reservation.
+    Namespace {
+        name: String,
+        quota: Quota,
+        reservation: Reservation,
+    },
+    Config {
+        namespace: String,
+        config: CacheConfig,
+    },
+    Notifications {
+        namespace: String,
+        flags: NotifyFlags,
+    },
+    DefaultBackend(Backend),
+    Settings(SettingsPatch),
+    ApiKey {
+        id: KeyId,
+        key: AccessKey,
+        per_minute: Option<u32>,
+    },
+}
+
+impl Step {
+    /// Applies the step to a copy of the state, by the rules that the cluster will apply.
+    pub(super) fn simulate(&self, state: &mut ClusterState) -> Result<(), Rejection> {
+        let apply = |state: &mut ClusterState, command| {
+            state.apply(state.applied + 1, &Proposal { request: RequestId::default(), command }).map(drop)
+        };
+        apply(state, Command::CreateNamespace { name: self.namespace().to_owned() })?;
+        let namespace = state.namespace_id(self.namespace()).ok_or(Rejection::UnknownNamespace)?;
+        let command = match self.clone() {
+            Self::Namespace { quota, reservation, .. } => Command::SetQuotaAndReservation {
+                namespace,
+                quota,
+                reserved_memory: Some(reservation.memory),
+                reserved_items: Some(reservation.items),
+            },
+            Self::Config { config, .. } => Command::PutConfig { namespace, config },
+            Self::Notifications { flags, .. } => Command::SetNotifications { namespace, flags },
+            Self::DefaultBackend(backend) => Command::PatchConfig {
+                namespace,
+                backend,
+                patch: ConfigPatch::default(),
+                default_backend: Some(backend),
+            },
+            Self::Settings(patch) => Command::PatchSettings { patch },
+            Self::ApiKey { id, key, per_minute } => Command::Access(AccessCommand::Restore { id, key, per_minute }),
+        };
+        apply(state, command)
+    }
+
+    /// Makes the change in the cluster.
+    pub(super) async fn make(&self, api: &Retrying) -> Result<(), Failure> {
+        let (method, path, mut body) = match self {
+            Self::Namespace { name, quota, reservation } => {
+                let mut body = json!(quota);
+                (body["reserved_memory"], body["reserved_items"]) =
+                    (json!(reservation.memory), json!(reservation.items));
+                (Method::PUT, Path::new("/api/namespaces").namespace(name).segment("quota"), body)
+            }
+            Self::Config { config, .. } => {
+                let mut body = json!(config);
+                body["backend"] = json!(config.backend.as_str());
+                body["strategy"] = json!(config.strategy.as_str());
+                body["lfu_aging"] = json!(config.lfu_aging.as_str());
+                (Method::POST, Path::new("/api/cache/config"), body)
+            }
+            Self::Notifications { namespace, flags } => (
+                Method::PUT,
+                Path::new("/api/namespaces").namespace(namespace).segment("notifications"),
+                json!({"flags": flags.to_string()}),
+            ),
+            Self::DefaultBackend(backend) => {
+                (Method::PATCH, Path::new("/api/cache/config"), json!({"default_backend": backend.as_str()}))
+            }
+            Self::Settings(patch) => (Method::PATCH, Path::new("/api/cluster/settings"), json!(patch)),
+            Self::ApiKey { id, key, per_minute } => {
+                (Method::PUT, Path::new("/api/keys").segment(&id_text(*id)), key_body(key, *per_minute))
+            }
+        };
+        if let Value::Object(fields) = &mut body {
+            fields.retain(|_, value| !value.is_null() && *value != json!([]));
+        }
+        api.call(method, self.namespace(), &path, Some(&body)).await.map(drop).map_err(|failure| failure.about(self))
+    }
+
+    fn namespace(&self) -> &str {
+        match self {
+            Self::Namespace { name: namespace, .. }
+            | Self::Config { namespace, .. }
+            | Self::Notifications { namespace, .. } => namespace,
+            Self::DefaultBackend(_) | Self::Settings(_) | Self::ApiKey { .. } => DEFAULT_NAMESPACE,
+        }
+    }
+}
+
+impl std::fmt::Display for Step {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Namespace { name, .. } => write!(f, "the namespace {name}"),
+            Self::Config { namespace, config } => {
+                write!(f, "the configuration of namespace {namespace} on backend {}", config.backend)
+            }
+            Self::Notifications { namespace, .. } => write!(f, "the keyspace notifications of namespace {namespace}"),
+            Self::DefaultBackend(backend) => write!(f, "the default backend {backend}"),
+            Self::Settings(_) => f.write_str("the cluster settings"),
+            Self::ApiKey { id, key, .. } => write!(f, "the API key {} ({})", id_text(*id), key.name),
+        }
+    }
+}
+
+pub(super) fn id_text(id: KeyId) -> String {
+    format!("{:016x}", id.0)
+}
+
+pub(super) fn scope_words(key: &AccessKey) -> Vec<&'static str> {
+    let all = [("read", key.scopes.read), ("write", key.scopes.write), ("admin", key.scopes.admin)];
+    all.into_iter().filter(|(_, has)| *has).map(|(word, _)| word).collect()
+}
+
+fn key_body(key: &AccessKey, per_minute: Option<u32>) -> Value {
+    let secret = |is_old: bool| key.secrets.iter().find(|secret| secret.ends_at_ms.is_some() == is_old);
+    let hash = |is_old| secret(is_old).map(|secret| STANDARD.encode(secret.hash.0));
+    json!({
+        "name": key.name,
+        "scopes": scope_words(key),
+        "namespaces": key.namespaces,
+        "key_patterns": key.patterns,
+        "rate_limit_per_minute": per_minute,
+        "created_at_ms": key.created_at_ms,
+        "expires_at_ms": key.expires_at_ms,
+        "secret_sha256": hash(false),
+        "old_secret_sha256": hash(true),
+        "old_secret_ends_at_ms": secret(true).and_then(|secret| secret.ends_at_ms),
+    })
+}

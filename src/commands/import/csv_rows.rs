@@ -1,0 +1,177 @@
+//! Reads CSV as spreadsheets save it. Each row is stored as an object of strings, so that `007` and long numbers stay as they are.
+//!
+//! The header is the row that has the columns of the key template, which also tells the separator. No type is guessed from what a cell
+//! looks like, and nothing above the header is skipped unless it is a title.
+
+use std::io::Read;
+
+use anyhow::{Result, anyhow, bail};
+use csv::{ByteRecord, Reader, ReaderBuilder};
+use serde_json::json;
+
+use super::{
+    items::{Items, find_column, listed},
+    text::Position,
+};
+
+/// The separators that are recognised without `--separator`.
+const SEPARATORS: &[u8] = b",;\t|";
+/// The header is looked for in so many rows.
+const HEADER_ROWS_MAX: usize = 20;
+/// A row that is appended to the file. It ends up inside a cell if the file ends within quotes, which the parser does not report.
+const END: &str = "\0end";
+
+/// The separator of a CSV file, and the position of its header.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Layout {
+    separator: u8,
+    /// The rows above the header, not counting empty lines.
+    rows_above: usize,
+}
+
+fn parser<R: Read>(text: R, separator: u8) -> Reader<R> {
+    ReaderBuilder::new().delimiter(separator).has_headers(false).flexible(true).from_reader(text)
+}
+
+fn filled(row: &[String]) -> usize {
+    row.iter().filter(|cell| !cell.trim().is_empty()).count()
+}
+
+/// Finds the header in the first bytes of a file.
+pub(super) fn layout(start: &[u8], columns: &[String], separator: Option<u8>) -> Result<Layout> {
+    // Excel reads the separator from a first line such as `sep=;`, so some programs write one.
+    let declared = match start {
+        [b's', b'e', b'p', b'=', separator, b'\r' | b'\n', ..] => Some(*separator),
+        _ => None,
+    };
+    let separators = separator.or(declared).map_or_else(|| SEPARATORS.to_vec(), |only| vec![only]);
+    let read = |separator: u8| {
+        let cells = |row: ByteRecord| row.iter().map(|cell| String::from_utf8_lossy(cell).into_owned()).collect();
+        let rows = parser(start, separator).into_byte_records().take(HEADER_ROWS_MAX);
+        (separator, rows.flatten().map(cells).collect::<Vec<Vec<String>>>())
+    };
+    let tables: Vec<_> = separators.into_iter().map(read).collect();
+    let is_header = |row: &Vec<String>| {
+        let names: Vec<&str> = row.iter().map(String::as_str).collect();
+        columns.iter().all(|column| find_column(&names, column).is_some())
+    };
+    let headers =
+        tables.iter().filter_map(|(separator, rows)| Some((*separator, rows, rows.iter().position(is_header)?)));
+    // Among equals `max_by_key` takes the last, and the comma is to win.
+    let Some((separator, rows, rows_above)) = headers.rev().max_by_key(|(_, rows, at)| filled(&rows[*at])) else {
+        let firsts = tables.iter().filter_map(|(_, rows)| rows.iter().find(|row| filled(row) > 0));
+        let Some(first) = firsts.rev().max_by_key(|row| row.len()) else { bail!("it has no rows") };
+        bail!(
+            "no row at its top has the {} {} that --key names; the first row has {}. A CSV file needs a header row with the names of \
+             its columns. If they are not separated by commas, semicolons, tabs or bars, give --separator",
+            if columns.len() == 1 { "column" } else { "columns" },
+            listed(&columns.iter().map(String::as_str).collect::<Vec<_>>()),
+            listed(&first.iter().map(String::as_str).collect::<Vec<_>>()),
+        );
+    };
+    let title_cells_max = usize::from(filled(&rows[rows_above]) > 1);
+    let mut above = rows[..rows_above].iter().skip(declared.is_some().into());
+    if let Some(row) = above.find(|row| filled(row) > title_cells_max) {
+        bail!(
+            "the row {} is above the row with the columns that --key names, and may be data. Make the header the first row",
+            listed(&row.iter().map(String::as_str).collect::<Vec<_>>())
+        );
+    }
+    Ok(Layout { separator, rows_above })
+}
+
+/// Converts the rows, and returns a sentence that says what was taken for the header.
+pub(super) fn convert(text: impl Read, layout: Layout, position: &Position, items: &mut Items<'_>) -> Result<String> {
+    let mut rows = Rows { parser: parser(text.chain(&b"\n"[..]).chain(END.as_bytes()), layout.separator), position };
+    for _ in 0..layout.rows_above {
+        rows.next()?;
+    }
+    let (header_line, header) = rows.next()?.ok_or_else(|| anyhow!("it has no rows"))?;
+    let names: Vec<&str> = header.iter().map(|name| name.trim()).collect();
+    if let Some(at) = (0..names.len()).find(|at| !names[*at].is_empty() && names[..*at].contains(&names[*at])) {
+        bail!("the header in line {header_line} has the column {:?} twice; rename one", names[at]);
+    }
+    let width = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
+    let places: Option<Vec<usize>> =
+        items.template.columns().iter().map(|column| find_column(&names, column)).collect();
+    let places = places.ok_or_else(|| anyhow!("the header in line {header_line} is too long"))?;
+    // Files that people type have `id, name` for `id,name`.
+    let is_spaced = width > 1 && header[1..width].iter().all(|name| name.starts_with(' '));
+    let mut total_line = None;
+    while let Some((line, mut cells)) = rows.next()? {
+        // Files that were joined repeat their header.
+        if filled(&cells) == 0 || cells == header {
+            continue;
+        }
+        if cells.len() < width {
+            bail!(
+                "line {line} has only {} of the {width} columns; the file is cut off, or this line is not a row",
+                cells.len()
+            );
+        }
+        if is_spaced {
+            remove_spaces(line, &mut cells)?;
+        }
+        total_line = is_total(&cells).then_some(line);
+        let mut fields = Vec::with_capacity(width);
+        for (at, cell) in cells.iter().enumerate() {
+            match names.get(at).filter(|name| !name.is_empty()) {
+                Some(name) => fields.push(format!("{}:{}", json!(name), json!(cell))),
+                None if cell.trim().is_empty() => {}
+                None => bail!(
+                    "line {line} has text in column {}, for which the header in line {header_line} has no name; name the column, or \
+                     put quotes around a cell that contains the separator",
+                    at + 1
+                ),
+            }
+        }
+        let key_cells: Vec<&str> = places.iter().map(|at| cells[*at].as_str()).collect();
+        items.add(line, &key_cells, &format!("{{{}}}", fields.join(",")))?;
+    }
+    let above = if header_line > 1 { "; the lines above it were skipped" } else { "" };
+    let total = total_line.map(|line| format!(". Line {line} looks like a total, but was stored like any other row"));
+    let (columns, total) = (listed(&names[..width]), total.unwrap_or_default());
+    Ok(format!("line {header_line} was read as the header, with the columns {columns}{above}{total}"))
+}
+
+/// Removes the space that follows each separator.
+fn remove_spaces(line: u64, cells: &mut [String]) -> Result<()> {
+    for cell in cells.iter_mut().skip(1).filter(|cell| cell.starts_with(' ')) {
+        cell.remove(0);
+        if cell.starts_with('"') {
+            bail!(
+                "line {line} has a space before a quote, where CSV allows none; remove the spaces after the separators"
+            );
+        }
+    }
+    Ok(())
+}
+
+fn is_total(row: &[String]) -> bool {
+    let label = row.iter().map(|cell| cell.trim().trim_end_matches(':')).find(|cell| !cell.is_empty());
+    label.is_some_and(|label| ["total", "totals", "grand total", "sum"].contains(&label.to_lowercase().as_str()))
+}
+
+struct Rows<'a, R> {
+    parser: Reader<R>,
+    position: &'a Position,
+}
+
+impl<R: Read> Rows<'_, R> {
+    /// Returns the next row with the line on which it begins.
+    fn next(&mut self) -> Result<Option<(u64, Vec<String>)>> {
+        let mut row = ByteRecord::new();
+        if !self.parser.read_byte_record(&mut row)? || row.as_slice() == END.as_bytes() {
+            return Ok(None);
+        }
+        if let Some(text) = row.as_slice().strip_suffix(END.as_bytes()) {
+            let line = self.position.end_row(text.trim_ascii_end());
+            bail!(
+                "a quote in the row at line {line} is never closed; the file is cut off, or the quote must be doubled"
+            );
+        }
+        let line = self.position.end_row(row.as_slice());
+        let cells: Result<Vec<_>, _> = row.iter().map(|cell| str::from_utf8(cell).map(str::to_owned)).collect();
+        Ok(Some((line, cells.map_err(|_| anyhow!("line {line} is not UTF-8; save the file as \"CSV UTF-8\""))?)))
+    }
+}

@@ -1,0 +1,75 @@
+//! Writes rows as the lines of an import, each under the key that the template gives it.
+
+use std::{
+    collections::HashMap,
+    hash::{BuildHasher, RandomState},
+    io::Write,
+};
+
+use anyhow::{Result, bail};
+use serde_json::json;
+
+use crate::cli::KeyTemplate;
+
+/// The keys of this many rows are remembered, to find rows that would overwrite each other.
+const KEYS_REMEMBERED: usize = 1_000_000;
+
+/// The output of a conversion. Each item is on the line of its row, so the router's errors name the lines of the file.
+pub(super) struct Items<'a> {
+    pub(super) template: &'a KeyTemplate,
+    ttl: Option<u64>,
+    out: &'a mut dyn Write,
+    /// The lines that have been written.
+    lines: u64,
+    pub(super) count: u64,
+    hasher: RandomState,
+    /// The line of each key, by its hash.
+    seen: HashMap<u64, u64>,
+}
+
+impl<'a> Items<'a> {
+    pub(super) fn new(template: &'a KeyTemplate, ttl: Option<u64>, out: &'a mut dyn Write) -> Self {
+        Self { template, ttl, out, lines: 0, count: 0, hasher: RandomState::new(), seen: HashMap::new() }
+    }
+
+    /// Writes the row of `line`. `cells` has its text for each column of the template, and `value` is JSON without line breaks.
+    pub(super) fn add(&mut self, line: u64, cells: &[&str], value: &str) -> Result<()> {
+        let cells: Vec<&str> = cells.iter().map(|cell| cell.trim()).collect();
+        if let Some((column, _)) = self.template.columns().iter().zip(&cells).find(|(_, cell)| cell.is_empty()) {
+            bail!("line {line} has nothing in {column:?}, which its key needs");
+        }
+        let key = self.template.fill(&cells);
+        let hash = self.hasher.hash_one(&key);
+        if let Some(earlier) = self.seen.get(&hash) {
+            bail!(
+                "line {line} has the key {key:?}, as line {earlier} does; choose a --key that is different for each row"
+            );
+        }
+        if self.seen.len() < KEYS_REMEMBERED {
+            self.seen.insert(hash, line);
+        }
+        for _ in self.lines + 1..line {
+            self.out.write_all(b"\n")?;
+        }
+        let ttl = self.ttl.map(|seconds| format!(",\"ttl\":{seconds}")).unwrap_or_default();
+        writeln!(self.out, "{{\"key\":{},\"value\":{value}{ttl}}}", json!(key))?;
+        (self.lines, self.count) = (line.max(self.lines + 1), self.count + 1);
+        Ok(())
+    }
+}
+
+/// Finds the column that a template names. Letter case counts only if it has to.
+pub(super) fn find_column(names: &[&str], wanted: &str) -> Option<usize> {
+    let mut similar = (0..names.len()).filter(|at| names[*at].trim().to_lowercase() == wanted.to_lowercase());
+    let only_similar = similar.next().filter(|_| similar.next().is_none());
+    names.iter().position(|name| name.trim() == wanted).or(only_similar)
+}
+
+/// Lists the first names for a message.
+pub(super) fn listed(names: &[&str]) -> String {
+    const NAMES_MAX: usize = 12;
+    const CHARACTERS_MAX: usize = 40;
+    let shown = |name: &&str| format!("{:?}", name.chars().take(CHARACTERS_MAX).collect::<String>());
+    let more = if names.len() > NAMES_MAX { ", …" } else { "" };
+    names.iter().take(NAMES_MAX).map(shown).collect::<Vec<_>>().join(", ") + more
+}

@@ -1,0 +1,85 @@
+//! `import --key`: turns the rows of a table into items, in constant memory.
+
+use std::{
+    io::{self, BufWriter, Read, Write},
+    path::Path,
+    thread::{self, JoinHandle},
+};
+
+use anyhow::{Context, Result, bail};
+
+use super::{
+    csv_rows,
+    items::Items,
+    json_rows,
+    text::{Position, Text},
+};
+use crate::{
+    cli::{ImportArgs, KeyTemplate},
+    commands::feed::Source,
+    failure::Failure,
+};
+
+/// A conversion that runs beside the upload. Its result is a note for the user, if it has one.
+pub(super) struct Conversion(JoinHandle<Result<Option<String>>>);
+
+impl Conversion {
+    /// Starts to convert `source`, whose `first` bytes have been read, and returns the source of the items.
+    ///
+    /// A regular file is checked to its end first, so that nothing of a faulty one is stored.
+    pub(super) fn start(
+        file: &Path,
+        (source, first): (Source, Vec<u8>),
+        template: &KeyTemplate,
+        arguments: &ImportArgs,
+    ) -> Result<(Self, Source), Failure> {
+        if source.size.is_some() {
+            let checked = convert(Source::open(file)?.into_reader(Vec::new()), template, arguments, &mut io::sink());
+            checked.with_context(|| format!("nothing was imported from {}", file.display()))?;
+        }
+        let (items, pipe) = io::pipe().context("a pipe cannot be created")?;
+        let (template, arguments) = (template.clone(), arguments.clone());
+        let work = move || {
+            let mut out = BufWriter::new(pipe);
+            let note = convert(source.into_reader(first), &template, &arguments, &mut out)?;
+            out.flush()?;
+            Ok(note)
+        };
+        let thread = thread::Builder::new().name("rows".into()).spawn(work).context("a thread cannot be started")?;
+        Ok((Self(thread), Source::of_stream(items)))
+    }
+
+    /// Returns the result. The source of the items must have been read to its end.
+    pub(super) fn finish(self) -> Result<Option<String>, Failure> {
+        Ok(self.0.join().map_err(|_| Failure::failed("the rows could not be read"))??)
+    }
+}
+
+fn convert(
+    file: impl Read,
+    template: &KeyTemplate,
+    arguments: &ImportArgs,
+    out: &mut dyn Write,
+) -> Result<Option<String>> {
+    let position = Position::default();
+    let (mut text, mut items) = (Text::new(file, &position), Items::new(template, arguments.ttl, out));
+    let start = text.peek()?;
+    let signs: Vec<u8> = start.iter().copied().filter(|byte| !byte.is_ascii_whitespace()).take(2).collect();
+    let note = match signs[..] {
+        [b'{', ..] | [b'[', b'{' | b']'] => {
+            json_rows::convert(text, signs[0] == b'[', &position, &mut items)?;
+            None
+        }
+        _ => {
+            let layout = csv_rows::layout(start, template.columns(), arguments.separator)?;
+            Some(csv_rows::convert(text, layout, &position, &mut items)?)
+        }
+    };
+    if items.count == 0 {
+        bail!("it has no rows");
+    }
+    Ok(note)
+}
+
+#[cfg(test)]
+mod tests;

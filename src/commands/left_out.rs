@@ -1,0 +1,70 @@
+//! Tells the users of the partial ways to save data what those leave out, and that `backup` and `restore` cover everything.
+
+use std::{fs::File, io::Read, path::Path as FilePath};
+
+use reqwest::Method;
+use ringhold_model::key::DEFAULT_NAMESPACE;
+
+use super::backup::{MAGIC, counted};
+use crate::{
+    cli::ExportArgs,
+    client::{Client, Path},
+    failure::Failure,
+    fields::Fields,
+    terminal::print_note,
+};
+
+/// Other namespaces that are listed by name.
+const NAMED_MAX: usize = 10;
+
+/// Names the other backends and namespaces that hold items, as far as the caller's credential shows them.
+pub(super) async fn note_export(arguments: &ExportArgs, client: &Client, namespace: Option<&str>) {
+    let holding = |row: &Fields<'_>, kind: &str, name: &str| {
+        let items = row.number("total_items").filter(|items| *items > 0)?;
+        Some(format!("{kind} {} ({})", row.text(name)?, counted(items, "item")))
+    };
+    let mut places = Vec::new();
+    // The export has succeeded, so a failure here only makes the note less specific.
+    if let Ok(answer) = client.call(Method::GET, &Path::new("/api/cache/analytics/backends")).await {
+        let is_exported = |row: &Fields<'_>| match &arguments.target.backend {
+            Some(backend) => row.text("backend").as_ref() == Some(backend),
+            None => row.get("is_default").is_some_and(|is_default| is_default.get() == "true"),
+        };
+        let rows = answer.list("backends").unwrap_or_default();
+        places.extend(rows.iter().filter(|row| !is_exported(row)).filter_map(|row| holding(row, "backend", "backend")));
+    }
+    if let Ok(answer) = client.call(Method::GET, &Path::new("/api/namespaces")).await {
+        let rows = answer.list("namespaces").unwrap_or_default();
+        let others = rows.iter().filter(|row| row.text("name").as_deref() != namespace.or(Some(DEFAULT_NAMESPACE)));
+        let others: Vec<_> = others.filter_map(|row| holding(row, "namespace", "name")).collect();
+        places.extend(others.iter().take(NAMED_MAX).cloned());
+        if others.len() > NAMED_MAX {
+            places.push(counted((others.len() - NAMED_MAX) as u64, "more namespace"));
+        }
+    }
+    let places = if places.is_empty() { String::new() } else { format!(": {}", places.join(", ")) };
+    print_note(&format!(
+        "note: an export leaves out the configuration, quotas, API keys, and other namespaces and backends{places}. \
+         `ringhold backup` saves everything."
+    ));
+}
+
+pub(super) fn note_import() {
+    print_note(
+        "note: an import loads items into one namespace, and leaves out the configuration, quotas and API keys. \
+         `ringhold restore` brings back everything that `ringhold backup` has saved.",
+    );
+}
+
+/// Fails if a command that reads another format was given a backup. Pipes are not checked, because reading would consume their first bytes.
+pub(super) fn refuse_backup(file: &FilePath) -> Result<(), Failure> {
+    let mut first = [0; MAGIC.len()];
+    let is_read = file.is_file() && File::open(file).and_then(|mut file| file.read_exact(&mut first)).is_ok();
+    if is_read && first == MAGIC.as_bytes() {
+        let file = file.display();
+        return Err(Failure::failed(format!(
+            "{file} was written by `ringhold backup`; load it into a running cluster with `ringhold restore {file}`"
+        )));
+    }
+    Ok(())
+}

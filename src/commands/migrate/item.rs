@@ -1,0 +1,216 @@
+//! Turns a key of the source into a line of an import, or says why it cannot be one.
+
+use std::time::{Duration, Instant};
+
+use ringhold_model::{
+    key::{KEY_BYTES_LIMIT, key_text},
+    members::{Member, Score, append, members},
+    structure::{Position, STRUCTURE_BYTES_MAX},
+    value::Kind,
+};
+use serde_json::json;
+
+use super::source::Refusal;
+use crate::units;
+
+/// The longest TTL that a node keeps: 34 years. The Redis port caps longer ones too.
+const TTL_MAX: Duration = Duration::from_millis((1 << 40) - 1);
+
+/// Why a key is not copied.
+#[derive(Clone, Debug)]
+pub(super) enum Problem {
+    /// It has expired or was deleted since it was listed, which is no failure.
+    Gone,
+    Database(u32),
+    Type(String),
+    FieldTtls,
+    KeyTooLong,
+    /// It has a value or member of more than so many bytes.
+    ValueTooLarge(u64),
+    StructureTooLarge,
+    Refused(Refusal),
+    UnexpectedReply,
+    /// Ringhold has rejected it, with these words if it gave any.
+    Rejected(Option<String>),
+}
+
+impl Problem {
+    /// The reason, which is the same for all keys with this problem.
+    pub(super) fn reason(&self) -> String {
+        match self {
+            Self::Gone => "it no longer exists".into(),
+            Self::Database(number) => format!(
+                "Ringhold has no database {number}; copy it on its own, with /{number} at the end of the URL and --namespace NAME"
+            ),
+            Self::Type(name) => format!("Ringhold does not have the type {name}"),
+            Self::FieldTtls => "Ringhold has no TTLs on hash fields, so these fields would never expire".into(),
+            Self::KeyTooLong => format!("the key is longer than {KEY_BYTES_LIMIT} bytes"),
+            Self::ValueTooLarge(max) => {
+                format!("a value or member is larger than the router's CACHE_MAX_VALUE_SIZE of {}", units::bytes(*max))
+            }
+            Self::StructureTooLarge => {
+                format!("the hash, list, set or sorted set is larger than {}", units::bytes(STRUCTURE_BYTES_MAX))
+            }
+            Self::Refused(refusal) => match refusal.code.as_str() {
+                "MOVED" | "ASK" | "WRONGTYPE" => {
+                    "the key moved or changed its type while it was read; run again".into()
+                }
+                _ => "the source refused to read it".into(),
+            },
+            Self::UnexpectedReply => "the source sent a reply that Redis would not send".into(),
+            Self::Rejected(_) => "Ringhold rejected it".into(),
+        }
+    }
+
+    /// The details of the problem that are specific to this key, if there are any.
+    pub(super) fn detail(&self) -> Option<String> {
+        match self {
+            Self::Refused(refusal) => Some(refusal.to_string()),
+            Self::Rejected(detail) => detail.clone(),
+            _ => None,
+        }
+    }
+}
+
+impl From<Refusal> for Problem {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+/// The value of a key, collected from one reply or from many pages.
+#[derive(Debug)]
+pub(super) struct Content {
+    /// [`Kind::Bytes`] for any string.
+    kind: Kind,
+    /// A string, or the members of a structure.
+    bytes: Vec<u8>,
+    /// The place of a list's next element.
+    position: Position,
+    value_bytes_max: u64,
+}
+
+impl Content {
+    pub(super) const fn new(kind: Kind, value_bytes_max: u64) -> Self {
+        Self { kind, bytes: Vec::new(), position: Position::START, value_bytes_max }
+    }
+
+    /// Adds the strings of a reply: the value itself, members, or names that alternate with values or scores.
+    pub(super) fn extend(&mut self, strings: &[Vec<u8>]) -> Result<(), Problem> {
+        let width = if matches!(self.kind, Kind::Hash | Kind::SortedSet) { 2 } else { 1 };
+        for entry in strings.chunks_exact(width) {
+            if entry.iter().any(|part| part.len() as u64 > self.value_bytes_max) {
+                return Err(Problem::ValueTooLarge(self.value_bytes_max));
+            }
+            match self.kind {
+                Kind::Hash => self.add(&entry[0], &entry[1])?,
+                Kind::Set => self.add(&entry[0], &[])?,
+                Kind::SortedSet => self.add(&entry[0], &score(&entry[1])?.to_bytes())?,
+                Kind::Sequence => {
+                    self.add(&self.position.name(), &entry[0])?;
+                    self.position = self.position.next().ok_or(Problem::StructureTooLarge)?;
+                }
+                _ => self.bytes.clone_from(&entry[0]),
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, name: &[u8], value: &[u8]) -> Result<(), Problem> {
+        append(&mut self.bytes, Member { name, value });
+        if self.bytes.len() as u64 > STRUCTURE_BYTES_MAX { Err(Problem::StructureTooLarge) } else { Ok(()) }
+    }
+
+    /// Keeps one of each member, because a scan may return a member several times.
+    pub(super) fn deduplicate(&mut self) {
+        let mut all: Vec<_> = members(&self.bytes).flatten().collect();
+        all.sort_unstable_by_key(|member| member.name);
+        all.dedup_by_key(|member| member.name);
+        let mut bytes = Vec::with_capacity(self.bytes.len());
+        all.into_iter().for_each(|member| append(&mut bytes, member));
+        self.bytes = bytes;
+    }
+
+    /// Makes the item of a key for which `PTTL` has returned `ttl_ms` at the time `read_at`.
+    pub(super) fn into_item(self, key: &[u8], ttl_ms: i64, read_at: Instant) -> Result<Item, Problem> {
+        let expires_at = match u64::try_from(ttl_ms) {
+            _ if self.kind.is_structure() && self.bytes.is_empty() => return Err(Problem::Gone),
+            Ok(ms) => Some(read_at + Duration::from_millis(ms).min(TTL_MAX)),
+            Err(_) if ttl_ms == -1 => None,
+            Err(_) => return Err(Problem::Gone),
+        };
+        let (kind, value) = if self.kind.is_structure() { (self.kind, &self.bytes[..]) } else { Kind::of(&self.bytes) };
+        let form = kind.structure().map_or_else(|| "\"raw\":true".into(), |name| format!("\"structure\":\"{name}\""));
+        let (key, data_type) = (json!(key_text(key)), kind.data_type().as_str());
+        let mut fields = format!("{{\"key\":{key},\"data_type\":\"{data_type}\",{form},\"value\":").into_bytes();
+        fields.extend_from_slice(&kind.to_json(value));
+        Ok(Item { fields, expires_at })
+    }
+}
+
+fn score(text: &[u8]) -> Result<Score, Problem> {
+    let score = str::from_utf8(text).ok().and_then(|text| text.parse().ok()).and_then(Score::new);
+    score.ok_or(Problem::UnexpectedReply)
+}
+
+/// A key that is ready to be imported.
+#[derive(Debug)]
+pub(super) struct Item {
+    /// Its JSON, up to the TTL.
+    fields: Vec<u8>,
+    /// By this machine's monotonic clock, so that neither a wait nor a difference between clocks changes the TTL.
+    expires_at: Option<Instant>,
+}
+
+impl Item {
+    pub(super) fn bytes(&self) -> usize {
+        self.fields.len()
+    }
+
+    /// Appends its line, with the TTL that is left at `now`. Returns false, and appends nothing, if it has expired.
+    pub(super) fn write(&self, out: &mut Vec<u8>, now: Instant) -> bool {
+        let end = match self.expires_at.map(|at| at.saturating_duration_since(now).as_millis()) {
+            Some(0) => return false,
+            Some(ms) => format!(",\"ttl_ms\":{ms}}}\n"),
+            None => ",\"ttl\":null}\n".into(),
+        };
+        out.extend_from_slice(&self.fields);
+        out.extend_from_slice(end.as_bytes());
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn content(kind: Kind, strings: &[&str]) -> Content {
+        let mut content = Content::new(kind, 100);
+        content.extend(&strings.iter().map(|text| text.as_bytes().to_vec()).collect::<Vec<_>>()).unwrap();
+        content
+    }
+
+    fn line(item: &Item, now: Instant) -> Option<serde_json::Value> {
+        let mut line = Vec::new();
+        item.write(&mut line, now).then(|| serde_json::from_slice(&line).unwrap())
+    }
+
+    #[test]
+    fn a_ttl_runs_on_while_the_item_waits() {
+        let start = Instant::now();
+        let item = |ttl_ms| content(Kind::Bytes, &["v"]).into_item(b"k", ttl_ms, start);
+        let later = start + Duration::from_secs(2);
+        assert_eq!(line(&item(5_000).unwrap(), later).unwrap()["ttl_ms"], 3_000);
+        assert_eq!(line(&item(2_000).unwrap(), later), None);
+        assert_eq!(line(&item(-1).unwrap(), later).unwrap().get("ttl"), Some(&json!(null)));
+        assert!(matches!(item(-2), Err(Problem::Gone)));
+    }
+
+    #[test]
+    fn a_member_that_a_scan_repeats_is_imported_once() {
+        let mut set = content(Kind::Set, &["b", "a", "b"]);
+        set.deduplicate();
+        let now = Instant::now();
+        assert_eq!(line(&set.into_item(b"k", -1, now).unwrap(), now).unwrap()["value"], json!(["a", "b"]));
+    }
+}

@@ -1,0 +1,193 @@
+//! The snapshot of `ringhold dev --persist`: a backup that a clean stop writes and the next start consumes.
+//!
+//! The snapshot is gone from its place before the public router serves its first request, whether it was loaded or not. So it never holds
+//! anything older than what a client has seen, even after a crash.
+//!
+//! Loading and saving go through a private router on loopback. It needs none of the user's credentials or certificates, has no rate limit,
+//! and no client can write while it works.
+
+use std::{
+    fs::{self, File},
+    net::{Ipv4Addr, SocketAddr},
+    path::{Path, PathBuf},
+    thread,
+    time::Duration,
+};
+
+use anyhow::{Context, anyhow};
+use ringhold_model::config::Backend;
+use ringhold_node::Handle;
+use ringhold_router::{Authentication, Options, Router, Secret};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    cli::Conflict,
+    client::{Client, Retrying},
+    commands::backup::{Restore, Rules, counted, is_down, save},
+    failure::Failure,
+    terminal::print_note,
+};
+
+const FILE: &str = "snapshot.backup";
+const SET_ASIDE: &str = "snapshot.backup.set-aside";
+/// How long the nodes may take to serve. They read the items on their disks first.
+const START_MAX: Duration = Duration::from_secs(600);
+const CHECK_EVERY: Duration = Duration::from_millis(20);
+
+/// The snapshot of one data folder, whose nodes this process has locked.
+pub(super) struct Snapshot {
+    folder: PathBuf,
+    /// The options of the public router.
+    router: Options,
+}
+
+impl Snapshot {
+    pub(super) fn new(folder: &Path, router: Options) -> Self {
+        Self { folder: folder.to_owned(), router }
+    }
+
+    /// Consumes the snapshot, if there is one: loads it if `is_wanted`, and otherwise sets it aside. Returns false if `cancel`
+    /// interrupted the loading. The snapshot then stays, and the caller must neither serve nor save.
+    pub(super) fn consume(
+        &self,
+        is_wanted: bool,
+        nodes: &[Handle],
+        cancel: &CancellationToken,
+    ) -> anyhow::Result<bool> {
+        let file = self.folder.join(FILE);
+        // A stop that was cut short leaves this behind.
+        let _ = fs::remove_file(file.with_added_extension("partial"));
+        if !file.try_exists().with_context(|| format!("{} cannot be read", file.display()))? {
+            return Ok(true);
+        }
+        if !is_wanted {
+            self.set_aside("The items of the last run are not loaded, because --persist is not given")?;
+            return Ok(true);
+        }
+        print_note(&format!("Loading {}.", file.display()));
+        match self.with_router(async |api| load(api, &file, nodes, cancel).await) {
+            Ok(None) => {
+                print_note("Stopped while loading; the snapshot stays for the next start.");
+                return Ok(false);
+            }
+            Ok(Some(summary)) => {
+                let removed = fs::remove_file(&file).and_then(|()| File::open(&self.folder)?.sync_all());
+                removed.with_context(|| format!("{} cannot be removed", file.display()))?;
+                print_note(&summary);
+            }
+            Err(failure) => {
+                self.set_aside(&format!("The items of the last run were not all loaded: {}", failure.text()))?
+            }
+        }
+        Ok(true)
+    }
+
+    /// Writes the snapshot. The public router must have stopped.
+    pub(super) fn save(&self) -> anyhow::Result<()> {
+        let file = self.folder.join(FILE);
+        print_note("Saving the items; a second Ctrl-C stops at once and loses them.");
+        let saved = self.with_router(async |api| {
+            // A backend that is down keeps its own items, and must not cost those in memory.
+            let saved = async { save(api, &file, &backends_that_respond(api).await?).await };
+            match saved.await {
+                Ok(saved) => Ok(saved),
+                Err(failure) => {
+                    print_note(&format!("warning: saving only the items in memory: {}", failure.text()));
+                    save(api, &file, &[Backend::Memory]).await
+                }
+            }
+        });
+        let saved = saved.map_err(|failure| anyhow!("the items were not saved: {}", failure.text()))?;
+        print_note(&format!("Saved {} to {}.", counted(saved.items, "item"), file.display()));
+        Ok(())
+    }
+
+    fn set_aside(&self, why: &str) -> anyhow::Result<()> {
+        let (file, aside) = (self.folder.join(FILE), self.folder.join(SET_ASIDE));
+        let renamed = fs::rename(&file, &aside).and_then(|()| File::open(&self.folder)?.sync_all());
+        renamed.with_context(|| format!("{} cannot be set aside", file.display()))?;
+        let aside = aside.display();
+        print_note(&format!(
+            "{why}. The snapshot is set aside as {aside}, and no start loads it. To load it yourself: \
+             ringhold restore {aside} --on-conflict skip"
+        ));
+        Ok(())
+    }
+
+    /// Runs a private router for as long as `work` takes.
+    fn with_router<T>(&self, work: impl AsyncFnOnce(&Retrying) -> Result<T, Failure>) -> Result<T, Failure> {
+        let secret = Secret(format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>()));
+        let Options { nodes, limits, request_timeout, inside, .. } = self.router.clone();
+        let router = Router::build(Options {
+            address: SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
+            authentication: Some(Authentication { api_key: Some(secret.clone()), ..Authentication::default() }),
+            workers: 1,
+            access_log: false,
+            nodes,
+            limits,
+            request_timeout,
+            inside,
+            ..Options::default()
+        });
+        let router = router.map_err(anyhow::Error::new)?;
+        let api = Retrying::new(Client::of_own_router(router.address(), secret)?);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(anyhow::Error::new)?;
+        let stop = CancellationToken::new();
+        thread::scope(|scope| {
+            let _stop_router = stop.clone().drop_guard();
+            scope.spawn(|| router.run(stop.clone()));
+            let outcome = runtime.block_on(work(&api));
+            // Closes the connections, for which the router would wait.
+            drop((api, runtime));
+            outcome
+        })
+    }
+}
+
+/// Leaves out the backends that are down, because a service manager kills a process that waits for them while it stops.
+async fn backends_that_respond(api: &Retrying) -> Result<Vec<Backend>, Failure> {
+    let mut backends = Vec::new();
+    for &backend in Backend::ALL {
+        if backend != Backend::Memory && is_down(api, backend).await? {
+            print_note(&format!("warning: backend {backend} does not respond, so its items are not in the snapshot"));
+        } else {
+            backends.push(backend);
+        }
+    }
+    Ok(backends)
+}
+
+/// Restores the snapshot and returns a summary, or `None` if it was cancelled.
+async fn load(
+    api: &Retrying,
+    file: &Path,
+    nodes: &[Handle],
+    cancel: &CancellationToken,
+) -> Result<Option<String>, Failure> {
+    let prepare = async {
+        let ready = async {
+            while !nodes.iter().all(Handle::is_ready) {
+                tokio::time::sleep(CHECK_EVERY).await;
+            }
+        };
+        tokio::time::timeout(START_MAX, ready).await.map_err(|_| Failure::failed("the nodes did not start in time"))?;
+        // Items that survived in a backend are as new as the snapshot's.
+        let rules = Rules { on_conflict: Some(Conflict::Skip), allows_eviction: true, skips_missing_backends: true };
+        Restore::prepare(api, file, rules).await
+    };
+    let Some(prepared) = cancel.run_until_cancelled(prepare).await else { return Ok(None) };
+    let mut restore = prepared?;
+    restore.warnings().iter().for_each(|warning| print_note(&format!("warning: {warning}")));
+    let Some(counts) = cancel.run_until_cancelled(restore.run()).await else {
+        return restore.abandon().await.map(|()| None);
+    };
+    let counts = counts?;
+    counts.check(true)?;
+    let mut summary = format!("Loaded {} of the last run", counted(counts.restored_count, "item"));
+    for (count, outcome) in [(counts.expired_count, "had expired"), (counts.evicted_count, "were evicted")] {
+        if count > 0 {
+            summary += &format!("; {count} {outcome}");
+        }
+    }
+    Ok(Some(summary + "."))
+}

@@ -1,0 +1,23 @@
+//! The backup service of `docker-compose.cluster.yml`, used as the runbook says.
+
+use serde_json::json;
+
+use crate::{compose::Project, harness::wait, seen};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a container engine: cargo test-slow --test containers -- --include-ignored"]
+async fn a_scheduled_backup_of_the_compose_file_restores_a_cleared_cache() {
+    let project = Project::up().await;
+    let api = project.api();
+    seen::wait_until(&api, "the cluster to form", |cluster| seen::is_settled(cluster) && seen::holders(cluster) == 3)
+        .await;
+    api.set("kept", json!("by a backup")).await;
+
+    let backup = |arguments: &[&str]| project.compose(&[&["--profile", "backup"], arguments, &["backup"]].concat());
+    backup(&["up", "-d", "--no-deps", "--no-build"]);
+    wait::until("the first backup", async || backup(&["logs"]).contains("Saved 1 item,").then_some(())).await;
+    backup(&["rm", "--stop", "--force"]);
+    assert_eq!(api.post("/api/cache/clear", &json!({})).await.ok()["deleted_count"], 1);
+    project.compose(&["run", "--rm", "-T", "backup", "restore", "."]);
+    assert_eq!(api.value("kept").await, Some(json!("by a backup")));
+}

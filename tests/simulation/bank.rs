@@ -1,0 +1,198 @@
+//! Clients that run Redis transactions on accounts, through the router's own front end.
+//!
+//! An account is a string to which entries such as `-17,` are appended, and its balance is their sum. Every write uses an amount of its own
+//! and books it once with each sign. So all balances add up to zero, and a read shows exactly which writes came before it, in which order.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Write as _,
+    str::Lines,
+    sync::{Arc, atomic::Ordering::Relaxed},
+};
+
+use parking_lot::Mutex;
+use rand::{Rng as _, rngs::StdRng, seq::SliceRandom as _};
+use ringhold_router::simulated::Client as Router;
+
+use crate::{chance::now_ms, client::Work};
+
+/// Few enough for transactions to meet all the time.
+pub(crate) const ACCOUNTS: usize = 5;
+
+pub(crate) fn name(account: usize) -> String {
+    format!("account-{account}")
+}
+
+/// A transaction or a single command, with its result.
+#[derive(Clone, Debug)]
+pub(crate) struct Operation {
+    /// Accounts and the entries appended to them, in order.
+    pub(crate) writes: Vec<(usize, i64)>,
+    /// Accounts and all their entries, as read after the writes.
+    pub(crate) reads: Vec<(usize, Vec<i64>)>,
+    /// An account and its entries just after `WATCH`.
+    pub(crate) watched: Option<(usize, Vec<i64>)>,
+    pub(crate) outcome: Outcome,
+    /// The places of its start and end among the starts and ends of all operations.
+    pub(crate) begin: u64,
+    pub(crate) end: u64,
+    pub(crate) began_ms: u64,
+    pub(crate) ended_ms: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Done,
+    WatchLost,
+    /// Any error that does not say "unknown".
+    Refused(String),
+    Unknown(String),
+}
+
+/// The operations of all clients.
+#[derive(Clone, Default)]
+pub(crate) struct Bank(Arc<Mutex<Book>>);
+
+#[derive(Default)]
+struct Book {
+    operations: Vec<Operation>,
+    /// The account of each entry that a client has begun to write.
+    accounts: BTreeMap<i64, usize>,
+    moments: u64,
+}
+
+impl Bank {
+    pub(crate) fn operations(&self) -> Vec<Operation> {
+        self.0.lock().operations.clone()
+    }
+
+    pub(crate) fn account_of(&self, entry: i64) -> Option<usize> {
+        self.0.lock().accounts.get(&entry).copied()
+    }
+
+    fn next_moment(&self) -> u64 {
+        let mut book = self.0.lock();
+        book.moments += 1;
+        book.moments
+    }
+}
+
+/// The commands of an operation. More than one make a `MULTI`.
+#[derive(Debug, Default)]
+struct Request {
+    watch: Option<usize>,
+    writes: Vec<(usize, i64)>,
+    reads: Vec<usize>,
+}
+
+/// Runs a random transaction, a single write, or a sequence of single reads.
+pub(crate) async fn ask_any(router: &Router, work: &Work, random: &mut StdRng) {
+    let mut accounts: Vec<usize> = (0..ACCOUNTS).collect();
+    accounts.shuffle(random);
+    let (from, to, third) = (accounts[0], accounts[1], accounts[2]);
+    let amount = work.values.fetch_add(1, Relaxed) as i64;
+    let transfer = vec![(from, -amount), (to, amount)];
+    let request = match random.random_range(0..20) {
+        0..4 => Request { writes: transfer, reads: vec![from, to], watch: None },
+        4..6 => Request { writes: transfer, ..Request::default() },
+        6 => Request { writes: transfer, reads: vec![from], watch: Some(from) },
+        7..9 => Request { writes: transfer, reads: vec![third], watch: Some(third) },
+        9 => Request { writes: vec![(from, -amount), (from, amount)], reads: vec![from], watch: None },
+        10 => Request { writes: vec![(from, -amount), (from, amount)], reads: vec![from], watch: Some(from) },
+        11 => Request { writes: vec![(from, -amount), (from, amount)], ..Request::default() },
+        12..14 => Request { reads: accounts, ..Request::default() },
+        _ => {
+            for account in accounts {
+                ask(router, work, Request { reads: vec![account], ..Request::default() }).await;
+            }
+            return;
+        }
+    };
+    ask(router, work, request).await;
+}
+
+/// Reads all accounts in one transaction when the cluster is at rest, and complains if that fails.
+pub(crate) async fn read_all(router: &Router, work: &Work) -> Option<String> {
+    let outcome = ask(router, work, Request { reads: (0..ACCOUNTS).collect(), ..Request::default() }).await;
+    (outcome != Outcome::Done).then(|| format!("at rest: a read of all accounts ended with {outcome:?}"))
+}
+
+async fn ask(router: &Router, work: &Work, request: Request) -> Outcome {
+    let (began_ms, begin) = (now_ms(), work.bank.next_moment());
+    work.trace.note(began_ms, "banks", &request);
+    work.bank.0.lock().accounts.extend(request.writes.iter().map(|(account, entry)| (*entry, *account)));
+    let text = router.say(&request.lines()).await;
+    let (ended_ms, end) = (now_ms(), work.bank.next_moment());
+    let mut lines = text.lines();
+    let mut replies: Vec<Reply> = std::iter::from_fn(|| Reply::parse(&mut lines)).collect();
+    let (outcome, results) = match replies.pop().expect("the router answers") {
+        Reply::Error(error) if error.contains("unknown whether") => (Outcome::Unknown(error), Vec::new()),
+        Reply::Error(error) => (Outcome::Refused(error), Vec::new()),
+        Reply::NullArray => (Outcome::WatchLost, Vec::new()),
+        Reply::Array(results) => (Outcome::Done, results),
+        single => (Outcome::Done, vec![single]),
+    };
+    let last = &results[results.len().saturating_sub(request.reads.len())..];
+    let read = |reply: &Reply| reply.entries().unwrap_or_else(|| panic!("{request:?} was answered with {text:?}"));
+    let reads: Vec<_> = request.reads.iter().copied().zip(last.iter().map(read)).collect();
+    let watched = match (request.watch, &replies[..]) {
+        (Some(account), [_, Reply::Other, seen, ..]) => seen.entries().map(|entries| (account, entries)),
+        _ => None,
+    };
+    let lengths: Vec<usize> = reads.iter().map(|(_, entries)| entries.len()).collect();
+    work.trace.tell(ended_ms, "bank", &(&request, &outcome, lengths, began_ms));
+    let Request { writes, .. } = request;
+    let operation = Operation { writes, reads, watched, outcome: outcome.clone(), begin, end, began_ms, ended_ms };
+    work.bank.0.lock().operations.push(operation);
+    outcome
+}
+
+impl Request {
+    fn lines(&self) -> String {
+        let mut commands: Vec<String> = match self.writes[..] {
+            [(from, debit), (to, credit)] if from == to && self.reads.is_empty() => {
+                vec![format!("APPEND {} {debit},{credit},", name(from))]
+            }
+            _ => self.writes.iter().map(|(account, entry)| format!("APPEND {} {entry},", name(*account))).collect(),
+        };
+        commands.extend(self.reads.iter().map(|account| format!("GET {}", name(*account))));
+        let mut lines = "SELECT 1\r\n".to_owned();
+        if let Some(key) = self.watch.map(name) {
+            write!(lines, "WATCH {key}\r\nGET {key}\r\n").expect("strings take all");
+        }
+        match &commands[..] {
+            [single] => format!("{lines}{single}\r\n"),
+            _ => format!("{lines}MULTI\r\n{}\r\nEXEC\r\n", commands.join("\r\n")),
+        }
+    }
+}
+
+/// A RESP2 reply whose strings have no line breaks.
+enum Reply {
+    Bulk(String),
+    Array(Vec<Self>),
+    NullArray,
+    Error(String),
+    /// A status or an integer.
+    Other,
+}
+
+impl Reply {
+    fn parse(lines: &mut Lines<'_>) -> Option<Self> {
+        Some(match lines.next()?.split_at_checked(1)? {
+            ("$", "-1") => Self::Bulk(String::new()),
+            ("$", _) => Self::Bulk(lines.next()?.to_owned()),
+            ("*", "-1") => Self::NullArray,
+            ("*", length) => {
+                Self::Array((0..length.parse().ok()?).map(|_: usize| Self::parse(lines)).collect::<Option<_>>()?)
+            }
+            ("-", error) => Self::Error(error.to_owned()),
+            _ => Self::Other,
+        })
+    }
+
+    fn entries(&self) -> Option<Vec<i64>> {
+        let Self::Bulk(text) = self else { return None };
+        text.split_terminator(',').map(|entry| entry.parse().ok()).collect()
+    }
+}

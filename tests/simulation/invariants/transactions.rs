@@ -1,0 +1,130 @@
+//! Transactions keep their guarantees. In every run each account is linearizable, a write is applied at most once, and only a client that
+//! was told "unknown" leaves a part behind. In runs without faults, one serial order of whole transactions explains everything.
+//!
+//! Accounts only grow, so the longest read of one gives the order of its writes, and no search is needed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    holds::BLOCKED_MAX_MS,
+    writes::{Story, range_of_name},
+};
+use crate::bank::{ACCOUNTS, Operation, Outcome, name};
+
+/// For each operation, by its index, the operations that must come before it.
+type Order = BTreeMap<usize, BTreeSet<usize>>;
+
+pub(super) fn check(story: &Story<'_>) -> Vec<String> {
+    let world = story.world;
+    if world.scenario.transactions == 0.0 {
+        return Vec::new();
+    }
+    let operations = world.work.bank.operations();
+    let (mut found, mut whole) = (Vec::new(), Order::new());
+    for account in 0..ACCOUNTS {
+        let range = range_of_name(world, world.work.counters, &name(account));
+        let lost_ms = story.losses.first(range).filter(|_| !world.scenario.is_faultless);
+        let operations = before(lost_ms.unwrap_or(u64::MAX), &operations);
+        match order_of(account, &operations).and_then(|order| serialize(&order, &operations).map(|()| order)) {
+            Ok(order) => order.into_iter().for_each(|(at, before)| whole.entry(at).or_default().extend(before)),
+            Err(complaint) => found.push(format!("{} is not linearizable: {complaint}", name(account))),
+        }
+    }
+    for operation in operations.iter().filter(|operation| operation.outcome == Outcome::Done) {
+        let Some((account, seen)) = &operation.watched else { continue };
+        let expected = (*account, [&seen[..], &entries_for(*account, operation)].concat());
+        if !operation.reads.contains(&expected) {
+            found.push(format!("a transaction ran although its watched key had changed: {}", describe(operation)));
+        }
+    }
+    if world.scenario.is_faultless {
+        found.extend(operations.iter().filter_map(without_faults));
+        found.extend(serialize(&whole, &operations).err().map(|complaint| format!("not serializable: {complaint}")));
+    }
+    found
+}
+
+/// An account begins again when its range is lost, so results from then on say nothing about what came before.
+fn before(lost_ms: u64, operations: &[Operation]) -> Vec<Operation> {
+    let mut operations = operations.to_vec();
+    for operation in operations.iter_mut().filter(|operation| operation.ended_ms >= lost_ms) {
+        (operation.outcome, operation.reads) = (Outcome::Unknown("the range was lost".to_owned()), Vec::new());
+    }
+    operations
+}
+
+fn without_faults(operation: &Operation) -> Option<String> {
+    let sum: i64 = operation.reads.iter().flat_map(|(_, entries)| entries).sum();
+    let complaint = match operation.outcome {
+        Outcome::Refused(_) | Outcome::Unknown(_) => "an operation failed without a fault".to_owned(),
+        _ if operation.reads.len() == ACCOUNTS && sum != 0 => format!("the balances add up to {sum}"),
+        _ if operation.ended_ms - operation.began_ms > BLOCKED_MAX_MS => "an operation was blocked".to_owned(),
+        _ => return None,
+    };
+    Some(format!("{complaint}: {}", describe(operation)))
+}
+
+/// Checks the entries of one account, and returns the order that they and its reads imply.
+fn order_of(account: usize, operations: &[Operation]) -> Result<Order, String> {
+    let reads = operations.iter().enumerate().flat_map(|(at, operation)| {
+        operation.reads.iter().filter(|(of, _)| *of == account).map(move |(_, entries)| (at, &entries[..]))
+    });
+    let log = reads.clone().map(|(_, entries)| entries).max_by_key(|entries| entries.len()).unwrap_or_default();
+    let last_read = reads.clone().map(|(at, _)| operations[at].begin).max().unwrap_or_default();
+    let mut writers = vec![None; log.len()];
+    for (at, operation) in operations.iter().enumerate() {
+        let own = entries_for(account, operation);
+        let places: Vec<usize> = (0..log.len()).filter(|place| own.contains(&log[*place])).collect();
+        let stored: Vec<i64> = places.iter().map(|place| log[*place]).collect();
+        let is_right = match operation.outcome {
+            Outcome::Done => stored == own || (stored.is_empty() && last_read < operation.end),
+            Outcome::Unknown(_) => stored == own || stored.is_empty(),
+            Outcome::WatchLost | Outcome::Refused(_) => stored.is_empty(),
+        };
+        if !is_right {
+            return Err(format!("it has the entries {stored:?} of {}", describe(operation)));
+        }
+        places.into_iter().for_each(|place| writers[place] = Some(at));
+    }
+    let writers: Vec<usize> = writers.into_iter().collect::<Option<_>>().ok_or("it has an entry that nobody wrote")?;
+    let mut order = Order::new();
+    let mut precede = |first: usize, second: usize| {
+        order.entry(first).or_default();
+        order.entry(second).or_default().extend(Some(first).filter(|first| *first != second));
+    };
+    writers.windows(2).for_each(|pair| precede(pair[0], pair[1]));
+    for (reader, entries) in reads {
+        if !log.starts_with(entries) || !entries.ends_with(&entries_for(account, &operations[reader])) {
+            return Err(format!("{entries:?} was read by {}, and later {log:?}", describe(&operations[reader])));
+        }
+        precede(entries.len().checked_sub(1).map_or(reader, |last| writers[last]), reader);
+        precede(reader, writers.get(entries.len()).copied().unwrap_or(reader));
+    }
+    Ok(order)
+}
+
+fn entries_for(account: usize, operation: &Operation) -> Vec<i64> {
+    operation.writes.iter().filter(|(of, _)| *of == account).map(|(_, entry)| *entry).collect()
+}
+
+/// Fails unless the operations can run one at a time in an order that agrees with `order` and with real time.
+fn serialize(order: &Order, operations: &[Operation]) -> Result<(), String> {
+    // A write with an unknown outcome may be applied after its client has given up.
+    let end = |at: &usize| if operations[*at].outcome == Outcome::Done { operations[*at].end } else { u64::MAX };
+    let mut left: BTreeSet<usize> = order.keys().copied().collect();
+    while let Some(first_ended) = left.iter().copied().min_by_key(end) {
+        let concurrent = left.iter().copied().filter(|at| operations[*at].begin < end(&first_ended));
+        let Some(next) = concurrent.clone().find(|at| order[at].iter().all(|before| !left.contains(before))) else {
+            let stuck: Vec<String> = concurrent.map(|at| describe(&operations[at])).collect();
+            return Err(format!("none of these can come next: {stuck:#?}"));
+        };
+        left.remove(&next);
+    }
+    Ok(())
+}
+
+/// Describes an operation, with only the last entry of each read.
+fn describe(Operation { writes, reads, outcome, began_ms, ended_ms, .. }: &Operation) -> String {
+    let reads: Vec<_> = reads.iter().map(|(account, entries)| (account, entries.last())).collect();
+    format!("{began_ms}..{ended_ms} ms, writes {writes:?}, reads {reads:?}: {outcome:?}")
+}

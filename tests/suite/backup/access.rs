@@ -1,0 +1,41 @@
+//! API keys in a backup.
+
+use serde_json::json;
+
+use super::{Shell, assert_says, one_node};
+use crate::{
+    access::{FIRST_KEY, admin, guarded, made},
+    harness::cluster::Cluster,
+};
+
+#[tokio::test]
+async fn api_keys_come_back_by_name_and_the_clusters_own_stay_valid() {
+    let (source, target, mut shell) = (guarded().await, guarded().await, Shell::new());
+    let bounded = json!({"scopes": ["read"], "namespaces": ["a"], "key_patterns": ["k*"], "rate_limit_per_minute": 600, "expires_in": 900});
+    let (id, old_secret) = made(&admin(&source), bounded).await;
+    let rotate = async |cluster: &Cluster, overlap: u32| {
+        let rotated = admin(cluster).post(&format!("/api/keys/{id}/rotate"), &json!({"overlap": overlap})).await.ok();
+        rotated["api_key"].as_str().expect("a secret").to_owned()
+    };
+    let secret = rotate(&source, 600).await;
+    shell.api_key.clone_from(&secret);
+    assert_says(&shell.run(&source.api(), "backup all", 1).await, &["no backup was written", "403"]);
+    shell.api_key = FIRST_KEY.into();
+    assert_says(&shell.run(&source.api(), "backup all", 0).await, &["1 API key "]);
+
+    (_, shell.api_key) = made(&admin(&target), json!({"scopes": ["admin"]})).await;
+    assert_says(&shell.run(&target.api(), "restore all", 0).await, &[&id, "a key of the tests"]);
+    let status = async |secret: &str| target.api().with_key(secret).get("/api/whoami").await.status;
+    assert_eq!([status(&shell.api_key).await, status(&secret).await, status(&old_secret).await], [200; 3]);
+    let whoami = async |cluster: &Cluster| cluster.api().with_key(&old_secret).get("/api/whoami").await.ok();
+    assert_eq!(whoami(&target).await, whoami(&source).await);
+    assert!(admin(&target).get("/api/audit").await.text.contains("key.restore"));
+
+    let newer = rotate(&target, 0).await;
+    assert!(!shell.run(&target.api(), "restore all", 0).await.contains(&id));
+    assert_eq!([status(&newer).await, status(&secret).await], [200, 401], "a restore undoes no rotation");
+
+    let open = Cluster::start_with(one_node()).await;
+    assert_says(&shell.run(&open.api(), "restore all", 0).await, &[&id, "authentication is off"]);
+    assert!(open.state().keys.is_empty());
+}

@@ -1,0 +1,64 @@
+//! Retention and schedules, and the older commands that save only a part.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::{Shell, assert_says, finish, one_node, with_files};
+use crate::harness::{cluster::Cluster, wait};
+
+#[tokio::test]
+async fn a_folder_keeps_the_newest_backups_and_restores_the_newest() {
+    let (cluster, shell) = (Cluster::start_with(one_node()).await, Shell::new());
+    let api = cluster.api();
+    assert_says(&shell.run(&api, "backup backups --keep 2", 2).await, &["existing folder"]);
+    assert_says(&shell.run(&api, "backup backups/", 2).await, &["no folder backups/"]);
+    fs::create_dir(shell.path("backups")).unwrap();
+    assert_says(&shell.run(&api, "restore backups", 3).await, &["holds no backup"]);
+    fs::write(shell.path("backups/notes.backup"), "not ours").unwrap();
+    // The command of the systemd unit, with another folder and count.
+    let unit = include_str!("../../../deploy/systemd/ringhold-backup.service");
+    let command = unit.lines().find_map(|line| line.strip_prefix("ExecStart=/usr/local/bin/ringhold ")).unwrap();
+    for round in 0..3 {
+        api.set("round", json!(round)).await;
+        shell.run(&api, &command.replace("/var/lib/ringhold-backup", "backups").replace('7', "2"), 0).await;
+    }
+    let count = || fs::read_dir(shell.path("backups")).unwrap().count();
+    assert_eq!(count(), 3, "two backups and the other file");
+    api.set("round", json!("later")).await;
+    shell.run(&api, "restore backups --on-conflict replace", 0).await;
+    assert_eq!(api.value("round").await, Some(json!(2)));
+
+    for (every, expected) in [("1h", "the next backup is due in"), ("1s", "Saved 1 item,")] {
+        let series = shell.start(api.base(), &format!("backup backups --every {every}"));
+        wait::until(expected, async || (series.printed() + &series.logged()).contains(expected).then_some(())).await;
+        assert_eq!(count() == 3, every == "1h");
+        if every == "1s" {
+            series.signal(rustix::process::Signal::TERM);
+            finish(series, 0).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn the_partial_commands_say_what_they_leave_out() {
+    let (cluster, shell) = (Cluster::start_with(with_files(1)).await, Shell::new());
+    let api = cluster.api();
+    api.set("first", json!(1)).await;
+    api.in_namespace("db1").set("second", json!(2)).await;
+    api.post("/api/cache/set", &json!({"key": "third", "value": 3, "backend": "file"})).await.ok();
+    shell.run(&api, "backup all", 0).await;
+    let cases: [(&str, i32, &[&str]); 8] = [
+        ("export items", 0, &["leaves out", ": backend file (1 item), namespace db1 (1 item).", "`ringhold backup`"]),
+        ("import items", 0, &["leaves out", "`ringhold restore`"]),
+        ("cluster backup state", 0, &["leaves out all items", "`ringhold backup`"]),
+        ("cluster restore state --data new", 0, &["leaves out all items", "`ringhold restore`"]),
+        ("import all", 1, &["`ringhold restore all`"]),
+        ("cluster restore all --data other", 1, &["`ringhold restore all`"]),
+        ("restore items", 1, &["`ringhold import`"]),
+        ("restore state", 1, &["`ringhold cluster restore`"]),
+    ];
+    for (line, code, parts) in cases {
+        assert_says(&shell.run(&api, line, code).await, parts);
+    }
+}

@@ -1,0 +1,131 @@
+//! Restores into a cluster whose configuration or settings differ from the backup's.
+
+use ringhold_model::config::CacheConfig;
+use serde_json::{Value, json};
+
+use super::{Shell, assert_filled, assert_says, fill, one_node, set_quota, with_files};
+use crate::{
+    harness::{
+        client::Api,
+        cluster::{Cluster, Options},
+    },
+    redis::client::Client,
+};
+
+fn limited(max_items: u64, max_memory: u64) -> Options {
+    Options { config: CacheConfig { max_items, max_memory, ..CacheConfig::default() }, ..one_node() }
+}
+
+async fn config(api: &Api) -> Value {
+    api.get("/api/cache/config").await.ok()["config"].clone()
+}
+
+#[tokio::test]
+async fn a_limit_is_lowered_only_where_the_cluster_holds_no_items() {
+    let (source, target, shell) =
+        (Cluster::start_with(limited(100, 30_000)).await, Cluster::start_with(one_node()).await, Shell::new());
+    for namespace in ["shop", "idle"] {
+        source.api().in_namespace(namespace).patch("/api/cache/config", &json!({"max_items": 10})).await.ok();
+    }
+    shell.run(&source.api(), "backup all", 0).await;
+
+    // `other` is not in the backup, and `shop` has no limits of its own here.
+    let (api, shop, other) = (target.api(), target.api().in_namespace("shop"), target.api().in_namespace("other"));
+    fill(&shop, 50).await;
+    fill(&other, 500).await;
+    let before = config(&api).await;
+    let said = shell.run(&api, "restore all --on-conflict skip", 0).await;
+    assert_says(&said, &["max_memory of namespace default on backend memory stays", "max_items of namespace shop"]);
+    assert_eq!((config(&api).await, &config(&shop).await["max_items"]), (before.clone(), &before["max_items"]));
+    assert_filled(&shop, 50).await;
+    assert_filled(&other, 500).await;
+    assert_eq!(config(&api.in_namespace("idle")).await["max_items"], 10);
+}
+
+#[tokio::test]
+async fn evictions_in_a_namespace_that_the_backup_lacks_fail_the_restore() {
+    let (source, target, shell) =
+        (Cluster::start_with(limited(500, 0)).await, Cluster::start_with(limited(500, 0)).await, Shell::new());
+    fill(&source.api(), 200).await;
+    shell.run(&source.api(), "backup all", 0).await;
+
+    // The oldest items are evicted. No estimate can know that the keys in `default` differ from the backup's.
+    let api = target.api();
+    fill(&api.in_namespace("other"), 200).await;
+    let own: Vec<Value> = (0..150).map(|number| json!({"key": format!("own{number}"), "value": 1})).collect();
+    api.post("/api/cache/import", &json!(own)).await.ok();
+    let said = shell.run(&api, "restore all --on-conflict skip", 1).await;
+    let namespaces = api.get("/api/namespaces").await.ok()["namespaces"].clone();
+    let left: u64 = namespaces.as_array().unwrap().iter().filter_map(|row| row["total_items"].as_u64()).sum();
+    assert_says(&said, &[&format!("the cache is full and evicted {} items", 550 - left)]);
+}
+
+#[tokio::test]
+async fn a_default_ttl_above_the_routers_maximum_is_lowered() {
+    let strict = Options { router: |router| router.limits.ttl_seconds = 4_000, ..one_node() };
+    let (source, target, shell) =
+        (Cluster::start_with(one_node()).await, Cluster::start_with(strict).await, Shell::new());
+    source.api().patch("/api/cache/config", &json!({"default_ttl": 9_000})).await.ok();
+    source.api().set("k", json!(1)).await;
+    shell.run(&source.api(), "backup all", 0).await;
+    for line in ["restore all --dry-run", "restore all"] {
+        assert_says(&shell.run(&target.api(), line, 0).await, &["4000 instead of 9000", "CACHE_MAX_TTL"]);
+    }
+    assert_eq!(config(&target.api()).await["default_ttl"], 4_000);
+    assert_eq!(target.api().value("k").await, Some(json!(1)));
+}
+
+#[tokio::test]
+async fn items_from_before_a_change_to_write_through_come_back() {
+    let (source, target, shell) =
+        (Cluster::start_with(with_files(1)).await, Cluster::start_with(with_files(1)).await, Shell::new());
+    let items = json!([
+        {"key": "hash", "value": {"a": "b"}, "structure": "hash"},
+        {"key": "list", "value": ["a", "b"], "structure": "list"},
+        {"key": "stale", "value": 1, "ttl": 900, "stale_ttl": 900},
+        {"key": "plain", "value": 2},
+    ]);
+    source.api().post("/api/cache/import", &items).await.ok();
+    source.api().patch("/api/cache/config", &json!({"strategy": "write_through"})).await.ok();
+    shell.run(&source.api(), "backup all", 0).await;
+    assert_says(&shell.run(&target.api(), "restore all", 0).await, &["4 of 4 items"]);
+    let restored = target.api().get("/api/cache/export").await.ok()["data"].clone();
+    for item in items.as_array().unwrap() {
+        for field in ["value", "structure", "stale_ttl"] {
+            assert_eq!(restored[item["key"].as_str().unwrap()][field], item[field], "{field} of {item}");
+        }
+    }
+    assert_eq!(restored["plain"]["strategy"], "write_through");
+}
+
+#[tokio::test]
+async fn namespaces_whose_names_are_dots_are_restored_and_removed() {
+    let (source, target, shell) =
+        (Cluster::start_with(one_node()).await, Cluster::start_with(one_node()).await, Shell::new());
+    for name in [".", ".."] {
+        fill(&source.api().in_namespace(name), 3).await;
+    }
+    set_quota(&source.api(), "~.", json!({"max_items": 7})).await;
+    shell.run(&source.api(), "cluster quota .. --max-items 7", 0).await;
+    shell.run(&source.api(), "backup all", 0).await;
+    shell.run(&target.api(), "restore all", 0).await;
+    for name in [".", ".."] {
+        assert_filled(&target.api().in_namespace(name), 3).await;
+        let state = target.state();
+        assert_eq!(state.namespaces[&state.namespace_id(name).unwrap()].quota.max_items, 7);
+        shell.run(&target.api(), &format!("cluster namespaces --remove {name}"), 0).await;
+        assert_eq!(target.state().namespace_id(name), None);
+    }
+}
+
+#[tokio::test]
+async fn keyspace_notifications_come_back() {
+    let (source, target, shell) =
+        (Cluster::start_with(one_node()).await, Cluster::start_with(one_node()).await, Shell::new());
+    let mut before = Client::connect(source.redis_addresses()[0]).await;
+    assert_eq!(before.pipeline("SELECT 2\nCONFIG SET notify-keyspace-events Egx").await, ["OK", "OK"]);
+    shell.run(&source.api(), "backup all", 0).await;
+    shell.run(&target.api(), "restore all", 0).await;
+    let mut after = Client::connect(target.redis_addresses()[0]).await;
+    assert_eq!(after.pipeline("SELECT 2\nCONFIG GET notify*").await, ["OK", "[notify-keyspace-events gxE]"]);
+}

@@ -1,0 +1,122 @@
+//! The servers that are compared: a Redis server of the test's own, and a cluster for each way in which commands can run.
+
+use std::{
+    collections::BTreeSet,
+    ffi::OsStr,
+    net::{SocketAddr, TcpStream},
+    process::{Child, Command as Process, Stdio},
+};
+
+use ringhold_model::{
+    FeatureLevel,
+    config::{Backend, Strategy},
+};
+use tempfile::TempDir;
+
+use super::{
+    grammar::GRAMMAR,
+    notation::{Command, Step},
+    value::Connection,
+};
+use crate::harness::{
+    cluster::{Cluster, Options},
+    process::free_address,
+    wait,
+};
+
+/// A Redis server on loopback, which ends when this is dropped.
+pub struct Redis {
+    pub address: SocketAddr,
+    child: Child,
+    _folder: TempDir,
+}
+
+impl Redis {
+    pub async fn start(program: impl AsRef<OsStr>) -> Self {
+        let (address, folder) = (free_address(), TempDir::new().expect("a temporary folder"));
+        let mut process = Process::new(&program);
+        process.args(["--bind", "127.0.0.1", "--port", &address.port().to_string(), "--save", ""]);
+        // Strings get a cluster's size limit, and blocking commands time out promptly.
+        process.args(["--proto-max-bulk-len", "1mb", "--hz", "200"]);
+        let child = process.current_dir(folder.path()).stdin(Stdio::null()).stdout(Stdio::null()).spawn();
+        let child = child.unwrap_or_else(|error| panic!("cannot start {}: {error}", program.as_ref().display()));
+        let mut redis = Self { address, child, _folder: folder };
+        wait::until("Redis to listen", || {
+            assert!(matches!(redis.child.try_wait(), Ok(None)), "Redis ended at its start");
+            std::future::ready(TcpStream::connect(address).ok())
+        })
+        .await;
+        redis
+    }
+}
+
+impl Drop for Redis {
+    fn drop(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+/// Where a cluster runs data commands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Runner {
+    /// At the nodes that own the keys.
+    Owner,
+    /// In the router, with conditional writes, because the cluster is at the feature level of the previous release.
+    OlderLevel,
+    /// In the router, with conditional writes, because items are written through to a backend.
+    WriteThrough,
+}
+
+/// A cluster under test.
+pub struct Subject {
+    pub address: SocketAddr,
+    /// The names that `COMMAND LIST` returns, in upper case.
+    pub commands: BTreeSet<String>,
+    runner: Runner,
+    _cluster: Cluster,
+}
+
+impl Subject {
+    pub async fn start(runner: Runner) -> Self {
+        // Few ranges make `KEYS` cheap, and a busy machine must not turn a reply into a timeout.
+        let router = |router: &mut ringhold_router::Options| router.request_timeout = wait::PATIENCE / 2;
+        let mut options = Options { range_bits: 3, router, ..Options::default() };
+        match runner {
+            Runner::Owner => {}
+            Runner::OlderLevel => options.level = FeatureLevel::V2,
+            Runner::WriteThrough => {
+                options.config.strategy = Strategy::WriteThrough;
+                options.backends.file = Some("files".into());
+                options.backends.write_store = Backend::File;
+            }
+        }
+        let level = options.level;
+        let cluster = Cluster::start_with(options).await;
+        assert_eq!(cluster.settled().await.level, level);
+        let address = cluster.redis_addresses()[0];
+        Self { address, commands: listed_commands(address), runner, _cluster: cluster }
+    }
+
+    /// Whether the cluster can run this command of this family of the grammar.
+    pub fn supports(&self, family: &str, command: &str) -> bool {
+        let stores_it = match family {
+            "list" => self.runner == Runner::Owner,
+            "hash" | "set" | "zset" | "lex" => self.runner != Runner::WriteThrough,
+            _ => true,
+        };
+        stores_it && self.commands.contains(command)
+    }
+
+    /// Whether the cluster can store every type of data that these steps use.
+    pub fn can_play(&self, steps: &[Step]) -> bool {
+        let mut names = steps.iter().flat_map(|step| &step.commands).map(Command::name);
+        names.all(|name| GRAMMAR.family_of(&name).is_none_or(|family| self.supports(family, &name)))
+    }
+}
+
+/// The names that `COMMAND LIST` returns, in upper case.
+pub fn listed_commands(address: SocketAddr) -> BTreeSet<String> {
+    let names = Connection::open(address).call(Command::new("COMMAND LIST"));
+    names.elements().iter().map(|name| String::from_utf8_lossy(name.bytes()).to_uppercase()).collect()
+}
