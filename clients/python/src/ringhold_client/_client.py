@@ -1,0 +1,201 @@
+"""The two public clients, which share all of their logic."""
+
+import functools
+import os
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterable, Mapping, Sequence
+from typing import Any, Concatenate, ParamSpec, Protocol, Self, TypedDict, TypeVar, Unpack
+
+import httpx
+
+from ._decorator import Cached, Tags, decorator
+from ._encoding import Key, encode_key, given, item_options
+from ._loading import Load, Loading
+from ._local import LocalCache, LocalStore
+from ._runtime import AsyncioRuntime, BlockingRuntime, Runtime, iterate, run
+from ._structures import Structures
+from ._transport import Transport
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+_DEFAULT_URL = "http://localhost:8000"
+_LIMITS = httpx.Limits(max_connections=100, max_keepalive_connections=100, keepalive_expiry=30)
+
+
+class Options(TypedDict, total=False):
+    """The keyword arguments of both clients."""
+
+    api_key: str | None
+    """An API key or a JSON Web Token."""
+    namespace: str | None
+    timeout: float
+    """The seconds that one attempt may take, 10 by default. It is also the longest `Retry-After` that is waited for."""
+    retries: int
+    """How often all routers are tried again, 2 by default."""
+    local_cache: LocalCache | None
+    http_options: Mapping[str, Any]
+    """Arguments for the httpx client, such as `verify` or `limits`."""
+
+
+class _Core(Structures, Loading):
+    def __init__(self, runtime: Callable[..., Runtime], urls: str | Sequence[str], options: Options) -> None:
+        super().__init__()
+        if unknown := options.keys() - Options.__annotations__.keys():
+            raise TypeError(f"unknown options: {', '.join(sorted(unknown))}")
+        urls = [url.strip() for url in urls.split(",")] if isinstance(urls, str) else urls
+        if not urls or not all(url.startswith(("http://", "https://")) for url in urls):
+            raise ValueError("give the URL of at least one router, starting with http:// or https://")
+        headers = given(**{"X-API-Key": options.get("api_key"), "X-Cache-Namespace": options.get("namespace")})
+        # httpx would repeat the value in its error, and so put the API key into logs.
+        if not all(value.isascii() and value.isprintable() and value == value.strip() for value in headers.values()):
+            raise ValueError("the API key and the namespace must be printable ASCII, without spaces or line breaks around them")
+        own_runtime = runtime(**{"limits": _LIMITS, **options.get("http_options", {})})
+        self._transport = Transport(own_runtime, urls, headers, options.get("timeout", 10), options.get("retries", 2))
+        settings = options.get("local_cache")
+        self._local = LocalStore(settings, self._transport) if settings else None
+
+    async def _load(self, key: Key, loader: Callable[[], Awaitable[T]], ttl: int, stale_ttl: int, tags: Iterable[str], lease: int) -> T:
+        if not all(isinstance(seconds, int) and seconds >= 0 for seconds in (ttl, stale_ttl, lease)) or not 1 <= lease <= 3600:
+            raise ValueError("ttl and stale_ttl must be whole seconds from 0, and lease from 1 to 3600")
+        value: T = await self._get_or_load(Load(encode_key(key), loader, item_options(ttl, stale_ttl, tags), lease))
+        return value
+
+    async def _close(self) -> None:
+        if self._local:
+            self._local.close()
+        await self._transport.runtime.close(self._transport.timeout)
+
+
+class _Decorator(Protocol):
+    def __call__(self, function: Callable[P, T], /) -> Cached[P, T, bool]: ...
+
+
+class _AsyncDecorator(Protocol):
+    def __call__(self, function: Callable[P, Awaitable[T]], /) -> Cached[P, Coroutine[Any, Any, T], Coroutine[Any, Any, bool]]: ...
+
+
+class AsyncClient(_Core):
+    """A client for one asyncio event loop. `urls` names one router, or several as a list or separated by commas."""
+
+    def __init__(self, urls: str | Sequence[str] = _DEFAULT_URL, **options: Unpack[Options]) -> None:
+        super().__init__(AsyncioRuntime, urls, options)
+
+    async def get_or_load(
+        self, key: Key, loader: Callable[[], Awaitable[T]], *, ttl: int, stale_ttl: int = 0, tags: Iterable[str] = (), lease: int = 30
+    ) -> T:
+        """Works like `Client.get_or_load`. A stale value is refreshed in a background task."""
+        return await self._load(key, loader, ttl, stale_ttl, tags, lease)
+
+    def cached(
+        self, *, ttl: int, stale_ttl: int = 0, tags: Tags = (), key: Callable[..., Key] | None = None, lease: int = 30
+    ) -> _AsyncDecorator:
+        """Works like `Client.cached`, for async functions."""
+        return decorator(self, True, key, tags, ttl=ttl, stale_ttl=stale_ttl, lease=lease)
+
+    async def aclose(self) -> None:
+        """Waits up to `timeout` for background refreshes, releases their leases, and closes the connections."""
+        await self._close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.aclose()
+
+
+def _blocking(method: Callable[Concatenate[Any, P], Coroutine[Any, Any, T]]) -> Callable[Concatenate["Client", P], T]:
+    def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
+        return run(method(self._core(), *args, **kwargs))
+
+    functools.update_wrapper(call, method)
+    return call
+
+
+def _iterating(
+    method: Callable[Concatenate[Any, P], AsyncGenerator[T, None]],
+) -> Callable[Concatenate["Client", P], Generator[T, None, None]]:
+    def call(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
+        return iterate(method(self._core(), *args, **kwargs))
+
+    functools.update_wrapper(call, method)
+    return call
+
+
+class Client:
+    """A blocking client, which threads may share. `urls` names one router, or several as a list or separated by commas."""
+
+    def __init__(self, urls: str | Sequence[str] = _DEFAULT_URL, **options: Unpack[Options]) -> None:
+        self._create: Callable[[], _Core] = lambda: _Core(BlockingRuntime, urls, options)
+        self._cores = {os.getpid(): self._create()}
+
+    def _core(self) -> _Core:
+        # A forked process must not use its parent's connections, and does not have its threads.
+        pid = os.getpid()
+        return self._cores.get(pid) or self._cores.setdefault(pid, self._create())
+
+    def get_or_load(
+        self, key: Key, loader: Callable[[], T], *, ttl: int, stale_ttl: int = 0, tags: Iterable[str] = (), lease: int = 30
+    ) -> T:
+        """Returns the cached value. On a miss, one caller in all processes runs `loader` while the others wait for up to `lease` seconds.
+
+        For `stale_ttl` seconds after the value has expired, callers still get it while a background thread refreshes it. If the cache is
+        down, the loader's result is returned. That result must be bytes or a JSON value, and is returned as JSON would restore it.
+        """
+
+        async def load() -> T:
+            return loader()
+
+        return run(self._core()._load(key, load, ttl, stale_ttl, tags, lease))
+
+    def cached(
+        self, *, ttl: int, stale_ttl: int = 0, tags: Tags = (), key: Callable[..., Key] | None = None, lease: int = 30
+    ) -> _Decorator:
+        """Caches the results of a function with `get_or_load`.
+
+        The default key is the function's full name and a hash of its arguments. `key`, and `tags` if it is a function, are called with
+        the function's arguments.
+        """
+        return decorator(self, False, key, tags, ttl=ttl, stale_ttl=stale_ttl, lease=lease)
+
+    def close(self) -> None:
+        """Waits up to `timeout` for background refreshes, and closes the connections."""
+        run(self._core()._close())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    get = _blocking(_Core.get)
+    get_item = _blocking(_Core.get_item)
+    set = _blocking(_Core.set)
+    delete = _blocking(_Core.delete)
+    touch = _blocking(_Core.touch)
+    incr = _blocking(_Core.incr)
+    get_many = _blocking(_Core.get_many)
+    set_many = _blocking(_Core.set_many)
+    delete_many = _blocking(_Core.delete_many)
+    transact = _blocking(_Core.transact)
+    invalidate = _blocking(_Core.invalidate)
+    clear = _blocking(_Core.clear)
+    keys = _iterating(_Core.keys)
+    events = _iterating(_Core.events)
+    hset = _blocking(_Core.hset)
+    hget = _blocking(_Core.hget)
+    hgetall = _blocking(_Core.hgetall)
+    hdel = _blocking(_Core.hdel)
+    hincr = _blocking(_Core.hincr)
+    sadd = _blocking(_Core.sadd)
+    srem = _blocking(_Core.srem)
+    sismember = _blocking(_Core.sismember)
+    smembers = _blocking(_Core.smembers)
+    zadd = _blocking(_Core.zadd)
+    zincr = _blocking(_Core.zincr)
+    zrem = _blocking(_Core.zrem)
+    zscore = _blocking(_Core.zscore)
+    zrange = _blocking(_Core.zrange)
+    push = _blocking(_Core.push)
+    pop = _blocking(_Core.pop)
+    lrange = _blocking(_Core.lrange)
+    size = _blocking(_Core.size)

@@ -1,0 +1,100 @@
+"""Converts keys, values and members to and from their forms in the REST API."""
+
+import base64
+import json
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any, TypeAlias
+from urllib.parse import quote, unquote_to_bytes
+
+Key: TypeAlias = str | bytes
+"""A key, field or member. It comes back as `str` if it is valid UTF-8, and as `bytes` otherwise."""
+
+_ESCAPE = "\x10"
+_CONTROL = re.compile("[\x00-\x1f\x7f-\x9f]")
+_UNESCAPED = bytes(byte for byte in range(0x20, 0x7F) if byte != ord("%"))
+
+
+@dataclass(frozen=True)
+class Item:
+    """A cached value with its properties."""
+
+    value: Any
+    version: str
+    """Changes with every write. Pass it as `if_version` to write only if nobody else has."""
+    ttl: int | None
+    """The remaining seconds, rounded up, or None if the item never expires."""
+    tags: list[str]
+
+
+def _text_if_valid(data: Key) -> Key:
+    if isinstance(data, str):
+        return data
+    if not isinstance(data, bytes):
+        raise TypeError(f"keys, fields and members must be str or bytes, not {type(data).__name__}")
+    try:
+        return data.decode()
+    except UnicodeDecodeError:
+        return data
+
+
+def _escape(data: Key) -> str:
+    return _ESCAPE + quote(data, safe=_UNESCAPED)
+
+
+def encode_key(key: Key) -> str:
+    text = _text_if_valid(key)
+    return text if isinstance(text, str) and text and not _CONTROL.search(text) else _escape(key)
+
+
+def encode_member(member: Key) -> str:
+    text = _text_if_valid(member)
+    return text if isinstance(text, str) and not text.startswith(_ESCAPE) else _escape(member)
+
+
+def decode_text(text: str) -> Key:
+    """Decodes a key or a member."""
+    return _text_if_valid(unquote_to_bytes(text[1:])) if text.startswith(_ESCAPE) else text
+
+
+def key_path(endpoint: str, encoded_key: str) -> str:
+    # Dots are encoded too, because the keys `.` and `..` would be removed from the path.
+    return f"{endpoint}/{quote(encoded_key, safe='').replace('.', '%2E')}"
+
+
+def encode_json(value: object) -> bytes:
+    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode()
+
+
+def encode_value(value: object) -> dict[str, Any]:
+    if isinstance(value, bytes | bytearray | memoryview):
+        return {"value": base64.b64encode(value).decode(), "data_type": "binary"}
+    return {"value": value}
+
+
+def decode_value(fields: Mapping[str, Any]) -> Any:
+    return base64.b64decode(fields["value"]) if fields.get("data_type") == "binary" else fields["value"]
+
+
+def decode_item(response: Mapping[str, Any]) -> Item | None:
+    """Decodes the response of `get`."""
+    if not response["found"]:
+        return None
+    item = response["cache_item"]
+    return Item(decode_value(item), item["version"], item["ttl"], (item["metadata"] or {}).get("tags", []))
+
+
+def tag_list(tags: Iterable[str]) -> list[str]:
+    """A single string is one tag, not a sequence of letters."""
+    return [tags] if isinstance(tags, str) else list(dict.fromkeys(tags))
+
+
+def item_options(ttl: int | None, stale_ttl: int, tags: Iterable[str]) -> dict[str, Any]:
+    names = tag_list(tags)
+    return given(ttl=ttl, stale_ttl=stale_ttl or None, metadata={"tags": names} if names else None)
+
+
+def given(**fields: Any) -> dict[str, Any]:
+    """The fields that are not None."""
+    return {name: value for name, value in fields.items() if value is not None}

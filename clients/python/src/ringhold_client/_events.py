@@ -1,0 +1,70 @@
+"""Reads the stream of changes."""
+
+import json
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import aclosing
+from dataclasses import dataclass
+
+import httpx
+
+from ._encoding import Key, decode_text
+from ._errors import api_error
+from ._transport import Transport
+
+SILENCE_SECONDS = 10.0
+"""A stream that is silent for this long has missed several heartbeats, and is broken."""
+_LINE_BYTES_MAX = 1 << 20
+
+
+@dataclass(frozen=True)
+class Event:
+    """A change in the cache, or of the stream's state."""
+
+    kind: str
+    """`set`, `delete`, `expire` or `evict` for one key, and `clear` for all. After `ready` every change is reported, until a `reset`."""
+    key: Key | None = None
+    version: str | None = None
+
+
+async def read_stream(
+    transport: Transport, params: Mapping[str, str], last_id: str | None = None
+) -> AsyncGenerator[tuple[Event, str | None], None]:
+    """Yields the events of one connection, including heartbeats, with their ids. It ends when the connection does."""
+    headers = {"Last-Event-ID": last_id} if last_id else {}
+    response = await transport.send("GET", "events", params=params, headers=headers, read_timeout=SILENCE_SECONDS, stream=True)
+    rest, fields = b"", dict[str, str]()
+    try:
+        async with aclosing(transport.runtime.chunks(response)) as chunks:
+            async for chunk in chunks:
+                # httpx would also split lines at Unicode separators, which keys may contain.
+                *lines, rest = (rest + chunk).split(b"\n")
+                if len(rest) > _LINE_BYTES_MAX:
+                    raise api_error({"code": "http_error", "detail": "The response is not an event stream"})
+                for line in lines:
+                    name, _, value = line.removesuffix(b"\r").decode().partition(":")
+                    if name in ("event", "data", "id"):
+                        fields[name] = value.removeprefix(" ")
+                    elif not line.strip() and "event" in fields:
+                        data = json.loads(fields.get("data") or "{}")
+                        key = None if data.get("key") is None else decode_text(data["key"])
+                        yield Event(fields["event"], key, data.get("version")), fields.get("id")
+                        fields = {}
+    except httpx.RequestError:
+        return
+
+
+async def follow(transport: Transport, params: Mapping[str, str]) -> AsyncGenerator[Event, None]:
+    """Yields events, and resumes at any router when a connection ends."""
+    last_id, is_ready = None, False
+    while True:
+        async with aclosing(read_stream(transport, params, last_id)) as events:
+            async for event, event_id in events:
+                last_id = last_id if event_id is None else event_id
+                # The caller need not know that the stream was resumed without a loss.
+                if event.kind != "heartbeat" and not (event.kind == "ready" and is_ready):
+                    is_ready = event.kind == "ready" or (is_ready and event.kind != "reset")
+                    yield event
+        if is_ready and not last_id:
+            is_ready = False
+            yield Event("reset")
+        await transport.pause(0, 0)

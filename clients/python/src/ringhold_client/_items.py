@@ -1,0 +1,214 @@
+"""The calls for items, batches, transactions, invalidation, keys and events."""
+
+import itertools
+import json
+import math
+import time
+from collections.abc import AsyncGenerator, Iterable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, TypeVar
+
+from ._encoding import Item, Key, decode_item, decode_text, encode_json, encode_key, encode_value, given, item_options, key_path, tag_list
+from ._errors import BatchError, RingholdError, api_error, may_retry
+from ._events import Event, follow
+from ._local import LocalStore
+from ._transaction import Transaction
+from ._transport import Transport
+
+K = TypeVar("K", bound=Key)
+
+PAGE_SIZE = 1000
+# A batch is split to stay within the routers' default limits.
+_BATCH_ITEMS = 1000
+_BATCH_BYTES = 4 << 20
+_RESULT_FIELDS = {"set": "version", "delete": "found", "incr": "value"}
+
+
+class Items:
+    _transport: Transport
+    _local: LocalStore | None
+
+    async def get(self, key: Key, default: Any = None) -> Any:
+        """Returns the value of a key, or `default` if it is missing."""
+        item = decode_item(await self._read(encode_key(key)))
+        return default if item is None else item.value
+
+    async def get_item(self, key: Key) -> Item | None:
+        """Returns a value with its version, TTL and tags. It never comes from the in-process cache."""
+        return decode_item(await self._transport.call("GET", key_path("get", encode_key(key))))
+
+    async def set(
+        self,
+        key: Key,
+        value: object,
+        *,
+        ttl: int | None = None,
+        stale_ttl: int = 0,
+        tags: Iterable[str] = (),
+        if_absent: bool = False,
+        if_version: str | None = None,
+    ) -> str:
+        """Stores bytes or a JSON value, and returns its version. Raises `ConflictError` if a condition does not hold.
+
+        `ttl` is in seconds. None means the cluster's default, and 0 means that the item never expires.
+        """
+        name = encode_key(key)
+        body = given(key=name, if_absent=if_absent or None, if_version=if_version) | encode_value(value)
+        with self._writing([name]):
+            return str((await self._transport.call("POST", "set", body | item_options(ttl, stale_ttl, tags)))["version"])
+
+    async def delete(self, key: Key, *, if_version: str | None = None) -> bool:
+        """Deletes a key, and returns whether it existed."""
+        name, headers = encode_key(key), {} if if_version is None else {"If-Match": f'"{if_version}"'}
+        with self._writing([name]):
+            return bool((await self._transport.call("DELETE", key_path("delete", name), headers=headers))["found"])
+
+    async def touch(self, key: Key, ttl: int) -> bool:
+        """Gives a key a new TTL, and returns whether it exists."""
+        name = encode_key(key)
+        with self._writing([name]):
+            return bool((await self._transport.call("POST", key_path("touch", name), {"ttl": ttl}))["found"])
+
+    async def incr(self, key: Key, by: int = 1, *, ttl: int | None = None) -> int:
+        """Adds to a counter that starts at 0, and returns the sum. `ttl` applies only when the counter is created."""
+        name = encode_key(key)
+        with self._writing([name]):
+            return int((await self._transport.call("POST", key_path("incr", name), given(by=by, ttl=ttl)))["value"])
+
+    async def get_many(self, keys: Iterable[K]) -> dict[K, Any]:
+        """Returns the values of the keys that exist. Raises `BatchError` if some keys fail."""
+        results = await self._batch("get-batch", {key: encode_key(key) for key in _key_list(keys)})
+        return {key: item.value for key, result in results.items() if (item := decode_item(result))}
+
+    async def set_many(self, values: Mapping[K, object], *, ttl: int | None = None, stale_ttl: int = 0, tags: Iterable[str] = ()) -> None:
+        """Stores many values, each on its own. Raises `BatchError` if some keys fail."""
+        options = item_options(ttl, stale_ttl, tags)
+        entries = {key: {"key": encode_key(key)} | encode_value(value) | options for key, value in values.items()}
+        with self._writing([entry["key"] for entry in entries.values()]):
+            await self._batch("set-batch", entries)
+
+    async def delete_many(self, keys: Iterable[Key]) -> int:
+        """Deletes many keys, and returns how many existed. Raises `BatchError` if some keys fail."""
+        entries = {key: encode_key(key) for key in _key_list(keys)}
+        with self._writing(entries.values()):
+            return sum(result["found"] for result in (await self._batch("delete-batch", entries)).values())
+
+    async def transact(self, transaction: Transaction) -> list[Any]:
+        """Applies all operations or none, and returns the result of each."""
+        operations = list(transaction.operations)
+        written = [operation["key"] for operation in operations if operation["op"] != "get"]
+        with self._writing(written):
+            response = await self._transport.call("POST", "transaction", operations, repeatable=not written)
+        results = [(operation["op"], entry["result"]) for operation, entry in zip(operations, response["results"], strict=True)]
+        return [decode_item(result) if op == "get" else result[_RESULT_FIELDS[op]] for op, result in results]
+
+    async def invalidate(self, *, tags: Iterable[str] = (), pattern: str | None = None) -> int:
+        """Deletes the items that have any of the tags or match the glob, and returns their number."""
+        return await self._delete_all("invalidate", given(tags=tag_list(tags) or None, pattern=pattern))
+
+    async def clear(self) -> int:
+        """Deletes all items of the namespace, and returns about how many there were."""
+        return await self._delete_all("clear", None)
+
+    async def keys(self, pattern: str | None = None, *, tag: str | None = None) -> AsyncGenerator[Key, None]:
+        """Yields the keys that match the glob and have the tag. Each key that exists throughout comes exactly once."""
+        cursor = ""
+        while cursor is not None:
+            page = await self._transport.call("GET", "keys", params=given(pattern=pattern, tag=tag, limit=PAGE_SIZE, cursor=cursor))
+            if not page["complete"]:
+                raise api_error({"code": "incomplete", "detail": "Some nodes did not contribute to the list of keys"})
+            for entry in page["keys"]:
+                yield decode_text(entry["key"])
+            cursor = page["next_cursor"]
+
+    def events(self, pattern: str | None = None, *, kinds: Iterable[str] = ()) -> AsyncGenerator[Event, None]:
+        """Yields `ready`, and then the changes of the keys that match the glob. An event may come twice.
+
+        The stream moves to another router if its own fails. `reset` means that events were lost; another `ready` follows it.
+        """
+        return follow(self._transport, given(pattern=pattern, kinds=",".join(tag_list(kinds)) or None))
+
+    async def _read(self, name: str, **options: Any) -> Any:
+        """Returns the response of `get`, from the in-process cache if it is there."""
+        local, path = self._local, key_path("get", name)
+        if local is None:
+            return await self._transport.call("GET", path, **options)
+        if content := local.get(name):
+            return json.loads(content)
+        ticket, started_at, expires_at = local.begin_read(name), time.monotonic(), 0.0
+        try:
+            received = (await self._transport.send("GET", path, **options)).content
+            response = json.loads(received)
+            if response["found"] and not response.get("stale"):
+                # The TTL was rounded up.
+                ttl = response["cache_item"]["ttl"]
+                content, expires_at = received, math.inf if ttl is None else started_at + ttl - 1
+            return response
+        finally:
+            local.end_read(name, ticket, content, expires_at)
+
+    @contextmanager
+    def _writing(self, names: Iterable[str]) -> Iterator[None]:
+        """Makes the next read see this client's write, whose event may take longer. A write that fails may have been applied too."""
+        try:
+            yield
+        finally:
+            if self._local:
+                for name in names:
+                    self._local.invalidate(name)
+
+    async def _delete_all(self, path: str, body: object) -> int:
+        try:
+            return int((await self._transport.call("POST", path, body, repeatable=True))["deleted_count"])
+        finally:
+            if self._local:
+                self._local.clear()
+
+    async def _batch(self, path: str, entries: Mapping[K, object]) -> dict[K, Any]:
+        """Returns the result of each key. Keys that fail alone are retried under the same rules as requests."""
+        pending, is_read = {key: encode_json(entry) for key, entry in entries.items()}, path == "get-batch"
+        results, errors = dict[K, Any](), dict[Key, RingholdError]()
+        for attempt in itertools.count():
+            for keys in _chunks(pending):
+                content = b"[" + b",".join(pending[key] for key in keys) + b"]"
+                try:
+                    response = await self._transport.send("POST", path, content, repeatable=is_read)
+                except RingholdError as error:
+                    if (results or errors) and error.outcome == "not_applied":
+                        # That holds only for this part of the batch.
+                        error.outcome = "unknown"
+                    raise
+                for key, entry in zip(keys, response.json()["results"], strict=True):
+                    if entry["success"]:
+                        results[key] = entry["result"]
+                        errors.pop(key, None)
+                    else:
+                        errors[key] = api_error(entry["error"])
+            pending = {key: entry for key, entry in pending.items() if key in errors and may_retry(errors[key], is_read)}
+            if not pending or attempt >= self._transport.retries:
+                break
+            await self._transport.pause(attempt, 0)
+        if errors:
+            failed, cause = next(iter(errors.items()))
+            failure = BatchError(f"{len(errors)} of {len(entries)} keys have failed; {failed!r}: {cause}")
+            failure.errors = errors
+            raise failure
+        return results
+
+
+def _key_list(keys: Iterable[K]) -> Iterable[K]:
+    if isinstance(keys, str | bytes):
+        raise TypeError("expected a collection of keys, not one key")
+    return keys
+
+
+def _chunks(entries: Mapping[K, bytes]) -> Iterator[list[K]]:
+    keys, size = list[K](), 0
+    for key, entry in entries.items():
+        if keys and (len(keys) == _BATCH_ITEMS or size + len(entry) > _BATCH_BYTES):
+            yield keys
+            keys, size = [], 0
+        keys.append(key)
+        size += len(entry)
+    if keys:
+        yield keys

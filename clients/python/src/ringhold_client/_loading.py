@@ -1,0 +1,221 @@
+"""`get_or_load`: stampede protection and stale-while-revalidate.
+
+A lease from the cluster picks one loader among all processes. Within a process, only the first caller that misses a key asks for the lease.
+The others wait for its *flight* and then read the cache again, so they never get a value that was invalidated while it was loaded.
+"""
+
+import json
+import logging
+import threading
+import time
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from ._encoding import decode_value, encode_json, encode_value, key_path
+from ._errors import ConflictError, RingholdError, UnavailableError
+from ._items import Items
+from ._transport import Transport
+
+_log = logging.getLogger("ringhold_client")
+
+REFRESHES_MAX = 16
+"""The most background refreshes at a time. Other stale values are served as they are."""
+_WAIT_SECONDS_MAX = 2
+"""The longest wait of one request, which also bounds how long a cancelled caller's request goes on."""
+
+
+@dataclass
+class Load:
+    """The arguments of one `get_or_load`."""
+
+    name: str
+    loader: Callable[[], Awaitable[object]]
+    options: dict[str, Any]
+    lease: int
+
+    async def run(self) -> bytes:
+        """Calls the loader, and returns the encoded body of `set`."""
+        return encode_json({"key": self.name} | encode_value(await self.loader()) | self.options)
+
+
+@dataclass
+class _Flight:
+    done: Any
+    error: Exception | None = None
+    unstored: bytes | None = None
+    """The loaded item, if the cache could not take it."""
+
+
+class _Lease:
+    """The right to load one key. Whoever asks for it must call `release`."""
+
+    def __init__(self, transport: Transport, load: Load) -> None:
+        self._transport, self._load = transport, load
+        self.token: str | None = None
+        self._is_released = False
+        self._age = 0
+        self._asked_at = 0.0
+
+    async def acquire(self, wait: float) -> Any:
+        """Reads the key, and takes the lease if the key is missing or stale and nobody else has it."""
+        params = {"lease": self._load.lease, "wait": int(wait * 1000), "stale": "stale_ttl" in self._load.options}
+        path, self._asked_at = key_path("get", self._load.name), time.monotonic()
+        response = await self._transport.send("GET", path, params=params, fail_fast=True, read_timeout=self._transport.timeout + wait)
+        body = response.json()
+        self.token, self._age = body.get("token"), int(response.headers.get("Age", 0))
+        if self._is_released:
+            # The caller was cancelled while the request was under way.
+            await self.release()
+        return body
+
+    async def store(self, content: bytes) -> None:
+        """Stores an item, which ends the lease. This can be repeated, because a token works only once."""
+        await self._transport.send("POST", "set", content, headers={"If-Match": f'"{self.token}"'}, repeatable=True, fail_fast=True)
+        self.token = None
+
+    async def restore(self, stale: Mapping[str, Any]) -> None:
+        """Ends the lease by storing the stale item again for a second. It still disappears when it would have."""
+        metadata, options = stale["metadata"] or {}, self._load.options
+        lifetime = metadata.get("ringhold_lifetime", options["ttl"] + options["stale_ttl"])
+        lifetime -= self._age + int(time.monotonic() - self._asked_at) + 1
+        if lifetime > 1:
+            item = {name: stale[name] for name in ("key", "value", "data_type")}
+            await self.store(
+                encode_json(item | {"ttl": 1, "stale_ttl": lifetime - 1, "metadata": metadata | {"ringhold_lifetime": lifetime}})
+            )
+
+    async def release(self) -> None:
+        token, self.token, self._is_released = self.token, None, True
+        if token:
+            await self._delete(token, is_first=True)
+
+    async def _delete(self, token: str, *, is_first: bool) -> None:
+        path, headers = key_path("delete", self._load.name), {"If-Match": f'"{token}"'}
+        try:
+            await self._transport.send("DELETE", path, headers=headers, repeatable=True, fail_fast=is_first)
+        except ConflictError:
+            pass  # The lease has ended already.
+        except RingholdError as error:
+            if is_first and isinstance(error, UnavailableError):
+                self._transport.runtime.spawn(self._retry_delete(token, error.retry_after), daemon=False)
+            else:
+                _log.warning("The lease on %r could not be released, and ends by itself: %s", self._load.name, error)
+
+    async def _retry_delete(self, token: str, retry_after: float) -> None:
+        """Runs in the background, so that the caller does not wait for a cache that is down."""
+        if retry_after <= self._transport.timeout:
+            await self._transport.pause(0, retry_after)
+            await self._delete(token, is_first=False)
+
+
+class Loading(Items):
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._flights: dict[str, _Flight] = {}
+        self._refreshes: set[str] = set()
+
+    async def _get_or_load(self, load: Load) -> Any:
+        # A little longer than a lease, so that this caller can take over from a process that has died.
+        deadline, params = time.monotonic() + load.lease + 1, {"stale": "stale_ttl" in load.options}
+        while (remaining := deadline - time.monotonic()) > 0:
+            try:
+                response = await self._read(load.name, params=params, fail_fast=True)
+            except RingholdError as error:
+                _tolerate(error, load)
+                response = None
+            if response and response["found"]:
+                return self._serve(load, response)
+            own = _Flight(self._transport.runtime.signal())
+            with self._lock:
+                flight = self._flights.setdefault(load.name, own)
+            if flight is own:
+                try:
+                    return await self._lead(load, flight, deadline if response else 0)
+                except Exception as error:
+                    flight.error = error
+                    raise
+                finally:
+                    with self._lock:
+                        del self._flights[load.name]
+                    flight.done.set()
+            await self._transport.runtime.wait(flight.done, remaining)
+            if flight.error:
+                raise flight.error
+            if flight.unstored:
+                return decode_value(json.loads(flight.unstored))
+        return decode_value(json.loads(await load.run()))
+
+    async def _lead(self, load: Load, flight: _Flight, deadline: float) -> Any:
+        """Waits for the value or the lease until the deadline. Then it loads, with or without the lease."""
+        lease, shield = _Lease(self._transport, load), self._transport.runtime.shield
+        try:
+            try:
+                while not lease.token and (remaining := deadline - time.monotonic()) > 0:
+                    response = await shield(lease.acquire(min(remaining, _WAIT_SECONDS_MAX)))
+                    if response["found"] and not lease.token:
+                        return decode_value(response["cache_item"])
+            except RingholdError as error:
+                _tolerate(error, load)
+            content = await load.run()
+            if not lease.token or not await self._store(load, lease, content):
+                flight.unstored = content
+            # Every caller gets the value as the cache would return it, for example a list in place of a tuple.
+            return decode_value(json.loads(content))
+        finally:
+            await shield(lease.release())
+
+    async def _store(self, load: Load, lease: _Lease, content: bytes) -> bool:
+        """Returns false if the cache is down or refuses the value."""
+        try:
+            with self._writing([load.name]):
+                await lease.store(content)
+        except ConflictError:
+            pass  # The key was written or invalidated during the load, so the value may be outdated.
+        except RingholdError as error:
+            # Invalid options, such as a `stale_ttl` where a backend keeps the item, would prevent caching for ever.
+            if error.status == 422:
+                raise
+            _log.warning("The value of %r was not stored: %s", load.name, error)
+            return False
+        return True
+
+    def _serve(self, load: Load, response: Mapping[str, Any]) -> Any:
+        if response.get("stale"):
+            with self._lock:
+                starts = load.name not in self._refreshes and len(self._refreshes) < REFRESHES_MAX
+                if starts:
+                    self._refreshes.add(load.name)
+            if starts:
+                self._transport.runtime.spawn(self._refresh(load), daemon=False)
+        return decode_value(response["cache_item"])
+
+    async def _refresh(self, load: Load) -> None:
+        lease, shield = _Lease(self._transport, load), self._transport.runtime.shield
+        try:
+            response = await shield(lease.acquire(0))
+            if lease.token:
+                try:
+                    content = await load.run()
+                except Exception:  # noqa: BLE001
+                    _log.exception("The refresh of %r has failed", load.name)
+                    # A release would delete the stale value, which is needed most when the loader fails.
+                    if response["found"]:
+                        await lease.restore(response["cache_item"])
+                else:
+                    await self._store(load, lease, content)
+        except RingholdError as error:
+            _log.warning("The refresh of %r has failed: %s", load.name, error)
+        finally:
+            with self._lock:
+                self._refreshes.discard(load.name)
+            await shield(lease.release())
+
+
+def _tolerate(error: RingholdError, load: Load) -> None:
+    """Raises an error that the application must fix, such as a wrong API key. After any other, the loader stands in for the cache."""
+    detail = error.body.get("detail")
+    is_upgrading = isinstance(detail, list) and all(fault["type"] == "not_available" for fault in detail)
+    if error.status in (401, 403, 422) and not is_upgrading:
+        raise error
+    _log.warning("Loading %r without the cache: %s", load.name, error)

@@ -1,0 +1,126 @@
+"""The in-process cache. It holds items only while the event stream reports every change of them."""
+
+import logging
+import re
+import threading
+import time
+from collections import OrderedDict
+from contextlib import aclosing
+from dataclasses import dataclass
+
+from . import _events
+from ._encoding import encode_key
+from ._errors import RingholdError
+from ._transport import Transport
+
+_log = logging.getLogger("ringhold_client")
+
+
+@dataclass(frozen=True, kw_only=True)
+class LocalCache:
+    """The settings of the in-process cache, which serves `get` and `get_or_load`."""
+
+    max_items: int = 10_000
+    max_bytes: int = 32 << 20
+    max_age: float = 60
+    """The seconds after which an item is read again. Only those reads protect it from eviction in the cluster."""
+    prefix: str = ""
+    """Only keys that start with this are kept, and only their changes are received."""
+
+
+class LocalStore:
+    """An LRU cache of encoded responses. Each hit is decoded anew, so callers never share a mutable value."""
+
+    def __init__(self, settings: LocalCache, transport: Transport) -> None:
+        self._settings, self._transport = settings, transport
+        self._lock = threading.Lock()
+        self._entries = OrderedDict[str, tuple[bytes, float]]()
+        self._bytes = 0
+        self._tickets: dict[str, object] = {}
+        self._trusted_until = 0.0
+        self._is_started = self._is_closed = False
+
+    def get(self, key: str) -> bytes | None:
+        with self._lock:
+            if not self._is_started:
+                self._transport.runtime.spawn(self._listen(), daemon=True)
+                self._is_started = True
+            content, expires_at = self._entries.get(key, (None, 0))
+            # The listener's own timeout is not enough, because the listener may not get to run.
+            if time.monotonic() >= min(expires_at, self._trusted_until):
+                self._remove(key)
+                return None
+            self._entries.move_to_end(key)
+            return content
+
+    def begin_read(self, key: str) -> object:
+        """Returns a ticket for `end_read`. An invalidation voids it, because the response may have been made before the change."""
+        with self._lock:
+            is_kept = time.monotonic() < self._trusted_until and key.startswith(self._settings.prefix)
+            return self._tickets.setdefault(key, object()) if is_kept else object()
+
+    def end_read(self, key: str, ticket: object, content: bytes | None, expires_at: float) -> None:
+        with self._lock:
+            if self._tickets.get(key) is not ticket:
+                return
+            del self._tickets[key]
+            self._remove(key)
+            if content is None or len(content) > self._settings.max_bytes:
+                return
+            self._entries[key] = (content, min(expires_at, time.monotonic() + self._settings.max_age))
+            self._bytes += len(content)
+            while len(self._entries) > self._settings.max_items or self._bytes > self._settings.max_bytes:
+                self._remove(next(iter(self._entries)))
+
+    def invalidate(self, key: str) -> None:
+        with self._lock:
+            self._tickets.pop(key, None)
+            self._remove(key)
+
+    def clear(self) -> None:
+        with self._lock:
+            self._tickets.clear()
+            self._entries.clear()
+            self._bytes = 0
+
+    def close(self) -> None:
+        self._is_closed = True
+        self._distrust()
+
+    def _remove(self, key: str) -> None:
+        self._bytes -= len(self._entries.pop(key, (b"", 0))[0])
+
+    def _distrust(self) -> None:
+        self._trusted_until = 0
+        self.clear()
+
+    async def _listen(self) -> None:
+        prefix, failures = self._settings.prefix, 0
+        params = {"pattern": re.sub(r"[*?[]", r"[\g<0>]", prefix) + "*"} if prefix else {}
+        while not self._is_closed:
+            try:
+                await self._apply_events(params)
+                failures, retry_after = 0, 0.0
+            except Exception as error:  # noqa: BLE001
+                if failures == 0 and not self._is_closed:
+                    _log.warning("The in-process cache is off until the event stream works: %s", error)
+                failures, retry_after = failures + 1, error.retry_after if isinstance(error, RingholdError) else 0
+            await self._transport.pause(failures, retry_after)
+
+    async def _apply_events(self, params: dict[str, str]) -> None:
+        is_ready = False
+        try:
+            async with aclosing(_events.read_stream(self._transport, params)) as events:
+                async for event, _ in events:
+                    # After a pause of this process, the stream's buffer may hold a backlog of any age.
+                    if self._is_closed or (is_ready and time.monotonic() >= self._trusted_until):
+                        return
+                    if event.key is not None:
+                        self.invalidate(encode_key(event.key))
+                    elif event.kind != "heartbeat":
+                        is_ready = event.kind == "ready" or (is_ready and event.kind != "reset")
+                        self._distrust()
+                    if is_ready:
+                        self._trusted_until = time.monotonic() + _events.SILENCE_SECONDS
+        finally:
+            self._distrust()

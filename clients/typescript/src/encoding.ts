@@ -1,0 +1,117 @@
+/** Converts keys, values and members to and from their forms in the REST API. */
+
+/** A key, field or member. It comes back as a string if it is valid UTF-8, and as bytes otherwise. */
+export type Key = string | Uint8Array;
+
+/** A cached value with its properties. */
+export interface Item<T = unknown> {
+  value: T;
+  /** Changes with every write. Pass it as `ifVersion` to write only if nobody else has. */
+  version: string;
+  /** The remaining seconds, rounded up, or null if the item never expires. */
+  ttl: number | null;
+  tags: string[];
+}
+
+export interface ItemOptions {
+  /** In seconds; 0 means that the item never expires. The default is the cluster's. */
+  ttl?: number;
+  /** The seconds after the TTL for which `getOrLoad` may still serve the item. */
+  staleTtl?: number;
+  tags?: readonly string[];
+}
+
+export interface EncodedValue {
+  value: unknown;
+  data_type?: string;
+}
+
+export interface EncodedItem extends EncodedValue {
+  key: string;
+  version: string;
+  ttl: number | null;
+  metadata: { tags?: string[]; ringhold_lifetime?: number } | null;
+}
+
+export type GetResponse = { token?: string | null } & (
+  | { found: false }
+  | { found: true; stale?: boolean; cache_item: EncodedItem }
+);
+
+const ESCAPE = '\x10';
+const encoder = new TextEncoder();
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+function textIfValid(data: Key): Key {
+  if (typeof data === 'string' && !/\p{Surrogate}/u.test(data)) return data;
+  if (!(data instanceof Uint8Array))
+    throw new TypeError('Keys, fields and members must be well-formed strings or bytes');
+  try {
+    return decoder.decode(data);
+  } catch {
+    return data;
+  }
+}
+
+const toBytes = (binary: string) => Uint8Array.from(binary, (letter) => letter.charCodeAt(0));
+
+function toBinary(bytes: Uint8Array): string {
+  let binary = '';
+  // A function takes only so many arguments.
+  for (let at = 0; at < bytes.length; at += 8192) binary += String.fromCharCode(...bytes.subarray(at, at + 8192));
+  return binary;
+}
+
+function escapeBytes(data: Key): string {
+  const percent = (letter: string) => `%${letter.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`;
+  return ESCAPE + toBinary(typeof data === 'string' ? encoder.encode(data) : data).replace(/[^ -$&-~]/g, percent);
+}
+
+export function encodeKey(key: Key): string {
+  const text = textIfValid(key);
+  if (text === '.' || text === '..') throw new TypeError(`fetch cannot send the key "${text}" in a URL`);
+  return typeof text === 'string' && text !== '' && !/\p{Cc}/u.test(text) ? text : escapeBytes(key);
+}
+
+export function encodeMember(member: Key): string {
+  const text = textIfValid(member);
+  return typeof text === 'string' && !text.startsWith(ESCAPE) ? text : escapeBytes(member);
+}
+
+/** Decodes a key or a member. */
+export function decodeText(text: string): Key {
+  if (!text.startsWith(ESCAPE)) return text;
+  const binary = text.slice(1).replace(/%(..)/g, (_, hex) => String.fromCharCode(Number.parseInt(hex, 16)));
+  return textIfValid(toBytes(binary));
+}
+
+export const keyPath = (endpoint: string, encodedKey: string) => `${endpoint}/${encodeURIComponent(encodedKey)}`;
+
+export function encodeValue(value: unknown): EncodedValue {
+  if (value instanceof Uint8Array) return { value: btoa(toBinary(value)), data_type: 'binary' };
+  // JSON.stringify would silently drop these, or store them as empty objects.
+  const isLost = value instanceof Map || value instanceof Set || value instanceof ArrayBuffer;
+  if (isLost || ['undefined', 'function', 'symbol'].includes(typeof value)) {
+    throw new TypeError('A value must be JSON or a Uint8Array; use null in place of undefined');
+  }
+  return { value };
+}
+
+export function decodeValue<T>({ value, data_type }: EncodedValue): T {
+  return (data_type === 'binary' ? toBytes(atob(value as string)) : value) as T;
+}
+
+export function decodeItem<T>(response: GetResponse): Item<T> | undefined {
+  if (!response.found) return undefined;
+  const { version, ttl, metadata } = response.cache_item;
+  return { value: decodeValue<T>(response.cache_item), version, ttl, tags: metadata?.tags ?? [] };
+}
+
+/** The body of `set`. JSON.stringify leaves out the fields that are undefined. */
+export function encodeItem(encodedKey: string, value: unknown, { ttl, staleTtl, tags }: ItemOptions) {
+  const metadata = tags?.length ? { tags: distinctTags(tags) } : undefined;
+  return { key: encodedKey, ...encodeValue(value), ttl, stale_ttl: staleTtl || undefined, metadata };
+}
+
+/** A single string, which untyped callers may pass, is one tag and not a sequence of letters. */
+export const distinctTags = (tags: readonly string[]) => [...new Set([tags].flat())];

@@ -1,0 +1,10 @@
+/** A client for Ringhold, the distributed cache. */
+
+export { type CachedFunction, type CachedOptions, Client, type ClientOptions } from './client.js';
+export type { Item, ItemOptions, Key } from './encoding.js';
+export { BatchError, ConflictError, type ErrorBody, RingholdError, UnavailableError } from './errors.js';
+export type { CacheEvent, EventOptions } from './events.js';
+export type { Conditions, Operation, OperationResult } from './items.js';
+export type { LoadOptions } from './loading.js';
+export type { LocalCacheOptions } from './local.js';
+export type { ChangeOptions, RangeOptions, Side } from './structures.js';

@@ -1,0 +1,251 @@
+/** The calls for items, batches, transactions, invalidation, keys and events. */
+
+import {
+  decodeItem,
+  decodeText,
+  distinctTags,
+  encodeItem,
+  encodeKey,
+  type GetResponse,
+  type Item,
+  type ItemOptions,
+  type Key,
+  keyPath,
+} from './encoding.js';
+import { apiError, BatchError, type ErrorBody, mayRetry, RingholdError } from './errors.js';
+import { type CacheEvent, type EventOptions, follow } from './events.js';
+import type { LocalStore } from './local.js';
+import { now, type RequestOptions, type Transport } from './transport.js';
+
+export const PAGE_SIZE = 1000;
+// A batch is split to stay within the routers' default limits. A character takes up to three bytes.
+const BATCH_ITEMS = 1000;
+const BATCH_CHARACTERS = 2 << 20;
+
+/** If a condition does not hold, the call throws a `ConflictError`. */
+export interface Conditions {
+  ifAbsent?: boolean;
+  ifVersion?: string;
+}
+
+/** One operation of a transaction. A `get` with a condition guards the others. */
+export type Operation = { key: Key } & Conditions &
+  (
+    | { op: 'get' }
+    | { op: 'delete' }
+    | ({ op: 'set'; value: unknown } & ItemOptions)
+    | { op: 'incr'; by?: number; ttl?: number }
+  );
+
+/** The item for `get`, the version for `set`, whether the key existed for `delete`, and the sum for `incr`. */
+export type OperationResult<O> = O extends Operation
+  ? { get: Item | undefined; set: string; delete: boolean; incr: number }[O['op']]
+  : never;
+
+type Result = GetResponse & { version: string; value: number };
+type Results = { results: { result: Result; error?: ErrorBody }[] };
+type KeysPage = { keys: { key: string }[]; next_cursor: string | null; complete: boolean };
+
+export class Items {
+  constructor(
+    protected readonly transport: Transport,
+    protected readonly local: LocalStore | undefined,
+  ) {}
+
+  /** Returns the value of a key, or undefined if it is missing. */
+  async get<T = unknown>(key: Key): Promise<T | undefined> {
+    return decodeItem<T>(await this.read(encodeKey(key)))?.value;
+  }
+
+  /** Returns a value with its version, TTL and tags. It never comes from the in-process cache. */
+  async getItem<T = unknown>(key: Key): Promise<Item<T> | undefined> {
+    return decodeItem(await this.transport.call('GET', keyPath('get', encodeKey(key))));
+  }
+
+  /** Stores a Uint8Array or a JSON value, and returns its version. */
+  async set(key: Key, value: unknown, options: ItemOptions & Conditions = {}): Promise<string> {
+    const body = { ...encodeItem(encodeKey(key), value, options), ...encodeConditions(options) };
+    return (await this.writing([body.key], this.transport.call<Result>('POST', 'set', body))).version;
+  }
+
+  /** Deletes a key, and returns whether it existed. */
+  async delete(key: Key, { ifVersion }: { ifVersion?: string } = {}): Promise<boolean> {
+    const name = encodeKey(key);
+    const headers = ifVersion === undefined ? undefined : { 'If-Match': `"${ifVersion}"` };
+    return (
+      await this.writing([name], this.transport.call<Result>('DELETE', keyPath('delete', name), undefined, { headers }))
+    ).found;
+  }
+
+  /** Gives a key a new TTL, and returns whether it exists. */
+  async touch(key: Key, ttl: number): Promise<boolean> {
+    return (await this.post<Result>('touch', key, { ttl })).found;
+  }
+
+  /** Adds to a counter that starts at 0, and returns the sum. `ttl` applies only when the counter is created. */
+  async incr(key: Key, by = 1, { ttl }: { ttl?: number } = {}): Promise<number> {
+    return (await this.post<Result>('incr', key, { by: checkedAmount(by), ttl })).value;
+  }
+
+  /** Returns the values in the order of the keys. Throws a `BatchError` if some keys fail. */
+  async getMany<T = unknown>(keys: readonly Key[]): Promise<(T | undefined)[]> {
+    return (await this.#batch('get-batch', keys, keys.map(encodeKey))).map((result) => decodeItem<T>(result)?.value);
+  }
+
+  /** Stores many values, each on its own. Throws a `BatchError` if some keys fail. */
+  async setMany(entries: Iterable<readonly [Key, unknown]>, options: ItemOptions = {}): Promise<void> {
+    const pairs = [...entries];
+    const keys = pairs.map(([key]) => key);
+    const items = pairs.map(([key, value]) => encodeItem(encodeKey(key), value, options));
+    await this.writing(keys.map(encodeKey), this.#batch('set-batch', keys, items));
+  }
+
+  /** Deletes many keys, and returns how many existed. Throws a `BatchError` if some keys fail. */
+  async deleteMany(keys: readonly Key[]): Promise<number> {
+    const names = keys.map(encodeKey);
+    return (await this.writing(names, this.#batch('delete-batch', keys, names))).filter(({ found }) => found).length;
+  }
+
+  /** Applies all operations or none, and returns the result of each. */
+  async transact<O extends readonly Operation[]>(
+    operations: readonly [...O],
+  ): Promise<{ [I in keyof O]: OperationResult<O[I]> }> {
+    const body = operations.map(encodeOperation);
+    const written = body.filter(({ op }) => op !== 'get').map(({ key }) => key);
+    const request = this.transport.call<Results>('POST', 'transaction', body, { repeatable: written.length === 0 });
+    const results = (await this.writing(written, request)).results.map(({ result }, at) => {
+      const { op } = body[at];
+      return op === 'get' ? decodeItem(result) : { set: result.version, delete: result.found, incr: result.value }[op];
+    });
+    return results as { [I in keyof O]: OperationResult<O[I]> };
+  }
+
+  /** Deletes the items that have any of the tags or match the glob, and returns their number. */
+  async invalidate({ tags, pattern }: { tags?: readonly string[]; pattern?: string }): Promise<number> {
+    return this.#deleteAll('invalidate', { tags: tags?.length ? distinctTags(tags) : undefined, pattern });
+  }
+
+  /** Deletes all items of the namespace, and returns about how many there were. */
+  async clear(): Promise<number> {
+    return this.#deleteAll('clear', undefined);
+  }
+
+  /** Yields the keys that match the glob and have the tag. Each key that exists throughout comes exactly once. */
+  async *keys({ pattern, tag }: { pattern?: string; tag?: string } = {}): AsyncGenerator<Key, void, undefined> {
+    for (let cursor: string | null = ''; cursor !== null; ) {
+      const page: KeysPage = await this.transport.call('GET', 'keys', undefined, {
+        params: { pattern, tag, cursor, limit: PAGE_SIZE },
+      });
+      if (!page.complete)
+        throw apiError({ code: 'incomplete', detail: 'Some nodes did not contribute to the list of keys' });
+      yield* page.keys.map(({ key }) => decodeText(key));
+      cursor = page.next_cursor;
+    }
+  }
+
+  /**
+   * Yields `ready`, and then the changes of keys. An event may come twice. The stream moves to another router if its own fails.
+   * `reset` means that events were lost; another `ready` follows it.
+   */
+  events(options: EventOptions = {}): AsyncGenerator<CacheEvent> {
+    return follow(this.transport, options);
+  }
+
+  /** Returns the response of `get`, from the in-process cache if it is there. */
+  protected async read(name: string, options: RequestOptions = {}): Promise<GetResponse> {
+    const { local } = this;
+    if (!local) return this.transport.call('GET', keyPath('get', name), undefined, options);
+    let kept = local.get(name);
+    if (kept !== undefined) return JSON.parse(kept);
+    const ticket = local.beginRead(name);
+    let expiresAt = now();
+    try {
+      const { text } = await this.transport.text('GET', keyPath('get', name), options);
+      const response: GetResponse = JSON.parse(text);
+      if (response.found && !response.stale) {
+        kept = text;
+        // The TTL was rounded up.
+        expiresAt += (response.cache_item.ttl ?? Infinity) - 1;
+      }
+      return response;
+    } finally {
+      local.endRead(name, ticket, kept, expiresAt);
+    }
+  }
+
+  protected post<T>(endpoint: string, key: Key, body: object): Promise<T> {
+    const name = encodeKey(key);
+    return this.writing([name], this.transport.call<T>('POST', keyPath(endpoint, name), body));
+  }
+
+  /** Makes the next read see this client's write, whose event may take longer. A write that fails may have been applied too. */
+  protected writing<T>(names: readonly string[], write: Promise<T>): Promise<T> {
+    return write.finally(() => {
+      for (const name of names) this.local?.invalidate(name);
+    });
+  }
+
+  async #deleteAll(path: string, body: unknown): Promise<number> {
+    const request = this.transport.call<{ deleted_count: number }>('POST', path, body, { repeatable: true });
+    return (await request.finally(() => this.local?.clear())).deleted_count;
+  }
+
+  /** Returns the result of each key. Keys that fail alone are retried under the same rules as requests. */
+  async #batch(path: string, keys: readonly Key[], entries: readonly unknown[]): Promise<Result[]> {
+    const texts = entries.map((entry) => JSON.stringify(entry));
+    const repeatable = path === 'get-batch';
+    const results: Result[] = [];
+    const errors = new Map<number, RingholdError>();
+    let pending = [...texts.keys()];
+    for (let attempt = 0; ; attempt++) {
+      for (const chunk of chunks(pending, texts)) {
+        const body = `[${chunk.map((at) => texts[at]).join(',')}]`;
+        const { text } = await this.transport.text('POST', path, { body, repeatable }).catch((error) => {
+          // "Not applied" holds only for this part of the batch.
+          if (results.length + errors.size > 0 && error instanceof RingholdError && error.outcome)
+            error.outcome = 'unknown';
+          throw error;
+        });
+        for (const [place, { result, error }] of (JSON.parse(text) as Results).results.entries()) {
+          errors.delete(chunk[place]);
+          if (error) errors.set(chunk[place], apiError(error));
+          else results[chunk[place]] = result;
+        }
+      }
+      pending = pending.filter((at) => mayRetry(errors.get(at), repeatable));
+      if (pending.length === 0 || attempt >= this.transport.options.retries) break;
+      await this.transport.pause(attempt, 0);
+    }
+    if (errors.size > 0) throw new BatchError([...errors].map(([at, error]) => ({ key: keys[at], error })));
+    return results;
+  }
+}
+
+/** JSON would turn NaN into null, which the API takes as 1. */
+function checkedAmount(by: number): number {
+  if (!Number.isSafeInteger(by)) throw new RangeError(`A counter cannot be incremented by ${by}`);
+  return by;
+}
+
+const encodeConditions = ({ ifAbsent, ifVersion }: Conditions) => ({ if_absent: ifAbsent, if_version: ifVersion });
+
+function encodeOperation(operation: Operation) {
+  const head = { op: operation.op, key: encodeKey(operation.key), ...encodeConditions(operation) };
+  if (operation.op === 'set') return { ...head, ...encodeItem(head.key, operation.value, operation) };
+  return operation.op === 'incr' ? { ...head, by: checkedAmount(operation.by ?? 1), ttl: operation.ttl } : head;
+}
+
+function* chunks(places: readonly number[], texts: readonly string[]): Generator<number[]> {
+  let chunk: number[] = [];
+  let length = 0;
+  for (const at of places) {
+    if (chunk.length === BATCH_ITEMS || (chunk.length > 0 && length + texts[at].length > BATCH_CHARACTERS)) {
+      yield chunk;
+      chunk = [];
+      length = 0;
+    }
+    chunk.push(at);
+    length += texts[at].length;
+  }
+  if (chunk.length > 0) yield chunk;
+}

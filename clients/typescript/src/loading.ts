@@ -1,0 +1,247 @@
+/**
+ * `getOrLoad`: stampede protection and stale-while-revalidate.
+ *
+ * A lease from the cluster picks one loader among all processes. Within a process, only the first caller that misses a key asks for
+ * the lease. The others wait for its *flight* and then read the cache again, so they never get a value that was invalidated while it
+ * was loaded.
+ */
+
+import {
+  decodeValue,
+  type EncodedItem,
+  encodeItem,
+  encodeKey,
+  type GetResponse,
+  type ItemOptions,
+  type Key,
+  keyPath,
+} from './encoding.js';
+import { ConflictError, RingholdError, UnavailableError } from './errors.js';
+import type { LocalStore } from './local.js';
+import { Structures } from './structures.js';
+import { now, type Transport } from './transport.js';
+
+/** The most background refreshes at a time. Other stale values are served as they are. */
+const REFRESHES_MAX = 16;
+const WAIT_SECONDS_MAX = 5;
+
+export interface LoadOptions extends ItemOptions {
+  ttl: number;
+  /** The seconds that the loader may take before another caller takes over, 30 by default. */
+  lease?: number;
+}
+
+/** The arguments of one `getOrLoad`. */
+interface Load {
+  name: string;
+  ttl: number;
+  staleTtl: number;
+  lease: number;
+  /** Calls the loader, and returns the body of `set`. */
+  run(): Promise<string>;
+}
+
+/** The item that a flight has found or loaded, as JSON text. Other callers may use it only if the cache could not take it. */
+type Landing = { text: string; isShared: boolean };
+
+/** The right to load one key. Whoever asks for it must call `release`. */
+class Lease {
+  token?: string | null;
+  /** When the item that `acquire` has found was written. */
+  #writtenAt = 0;
+
+  constructor(
+    private readonly transport: Transport,
+    private readonly load: Load,
+  ) {}
+
+  /** Reads the key, and takes the lease if the key is missing or stale and nobody else has it. */
+  async acquire(wait: number): Promise<GetResponse> {
+    const { name, lease, staleTtl } = this.load;
+    const params = { lease, wait: Math.floor(wait * 1000), stale: staleTtl > 0 };
+    const askedAt = now();
+    const { text, headers } = await this.transport.text('GET', keyPath('get', name), { params, wait, failFast: true });
+    const response: GetResponse = JSON.parse(text);
+    this.token = response.token;
+    this.#writtenAt = askedAt - Number(headers.get('Age'));
+    return response;
+  }
+
+  /** Stores an item, which ends the lease. This can be repeated, because a token works only once. */
+  async store(body: string): Promise<void> {
+    await this.transport.text('POST', 'set', {
+      body,
+      headers: { 'If-Match': `"${this.token}"` },
+      repeatable: true,
+      failFast: true,
+    });
+    this.token = undefined;
+  }
+
+  /** Ends the lease by storing the stale item again for a second. It still disappears when it would have. */
+  async restore({ key, value, data_type, metadata }: EncodedItem): Promise<void> {
+    const lifetime =
+      (metadata?.ringhold_lifetime ?? this.load.ttl + this.load.staleTtl) - Math.ceil(now() - this.#writtenAt);
+    if (lifetime <= 1) return;
+    const item = {
+      key,
+      value,
+      data_type,
+      ttl: 1,
+      stale_ttl: lifetime - 1,
+      metadata: { ...metadata, ringhold_lifetime: lifetime },
+    };
+    await this.store(JSON.stringify(item));
+  }
+
+  async release(failFast: boolean): Promise<void> {
+    if (!this.token) return;
+    const options = { headers: { 'If-Match': `"${this.token}"` }, repeatable: true, failFast };
+    await this.transport.text('DELETE', keyPath('delete', this.load.name), options).catch((error) => {
+      // After a conflict, the lease has ended already.
+      if (!(error instanceof ConflictError)) throw error;
+    });
+  }
+}
+
+export class Loading extends Structures {
+  readonly #flights = new Map<string, Promise<Landing>>();
+  readonly #refreshes = new Set<string>();
+  /** The refreshes and releases that no caller waits for. */
+  protected readonly background = new Set<Promise<void>>();
+
+  constructor(
+    transport: Transport,
+    local: LocalStore | undefined,
+    private readonly report: (error: unknown) => void,
+  ) {
+    super(transport, local);
+  }
+
+  /**
+   * Returns the cached value. On a miss, one caller in all processes runs `loader` while the others wait for up to `lease` seconds.
+   *
+   * For `staleTtl` seconds after the value has expired, callers still get it while it is refreshed in the background. If the cache is
+   * down, the loader's result is returned. That result must be a Uint8Array or a JSON value, and is returned as JSON would restore it.
+   */
+  async getOrLoad<T>(key: Key, loader: () => T | Promise<T>, options: LoadOptions): Promise<T> {
+    const { ttl, staleTtl = 0, lease = 30 } = options;
+    if (![ttl, staleTtl, lease - 1].every((seconds) => Number.isInteger(seconds) && seconds >= 0) || lease > 3600) {
+      throw new RangeError('ttl and staleTtl must be whole seconds from 0, and lease from 1 to 3600');
+    }
+    const name = encodeKey(key);
+    const load = {
+      name,
+      ttl,
+      staleTtl,
+      lease,
+      run: async () => JSON.stringify(encodeItem(name, await loader(), options)),
+    };
+    // A little longer than a lease, so that this caller can take over from a process that has died.
+    const deadline = now() + lease + 1;
+    while (now() < deadline) {
+      const response = await this.read(name, { params: { stale: staleTtl > 0 }, failFast: true }).catch((error) =>
+        this.#tolerate(error),
+      );
+      if (response?.found) {
+        if (response.stale) this.#startRefresh(load);
+        return decodeValue(response.cache_item);
+      }
+      const running = this.#flights.get(name);
+      if (!running) {
+        const flight = this.#lead(load, response ? deadline : 0).finally(() => this.#flights.delete(name));
+        this.#flights.set(name, flight);
+        return decodeValue(JSON.parse((await flight).text));
+      }
+      const landing = await within(deadline - now(), running);
+      if (landing?.isShared) return decodeValue(JSON.parse(landing.text));
+    }
+    return decodeValue(JSON.parse(await load.run()));
+  }
+
+  /** Waits for the value or the lease until the deadline. Then it loads, with or without the lease. */
+  async #lead(load: Load, deadline: number): Promise<Landing> {
+    const lease = new Lease(this.transport, load);
+    try {
+      while (!lease.token && now() < deadline) {
+        const wait = Math.max(0, Math.min(deadline - now(), WAIT_SECONDS_MAX));
+        const response = await lease.acquire(wait).catch((error) => this.#tolerate(error));
+        if (!response) break;
+        if (response.found && !lease.token) return { text: JSON.stringify(response.cache_item), isShared: false };
+      }
+      const text = await load.run();
+      return { text, isShared: !lease.token || !(await this.#store(load, lease, text)) };
+    } finally {
+      await this.#release(lease);
+    }
+  }
+
+  /** Returns false if the cache is down or refuses the value. */
+  async #store(load: Load, lease: Lease, body: string): Promise<boolean> {
+    try {
+      await this.writing([load.name], lease.store(body));
+    } catch (error) {
+      // A conflict means that the key was written or invalidated during the load, so the value may be outdated.
+      if (error instanceof ConflictError) return true;
+      // Invalid options, such as a `staleTtl` where a backend keeps the item, would prevent caching for ever.
+      if (error instanceof RingholdError && error.status === 422) throw error;
+      this.report(error);
+      return false;
+    }
+    return true;
+  }
+
+  /** Retries in the background, so that the caller does not wait for a cache that is down. */
+  async #release(lease: Lease): Promise<void> {
+    await lease.release(true).catch((error) => {
+      if (!(error instanceof UnavailableError) || error.retryAfter > this.transport.options.timeout)
+        return this.report(error);
+      this.#spawn(this.transport.pause(0, error.retryAfter).then(() => lease.release(false)));
+    });
+  }
+
+  #spawn(work: Promise<void>): void {
+    const task: Promise<void> = work.catch(this.report).finally(() => this.background.delete(task));
+    this.background.add(task);
+  }
+
+  #startRefresh(load: Load): void {
+    if (this.#refreshes.has(load.name) || this.#refreshes.size >= REFRESHES_MAX) return;
+    this.#refreshes.add(load.name);
+    this.#spawn(this.#refresh(load).finally(() => this.#refreshes.delete(load.name)));
+  }
+
+  async #refresh(load: Load): Promise<void> {
+    const lease = new Lease(this.transport, load);
+    const response = await lease.acquire(0);
+    if (!lease.token) return;
+    try {
+      await this.#store(load, lease, await load.run());
+    } catch (error) {
+      this.report(error);
+      // A release would delete the stale value, which is needed most when the loader fails.
+      if (response.found) await lease.restore(response.cache_item);
+    } finally {
+      await this.#release(lease);
+    }
+  }
+
+  /** Throws an error that the application must fix, such as a wrong API key. After any other, the loader stands in for the cache. */
+  #tolerate(error: unknown): undefined {
+    if (error instanceof RingholdError && [401, 403, 422].includes(error.status ?? 0)) {
+      const { detail } = error.body;
+      const isUpgrading = Array.isArray(detail) && detail.every(({ type }) => type === 'not_available');
+      if (!isUpgrading) throw error;
+    }
+    this.report(error);
+    return undefined;
+  }
+}
+
+/** The result of a promise, or undefined if it takes longer. */
+export function within<T>(seconds: number, promise: Promise<T>): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => resolve(undefined), Math.max(0, seconds * 1000));
+    promise.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}

@@ -1,0 +1,131 @@
+/** The in-process cache. It holds items only while the event stream reports every change of them. */
+
+import { RingholdError } from './errors.js';
+import { readStream, silence } from './events.js';
+import { now, type Transport } from './transport.js';
+
+/** The settings of the in-process cache, which serves `get` and `getOrLoad`. */
+export interface LocalCacheOptions {
+  /** 10,000 by default. */
+  maxItems?: number;
+  /** 32 MiB by default. Each character counts as two bytes. */
+  maxBytes?: number;
+  /** The seconds after which an item is read again, 60 by default. Only those reads protect it from eviction in the cluster. */
+  maxAge?: number;
+  /** Only keys that start with this are kept, and only their changes are received. */
+  prefix?: string;
+}
+
+/** An LRU cache of encoded responses. Each hit is decoded anew, so callers never share a mutable value. */
+export class LocalStore {
+  readonly #settings: Required<LocalCacheOptions>;
+  readonly #entries = new Map<string, { text: string; expiresAt: number }>();
+  readonly #tickets = new Map<string, object>();
+  readonly #closing = new AbortController();
+  #listener?: Promise<void>;
+  #bytes = 0;
+  #trustedUntil = 0;
+
+  constructor(
+    { maxItems = 10_000, maxBytes = 32 << 20, maxAge = 60, prefix = '' }: LocalCacheOptions,
+    private readonly transport: Transport,
+    private readonly report: (error: unknown) => void,
+  ) {
+    this.#settings = { maxItems, maxBytes, maxAge, prefix };
+  }
+
+  get(key: string): string | undefined {
+    this.#listener ??= this.#listen();
+    const entry = this.#entries.get(key);
+    // The listener's own timeout is not enough, because the listener may not get to run.
+    if (!entry || now() >= Math.min(entry.expiresAt, this.#trustedUntil)) {
+      this.#remove(key);
+      return undefined;
+    }
+    this.#entries.delete(key);
+    this.#entries.set(key, entry);
+    return entry.text;
+  }
+
+  /** Returns a ticket for `endRead`. An invalidation voids it, because the response may have been made before the change. */
+  beginRead(key: string): object {
+    const ticket = this.#tickets.get(key) ?? {};
+    if (now() < this.#trustedUntil && key.startsWith(this.#settings.prefix)) this.#tickets.set(key, ticket);
+    return ticket;
+  }
+
+  endRead(key: string, ticket: object, text: string | undefined, expiresAt: number): void {
+    if (this.#tickets.get(key) !== ticket) return;
+    this.invalidate(key);
+    const { maxItems, maxBytes, maxAge } = this.#settings;
+    if (text === undefined || 2 * text.length > maxBytes) return;
+    this.#entries.set(key, { text, expiresAt: Math.min(expiresAt, now() + maxAge) });
+    this.#bytes += 2 * text.length;
+    for (const oldest of this.#entries.keys()) {
+      if (this.#entries.size <= maxItems && this.#bytes <= maxBytes) break;
+      this.#remove(oldest);
+    }
+  }
+
+  invalidate(key: string): void {
+    this.#tickets.delete(key);
+    this.#remove(key);
+  }
+
+  clear(): void {
+    this.#tickets.clear();
+    this.#entries.clear();
+    this.#bytes = 0;
+  }
+
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#listener;
+  }
+
+  #remove(key: string): void {
+    this.#bytes -= 2 * (this.#entries.get(key)?.text.length ?? 0);
+    this.#entries.delete(key);
+  }
+
+  #distrust(): void {
+    this.#trustedUntil = 0;
+    this.clear();
+  }
+
+  async #listen(): Promise<void> {
+    const { signal } = this.#closing;
+    for (let failures = 0; !signal.aborted; ) {
+      let retryAfter = 0;
+      try {
+        await this.#applyEvents(signal);
+        failures = 0;
+      } catch (error) {
+        if (failures++ === 0 && !signal.aborted) this.report(error);
+        if (error instanceof RingholdError) retryAfter = error.retryAfter;
+      }
+      await this.transport.pause(failures, retryAfter, signal);
+    }
+  }
+
+  async #applyEvents(signal: AbortSignal): Promise<void> {
+    const { prefix } = this.#settings;
+    const pattern = prefix ? `${prefix.replace(/[*?[]/g, '[$&]')}*` : undefined;
+    let isReady = false as boolean;
+    try {
+      for await (const { event, name } of readStream(this.transport, { pattern, signal })) {
+        // After a pause of this process, the stream's buffer may hold a backlog of any age.
+        if (isReady && now() >= this.#trustedUntil) return;
+        if (name !== undefined) {
+          this.invalidate(name);
+        } else if (event.kind !== 'heartbeat') {
+          isReady = event.kind === 'ready' || (isReady && event.kind !== 'reset');
+          this.#distrust();
+        }
+        if (isReady) this.#trustedUntil = now() + silence.seconds;
+      }
+    } finally {
+      this.#distrust();
+    }
+  }
+}

@@ -1,0 +1,173 @@
+/** `getOrLoad` and `cached`. */
+
+import { deepEqual, equal, ok, rejects } from 'node:assert/strict';
+import { clusterTest, type Fixture, gate, until } from './harness.js';
+
+const ttl = 600;
+const fail = (): never => {
+  throw new RangeError('The loader has failed');
+};
+
+/** Returns a token, or nothing if somebody else has the lease on `k`. */
+async function takeLease(fixture: Fixture, seconds = 30): Promise<unknown> {
+  return (await fixture.api('GET', `cache/get/k?lease=${seconds}&stale=true`)).token;
+}
+
+/** A loader that waits until it is opened. */
+function gatedLoader<T>(value: T) {
+  const { open, opened } = gate();
+  const calls: null[] = [];
+  const load = async () => {
+    calls.push(null);
+    await opened;
+    return value;
+  };
+  return { open, calls, load };
+}
+
+clusterTest('a crowd causes one load and shares no value', async (fixture) => {
+  const loader = gatedLoader({ at: new Date(0) });
+  const urls: string[] = [];
+  const clients = [0, 1, 2].map(() => fixture.connect({ hook: ({ url }) => urls.push(url) }));
+  const calls = Array.from({ length: 30 }, (_, at) =>
+    clients[at % 3].getOrLoad('k', loader.load, { ttl, tags: ['t'] }),
+  );
+  await until(() => loader.calls.length && urls.length > calls.length);
+  loader.open();
+  const values = await Promise.all(calls);
+  deepEqual(
+    [values, loader.calls.length, new Set(values).size],
+    [Array(30).fill({ at: '1970-01-01T00:00:00.000Z' }), 1, 30],
+  );
+  ok(urls.filter((url) => url.includes('lease=')).length < 10, 'each client waits with one request');
+  deepEqual((await fixture.cache.getItem('k'))?.tags, ['t']);
+});
+
+clusterTest('null and bytes are cached', async ({ cache }) => {
+  for (const [key, value] of Object.entries({ null: null, bytes: Uint8Array.of(255) })) {
+    deepEqual(
+      [await cache.getOrLoad(key, () => value, { ttl }), await cache.getOrLoad(key, fail, { ttl })],
+      [value, value],
+    );
+  }
+});
+
+for (const [what, loader, error] of [
+  ['fails', fail, RangeError],
+  ['returns no JSON', () => undefined, TypeError],
+] as const) {
+  clusterTest(`a load that ${what} releases its lease`, async (fixture) => {
+    await rejects(fixture.cache.getOrLoad('k', loader, { ttl }), error);
+    ok(await takeLease(fixture));
+  });
+}
+
+clusterTest('a release that fails is retried', async (fixture) => {
+  const failures = [new Error('lost')];
+  const cache = fixture.connect({
+    fetch: (url, init) =>
+      init?.method === 'DELETE' && failures.length ? Promise.reject(failures.pop()) : fetch(url, init),
+  });
+  await rejects(cache.getOrLoad('k', fail, { ttl, lease: 3600 }), RangeError);
+  await cache.close();
+  ok(failures.length === 0 && (await takeLease(fixture)));
+});
+
+clusterTest('with a backend, values are cached and a staleTtl is an error', async (fixture) => {
+  const { cache } = fixture;
+  await fixture.api('PATCH', 'cache/config', { strategy: 'write_through' });
+  deepEqual([await cache.getOrLoad('other', () => 1, { ttl }), await cache.getOrLoad('other', fail, { ttl })], [1, 1]);
+  await rejects(
+    cache.getOrLoad('k', () => 1, { ttl, staleTtl: 60 }),
+    { status: 422, message: /write_through/ },
+  );
+  ok(await takeLease(fixture));
+});
+
+clusterTest('a value that is too large is returned', async (fixture) => {
+  equal((await fixture.cache.getOrLoad('k', () => 'x'.repeat(1_100_000), { ttl })).length, 1_100_000);
+  ok((await takeLease(fixture)) && `${fixture.errors}`.includes('too_large'));
+});
+
+clusterTest('a value that was invalidated during its load reaches no later caller', async (fixture) => {
+  const loader = gatedLoader('old');
+  const responses: Response[] = [];
+  const cache = fixture.connect({ hook: (response) => responses.push(response) });
+  const first = cache.getOrLoad('k', loader.load, { ttl, tags: ['t'], lease: 3600 });
+  await until(() => loader.calls.length);
+  await cache.invalidate({ tags: ['t'] });
+  responses.length = 0;
+  const second = cache.getOrLoad('k', () => 'new', { ttl, tags: ['t'] });
+  await until(() => responses[0]?.bodyUsed);
+  loader.open();
+  deepEqual([await first, await second, await cache.get('k')], ['old', 'new', 'new']);
+});
+
+clusterTest('a caller takes over from a process that has died', async (fixture) => {
+  ok(await takeLease(fixture, 1));
+  deepEqual([await fixture.cache.getOrLoad('k', () => 1, { ttl }), await fixture.cache.get('k')], [1, 1]);
+});
+
+clusterTest('a caller waits no longer than its own lease', async (fixture) => {
+  ok(await takeLease(fixture, 3600));
+  deepEqual(
+    [await fixture.cache.getOrLoad('k', () => 1, { ttl, lease: 1 }), await fixture.cache.get('k')],
+    [1, undefined],
+  );
+});
+
+clusterTest('a stale value is served while it is refreshed', async ({ cache }) => {
+  await cache.getOrLoad('k', () => 'old', { ttl: 1, staleTtl: 600 });
+  await until(async () => (await cache.get('k')) === undefined);
+  const loader = gatedLoader('new');
+  for (let call = 0; call < 5; call++) equal(await cache.getOrLoad('k', loader.load, { ttl, staleTtl: 600 }), 'old');
+  loader.open();
+  await until(async () => (await cache.get('k')) === 'new');
+  equal(loader.calls.length, 1);
+});
+
+clusterTest('a failed refresh keeps the stale value and ends its lease', async (fixture) => {
+  const { cache } = fixture;
+  await cache.getOrLoad('k', () => 'old', { ttl: 1, staleTtl: 600, tags: ['t'] });
+  await until(async () => (await cache.get('k')) === undefined);
+  equal(await cache.getOrLoad('k', fail, { ttl: 1, staleTtl: 600, lease: 3600 }), 'old');
+  await cache.close();
+  await until(() => takeLease(fixture));
+  const { value, metadata } = (await fixture.api('GET', 'cache/get/k?stale=true')).cache_item;
+  deepEqual([value, metadata.tags, `${fixture.errors}`], ['old', ['t'], 'RangeError: The loader has failed']);
+});
+
+clusterTest('failing refreshes do not keep a value for ever', async ({ cache }) => {
+  await cache.getOrLoad('k', () => 'old', { ttl: 1, staleTtl: 4 });
+  await until(
+    async () =>
+      (await cache.getOrLoad('k', fail, { ttl: 1, staleTtl: 4 }).catch((error) => error)) instanceof RangeError,
+  );
+});
+
+clusterTest('a load outlives its router, and the loader stands in when all are down', async (fixture) => {
+  const routers = await Promise.all([fixture.router(), fixture.router()]);
+  const cache = fixture.connect({ urls: routers.map(({ url }) => url) });
+  equal(await cache.getOrLoad('k', () => routers[0].kill().then(() => 1), { ttl }), 1);
+  equal(await fixture.cache.get('k'), 1);
+  await routers[1].kill();
+  deepEqual([await cache.getOrLoad('k', () => 2, { ttl }), await cache.getOrLoad('k', () => 3, { ttl })], [2, 3]);
+  const loader = gatedLoader([4]);
+  const crowd = [0, 1, 2].map(() => cache.getOrLoad('k', loader.load, { ttl }));
+  await until(() => loader.calls.length);
+  loader.open();
+  const values = await Promise.all(crowd);
+  deepEqual([values, new Set(values).size, loader.calls.length], [[[4], [4], [4]], 3, 1]);
+  await rejects(cache.getOrLoad('k', fail, { ttl }), RangeError);
+});
+
+clusterTest('cached wraps a function', async ({ cache }) => {
+  let loads = 0;
+  const user = cache.cached(async (id: number) => ({ id, load: ++loads }), {
+    key: (id) => `user:${id}`,
+    tags: (id) => [`t${id}`],
+    ttl,
+  });
+  deepEqual([(await user(1)).load, (await user(2)).load, (await user(1)).load], [1, 2, 1]);
+  deepEqual([await user.invalidate(1), await cache.invalidate({ tags: ['t2'] }), (await user(1)).load], [true, 1, 3]);
+});

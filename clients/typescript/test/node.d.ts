@@ -1,0 +1,29 @@
+/** The parts of Node.js that the tests use. The package itself uses none, so it needs no `@types/node`. */
+
+declare const process: { env: Record<string, string> };
+
+declare module 'node:test' {
+  export function test(name: string, options: { timeout: number }, body: () => Promise<void>): void;
+}
+
+declare module 'node:assert/strict' {
+  export function ok(value: unknown, message?: string): asserts value;
+  export function equal(actual: unknown, expected: unknown): void;
+  export function deepEqual(actual: unknown, expected: unknown): void;
+  export function rejects(promise: Promise<unknown>, expected: object): Promise<void>;
+  export function throws(call: () => unknown, expected: object): void;
+}
+
+declare module 'node:child_process' {
+  export interface ChildProcess {
+    pid: number;
+    stderr: { on(event: 'data', listener: (data: unknown) => void): void };
+    on(event: 'exit', listener: () => void): void;
+    kill(signal: string): void;
+  }
+  export function spawn(command: string, args: string[], options: object): ChildProcess;
+}
+
+declare module 'node:fs' {
+  export function readFileSync(path: string, encoding: 'utf8'): string;
+}
