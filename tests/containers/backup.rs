@@ -2,14 +2,18 @@
 
 use serde_json::json;
 
-use crate::{compose::Project, harness::wait, seen};
+use crate::{
+    compose::Project,
+    harness::{fleet, wait},
+    seen,
+};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a container engine: cargo test-slow --test containers -- --include-ignored"]
 async fn a_scheduled_backup_of_the_compose_file_restores_a_cleared_cache() {
     let project = Project::up().await;
     let api = project.api();
-    seen::wait_until(&api, "the cluster to form", |cluster| seen::is_settled(cluster) && seen::holders(cluster) == 3)
+    seen::wait_until(&api, "the cluster to form", |cluster| fleet::is_settled(cluster) && seen::holders(cluster) == 3)
         .await;
     api.set("kept", json!("by a backup")).await;
 

@@ -19,6 +19,7 @@ use crate::{
     harness::{
         client::Api,
         direct::{Direct, placement},
+        fleet,
         oracle::{load::Load, options::Options},
         wait,
     },
@@ -128,7 +129,7 @@ impl Cluster {
             routers.push(Container::start(&network, &host("router", number), &serve).await);
         }
         let cluster = Self { nodes, routers, _engine: engine };
-        cluster.wait("the cluster to form", |seen| seen::is_settled(seen) && seen::holders(seen) == 3).await;
+        cluster.wait("the cluster to form", |seen| fleet::is_settled(seen) && seen::holders(seen) == 3).await;
         cluster
     }
 
@@ -190,7 +191,7 @@ impl Cluster {
 
     /// Waits until nothing is missing.
     pub(crate) async fn wait_full(&self) {
-        self.wait("all copies of all ranges", seen::is_full).await;
+        self.wait("all copies of all ranges", fleet::is_full).await;
     }
 
     /// Changes replicated settings.

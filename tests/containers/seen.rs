@@ -15,18 +15,6 @@ pub(crate) async fn wait_until(api: &Api, reason: &str, is_so: impl Fn(&Value) -
     wait::until(reason, async || is_so(&cluster(api).await?).then_some(())).await;
 }
 
-/// Every range has all of its copies and is served.
-pub(crate) fn is_full(cluster: &Value) -> bool {
-    let ranges = &cluster["ranges"];
-    ranges["full"] == ranges["total"] && ranges["serving"] == ranges["total"] && ranges["taking_over"] == 0
-}
-
-/// The same, and nothing is left to move.
-pub(crate) fn is_settled(cluster: &Value) -> bool {
-    let plan = &cluster["plan"];
-    plan["is_current"] == true && plan["is_reached"] == true && is_full(cluster)
-}
-
 /// The nodes that were not removed, by the host in their address.
 pub(crate) fn node<'c>(cluster: &'c Value, host: &str) -> Option<&'c Value> {
     let address = format!("{host}:7400");

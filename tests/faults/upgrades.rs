@@ -51,6 +51,7 @@ async fn upgrade(commit: &str, level: FeatureLevel) {
         assert_eq!(ground.state().await.level, level, "an old node is there");
         assert_eq!(ground.fleet.terminate(number).code(), Some(0));
         ground.restart(number).await;
+        ground.wait_settled().await;
         looked_at(&ground, &load, &format!("{} new nodes", number + 1)).await;
         assert_eq!(new_nodes(&ground, level).await, number + 1);
     }

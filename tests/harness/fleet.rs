@@ -183,6 +183,13 @@ impl Fleet {
     /// Starts one more router and waits until it listens. Returns its number.
     pub async fn add_router(&mut self, flags: &[&str], environment: &[(&str, &str)]) -> usize {
         let number = self.routers.len();
+        let router = self.start_router_as(number, flags, environment).await;
+        self.routers.push(router);
+        number
+    }
+
+    /// Starts a router that the proxies know by this number.
+    async fn start_router_as(&mut self, number: usize, flags: &[&str], environment: &[(&str, &str)]) -> Router {
         let nodes = self.members.iter().map(|member| member.rpc.to_string()).collect::<Vec<_>>().join(",");
         let arguments = [&["router", "--port", "0", "--nodes", &nodes], flags].concat();
         let process = Process::start_of(
@@ -199,9 +206,8 @@ impl Fleet {
             Some(format!("http://{}", logged_address(&process, "serves the REST API")?))
         });
         let url = url.await;
-        self.routers.push(Router { process, url });
         self.routers_started += 1;
-        number
+        Router { process, url }
     }
 
     /// Adds a node that joins through the given ones and starts it. Returns its number.
@@ -278,8 +284,8 @@ impl Fleet {
 
     /// Starts another router, which has the number of this one from now on. Returns the old one, which still runs.
     pub async fn replace_router(&mut self, number: usize, flags: &[&str]) -> Router {
-        self.add_router(flags, &[]).await;
-        self.routers.swap_remove(number)
+        let router = self.start_router_as(number, flags, &[]).await;
+        std::mem::replace(&mut self.routers[number], router)
     }
 
     /// All routers.
@@ -300,6 +306,17 @@ impl Fleet {
     /// Waits until the router says that every node contributes and every range is served.
     pub async fn wait_healthy(&self) {
         wait_healthy(&self.api()).await;
+    }
+
+    /// Waits until every range has its replicas and its primary where the plan wants them. Statistics are exact only then, because nodes do
+    /// not apply a handover at the same instant.
+    pub async fn wait_settled(&self) {
+        let api = self.api();
+        wait::until("everything to be where it should be", async || {
+            let answer = api.try_send(api.request(reqwest::Method::GET, "/api/cluster")).await.ok()?;
+            (answer.status == 200 && is_settled(&answer.json())).then_some(())
+        })
+        .await;
     }
 
     /// `GET /api/cluster`.
@@ -386,6 +403,17 @@ pub async fn wait_healthy(api: &Api) {
         (ready.status == 200 && health.json()["status"] == "healthy").then_some(())
     })
     .await;
+}
+
+/// Whether a response of `GET /api/cluster` shows every range served and with all of its replicas.
+pub fn is_full(cluster: &Value) -> bool {
+    let ranges = &cluster["ranges"];
+    ranges["full"] == ranges["total"] && ranges["serving"] == ranges["total"] && ranges["taking_over"] == 0
+}
+
+/// Whether it also shows that nothing is left to move.
+pub fn is_settled(cluster: &Value) -> bool {
+    cluster["plan"]["is_current"] == true && cluster["plan"]["is_reached"] == true && is_full(cluster)
 }
 
 /// The lines of a log at error level, in text or JSON.

@@ -30,6 +30,7 @@ async fn a_backend_gets_the_last_value_of_every_key_though_nodes_are_killed_befo
     fleet.start_nodes(&[0, 1, 2]);
     fleet.start_router().await;
     fleet.wait_healthy().await;
+    fleet.wait_settled().await;
     let api = fleet.api();
 
     signal(&memcached, Signal::STOP);
@@ -39,7 +40,8 @@ async fn a_backend_gets_the_last_value_of_every_key_though_nodes_are_killed_befo
     signal(&memcached, Signal::CONT);
     has_all(&api, &url, &written, "after a node was killed").await;
     fleet.start_nodes(&[victim]);
-    fleet.wait_healthy().await;
+    fleet.wait_ready(victim).await;
+    fleet.wait_settled().await;
 
     signal(&memcached, Signal::STOP);
     let written = write(&api, "second").await;

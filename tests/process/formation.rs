@@ -64,6 +64,7 @@ async fn a_fourth_node_joins_a_running_cluster_and_learns_its_configuration() {
         (health.header("x-cache-coverage") == Some("4/4")).then_some(())
     })
     .await;
+    fleet.wait_settled().await;
 
     let stats = api.get("/api/cache/stats").await.ok();
     let nodes = stats["nodes"].as_array().expect("a list of nodes");

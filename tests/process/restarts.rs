@@ -28,6 +28,7 @@ async fn a_killed_node_returns_under_its_id_with_the_configuration_and_is_filled
             assert_eq!(value, Some(json!("kept")), "{key} of node {owner}, after node {victim} was killed");
         }
     }
+    fleet.wait_settled().await;
     let stats = api.get("/api/cache/stats").await.ok();
     assert_eq!(stats["statistics"]["copy_items"], stats["statistics"]["total_items"], "{stats}");
     // The configuration acts at the node that returned.
