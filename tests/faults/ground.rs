@@ -1,7 +1,7 @@
 //! What the tests stand on: the machine for one test at a time, fleets of a kind, and what is waited for.
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
     time::{Duration, Instant},
 };
@@ -9,14 +9,14 @@ use std::{
 use redis::{AsyncConnectionConfig, aio::MultiplexedConnection};
 use ringhold_model::{
     NodeId,
-    cluster::{ClusterState, NodeState},
+    cluster::{ClusterState, NodeState, RangeRecord},
 };
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::harness::{
-    direct::{self, Direct},
-    fleet::{Fleet, Router},
+    direct::{self, Direct, Read},
+    fleet::{Fleet, Router, is_full},
     oracle::{load::Load, options::Options, report::LONG},
     wait,
 };
@@ -128,13 +128,7 @@ impl Ground {
 
     /// The same, and until nothing is left to move.
     pub(crate) async fn wait_settled(&self) {
-        wait::until("everything to be where it should be", async || {
-            let cluster = self.cluster().await?;
-            let plan = &cluster["plan"];
-            let is_settled = plan["is_current"] == true && plan["is_reached"] == true && is_full(&cluster);
-            is_settled.then_some(())
-        })
-        .await;
+        self.fleet.wait_settled().await;
     }
 
     /// Waits until a node is primary of nothing, as the cluster sees it, and everything is served.
@@ -147,6 +141,24 @@ impl Ground {
             (is_taken && cluster["ranges"]["taking_over"] == 0).then_some(())
         })
         .await;
+    }
+
+    /// Waits until the replicas know that the writes of these keys, in this order, are committed. They are told up to 50 ms after the client.
+    /// A replica that takes over before that excludes the former primary, although nobody writes any more.
+    pub(crate) async fn wait_commits_known(&self, written: impl IntoIterator<Item = String>) {
+        let state = self.state().await;
+        let placement = direct::placement(&state);
+        let last: BTreeMap<usize, String> = written.into_iter().map(|key| (placement.range_of(&key), key)).collect();
+        let nodes: Vec<Direct> = (0..self.fleet.members.len()).map(|number| self.direct(number)).collect();
+        for (range, key) in &last {
+            for member in &state.ranges[*range].in_sync {
+                let node = &nodes[self.number_of(&state, member.node)];
+                wait::until("a replica to serve the last write of its range", async || {
+                    matches!(node.read(&state, key, true).await, Ok(Read::Hit(_))).then_some(())
+                })
+                .await;
+            }
+        }
     }
 
     /// Where the routers serve.
@@ -216,6 +228,18 @@ impl Ground {
         .await
     }
 
+    /// A range with two replicas, neither of them on the leader, and the numbers of its primary and of the other node.
+    pub(crate) async fn range_of_two_followers(&self, state: &ClusterState) -> (usize, [usize; 2]) {
+        let leader = self.leader().await;
+        let holders = |(range, record): (usize, &RangeRecord)| {
+            let primary = record.primary?;
+            let replica = record.in_sync.iter().find(|member| member.node != primary)?.node;
+            let nodes = [primary, replica].map(|node| self.number_of(state, node));
+            (!nodes.contains(&leader)).then_some((range, nodes))
+        };
+        state.ranges.iter().enumerate().find_map(holders).expect("two followers share a range")
+    }
+
     /// A load on all routers that has written every key once and does not run yet.
     pub(crate) async fn load(&self, options: Options) -> Load {
         self.load_through(&self.routers(), options).await
@@ -243,11 +267,6 @@ impl Ground {
             self.fleet.start_nodes(&[number]);
         }
     }
-}
-
-fn is_full(cluster: &Value) -> bool {
-    let ranges = &cluster["ranges"];
-    ranges["full"] == ranges["total"] && ranges["serving"] == ranges["total"] && ranges["taking_over"] == 0
 }
 
 /// Connects a Redis client that waits as long as the tests do.

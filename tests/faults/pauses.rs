@@ -133,12 +133,12 @@ async fn what_a_node_that_stood_still_has_is_served_again_unless_it_was_changed_
     let mut ground = Ground::start(Plan { nodes: 3, routers: 1, copies: 2, proxies: false }).await;
     // Ranges that are lost begin again sooner; a node is waited for as long.
     ground.settings(&json!({"reset_after_s": 6})).await;
-    let (api, placement) = (ground.fleet.api(), direct::placement(&ground.state().await));
+    let (api, state) = (ground.fleet.api(), ground.state().await);
+    let (shared, [paused, dead]) = ground.range_of_two_followers(&state).await;
     let keys: Vec<String> = (0..1_000).map(|n| format!("key-{n}")).collect();
-    let is_changed = |key: &str| placement.range_of(key) % 4 == 0;
+    let is_changed = |key: &str| direct::placement(&state).range_of(key) % 4 == shared % 4;
     write(&api, 1, keys.iter()).await;
-    let leader = ground.leader().await;
-    let [paused, dead] = [(leader + 1) % 3, (leader + 2) % 3];
+    ground.wait_commits_known(keys.clone()).await;
     ground.fleet.process(paused).stall();
     let goes_on_at = Instant::now() + Duration::from_secs(sized(4, 5));
     ground.wait_taken_over(&[paused]).await;
@@ -262,10 +262,12 @@ async fn a_leader_that_stands_still_costs_no_read_and_no_acknowledged_write() {
 #[tokio::test]
 async fn a_pause_that_ends_just_after_a_crash_loses_no_idle_key() {
     let mut ground = Ground::start(Plan { nodes: 5, routers: 1, copies: 2, proxies: false }).await;
+    let state = ground.state().await;
+    // On an idle cluster, only a replica that takes over from the paused node calls it.
+    let (_, [paused, killed]) = ground.range_of_two_followers(&state).await;
+    let report = format!("\"node.id\":{}", ground.id_in(&state, paused).0);
     let load = ground.load(options()).await;
-    let leader = ground.leader().await;
-    let (paused, killed) = ((leader + 1) % 5, (leader + 2) % 5);
-    let report = format!("\"node.id\":{}", ground.id_in(&ground.state().await, paused).0);
+    ground.wait_commits_known(load.register_names()).await;
     ground.fleet.process(paused).stall();
     wait::until("the second node to report the first", async || {
         let log = ground.fleet.process(killed).logged();

@@ -45,6 +45,11 @@ impl Load {
         }
     }
 
+    /// The keys of the registers, in the order in which [`fill`](Self::fill) writes them.
+    pub fn register_names(&self) -> impl Iterator<Item = String> {
+        (0..self.shared.options.registers as u32).map(|key| self.shared.names.register(key))
+    }
+
     /// Reads every key back through every router, judged like any other read. May be called while the load runs.
     pub async fn read_back(&self) {
         for router in &self.shared.routers() {
