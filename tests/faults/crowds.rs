@@ -93,9 +93,9 @@ async fn a_crowd_causes_one_load_and_one_more_for_each_fault() {
     assert_eq!(crowd(&mut ground, "loader-dies", a_second).await, 1);
 
     let owner = self::owner(&ground, "owner-leaves").await;
+    let id = ground.fleet.id(owner).await;
+    let drain = format!("/api/cluster/nodes/{id}/drain");
     let leaves = async |ground: &mut Ground| {
-        let id = ground.fleet.id(owner).await;
-        let drain = format!("/api/cluster/nodes/{id}/drain");
         ground.fleet.api().post(&drain, &json!({"cancel": false})).await.ok();
         wait::until("the owner to have handed over", async || {
             let cluster = ground.cluster().await?;
@@ -103,9 +103,9 @@ async fn a_crowd_causes_one_load_and_one_more_for_each_fault() {
             (node["primary_ranges"] == 0 && cluster["ranges"]["taking_over"] == 0).then_some(())
         })
         .await;
-        ground.fleet.api().post(&drain, &json!({"cancel": true})).await.ok();
     };
     assert!(crowd(&mut ground, "owner-leaves", leaves).await <= 2);
+    ground.fleet.api().post(&drain, &json!({"cancel": true})).await.ok();
     ground.wait_settled().await;
 
     let owner = self::owner(&ground, "owner-dies").await;
