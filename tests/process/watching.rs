@@ -72,6 +72,8 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     for query in queries() {
         prometheus.wait_for(&traffic, &query, |found| !found.is_empty()).await;
     }
+    // Until Prometheus has scraped the leader for the first time, it knows of none.
+    prometheus.wait_for(&traffic, r#"ALERTS{alertname="RingholdNoLeader"}"#, <[Value]>::is_empty).await;
     assert_eq!(prometheus.firing().await, BTreeSet::new());
 
     certs(fleet.folder(), &["renew", "--days", "7"]);
