@@ -26,6 +26,11 @@ class Balancer:
         class Handler(BaseHTTPRequestHandler):
             def answer(self) -> None:
                 """Asks the next router."""
+                # The browser fetches the icon whenever it likes, which must not take a router's turn.
+                if self.path == "/favicon.ico":
+                    self.send_response(204)
+                    self.end_headers()
+                    return
                 with lock:
                     router = http.client.HTTPConnection(next(routers), timeout=30)
                 body = self.rfile.read(int(self.headers.get("Content-Length") or 0))

@@ -144,6 +144,7 @@ def bound_keys_open_and_change_their_items(page: Page, api: Api) -> None:
     page.fill("dialog textarea", "changed")
     page.click("Save", "dialog")
     page.wait_text("Saved", "#said")
+    page.wait_text("changed", "#item")
     assert page.run("sessionStorage.length + localStorage.length + document.cookie.length") == 0, "credentials are nowhere"
     api.text("DELETE", f"keys/{key.split('_')[1]}")
     page.click("Refresh", "#item")

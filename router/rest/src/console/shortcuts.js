@@ -41,7 +41,7 @@ export function showShortcuts() {
 export function handleShortcut(event) {
   if (event.key === 'Escape' && closeMenus(event)) return;
   const isInField = event.target instanceof HTMLElement && event.target.matches('input, textarea, select');
-  if (event.ctrlKey || event.metaKey || event.altKey || isInField || document.querySelector('dialog')) return;
+  if (event.ctrlKey || event.metaKey || event.altKey || isInField || document.querySelector('dialog[open]')) return;
   const target = hasShortcuts && SHORTCUTS.find(([key]) => key === event.key)?.[2];
   const found = target && document.querySelector(target);
   if (!(found instanceof HTMLElement)) return;
