@@ -17,11 +17,16 @@ pub(super) const BACKLOG: i32 = 1_024;
 /// # Errors
 /// What binding says, `AddrInUse` above all.
 pub fn listen(address: SocketAddr, count: usize) -> io::Result<(Vec<TcpListener>, SocketAddr)> {
+    // The probe does not listen. A child process that is started at this moment inherits it briefly, and would keep the port taken.
     let probe = bind(address, false)?;
     let address = probe.local_addr()?.as_socket().unwrap_or(address);
     drop(probe);
-    let listeners = (0..count).map(|_| Ok(bind(address, true)?.into())).collect::<io::Result<Vec<_>>>()?;
-    Ok((listeners, address))
+    let listener = |_| {
+        let socket = bind(address, true)?;
+        socket.listen(BACKLOG)?;
+        Ok(socket.into())
+    };
+    Ok(((0..count).map(listener).collect::<io::Result<_>>()?, address))
 }
 
 /// The same of the other address that `localhost` stands for: some clients try `127.0.0.1` first, and some `::1`. None where the
@@ -51,7 +56,6 @@ fn bind(address: SocketAddr, shared: bool) -> io::Result<Socket> {
     socket.set_reuse_port(shared)?;
     socket.set_nonblocking(true)?;
     socket.bind(&address.into())?;
-    socket.listen(BACKLOG)?;
     Ok(socket)
 }
 
