@@ -102,7 +102,10 @@ impl<E: Keyed> Range<E> {
                 peer
             })
             .collect();
-        let is_there = |node: &NodeId| record.in_sync.iter().any(|member| member.node == *node);
+        // A member that was asked to retire will be removed, even if the plan wants it back by now.
+        let stays = |peer: &Peer| peer.is_in_sync && matches!(peer.retiring, Retiring::No | Retiring::Wanted);
+        let is_there =
+            |node: &NodeId| *node == me || lead.peers.iter().any(|peer| peer.member.node == *node && stays(peer));
         let may_retire = wanted.contains(&me) && wanted.iter().all(is_there);
         for peer in lead.peers.iter_mut().filter(|peer| peer.is_in_sync) {
             let is_too_much = may_retire && !wanted.contains(&peer.member.node);

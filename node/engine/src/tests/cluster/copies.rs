@@ -265,6 +265,24 @@ fn members_that_the_plan_does_not_want_are_retired_unless_moves_are_paused() {
 }
 
 #[test]
+fn a_plan_that_wants_a_retired_replica_back_does_not_retire_the_other_one_too() {
+    let mut world = World::calm();
+    world.plan_for(&[0, 1, 2]);
+    world.add_pending(0, 2);
+    world.act_all();
+    world.flow();
+    world.log.propose(Command::Promote { changes: world.promotions(0) }).unwrap();
+    for wanted in [[0, 2], [0, 1]] {
+        world.plan_for(&wanted);
+        world.act_all();
+        world.flow();
+        let wishes = world.nodes[0].engine.wishes(100);
+        let [MembershipProposal::Removed(change)] = wishes[..] else { panic!("{wishes:?}") };
+        assert_eq!((change.range, change.member.node), (RangeId(0), id(1)));
+    }
+}
+
+#[test]
 fn a_node_that_stops_retires_its_copies_and_knows_what_only_it_has() {
     let mut world = World::calm();
     let (zero, one) = (world.key_in(0, 0), world.key_in(1, 0));
