@@ -8,7 +8,7 @@
 //! | order 8 | name | value |   names and values as `crate::members` writes them
 //! ```
 
-use std::cmp::Ordering;
+use std::{cmp::Ordering, ops::Range};
 
 use triomphe::Arc;
 
@@ -30,7 +30,7 @@ pub(crate) type Key<'a> = (u64, &'a [u8]);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tree(Option<Arc<Node>>);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Node {
     members: u64,
     /// What it takes with all below it, as the allocator rounds it.
@@ -145,16 +145,20 @@ impl Tree {
 
     /// Puts a member in its place, where one of its key may be.
     pub(crate) fn put(&mut self, entry: Entry<'_>) {
-        *self = match &self.0 {
-            None => Self::of(std::iter::once(entry)),
-            Some(root) => Self::grown(root.changed(entry.key(), Some(entry))),
-        };
+        match self.0 {
+            None => *self = Self::of(std::iter::once(entry)),
+            Some(_) => self.change(entry.key(), Some(entry)),
+        }
     }
 
     /// Removes the member of a key, if there is one.
     pub(crate) fn remove(&mut self, key: Key<'_>) {
-        if let Some(root) = &self.0 {
-            *self = Self::grown(root.changed(key, None));
+        self.change(key, None);
+    }
+
+    fn change(&mut self, key: Key<'_>, entry: Option<Entry<'_>>) {
+        if let Some(nodes) = self.0.as_mut().and_then(|root| Node::change(root, key, entry)) {
+            *self = Self::grown(nodes);
         }
     }
 
@@ -185,13 +189,25 @@ impl Node {
         self.entries().skip(1).take_while(|entry| entry.key() <= key).count()
     }
 
-    /// What takes the node's place when a member comes, goes, or has another value.
-    fn changed(&self, key: Key<'_>, entry: Option<Entry<'_>>) -> Vec<Arc<Self>> {
-        if self.children.is_empty() {
-            return self.changed_leaf(key, entry);
+    /// Adds, replaces or removes a member, and copies the nodes on its path that other trees share. Returns the nodes that must replace this
+    /// one, or `None` if it has been updated and its parent's keys still hold, which is the usual case.
+    fn change(node: &mut Arc<Self>, key: Key<'_>, entry: Option<Entry<'_>>) -> Option<Vec<Arc<Self>>> {
+        if node.children.is_empty() {
+            return Self::change_leaf(node, key, entry);
         }
-        let at = self.child_of(key);
-        let mut new = self.children[at].changed(key, entry);
+        let node = Arc::make_mut(node);
+        let at = node.child_of(key);
+        let child = &mut node.children[at];
+        let (other_members, other_bytes) = (node.members - child.members, node.bytes - child.bytes);
+        if let Some(new) = Self::change(child, key, entry) {
+            return Some(node.with_child_replaced(at, new));
+        }
+        (node.members, node.bytes) = (other_members + child.members, other_bytes + child.bytes);
+        None
+    }
+
+    /// The nodes that replace this one when `new` replaces one of its children.
+    fn with_child_replaced(&self, at: usize, mut new: Vec<Arc<Self>>) -> Vec<Arc<Self>> {
         let mut replaced = at..at + 1;
         if let [only] = &new[..]
             && only.is_small()
@@ -207,24 +223,34 @@ impl Node {
         Self::above(old().take(replaced.start).chain(new).chain(old().skip(replaced.end)))
     }
 
-    fn changed_leaf(&self, key: Key<'_>, entry: Option<Entry<'_>>) -> Vec<Arc<Self>> {
-        let (mut rest, mut from) = (self.entries(), self.entries.len());
-        let mut to = from;
-        while !rest.0.is_empty() {
-            let at = self.entries.len() - rest.0.len();
-            let order = rest.next().map_or(Ordering::Greater, |there| there.key().cmp(&key));
-            if order.is_ge() {
-                from = at;
-                to = if order.is_eq() { self.entries.len() - rest.0.len() } else { at };
-                break;
+    fn change_leaf(leaf: &mut Arc<Self>, key: Key<'_>, entry: Option<Entry<'_>>) -> Option<Vec<Arc<Self>>> {
+        let Range { start, end } = leaf.bytes_of(key);
+        let more = entry.map_or(0, |entry| ORDER_BYTES + entry.member.bytes());
+        let mut entries = Vec::with_capacity(leaf.entries.len() - (end - start) + more);
+        entries.extend_from_slice(&leaf.entries[..start]);
+        entry.into_iter().for_each(|entry| entry.append(&mut entries));
+        entries.extend_from_slice(&leaf.entries[end..]);
+        let (is_removed, is_added) = (start < end, entry.is_some());
+        let keeps_first_key = start > 0 || is_removed == is_added;
+        if !keeps_first_key || !(LEAF_BYTES_MAX / SMALL_PART..=LEAF_BYTES_MAX).contains(&entries.len()) {
+            return Some(Self::made(entries, Vec::new()));
+        }
+        *leaf = Self::leaf(entries.into(), leaf.members + u64::from(is_added) - u64::from(is_removed));
+        None
+    }
+
+    /// Where a leaf has the member of a key, or the empty range where it would be inserted.
+    fn bytes_of(&self, key: Key<'_>) -> Range<usize> {
+        let (mut rest, mut start) = (self.entries(), 0);
+        while let Some(entry) = rest.next() {
+            let end = self.entries.len() - rest.0.len();
+            match entry.key().cmp(&key) {
+                Ordering::Less => start = end,
+                Ordering::Equal => return start..end,
+                Ordering::Greater => break,
             }
         }
-        let more = entry.map_or(0, |entry| ORDER_BYTES + entry.member.bytes());
-        let mut entries = Vec::with_capacity(self.entries.len() - (to - from) + more);
-        entries.extend_from_slice(&self.entries[..from]);
-        entry.into_iter().for_each(|entry| entry.append(&mut entries));
-        entries.extend_from_slice(&self.entries[to..]);
-        Self::made(entries, Vec::new())
+        start..start
     }
 
     /// The nodes above others of one level.
@@ -255,16 +281,23 @@ impl Node {
     }
 
     fn new(entries: Box<[u8]>, children: Box<[Arc<Self>]>) -> Arc<Self> {
-        let own = size_of::<Self>() + size_of::<usize>();
-        let parts = [own, entries.len(), size_of_val(&*children)].into_iter().filter(|bytes| *bytes > 0);
-        let bytes = parts.map(|bytes| size_class(bytes as u64)).sum::<u64>();
-        let (members, bytes) = match &*children {
-            [] => (Entries(&entries).count() as u64, bytes),
-            _ => children
-                .iter()
-                .fold((0, bytes), |(members, bytes), child| (members + child.members, bytes + child.bytes)),
-        };
+        if children.is_empty() {
+            let members = Entries(&entries).count() as u64;
+            return Self::leaf(entries, members);
+        }
+        let own = Self::own_bytes(&entries) + size_class(size_of_val(&*children) as u64);
+        let (members, bytes) =
+            children.iter().fold((0, own), |(members, bytes), child| (members + child.members, bytes + child.bytes));
         Arc::new(Self { members, bytes, entries, children })
+    }
+
+    fn leaf(entries: Box<[u8]>, members: u64) -> Arc<Self> {
+        Arc::new(Self { members, bytes: Self::own_bytes(&entries), entries, children: Box::default() })
+    }
+
+    /// The memory that a node and its entries take.
+    fn own_bytes(entries: &[u8]) -> u64 {
+        size_class((size_of::<Self>() + size_of::<usize>()) as u64) + size_class(entries.len() as u64)
     }
 
     fn is_small(&self) -> bool {

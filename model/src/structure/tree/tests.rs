@@ -13,8 +13,19 @@ fn entry<'a>(((order, name), value): (&'a ([u8; ORDER_BYTES], Vec<u8>), &'a Vec<
 fn check(tree: &Tree, model: &Model) {
     assert_eq!(tree.len(), model.len() as u64);
     assert!(tree.from(0).eq(model.iter().map(entry)));
+    tree.0.iter().for_each(|root| check_summaries(root));
     for at in [1, model.len() / 2, model.len().saturating_sub(1), model.len()] {
         assert!(tree.from(at as u64).eq(model.iter().skip(at).map(entry)), "from {at}");
+    }
+}
+
+/// Nodes that are updated in place must have the counts and keys that new ones would have.
+fn check_summaries(node: &Node) {
+    let new = Node::new(node.entries.clone(), node.children.clone());
+    assert_eq!((node.members, node.bytes), (new.members, new.bytes));
+    for (entry, child) in node.entries().zip(&node.children) {
+        assert_eq!(entry.key(), child.first());
+        check_summaries(child);
     }
 }
 
@@ -74,6 +85,7 @@ fn a_tree_stays_low_and_full_however_it_came_to_be() {
         tree.put(Entry { order: &[0; ORDER_BYTES], member: Member { name: &name(at), value: &[] } })
     };
     (0..50_000).for_each(|at| put(&mut tree, at));
+    tree.0.iter().for_each(|root| check_summaries(root));
     let (high, bytes) = (height(&tree), tree.bytes());
     assert!(high <= 5 && bytes < 50_000 * 28, "{high} levels, {bytes} bytes");
     (0..49_900).for_each(|at| tree.remove((0, &name(at))));
