@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::{
     compose::Project,
-    harness::{fleet, wait},
+    harness::{status, wait},
     seen,
 };
 
@@ -13,7 +13,7 @@ use crate::{
 async fn a_scheduled_backup_of_the_compose_file_restores_a_cleared_cache() {
     let project = Project::up().await;
     let api = project.api();
-    seen::wait_until(&api, "the cluster to form", |cluster| fleet::is_settled(cluster) && seen::holders(cluster) == 3)
+    seen::wait_until(&api, "the cluster to form", |cluster| status::is_settled(cluster) && seen::holders(cluster) == 3)
         .await;
     api.set("kept", json!("by a backup")).await;
 

@@ -19,9 +19,8 @@ use crate::{
     harness::{
         client::Api,
         direct::{Direct, placement},
-        fleet,
         oracle::{load::Load, options::Options},
-        wait,
+        status, wait,
     },
     seen,
 };
@@ -129,7 +128,7 @@ impl Cluster {
             routers.push(Container::start(&network, &host("router", number), &serve).await);
         }
         let cluster = Self { nodes, routers, _engine: engine };
-        cluster.wait("the cluster to form", |seen| fleet::is_settled(seen) && seen::holders(seen) == 3).await;
+        cluster.wait("the cluster to form", |seen| status::is_settled(seen) && seen::holders(seen) == 3).await;
         cluster
     }
 
@@ -166,7 +165,7 @@ impl Cluster {
     pub(crate) async fn leader(&self) -> usize {
         let api = self.api().await;
         wait::until("a leader", async || {
-            let cluster = seen::cluster(&api).await?;
+            let cluster = status::cluster(&api).await?;
             let is_leader =
                 |node: &Container| seen::node(&cluster, &node.host).is_some_and(|seen| seen["id"] == cluster["leader"]);
             self.nodes.iter().position(is_leader)
@@ -183,7 +182,7 @@ impl Cluster {
             let state = left.state().await;
             let id = *state.nodes.iter().find(|(_, node)| node.addresses.rpc == address)?.0;
             let is_taken = state.ranges.iter().all(|range| range.primary.is_some_and(|node| node != id));
-            let seen = seen::cluster(&api).await?;
+            let seen = status::cluster(&api).await?;
             (is_taken && seen["ranges"]["taking_over"] == 0).then_some(())
         })
         .await;
@@ -191,7 +190,7 @@ impl Cluster {
 
     /// Waits until nothing is missing.
     pub(crate) async fn wait_full(&self) {
-        self.wait("all copies of all ranges", fleet::is_full).await;
+        self.wait("all copies of all ranges", status::is_full).await;
     }
 
     /// Changes replicated settings.

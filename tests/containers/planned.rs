@@ -3,7 +3,7 @@
 use crate::{
     compose::Project,
     faults::{BETWEEN, options},
-    harness::{direct::placement, fleet, oracle::load::Load},
+    harness::{direct::placement, oracle::load::Load, status},
     seen,
 };
 
@@ -13,7 +13,7 @@ async fn scaling_rolling_restarts_and_drains_of_the_compose_file_fail_no_request
     let project = Project::up().await;
     assert_eq!(project.published_ports(), ["8000/tcp"], "the Redis port opens only when it is asked for");
     let api = project.api();
-    seen::wait_until(&api, "the cluster to form", |cluster| fleet::is_settled(cluster) && seen::holders(cluster) == 3)
+    seen::wait_until(&api, "the cluster to form", |cluster| status::is_settled(cluster) && seen::holders(cluster) == 3)
         .await;
     for router in ["router-1", "router-2"] {
         project.wait_balanced(router).await;
@@ -26,7 +26,7 @@ async fn scaling_rolling_restarts_and_drains_of_the_compose_file_fail_no_request
 
     project.compose(&["up", "-d", "--no-build", "--no-recreate", "--scale", "node=2"]);
     seen::wait_until(&api, "five nodes to hold a share", |cluster| {
-        fleet::is_settled(cluster) && seen::holders(cluster) == 5
+        status::is_settled(cluster) && seen::holders(cluster) == 5
     })
     .await;
     looked_at(&load, "3 to 5 nodes").await;
@@ -36,7 +36,7 @@ async fn scaling_rolling_restarts_and_drains_of_the_compose_file_fail_no_request
         project.compose(&["start", node]);
         seen::wait_until(&api, "the node to be back with all copies", |cluster| {
             let is_ready = seen::node(cluster, node).is_some_and(|node| node["has_lease"] == true);
-            is_ready && fleet::is_settled(cluster)
+            is_ready && status::is_settled(cluster)
         })
         .await;
     }
@@ -74,7 +74,7 @@ async fn looked_at(load: &Load, what: &str) {
 /// The two nodes that joined go by the commands of `docs/deploy.md`: drained, ended, removed.
 async fn scale_in(project: &Project) {
     let api = project.api();
-    let cluster = seen::cluster(&api).await.expect("an answer");
+    let cluster = status::cluster(&api).await.expect("an answer");
     let id =
         |container: &String| seen::node(&cluster, &Project::host(container)).expect("it is known")["id"].to_string();
     let ids: Vec<String> = project.containers("node").iter().map(id).collect();
@@ -91,7 +91,7 @@ async fn scale_in(project: &Project) {
     project.compose(&["up", "-d", "--no-build", "--no-recreate", "--scale", "node=0", "-t", "70"]);
     ids.iter().for_each(|id| ringhold(&["remove", id]));
     seen::wait_until(&api, "three nodes to be left", |cluster| {
-        fleet::is_settled(cluster) && seen::holders(cluster) == 3
+        status::is_settled(cluster) && seen::holders(cluster) == 3
     })
     .await;
 }

@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::{
     cluster::Cluster,
     faults::{BETWEEN, options},
-    harness::oracle::options::Options,
+    harness::{oracle::options::Options, status},
     seen,
 };
 
@@ -16,7 +16,7 @@ async fn after_all_containers_stopped_at_once_the_configuration_is_there_and_not
     let old = cluster.load(options()).await;
     let api = cluster.api().await;
     api.patch("/api/cache/config", &json!({"default_ttl": 77})).await.ok();
-    let before = seen::cluster(&api).await.expect("an answer");
+    let before = status::cluster(&api).await.expect("an answer");
 
     for node in cluster.nodes.iter().chain(&cluster.routers) {
         node.kill().await;
@@ -28,7 +28,7 @@ async fn after_all_containers_stopped_at_once_the_configuration_is_there_and_not
     cluster.wait_full().await;
 
     let api = cluster.api().await;
-    let after = seen::cluster(&api).await.expect("an answer");
+    let after = status::cluster(&api).await.expect("an answer");
     assert_eq!(after["cluster"], before["cluster"]);
     assert_eq!(after["ranges"]["resets"], after["ranges"]["total"], "each range lost its copies once: {after}");
     assert_eq!(api.get("/api/cache/config").await.ok()["config"]["default_ttl"], 77);

@@ -6,7 +6,7 @@ use ::redis::{AsyncConnectionConfig, Client, aio::MultiplexedConnection, cmd};
 
 use crate::{
     compose::{Project, free_port},
-    harness::{events::Events, fleet, wait::PATIENCE},
+    harness::{events::Events, status, wait::PATIENCE},
     seen,
 };
 
@@ -32,7 +32,7 @@ async fn compose_passes_settings_on_and_serves_redis_clients_while_either_router
     ])
     .await;
     let api = project.api();
-    seen::wait_until(&api, "the cluster to form", fleet::is_settled).await;
+    seen::wait_until(&api, "the cluster to form", status::is_settled).await;
     assert_eq!(project.published_ports(), ["6379/tcp", "8000/tcp"]);
     assert_eq!(api.get("/api/cache/config").await.ok()["config"]["encryption_enabled"], true);
 

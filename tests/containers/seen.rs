@@ -2,13 +2,7 @@
 
 use serde_json::Value;
 
-use crate::harness::{client::Api, wait};
-
-/// `GET /api/cluster`, if it is answered.
-pub(crate) async fn cluster(api: &Api) -> Option<Value> {
-    let answer = api.try_send(api.request(reqwest::Method::GET, "/api/cluster")).await.ok()?;
-    (answer.status == 200).then(|| answer.json())
-}
+use crate::harness::{client::Api, status::cluster, wait};
 
 /// Waits until `is_so` of `GET /api/cluster`.
 pub(crate) async fn wait_until(api: &Api, reason: &str, is_so: impl Fn(&Value) -> bool) {

@@ -16,8 +16,9 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use crate::harness::{
     direct::{self, Direct, Read},
-    fleet::{Fleet, Router, is_full},
+    fleet::{Fleet, Router},
     oracle::{load::Load, options::Options, report::LONG},
+    status::{self, is_full},
     wait,
 };
 
@@ -116,9 +117,7 @@ impl Ground {
 
     /// `GET /api/cluster`, if it is answered.
     pub(crate) async fn cluster(&self) -> Option<Value> {
-        let api = self.fleet.api();
-        let answer = api.try_send(api.request(reqwest::Method::GET, "/api/cluster")).await.ok()?;
-        (answer.status == 200).then(|| answer.json())
+        status::cluster(&self.fleet.api()).await
     }
 
     /// Waits until every range has all of its copies and is served.

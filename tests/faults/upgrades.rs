@@ -10,10 +10,10 @@ use self::redis_load::RedisLoad;
 use crate::{
     ground::{Ground, Plan, options, sized, while_nothing_happens},
     harness::{
-        fleet::{self, Router},
+        fleet::Router,
         oracle::{load::Load, options::Options},
         process::PRESENT,
-        wait,
+        status, wait,
     },
 };
 
@@ -84,7 +84,7 @@ fn release(commit: &str) -> PathBuf {
 async fn replace_router(ground: &mut Ground, load: &Load, redis: Option<&mut RedisLoad>, number: usize) {
     let flags = ["--cache-access-log-enabled", "false", "--workers", "1", "--redis-port", "0"];
     let mut old = ground.fleet.replace_router(number, &flags).await;
-    fleet::wait_healthy(&ground.fleet.api_of(number)).await;
+    status::wait_healthy(&ground.fleet.api_of(number)).await;
     load.route_to(&ground.routers());
     if let Some(redis) = redis {
         redis.route(number, ground.fleet.routers()[number].redis()).await;

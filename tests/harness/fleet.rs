@@ -11,7 +11,7 @@ use super::{
     client::{Answer, Api},
     process::{PRESENT, Process, free_address},
     proxy::{Network, rule::Party},
-    wait,
+    status, wait,
 };
 
 /// Nodes and routers, each a process of its own, with data in a temporary folder.
@@ -305,18 +305,12 @@ impl Fleet {
 
     /// Waits until the router says that every node contributes and every range is served.
     pub async fn wait_healthy(&self) {
-        wait_healthy(&self.api()).await;
+        status::wait_healthy(&self.api()).await;
     }
 
-    /// Waits until every range has its replicas and its primary where the plan wants them. Statistics are exact only then, because nodes do
-    /// not apply a handover at the same instant.
+    /// Waits until nothing is left to move.
     pub async fn wait_settled(&self) {
-        let api = self.api();
-        wait::until("everything to be where it should be", async || {
-            let answer = api.try_send(api.request(reqwest::Method::GET, "/api/cluster")).await.ok()?;
-            (answer.status == 200 && is_settled(&answer.json())).then_some(())
-        })
-        .await;
+        status::wait_settled(&self.api()).await;
     }
 
     /// `GET /api/cluster`.
@@ -393,27 +387,6 @@ impl Fleet {
 
 fn router_name(number: usize) -> String {
     if number == 0 { "router".into() } else { format!("router-{number}") }
-}
-
-/// Waits until the router behind `api` says that every node contributes and every range is served.
-pub async fn wait_healthy(api: &Api) {
-    wait::until("a healthy cluster", async || {
-        let ready = api.try_send(api.request(reqwest::Method::GET, "/readyz")).await.ok()?;
-        let health = api.try_send(api.request(reqwest::Method::GET, "/health")).await.ok()?;
-        (ready.status == 200 && health.json()["status"] == "healthy").then_some(())
-    })
-    .await;
-}
-
-/// Whether a response of `GET /api/cluster` shows every range served and with all of its replicas.
-pub fn is_full(cluster: &Value) -> bool {
-    let ranges = &cluster["ranges"];
-    ranges["full"] == ranges["total"] && ranges["serving"] == ranges["total"] && ranges["taking_over"] == 0
-}
-
-/// Whether it also shows that nothing is left to move.
-pub fn is_settled(cluster: &Value) -> bool {
-    cluster["plan"]["is_current"] == true && cluster["plan"]["is_reached"] == true && is_full(cluster)
 }
 
 /// The lines of a log at error level, in text or JSON.

@@ -15,4 +15,5 @@ pub mod process;
 pub mod proxy;
 pub mod redis_server;
 mod running;
+pub mod status;
 pub mod wait;

@@ -2,10 +2,7 @@
 
 use tempfile::TempDir;
 
-use crate::{
-    fleet::wait_healthy,
-    harness::{client::Api, process::Process, wait},
-};
+use crate::harness::{client::Api, process::Process, status::wait_healthy, wait};
 
 /// A development cluster on ports of its own.
 #[derive(Debug)]

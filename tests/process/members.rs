@@ -56,7 +56,7 @@ async fn add_router(fleet: &mut Fleet, environment: &Environment) -> Api {
     let borrowed: Vec<_> = environment.iter().map(|(name, value)| (*name, value.as_str())).collect();
     let number = fleet.add_router(&[], &borrowed).await;
     let api = fleet.api_of(number);
-    crate::fleet::wait_healthy(&api).await;
+    crate::harness::status::wait_healthy(&api).await;
     api
 }
 

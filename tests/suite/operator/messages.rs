@@ -10,8 +10,9 @@ use super::run;
 use crate::harness::{
     client::Api,
     cluster::Cluster,
-    fleet::{Fleet, wait_healthy},
+    fleet::Fleet,
     process::{Process, command, free_address},
+    status::wait_healthy,
     wait,
 };
 

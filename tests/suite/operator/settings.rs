@@ -5,12 +5,7 @@ use std::{fs, path::Path};
 use tempfile::TempDir;
 
 use super::run;
-use crate::harness::{
-    client::Api,
-    fleet::{Fleet, wait_healthy},
-    process::Process,
-    wait,
-};
+use crate::harness::{client::Api, fleet::Fleet, process::Process, status::wait_healthy, wait};
 
 const DEV: [&str; 7] = ["dev", "--port", "0", "--node-port", "0", "--redis-port", "off"];
 
