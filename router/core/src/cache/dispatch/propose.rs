@@ -79,7 +79,9 @@ impl Dispatcher {
                         self.view.at_least(index, deadline).await;
                         return Ok((index, reply));
                     }
-                    Ok(ProposeReply { outcome: Err(Fault::Rejected(rejection)), .. }) => {
+                    Ok(ProposeReply { index, outcome: Err(Fault::Rejected(rejection)) }) => {
+                        // A refusal is a log entry too, which the caller's next look at the audit log must show.
+                        self.view.at_least(index, deadline).await;
                         return Err(Failure::not_applied(Reason::Refused(Fault::Rejected(rejection))));
                     }
                     Ok(_) => asked = true,
