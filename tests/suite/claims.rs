@@ -46,7 +46,8 @@ async fn two_thousand_callers_on_two_routers_cause_one_load() {
     let call = async |n: usize| {
         let address = addresses[n % 2];
         let mut connection = http::Connection::open(address).await.expect("the router accepts");
-        let request = http::bare("GET", "/api/cache/get/popular?lease=30&wait=30000");
+        // A hedged read would count as a miss at the replica too.
+        let request = http::bare("GET", "/api/cache/get/popular?lease=30&wait=30000&consistency=strict");
         let answer: Value = serde_json::from_slice(&connection.call(&request).await.expect("an answer").body).unwrap();
         if answer["found"] == true {
             return answer["cache_item"]["value"].clone();

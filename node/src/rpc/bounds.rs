@@ -56,6 +56,8 @@ impl Bounds {
 mod tests {
     use std::thread;
 
+    use futures_util::FutureExt as _;
+
     use super::*;
 
     fn bounds(method: Method, ms: u64) -> Bounds {
@@ -84,11 +86,17 @@ mod tests {
         assert_eq!(look(), [false, true]);
     }
 
-    #[test]
-    fn what_a_part_is_worth_something_of_ends_in_time_to_tell_it() {
+    #[tokio::test(start_paused = true)]
+    async fn work_with_a_useful_partial_result_ends_before_its_deadline() {
+        let work = |stop: Stop<'_>| {
+            while !stop() {
+                // The first poll advances the clock.
+                tokio::time::advance(Duration::from_millis(1)).now_or_never();
+            }
+        };
         for method in [Method::Scan, Method::Survey, Method::Remove, Method::Purge] {
             let deadline = Deadline::after(Duration::from_millis(400));
-            let (look, _wanted) = Bounds::of(method, deadline).hold(ask_until_told);
+            let (look, _wanted) = Bounds::of(method, deadline).hold(work);
             look();
             assert!(!deadline.has_passed(), "{method:?}");
         }

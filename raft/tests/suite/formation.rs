@@ -230,7 +230,8 @@ fn a_cluster_is_scaled_in_to_one_node() {
             block_on(stays.propose(remove, Deadline::after(PATIENCE))).unwrap();
             wait_for("one voter that stays", || {
                 let voters = stays.status().voters;
-                voters.len() == 1 && voters[0] != id
+                let agrees = |other: usize| other == *at || cluster.handle(other).status().voters == voters;
+                voters.len() == 1 && voters[0] != id && cluster.running().into_iter().all(agrees)
             });
             cluster.stop(*at);
         }

@@ -149,7 +149,7 @@ async fn rewrites_keep_the_exact_deadline() {
 async fn commands_of_a_transaction_see_each_other_across_keys_and_databases() {
     let mut client = client(0).await;
     let commands = "SADD chain:a x\nSUNIONSTORE chain:b chain:a\nSADD chain:b y\nRENAME chain:b chain:c\nPING\nINCR chain:c\n\
-                    COPY chain:c chain:d DB 13\nSELECT 13\nSCARD chain:d\nDEL chain:d chain:c\nSELECT 4";
+                    COPY chain:c chain:d DB 12\nSELECT 12\nSCARD chain:d\nDEL chain:d chain:c\nSELECT 4";
     let wrong_type = "-WRONGTYPE Operation against a key holding the wrong kind of value";
     assert_eq!(exec(&mut client, commands).await, format!("[1 1 1 OK PONG {wrong_type} 1 OK 2 1 OK]"));
     assert_eq!(client.pipeline("SMEMBERS chain:c\nEXISTS chain:b").await, ["[x y]", "0"]);
