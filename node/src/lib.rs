@@ -17,7 +17,6 @@ mod lease;
 mod leaving;
 mod metrics;
 mod options;
-mod pace;
 mod proposals;
 mod replication;
 mod rpc;

@@ -29,6 +29,7 @@ mod link;
 mod listen;
 mod lock;
 pub mod memory;
+mod pace;
 mod pipe;
 mod pool;
 mod serve;
@@ -49,6 +50,7 @@ pub use hello::{Hello, Refusal, Welcome, accept_hello};
 pub use link::{PendingCall, Progress};
 pub use listen::{Listener, ServeOptions, serve_listener};
 pub use lock::Lock;
+pub use pace::Pace;
 pub use pool::{Callers, CallersOptions};
 pub use serve::{
     Call, Handled, LaterReply, ReplyBuffer, ServeLimits, Service, for_role, not_for_routers, serve_connection,

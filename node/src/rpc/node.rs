@@ -19,7 +19,7 @@ use ringhold_model::{
 };
 use ringhold_raft::Handle;
 use ringhold_rpc::{
-    Call, Connector, Deadline, Handled, Service,
+    Call, Connector, Deadline, Handled, Pace, Service,
     trace::{Kind, Span, TraceContext},
 };
 use tokio::sync::watch;
@@ -32,7 +32,6 @@ use crate::{
     clock::Clock,
     lease::ServingLease,
     metrics,
-    pace::Pace,
     replication::{Reach, Wakes},
     tiering::{
         Store, Stores,
@@ -42,6 +41,10 @@ use crate::{
 
 /// Longest wait for a state that a router has seen already; the router then tries again.
 const CATCH_UP_WAIT: Duration = Duration::from_millis(50);
+/// The node is idle after this long without a request, a replication message or a new cluster state. No failover or hold lasts as long.
+const IDLE_AFTER: Duration = Duration::from_secs(5);
+/// The period of the background loops on an idle node.
+const IDLE_PERIOD: Duration = Duration::from_millis(400);
 
 /// A node's engine and control plane. Answers the calls of the data channel.
 pub(crate) struct Node {
@@ -108,7 +111,7 @@ impl Node {
             engine: OnceLock::new(),
             applied_index: watch::Sender::new(0),
             clock: Clock::new(),
-            pace: Pace::default(),
+            pace: Pace::new(IDLE_AFTER, IDLE_PERIOD),
             times: Times::new(tracking),
             history: History::default(),
             turns: Arc::default(),

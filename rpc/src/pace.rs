@@ -1,0 +1,116 @@
+//! Timers for background loops. They slow down while there is no activity, because waking a thread 40 times per second costs more than
+//! everything else that an idle process does.
+
+use std::{
+    sync::atomic::{AtomicU32, Ordering::Relaxed},
+    time::Duration,
+};
+
+use tokio::{sync::Notify, time::Instant};
+
+use crate::ticks::Ticks;
+
+/// The period of [`Pace::watch`].
+const WATCH_PERIOD: Duration = Duration::from_millis(100);
+
+/// The timer that a group of loops shares. Activity restores their usual periods at once.
+#[derive(Debug)]
+pub struct Pace {
+    ticks: Ticks,
+    idle_period: Duration,
+    /// The loops are idle after this many watch periods without activity.
+    idle_after: u32,
+    /// The number of periods since the last activity, up to `idle_after`. Relaxed: a loop that misses a change is late by one period.
+    quiet_periods: AtomicU32,
+    resumed: Notify,
+}
+
+impl Pace {
+    /// After `idle_after` without activity, all loops run once per `idle_period`, which should be a multiple of their usual periods.
+    pub fn new(idle_after: Duration, idle_period: Duration) -> Self {
+        let idle_after = idle_after.div_duration_f64(WATCH_PERIOD).ceil() as u32;
+        Self {
+            ticks: Ticks::default(),
+            idle_period,
+            idle_after,
+            quiet_periods: AtomicU32::new(0),
+            resumed: Notify::new(),
+        }
+    }
+
+    /// Whether the loops have slowed down.
+    pub fn is_idle(&self) -> bool {
+        self.quiet_periods.load(Relaxed) >= self.idle_after
+    }
+
+    /// Records that the background loops may get work.
+    #[inline]
+    pub fn note_activity(&self) {
+        if self.quiet_periods.load(Relaxed) != 0 && self.quiet_periods.swap(0, Relaxed) >= self.idle_after {
+            self.resumed.notify_waiters();
+        }
+    }
+
+    /// Completes at the next multiple of `period`. While the loops are idle it completes later, or when activity resumes.
+    pub fn next(&self, period: Duration) -> impl Future<Output = ()> {
+        let resumed = self.resumed.notified();
+        let is_idle = self.is_idle();
+        let tick = self.ticks.next(if is_idle { self.idle_period.max(period) } else { period });
+        async move {
+            tokio::select! {
+                biased;
+                () = tick => {}
+                () = resumed, if is_idle => {}
+            }
+        }
+    }
+
+    /// Returns the next multiple of `period`, for a timer that must not slow down but can share a wake-up with the loops.
+    pub fn next_multiple(&self, period: Duration) -> Instant {
+        self.ticks.next(period).deadline()
+    }
+
+    /// Counts the periods without activity. It never returns.
+    pub async fn watch(&self) {
+        loop {
+            self.next(WATCH_PERIOD).await;
+            let _ = self
+                .quiet_periods
+                .fetch_update(Relaxed, Relaxed, |quiet| (quiet < self.idle_after).then_some(quiet + 1));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn loops_slow_down_without_activity_and_resume_at_once() {
+        const PERIOD: Duration = Duration::from_millis(25);
+        const IDLE_AFTER: Duration = Duration::from_secs(5);
+        const IDLE_PERIOD: Duration = Duration::from_millis(400);
+        let pace = Pace::new(IDLE_AFTER, IDLE_PERIOD);
+        let period = async || {
+            pace.next(PERIOD).await;
+            let start = Instant::now();
+            pace.next(PERIOD).await;
+            start.elapsed()
+        };
+        let check = async {
+            assert_eq!(period().await, PERIOD);
+            sleep(IDLE_AFTER + WATCH_PERIOD).await;
+            assert_eq!(period().await, IDLE_PERIOD);
+            let (waiting, start) = (pace.next(PERIOD), Instant::now());
+            pace.note_activity();
+            waiting.await;
+            assert_eq!((start.elapsed(), period().await), (Duration::ZERO, PERIOD));
+        };
+        tokio::select! {
+            () = pace.watch() => unreachable!("it never returns"),
+            () = check => {}
+        }
+    }
+}
