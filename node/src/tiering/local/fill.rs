@@ -21,7 +21,11 @@ const WAIT: Duration = Duration::from_secs(5);
 pub(super) async fn run(node: &Node) {
     let mut pause = PAUSE_MAX;
     loop {
-        tokio::time::sleep(pause).await;
+        if pause < PAUSE_MAX {
+            tokio::time::sleep(pause).await;
+        } else {
+            node.pace.next(PAUSE_MAX).await;
+        }
         pause = (pause * 2).min(PAUSE_MAX);
         let Some(engine) = node.engine() else { continue };
         let wanted: Vec<_> = std::iter::from_fn(|| engine.wanted_rows()).collect();
