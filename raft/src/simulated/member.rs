@@ -116,7 +116,8 @@ async fn do_duties(shared: Arc<Shared>) {
         let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan: true };
         let due = handovers.admit(duties.due(&facts), &facts, |node| shared.control_channel(node));
         futile.retain(|_, at_ms| now_ms() < *at_ms + FUTILE_PAUSE_MS);
-        for command in due.into_iter().chain(rise(&state)) {
+        // Like the real leader, it raises the level before the first plan opens the cluster to clients.
+        for command in rise(&state).into_iter().chain(due) {
             let name = wire::encode(&command).unwrap_or_default();
             if futile.contains_key(&name) {
                 continue;
