@@ -26,7 +26,7 @@ pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
         let pause = if shared.is_ready() { shared.settings.timings.announce } else { EAGER };
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep_until(shared.pace.next_multiple(pause)) => {}
         }
         if shared.card().is_some() {
             let mut foreign = Vec::new();

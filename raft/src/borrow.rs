@@ -29,7 +29,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = cancel.cancelled() => break,
-            () = shared.ticks.next(LOOK) => {}
+            () = shared.pace.next(LOOK) => {}
         }
         tokio::select! {
             () = cancel.cancelled() => break,

@@ -69,6 +69,12 @@ impl Handle {
         *self.shared.leasing.level_max.lock() = level;
     }
 
+    /// Whether the periodic loops have slowed down, because the cluster is healthy and unchanged.
+    #[doc(hidden)]
+    pub fn is_idle(&self) -> bool {
+        self.shared.pace.is_idle()
+    }
+
     /// Tells of every newer state.
     pub fn watch(&self) -> watch::Receiver<Arc<ClusterState>> {
         self.shared.view.watch()

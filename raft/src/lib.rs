@@ -6,7 +6,7 @@
 //!           (state, propose, status, lease) ├─ election    candidates, and leaders that make way
 //!                                           ├─ leader      membership, plan and members of ranges follow the state
 //!                                           ├─ leasing     leases asked for and granted
-//!                                           └─ announce, start, status, propose
+//!                                           └─ announce, start, status, idle, propose
 //! ```
 //!
 //! Nobody outside sees openraft: the contract is the model's rule book (commands in, state out) and [`Handle`]. Deliberately
@@ -28,6 +28,7 @@ mod error;
 mod folder;
 mod handle;
 mod identity;
+mod idle;
 mod leader;
 pub mod lease;
 mod leasing;

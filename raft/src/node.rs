@@ -21,7 +21,7 @@ use crate::{
     folder::Folder,
     handle::Handle,
     identity::Identity,
-    leader,
+    idle, leader,
     leasing::{self, Leasing},
     lifecycle::Lifecycle,
     listen::{self, Sink},
@@ -111,6 +111,7 @@ impl Node {
         let mut tasks = JoinSet::new();
         tasks.spawn(propose::serve_handles(Arc::clone(&shared), self.proposals));
         tasks.spawn(status::watch(Arc::clone(&shared)));
+        tasks.spawn(idle::watch(Arc::clone(&shared)));
         tasks.spawn(announce::keep_announcing(Arc::clone(&shared)));
         tasks.spawn(borrow::run(Arc::clone(&shared)));
         tasks.spawn(election::campaign::run(Arc::clone(&shared)));

@@ -221,6 +221,7 @@ async fn append(
     held: Option<Held>,
     deadline: Deadline,
 ) -> Option<Answer> {
+    shared.pace.note_activity();
     // Into Raft's queue, without waiting: nothing comes between what was checked and this.
     let queued = raft.client_write_ff(proposal.clone()).await;
     let Ok(written) = queued else { return Some(Err(Fault::ShuttingDown)) };

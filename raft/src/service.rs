@@ -46,9 +46,15 @@ impl Service for Control {
     fn call(&self, call: Call<'_>) -> Handled {
         let shared = Arc::clone(&self.shared);
         let (body, deadline) = (call.body, call.deadline);
+        if matches!(call.method, Method::RaftVote | Method::RaftSnapshot | Method::PreVote | Method::StepDown) {
+            shared.pace.note_activity();
+        }
         match call.method {
             Method::RaftAppend => self.raft(call.hello, &body, async move |raft: Raft, request| {
                 let request: AppendEntriesRequest<TypeConfig> = request;
+                if !request.entries.is_empty() {
+                    shared.pace.note_activity();
+                }
                 shared.leasing.follows(request.vote.leader_id().term);
                 shared.hear(&raft, &request.vote);
                 let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
@@ -60,19 +66,9 @@ impl Service for Control {
                 }
                 Ok(response)
             }),
-            Method::RaftVote => self.raft(call.hello, &body, async move |raft: Raft, request: VoteRequest<u64>| {
-                let LeaderId { term, node_id } = *request.vote.leader_id();
-                match shared.refusal(&raft, term) {
-                    Some(refusal) => Ok(refusal),
-                    None => {
-                        let reply = raft.vote(request).await;
-                        if reply.as_ref().is_ok_and(|reply: &VoteResponse<u64>| reply.vote_granted) {
-                            shared.election.voted(NodeId(node_id));
-                        }
-                        reply
-                    }
-                }
-            }),
+            Method::RaftVote => {
+                self.raft(call.hello, &body, async move |raft, request| vote(&shared, &raft, request).await)
+            }
             Method::RaftSnapshot => self.raft(call.hello, &body, async move |raft: Raft, request| {
                 let request: InstallSnapshotRequest<TypeConfig> = request;
                 shared.hear(&raft, &request.vote);
@@ -223,6 +219,18 @@ where
 
 fn encode<T: Serialize>(reply: &T) -> Result<Vec<u8>, Fault> {
     wire::encode(reply).map_err(|_| Fault::Malformed)
+}
+
+async fn vote(shared: &Shared, raft: &Raft, request: VoteRequest<u64>) -> Result<VoteResponse<u64>, RaftError<u64>> {
+    let LeaderId { term, node_id } = *request.vote.leader_id();
+    if let Some(refusal) = shared.refusal(raft, term) {
+        return Ok(refusal);
+    }
+    let response = raft.vote(request).await?;
+    if response.vote_granted {
+        shared.election.voted(NodeId(node_id));
+    }
+    Ok(response)
 }
 
 async fn consent(shared: &Shared, request: ConsentRequest) -> Result<ConsentReply, Fault> {

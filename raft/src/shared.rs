@@ -15,7 +15,7 @@ use ringhold_model::{
     fail_point::FailPoint,
     wire::{self, Channel, KnownNode, NodeStatus},
 };
-use ringhold_rpc::{Caller, Callers, Deadline, Ticks};
+use ringhold_rpc::{Caller, Callers, Deadline, Pace};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
@@ -26,6 +26,7 @@ use crate::{
     diagnosis::Diagnosis,
     election::Election,
     handle::ProposeError,
+    idle,
     leasing::Leasing,
     options::{Compaction, Formation, Founding, Timings},
     propose::Appended,
@@ -104,8 +105,8 @@ pub(crate) struct Shared {
     /// Callers that say nothing of themselves, for bootstrap and proposals.
     pub(crate) strangers: Callers,
     pub(crate) cancel: CancellationToken,
-    /// For all loops that look from time to time.
-    pub(crate) ticks: Ticks,
+    /// The timer of all periodic loops. It slows down while the cluster is [idle].
+    pub(crate) pace: Pace,
     pub(crate) consents: mpsc::Sender<ConsentCall>,
     pub(crate) election: Election,
     pub(crate) leasing: Leasing,
@@ -135,6 +136,7 @@ pub(crate) struct Parts {
 impl Shared {
     pub(crate) fn new(parts: Parts) -> Self {
         Self {
+            pace: idle::pace(&parts.settings.timings),
             settings: parts.settings,
             addresses: parts.addresses,
             view: Arc::default(),
@@ -142,7 +144,6 @@ impl Shared {
             peers: parts.peers,
             strangers: parts.strangers,
             cancel: CancellationToken::new(),
-            ticks: Ticks::default(),
             consents: parts.consents,
             election: Election::new(),
             leasing: parts.leasing,

@@ -30,7 +30,7 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
         }
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = shared.ticks.next(TICK) => {}
+            () = shared.pace.next(TICK) => {}
         }
     }
 }

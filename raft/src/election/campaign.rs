@@ -53,7 +53,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = cancel.cancelled() => break,
-            () = shared.ticks.next(LOOK) => {}
+            () = shared.pace.next(LOOK) => {}
             _ = to_beat.changed() => {}
         }
         let to_beat = to_beat.borrow_and_update().map(Duration::from_millis);

@@ -67,7 +67,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = shared.ticks.next(LOOK) => {}
+            () = shared.pace.next(LOOK) => {}
             Some(_) = words.join_next() => continue,
         }
         let now = now_ms();
@@ -99,6 +99,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         }
         let stalled = Some(shared.me().durability.running_sync()).filter(|running| *running >= SYNC_ALLOWANCE_MAX);
         let delay_ms = stalled.map(|stalled| stalled.as_millis() as u64).max(tenure.lasting_distance(now, distance));
+        if tenure.far.is_some() {
+            shared.pace.note_activity();
+        }
         // Followers sync the new leader's vote before they answer anything else.
         let unanswered_max_ms = UNANSWERED_MAX_MS + shared.sync_allowance().as_millis() as u64;
         if unanswered_ms >= unanswered_max_ms && !FailPoint::LeadUnanswered.is_set() {

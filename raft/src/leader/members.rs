@@ -35,7 +35,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = shared.ticks.next(TICK) => {}
+            () = shared.pace.next(TICK) => {}
         }
         let Some(raft) = shared.raft() else { continue };
         let metrics = raft.metrics().borrow().clone();

@@ -20,7 +20,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = shared.ticks.next(LOOK) => {}
+            () = shared.pace.next(LOOK) => {}
             () = handovers.prepared() => {}
             Some(Ok(name)) = proposed.join_next() => {
                 names.remove(&name);

@@ -45,7 +45,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = shared.cancel.cancelled() => break,
-            () = shared.ticks.next(TICK) => {}
+            () = shared.pace.next(TICK) => {}
             () = shared.leasing.duties_due.notified() => {}
             () = handovers.prepared() => {}
             Ok(()) = changes.changed() => tokio::time::sleep(DEBOUNCE).await,

@@ -83,7 +83,7 @@ impl LeaseClient {
             self.next = Instant::now() + every / 2;
             return;
         };
-        self.next = Instant::now() + if is_known { every } else { every / 2 };
+        self.next = self.shared.pace.next_multiple(if is_known { every } else { every / 2 });
         let request = LeaseRequest {
             renewal,
             given_up: self.holder.given_up(),

@@ -12,7 +12,7 @@ use ringhold_rpc::Deadline;
 use tokio::{sync::oneshot, task::JoinSet, time::Instant};
 
 use super::{Held, Inbox, clock::now_ms, leadership, leadership::Lead};
-use crate::{lease::Admission, runtime::CALL_MAX, shared::Shared};
+use crate::{idle, lease::Admission, runtime::CALL_MAX, shared::Shared};
 
 /// Who may wait for a round at the same time; every node of a large cluster, several times.
 pub(super) const WAITING_MAX: usize = 4_096;
@@ -60,10 +60,9 @@ struct LeaseServer {
 /// Serves whenever this node leads, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>, mut inbox: Inbox) {
     let cancel = shared.cancel.clone();
-    let ticks = shared.ticks;
-    let mut look = pin!(ticks.next(LOOK));
+    let mut look = pin!(shared.pace.next(LOOK));
     let mut server = LeaseServer {
-        shared,
+        shared: Arc::clone(&shared),
         waiting: Vec::new(),
         rounds: JoinSet::new(),
         next_round: Instant::now(),
@@ -76,7 +75,7 @@ pub(crate) async fn run(shared: Arc<Shared>, mut inbox: Inbox) {
         tokio::select! {
             () = cancel.cancelled() => break,
             () = &mut look => {
-                look.set(ticks.next(LOOK));
+                look.set(shared.pace.next(LOOK));
                 server.look();
             }
             Some(ask) = inbox.asks.recv() => server.take_in(ask),
@@ -230,6 +229,9 @@ fn tell<T>(done: oneshot::Sender<T>, reply: T) {
 impl Shared {
     /// Asks this node, as the leader, for a lease, for a process that can do what `level` says.
     pub(crate) async fn renewal(&self, request: LeaseRequest, level: FeatureLevel) -> RenewReply {
+        if idle::reports_problem(&request) {
+            self.pace.note_activity();
+        }
         let renewal = &request.renewal;
         self.leasing.levels.lock().insert(renewal.node, (renewal.incarnation, level));
         let (done, waiting) = oneshot::channel();

@@ -17,6 +17,7 @@ use super::disk::Disk;
 use crate::{
     announce, borrow, election,
     error::RunError,
+    idle,
     leader::{self, Duties, Facts, Handovers},
     leasing::{self, Lead, now_ms},
     network::Network,
@@ -53,6 +54,7 @@ pub(super) async fn run(shared: Arc<Shared>, member: Member, leases: leasing::In
     let mut tasks = JoinSet::new();
     tasks.spawn(member.disk.clone().keep_syncing());
     tasks.spawn(status::watch(Arc::clone(&shared)));
+    tasks.spawn(idle::watch(Arc::clone(&shared)));
     tasks.spawn(announce::keep_announcing(Arc::clone(&shared)));
     tasks.spawn(borrow::run(Arc::clone(&shared)));
     tasks.spawn(election::campaign::run(Arc::clone(&shared)));

@@ -9,6 +9,7 @@ mod crashes;
 mod data;
 mod formation;
 mod handovers;
+mod idle;
 mod leadership;
 mod leases;
 mod log;
