@@ -69,7 +69,7 @@ impl Handle {
         *self.shared.leasing.level_max.lock() = level;
     }
 
-    /// Whether the periodic loops have slowed down, because the cluster is healthy and unchanged.
+    /// Whether the periodic loops have slowed down. A follower's do while it hears its leader, and the leader's while all nodes renew their leases.
     #[doc(hidden)]
     pub fn is_idle(&self) -> bool {
         self.shared.pace.is_idle()

@@ -1,11 +1,11 @@
 //! Decides when the control plane's loops may slow down.
 //!
-//! The loops check their timeouts up to 40 times per second. In a healthy cluster no timeout is near, so once per renewal period is enough.
-//! Failover does not get slower, because the loops are back at their usual periods before they have anything to do:
+//! The fastest loops check their timeouts 40 times per second. In a healthy cluster no timeout is near, so ten times per second is enough.
+//! They are back at their usual periods before a failover needs them:
 //!
-//! - Silence is noticed here, at least one idle period before an election is due or a lease ends.
-//! - Everything else is an event that calls [`Pace::note_activity`]: a log entry, a new state or leader, a message about an election, or a
-//!   renewal that reports a problem.
+//! - Silence is noticed here, before an election is due or a lease ends.
+//! - A proposal, a new state or leader, a message about an election, and a renewal that reports a problem call [`Pace::note_activity`].
+//! - So does a leader that is committing, or that finds its disk slow or its majority far away.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,19 +20,20 @@ use crate::{
 
 /// The loops slow down after this long without activity.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
-/// The period of the health check while the loops are not idle.
-const CHECK_EVERY: Duration = Duration::from_millis(100);
+/// The period of idle loops, and of the health check. It must stay far below the gap between two checks from which a leader concludes
+/// that it was paused.
+const IDLE_PERIOD: Duration = Duration::from_millis(100);
 
 /// Creates the timer of the control plane's loops.
-pub(crate) fn pace(timings: &Timings) -> Pace {
-    Pace::new(IDLE_AFTER, timings.renew_every)
+pub(crate) fn pace() -> Pace {
+    Pace::new(IDLE_AFTER, IDLE_PERIOD)
 }
 
 /// Keeps the loops at their usual periods unless the cluster is healthy and unchanged. It runs until it is cancelled.
 pub(crate) async fn watch(shared: Arc<Shared>) {
     let check_health = async {
         loop {
-            shared.pace.next(CHECK_EVERY).await;
+            shared.pace.next(IDLE_PERIOD).await;
             if !is_healthy(&shared) {
                 shared.pace.note_activity();
             }
@@ -73,10 +74,10 @@ fn is_healthy(shared: &Shared) -> bool {
 
 /// Whether no election can become due within the next idle period. A follower that is far from the others starts one earlier.
 fn is_election_far(silence: Duration, distance: Duration, timings: &Timings) -> bool {
-    silence + distance + timings.renew_every < timings.election_max
+    silence + distance + IDLE_PERIOD < timings.election_max
 }
 
-/// Whether every node holds a lease and has missed at most one renewal.
+/// Whether the leases of earlier leaders have ended, and every node holds a lease and has missed at most one renewal.
 fn all_renew(leases: &Leases, timings: &Timings) -> bool {
     let renews = |node: &Standing| node.holds && Duration::from_millis(node.since_ms) < timings.renew_every * 5 / 2;
     leases.may_remove && leases.nodes.values().all(renews)
@@ -84,15 +85,41 @@ fn all_renew(leases: &Leases, timings: &Timings) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
+    use ringhold_model::{Incarnation, NodeId};
+
     use super::*;
 
     #[test]
-    fn a_follower_resumes_a_whole_idle_period_before_its_election_timeout() {
+    fn a_follower_resumes_before_its_election_timeout() {
         let is_far = |silence, distance| {
             is_election_far(Duration::from_millis(silence), Duration::from_millis(distance), &Timings::default())
         };
         assert!(is_far(150, 1), "the usual gap between two heartbeats");
-        assert!(!is_far(250, 0));
-        assert!(!is_far(0, 250));
+        assert!(!is_far(350, 0));
+        assert!(!is_far(100, 250));
+    }
+
+    #[test]
+    fn the_leader_resumes_long_before_a_lease_ends() {
+        let is_healthy = |since_ms| {
+            let standing = Standing {
+                incarnation: Incarnation(1),
+                holds: true,
+                may_hold: true,
+                is_stopping: false,
+                down_ms: None,
+                since_ms,
+                unreachable: BTreeSet::new(),
+                waits_for: Vec::new(),
+                has_asked: true,
+                is_cut_off: false,
+            };
+            let leases = Leases { nodes: [(NodeId(1), standing)].into(), may_remove: true, ..Leases::default() };
+            all_renew(&leases, &Timings::default())
+        };
+        assert!(is_healthy(499));
+        assert!(!is_healthy(500));
     }
 }

@@ -136,7 +136,7 @@ pub(crate) struct Parts {
 impl Shared {
     pub(crate) fn new(parts: Parts) -> Self {
         Self {
-            pace: idle::pace(&parts.settings.timings),
+            pace: idle::pace(),
             settings: parts.settings,
             addresses: parts.addresses,
             view: Arc::default(),

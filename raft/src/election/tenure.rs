@@ -97,9 +97,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             tenure.heartbeat_ms = now;
             shared.send_heartbeat(&mut words);
         }
-        let stalled = Some(shared.me().durability.running_sync()).filter(|running| *running >= SYNC_ALLOWANCE_MAX);
+        let running_sync = shared.me().durability.running_sync();
+        let stalled = Some(running_sync).filter(|running| *running >= SYNC_ALLOWANCE_MAX);
         let delay_ms = stalled.map(|stalled| stalled.as_millis() as u64).max(tenure.lasting_distance(now, distance));
-        if tenure.far.is_some() {
+        if seat.is_committing || tenure.far.is_some() || running_sync >= SYNC_ALLOWANCE_MAX / 2 {
             shared.pace.note_activity();
         }
         // Followers sync the new leader's vote before they answer anything else.

@@ -1,4 +1,4 @@
-//! The control plane's loops slow down in a healthy cluster, and only there.
+//! The control plane's loops slow down in a healthy cluster, and resume on the nodes that have to deal with a failure.
 
 use std::time::Duration;
 
@@ -15,14 +15,21 @@ fn idle_cluster() -> Cluster {
     cluster
 }
 
+/// On a busy machine another node may take over, and the former leader may then be idle as a follower.
+fn assert_active_while_it_leads(leader: &Handle) {
+    let is_active = || !leader.is_idle() || leader.status().leader != leader.node_id();
+    wait_for("the leader to resume", is_active);
+    // A node whose lease has ended causes log entries, which keep the leader active for a while by themselves.
+    stays("the leader's usual pace", WATCHED_FOR * 3, is_active);
+}
+
 #[test]
 fn the_leader_is_not_idle_while_a_node_is_down() {
     let mut cluster = idle_cluster();
     let follower = cluster.follower();
     let leader = cluster.handle(cluster.leader());
     cluster.stop(follower);
-    wait_for("the leader to resume", || !leader.is_idle());
-    stays("the leader's usual pace", WATCHED_FOR * 2, || !leader.is_idle());
+    assert_active_while_it_leads(&leader);
 }
 
 #[test]
@@ -40,7 +47,5 @@ fn a_follower_is_not_idle_without_a_leader() {
 fn the_leader_is_not_idle_while_a_node_is_stopping() {
     let cluster = idle_cluster();
     cluster.handle(cluster.follower()).set_stopping();
-    let leader = cluster.handle(cluster.leader());
-    wait_for("the leader to resume", || !leader.is_idle());
-    stays("the leader's usual pace", WATCHED_FOR * 2, || !leader.is_idle());
+    assert_active_while_it_leads(&cluster.handle(cluster.leader()));
 }
