@@ -15,6 +15,6 @@ pub(super) fn unexpected(outcome: &Outcome<'_>) -> Error {
         Outcome::Conflict(Conflict::NotInteger { .. }) => Error::NOT_INTEGER,
         Outcome::Conflict(Conflict::OtherKind { .. }) => Error::WRONG_TYPE,
         Outcome::Conflict(Conflict::Overflow { .. }) => Error::OVERFLOW,
-        _ => Error::new("a node answered another question than it was asked"),
+        _ => Error::new("a node has sent a response that does not match the request"),
     }
 }

@@ -46,14 +46,18 @@ pub(super) async fn run(
                     set_notifications(cx, &pair[1]).await?;
                 } else if !cx.front.common.settable.set(&cx.session.caller, &name, &pair[1]) {
                     let text = format!(
-                        "CONFIG SET failed (possibly related to argument '{name}') - not supported: see the settings of Ringhold"
+                        "CONFIG SET failed (possibly related to argument '{name}') - not supported; docs/settings.md lists Ringhold's settings"
                     );
                     return Err(Error::new(text));
                 }
             }
             reply.ok();
         }
-        ("resetstat", []) => return Err(Error::new("CONFIG RESETSTAT is not supported: others read the figures")),
+        ("resetstat", []) => {
+            return Err(Error::new(
+                "CONFIG RESETSTAT is not supported, because REST clients and metrics share the statistics",
+            ));
+        }
         ("rewrite", []) => return Err(Error::new("The server is running without a config file")),
         ("get" | "set" | "resetstat" | "rewrite", _) => return Err(Error::arity(&format!("config|{part}"))),
         _ => return Err(Error::unknown_subcommand("config", given)),

@@ -85,7 +85,7 @@ async fn empty(cx: &Context<'_>, database: usize) -> Result<(), Error> {
     let removed = cx.cache.clear(filter, Some(caller), Afterwards::Speak, deadline).await?;
     match removed.is_done {
         true => Ok(()),
-        false => Err(Error::new("not every node has done it yet; repeating it is safe")),
+        false => Err(Error::new("not every node has confirmed this command yet; repeating it is safe")),
     }
 }
 
@@ -104,7 +104,7 @@ async fn all(cx: &Context<'_>, glob: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
         let found = page.entries.iter().filter_map(|entry| matching(entry, glob));
         keys.extend(found.inspect(|key| bytes += key.len()));
         if bytes > ANSWER_BYTES_MAX {
-            return Err(Error::new("too many keys match for one answer; use SCAN"));
+            return Err(Error::new("too many keys match to fit into one reply; use SCAN"));
         }
         from_hash = page.next_hash;
     }

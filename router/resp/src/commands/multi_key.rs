@@ -127,5 +127,5 @@ pub(super) async fn each<'k>(
 fn partly(error: &Error) -> Error {
     let text = error.text();
     let (_, why) = text.split_once(' ').unwrap_or(("", text));
-    Error::new(format!("other keys of this command may have been changed; of one it is known: {why}"))
+    Error::new(format!("other keys of this command may have been changed; one key failed: {why}"))
 }
