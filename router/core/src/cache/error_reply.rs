@@ -32,12 +32,12 @@ impl From<&Failure> for Error {
             Reason::Forbidden(detail) => return Self::coded("NOPERM", detail.clone()),
             Reason::RateLimited(standing) => {
                 return Self::new(format!(
-                    "this caller may make {} requests a minute, and has",
+                    "rate limit exceeded: this caller may make {} requests per minute",
                     standing.rate_limit.limit
                 ));
             }
             Reason::TooManyOperations(limit) => {
-                return Self::new(format!("the namespace may have {limit} operations a second, and has had them"));
+                return Self::new(format!("quota exceeded: the namespace may have {limit} operations per second"));
             }
             Reason::Refused(fault) => match fault {
                 Fault::OverQuota(Allotted::Items | Allotted::Memory) => return Self::coded("OOM", fault.to_string()),
@@ -49,13 +49,15 @@ impl From<&Failure> for Error {
             },
             Reason::Unavailable => "the node that owns the key cannot be reached".into(),
             Reason::NoLease => "the node that owns the key has lost contact with the cluster's majority".into(),
-            Reason::DeadlinePassed => "there was no answer in time (CACHE_REQUEST_TIMEOUT_MS)".into(),
-            Reason::Overloaded => "the node that owns the key works at its limit".into(),
-            Reason::Contended => "other clients change the key all the time".into(),
-            Reason::NoAnswer => "no node answered in time".into(),
+            Reason::DeadlinePassed => "the request has timed out (CACHE_REQUEST_TIMEOUT_MS)".into(),
+            Reason::Overloaded => "the node that owns the key is overloaded".into(),
+            Reason::Contended => "other clients keep changing the key".into(),
+            Reason::NoAnswer => "no node responded in time".into(),
             Reason::NoLeader => "the cluster has no leader with a majority at the moment".into(),
             Reason::NoView => "the router has not reached the cluster yet".into(),
-            Reason::NotEverywhere => "it is decided, but not every node acts by it yet; repeating it is safe".into(),
+            Reason::NotEverywhere => {
+                "the change is committed, but not every node has applied it yet; repeating it is safe".into()
+            }
         };
         match failure.applied {
             Applied::No => Self::coded("LOADING", format!("{why}; nothing was changed, try again")),
