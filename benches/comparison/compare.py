@@ -19,7 +19,9 @@ from resp import call
 from servers import Machine, System
 
 ROUND_SECONDS = 0.3
-IDLE_SECONDS = 5
+# A node keeps its timers at their full rate for five seconds after its last request.
+SETTLE_SECONDS = 7
+IDLE_SECONDS = 10
 MEASURED_HASHES = w.Keys("user", 100_000)
 
 
@@ -70,6 +72,7 @@ def print_row(labels: list[str], figures: list[float]) -> None:
 
 def idle_percent(systems: list[System]) -> list[float]:
     """The share of a core that each system uses without load."""
+    time.sleep(SETTLE_SECONDS)
     before = [system.cpu_seconds() for system in systems]
     time.sleep(IDLE_SECONDS)
     return [(system.cpu_seconds() - start) / IDLE_SECONDS * 100 for system, start in zip(systems, before, strict=True)]
