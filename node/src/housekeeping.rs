@@ -59,6 +59,7 @@ async fn follow(node: &Arc<Node>) {
     let mut states = node.control.watch();
     let mut disks = Disks::new(std::mem::take(&mut *node.leftovers.lock()));
     loop {
+        drop(node.apply_gate.lock().await);
         let state = states.borrow_and_update().clone();
         node.pace.note_activity();
         act(node, &state, &mut disks).await;

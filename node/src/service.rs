@@ -6,7 +6,11 @@ use ringhold_engine::seal::Sealer;
 use ringhold_raft::{Handle, Options as RaftOptions};
 use ringhold_rpc::{ServeLimits, tls::Tls};
 use thiserror::Error;
-use tokio::{net::TcpListener, runtime, sync::mpsc};
+use tokio::{
+    net::TcpListener,
+    runtime,
+    sync::{Mutex, mpsc},
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -56,6 +60,7 @@ pub struct Node {
     tls: Option<Arc<Tls>>,
     encrypts_health: bool,
     warnings: Warnings,
+    apply_gate: Arc<Mutex<()>>,
 }
 
 impl Node {
@@ -100,12 +105,19 @@ impl Node {
             tls,
             encrypts_health,
             warnings,
+            apply_gate: Arc::default(),
         })
     }
 
     /// The control plane; usable from any thread, also while the node runs.
     pub fn handle(&self) -> Handle {
         self.handle.clone()
+    }
+
+    /// While a test holds this lock, the engine applies no new cluster state, as on a machine that is short of CPU time.
+    #[doc(hidden)]
+    pub fn apply_gate(&self) -> Arc<Mutex<()>> {
+        self.apply_gate.clone()
     }
 
     /// Where health and metrics are served.
@@ -126,7 +138,7 @@ impl Node {
     /// node says that it is there for as long as it answers.
     pub fn run_until(self, leave: CancellationToken, end: CancellationToken) -> Result<(), Error> {
         let mut node = rpc::Node::new(self.handle.clone(), self.stores, self.sealer, self.tracking, self.metrics);
-        node.release = self.release;
+        (node.release, node.apply_gate) = (self.release, self.apply_gate);
         let node = Arc::new(node);
         let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
         let health_cancel = CancellationToken::new();

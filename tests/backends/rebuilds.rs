@@ -1,14 +1,18 @@
 //! Reads while the nodes rebuild their index from a shared backend, after a restart of all of them.
 
 use futures_util::future::join_all;
-use ringhold_model::config::Backend;
+use ringhold_model::{
+    config::Backend,
+    ids::RouterId,
+    wire::{Action, PointResult},
+};
 use serde_json::json;
 
 use crate::{
-    cluster::{item, set},
+    cluster::{item, set, start},
     harness::{
         cluster::Cluster,
-        direct::{Direct, Read},
+        direct::{self, Direct, Read},
         wait,
     },
     outages::healthy,
@@ -51,4 +55,45 @@ async fn no_replica_reports_a_miss_before_its_range_is_rebuilt() {
         (reads.iter().filter(|read| matches!(read, Ok(Read::Miss))).count() == 2).then_some(())
     })
     .await;
+}
+
+/// A node learns of a handover before its engine applies it, and the engine serves the range until then.
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+async fn a_primary_that_hands_over_a_range_reports_no_miss_before_it_is_rebuilt() {
+    let server = Server::redis().await;
+    let mut cluster = start(3, server.settings.clone()).await;
+    let (api, keys) = (cluster.api(), (0..100).map(|n| format!("k{n}")).collect::<Vec<_>>());
+    for key in &keys {
+        set(&api, "redis", json!({"key": key, "value": 1})).await;
+    }
+    kill_all(&mut cluster);
+    // The nodes can look up single keys, but cannot finish the rebuild.
+    assert_eq!(server.ask("ACL SETUSER default -scan\r\n").as_deref(), Some("+OK\r\n"));
+    (0..cluster.nodes.len()).for_each(|number| cluster.restart(number));
+    let is_ready = |cluster: &Cluster| cluster.nodes.iter().all(|node| node.handle().is_ready());
+    wait::until("all nodes to serve", async || is_ready(&cluster).then_some(())).await;
+    let state = cluster.settled().await;
+    let (node, id) = (&cluster.nodes[0], Some(cluster.id(0)));
+    let primary = Direct::to(node.rpc);
+    let read = async |key: &String, expected: fn(&PointResult<'_>) -> bool| {
+        primary.again(&state, Backend::Redis, RouterId(7), key, Action::Peek, expected).await.unwrap_or(false)
+    };
+    let own: Vec<_> = keys.iter().filter(|key| direct::route(&state, key).2 == id).collect();
+    wait::until("the node to serve as the primary", async || {
+        read(own[0], |result| matches!(result, PointResult::Hit(_))).await.then_some(())
+    })
+    .await;
+
+    let gate = node.apply_gate.lock().await;
+    node.handle().set_stopping();
+    let leads_nothing = || node.handle().state().ranges.iter().all(|record| record.primary != id);
+    wait::until("the handover", async || leads_nothing().then_some(())).await;
+    let misses = join_all(own.iter().map(|key| read(key, |result| matches!(result, PointResult::Miss)))).await;
+    assert_eq!(misses.iter().filter(|is_miss| **is_miss).count(), 0, "acknowledged items were called missing");
+
+    drop(gate);
+    for key in &keys {
+        assert!(item(&api, "redis", key).await.is_some(), "{key}");
+    }
 }

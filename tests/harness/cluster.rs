@@ -88,6 +88,8 @@ pub struct TestNode {
     running: Option<Running>,
     formation: Formation,
     handle: Option<DebugHandle>,
+    /// Holding it keeps the running node's engine from applying new cluster states.
+    pub apply_gate: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Clone)]
@@ -145,7 +147,7 @@ impl TestNode {
         (options.node)(&mut node);
         let node = Node::build(node).expect("the node can be built");
         node.handle().limit_level(options.level);
-        self.handle = Some(DebugHandle(node.handle()));
+        (self.handle, self.apply_gate) = (Some(DebugHandle(node.handle())), node.apply_gate());
         let (cancel, end) = (CancellationToken::new(), CancellationToken::new());
         let (leave, stop) = (cancel.clone(), end.clone());
         let thread = thread::spawn(move || node.run_until(leave, stop).expect("the node runs until it is stopped"));
@@ -209,6 +211,7 @@ impl Cluster {
                 running: None,
                 formation: Formation::Seeds(seeds.clone()),
                 handle: None,
+                apply_gate: Arc::default(),
             })
             .collect();
         nodes.iter_mut().for_each(|node| node.start(&options));
@@ -312,6 +315,7 @@ impl Cluster {
             running: None,
             formation: Formation::Join(vec![self.nodes[0].rpc.to_string()]),
             handle: None,
+            apply_gate: Arc::default(),
         };
         node.start(&self.options);
         self.nodes.push(node);

@@ -66,6 +66,8 @@ pub(crate) struct Node {
     pub(crate) metrics_enabled: bool,
     /// See [`Options::release`](crate::Options::release).
     pub(crate) release: &'static str,
+    /// See [`Node::apply_gate`](crate::Node::apply_gate).
+    pub(crate) apply_gate: Arc<tokio::sync::Mutex<()>>,
     /// Rung by the engine, heard by the links.
     pub(crate) wakes: Arc<Wakes>,
     pub(crate) reach: Reach,
@@ -119,6 +121,7 @@ impl Node {
             replication: metrics::replication(),
             metrics_enabled,
             release: env!("CARGO_PKG_VERSION"),
+            apply_gate: Arc::default(),
             wakes: Arc::default(),
             reach: Reach::new(control.clone()),
             connector: OnceLock::new(),

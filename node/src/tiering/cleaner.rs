@@ -155,7 +155,7 @@ async fn sweep_rows(
     let mut mine: Vec<_> = mine.filter_map(|(key, stamp)| Some((key, stamp, op(key)?))).collect();
     // What the index lacks until it is whole is no waste.
     let ranges = mine.iter().map(|(_, _, (hash, _))| state.range_of(*hash));
-    let open = Index::of(node, engine, backend).map(|index| index.open(ranges)).unwrap_or_default();
+    let open = Index::at(node, engine, backend, state.clone()).map(|index| index.open(ranges)).unwrap_or_default();
     mine.retain(|(_, _, (hash, _))| !open.contains_key(&state.range_of(*hash)));
     // No write to them is between its row and its stub.
     let _order = node.stores.lock(mine.iter().map(|(_, _, (hash, _))| *hash)).await;

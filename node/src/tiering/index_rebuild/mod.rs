@@ -52,8 +52,35 @@ pub(crate) struct Index<'a> {
 impl<'a> Index<'a> {
     /// `None`: it is never made anew.
     pub(crate) fn of(node: &'a Node, engine: &'a Engine, backend: Backend) -> Option<Self> {
+        Self::at(node, engine, backend, node.control.state())
+    }
+
+    /// The same, for a caller that takes its epochs from `state`.
+    pub(crate) fn at(node: &'a Node, engine: &'a Engine, backend: Backend, state: Arc<ClusterState>) -> Option<Self> {
         let store = node.stores.get(backend).filter(|store| store.can_rebuild_index())?;
-        Some(Self { node, engine, backend, store, state: node.control.state() })
+        Some(Self { node, engine, backend, store, state })
+    }
+
+    /// Whether the engine may still serve one of these ranges, with an incomplete index, in a role that this node has lost in the index's
+    /// state. [`open`](Self::open) and [`open_replicas`](Self::open_replicas) do not report such a range.
+    fn is_ahead_of_engine(&self, mut ranges: impl Iterator<Item = RangeId>) -> bool {
+        self.engine.applied_index() < self.state.applied
+            && ranges.any(|range| self.state.range(range).is_some_and(|record| record.resets > 0))
+    }
+
+    /// Waits until the engine has given up the roles in these ranges that this node has lost in the index's state.
+    ///
+    /// # Errors
+    /// `Busy` when that takes too long.
+    pub(crate) async fn wait_for_engine(
+        &self,
+        ranges: impl Iterator<Item = RangeId>,
+        deadline: Deadline,
+    ) -> Result<(), Fault> {
+        if self.is_ahead_of_engine(ranges) {
+            self.node.caught_up(self.state.applied, deadline).await?;
+        }
+        Ok(())
     }
 
     /// Which of these ranges this node leads and may lack records of.
@@ -150,7 +177,7 @@ pub(crate) async fn whole(node: &Node, backend: Backend, deadline: Deadline) -> 
     }
     let deadline = Deadline::after(WHOLE_MAX).earlier(deadline);
     while let Some(index) = Index::of(node, engine, backend) {
-        if index.open(index.ranges()).is_empty() {
+        if !index.is_ahead_of_engine(index.ranges()) && index.open(index.ranges()).is_empty() {
             break;
         }
         if deadline.has_passed() {

@@ -23,6 +23,7 @@ impl Serving<'_> {
         let index = (primaries_lack || replicas_lack).then(|| Index::of(self.node, self.engine, self.request.backend));
         let Some(index) = index.flatten() else { return Ok(Vec::new()) };
         let ranges = self.request.ops.iter().map(|op| index.range_of(op.hash));
+        index.wait_for_engine(ranges.clone(), self.deadline).await?;
         let open = if is_memory { index.open_replicas(ranges.clone()) } else { Open::new() };
         let unsure = ranges.enumerate().filter(|(_, range)| open.contains_key(range)).map(|(at, _)| at).collect();
         if primaries_lack {
