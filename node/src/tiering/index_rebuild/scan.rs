@@ -42,6 +42,10 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
         if backend == Backend::Memory && engine.has_tiers() {
             note(node).await;
         }
+        // Requests stop looking up keys once nothing is open, so the engine must have given up the ranges that this state does not list.
+        if index.is_ahead_of_engine(index.ranges()) {
+            continue;
+        }
         if backend == Backend::Memory {
             index.check_replicas(applied_index);
         }
