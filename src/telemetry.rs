@@ -1,5 +1,7 @@
 //! Logs: text for people, JSON lines for machines, both on standard error; a panic is logged like everything else.
 
+mod thread_exit;
+
 use std::{
     backtrace::{Backtrace, BacktraceStatus},
     io::{self, IsTerminal},
@@ -7,20 +9,24 @@ use std::{
 };
 
 use anyhow::{Context, anyhow};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::{EnvFilter, layer::SubscriberExt as _, util::SubscriberInitExt as _};
 
+use self::thread_exit::UntilThreadExit;
 use crate::settings::{LogFormat, LogSettings, Role};
 
 /// Opens the log of a process; once only.
 pub(crate) fn init(settings: &LogSettings, role: Role) -> anyhow::Result<()> {
     let filter = EnvFilter::builder().parse(quieted(settings, role)).context("RUST_LOG cannot be read")?;
     let is_terminal = io::stderr().is_terminal();
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(is_terminal);
+    let builder =
+        tracing_subscriber::fmt().with_env_filter(filter).with_writer(thread_exit::stderr).with_ansi(is_terminal);
     // A failed write would be reported with `eprintln!`, which panics if standard error is a closed pipe.
     let builder = builder.log_internal_errors(false);
     let opened = match resolved(settings.format, role, is_terminal) {
-        LogFormat::Json => builder.json().flatten_event(true).with_current_span(false).try_init(),
-        LogFormat::Auto | LogFormat::Text => builder.compact().try_init(),
+        LogFormat::Json => {
+            builder.json().flatten_event(true).with_current_span(false).finish().with(UntilThreadExit).try_init()
+        }
+        LogFormat::Auto | LogFormat::Text => builder.compact().finish().with(UntilThreadExit).try_init(),
     };
     opened.map_err(|error| anyhow!("the log cannot be opened: {error}"))?;
     panic::set_hook(Box::new(log_panic));

@@ -1,0 +1,72 @@
+//! Drops the log events of a thread that is exiting.
+//!
+//! The formatter keeps a thread-local buffer, and panics if it is used after that buffer was destroyed. A panic in a thread-local destructor
+//! aborts the process, and sled logs from one when it collects its garbage.
+
+use std::{cell::Cell, io};
+
+use tracing::{Event, Subscriber};
+use tracing_subscriber::{Layer, layer::Context};
+
+thread_local! {
+    /// It has no destructor, so it can be read until the thread has ended.
+    static IS_EXITING: Cell<bool> = const { Cell::new(false) };
+    static NOTES_EXIT: NotesExit = const { NotesExit };
+}
+
+struct NotesExit;
+
+impl Drop for NotesExit {
+    fn drop(&mut self) {
+        IS_EXITING.set(true);
+    }
+}
+
+/// The writer for the formatter, which asks for it after it has created its buffer. Thread-locals are destroyed in reverse order, so the exit
+/// is noted while that buffer still exists.
+pub(super) fn stderr() -> io::Stderr {
+    NOTES_EXIT.with(|_| ());
+    io::stderr()
+}
+
+/// Filters out events once their thread is exiting. The formatter must write to [`stderr`].
+pub(super) struct UntilThreadExit;
+
+impl<S: Subscriber> Layer<S> for UntilThreadExit {
+    fn event_enabled(&self, _: &Event<'_>, _: Context<'_, S>) -> bool {
+        !IS_EXITING.get()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{cell::OnceCell, sync::mpsc, thread};
+
+    use tracing::{Dispatch, dispatcher::with_default};
+    use tracing_subscriber::layer::SubscriberExt as _;
+
+    use super::*;
+
+    struct LogsOnDrop(Dispatch, mpsc::SyncSender<()>);
+
+    impl Drop for LogsOnDrop {
+        fn drop(&mut self) {
+            with_default(&self.0, || tracing::info!("a thread-local destructor logs"));
+            self.1.send(()).expect("the test waits");
+        }
+    }
+
+    #[test]
+    fn logging_from_a_thread_local_destructor_does_not_abort_the_process() {
+        thread_local!(static LOCAL: OnceCell<LogsOnDrop> = const { OnceCell::new() });
+        let dispatch = Dispatch::new(tracing_subscriber::fmt().with_writer(stderr).finish().with(UntilThreadExit));
+        let (survived, has_survived) = mpsc::sync_channel(1);
+        thread::spawn(move || {
+            with_default(&dispatch, || {
+                LOCAL.with(|local| _ = local.set(LogsOnDrop(dispatch.clone(), survived)));
+                tracing::info!("the first event of a thread creates the formatter's buffer");
+            });
+        });
+        assert_eq!(has_survived.recv(), Ok(()));
+    }
+}
