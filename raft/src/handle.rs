@@ -69,7 +69,8 @@ impl Handle {
         *self.shared.leasing.level_max.lock() = level;
     }
 
-    /// Whether the periodic loops have slowed down. A follower's do while it hears its leader, and the leader's while all nodes renew their leases.
+    /// Whether the periodic loops have slowed down. A follower can be idle while it hears its leader, and the leader while all nodes renew
+    /// their leases.
     #[doc(hidden)]
     pub fn is_idle(&self) -> bool {
         self.shared.pace.is_idle()

@@ -50,12 +50,12 @@ pub(crate) struct Index<'a> {
 }
 
 impl<'a> Index<'a> {
-    /// `None`: it is never made anew.
+    /// Returns the backend's index as of the newest cluster state. `None` if it is never rebuilt.
     pub(crate) fn of(node: &'a Node, engine: &'a Engine, backend: Backend) -> Option<Self> {
         Self::at(node, engine, backend, node.control.state())
     }
 
-    /// The same, for a caller that takes its epochs from `state`.
+    /// Returns the backend's index as of `state`, for a caller that takes its epochs from that state. `None` if it is never rebuilt.
     pub(crate) fn at(node: &'a Node, engine: &'a Engine, backend: Backend, state: Arc<ClusterState>) -> Option<Self> {
         let store = node.stores.get(backend).filter(|store| store.can_rebuild_index())?;
         Some(Self { node, engine, backend, store, state })
