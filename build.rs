@@ -1,7 +1,15 @@
 //! Tells the binary of a release which commit it is made from, and the tests which programs are installed, so that those which need a missing
 //! one are shown as ignored, with the reason. With `RINGHOLD_REQUIRE_TOOLS=1`, none is ignored, and a missing program fails its tests.
+//!
+//! Cargo compiles the package again whenever this script runs, and it runs the script at every build if a watched path does not exist. So
+//! only existing paths are watched. `PATH` is not watched either, because it differs between a terminal and an editor. `.ci/rebuild` checks
+//! both.
 
-use std::{env, fs, path::PathBuf, process::Command};
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
 
 const PROGRAMS: [(&str, &str); 9] = [
     ("redis-server", "has_redis"),
@@ -15,27 +23,30 @@ const PROGRAMS: [(&str, &str); 9] = [
     ("go", "has_go"),
 ];
 
+/// Changes whenever apt installs or removes a package. On other systems, `touch build.rs` makes the tests notice a new program.
+const PACKAGE_DATABASE: &str = "/var/lib/dpkg/status";
+
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-env-changed=RINGHOLD_VERSION");
-    // Builds for development would be made anew with each commit.
-    if env::var("PROFILE").as_deref() == Ok("release") && env::var_os("RINGHOLD_VERSION").is_none() {
+    let is_release = env::var("PROFILE").as_deref() == Ok("release");
+    // A development build would be compiled again after each commit.
+    if is_release && env::var_os("RINGHOLD_VERSION").is_none() {
         tell_commit();
     }
-    println!("cargo::rerun-if-env-changed=PATH");
     println!("cargo::rerun-if-env-changed=RINGHOLD_REQUIRE_TOOLS");
     let are_required = env::var("RINGHOLD_REQUIRE_TOOLS").is_ok_and(|value| value == "1");
+    // The binary itself does not depend on these programs, so installing one must not cost a user another release build.
+    if !is_release && !are_required {
+        watch(PACKAGE_DATABASE);
+    }
     let path = env::var_os("PATH").unwrap_or_default();
     // Debian keeps each version of PostgreSQL in a folder outside the path.
     let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
     let folders: Vec<PathBuf> = env::split_paths(&path).chain(versions.map(|entry| entry.path().join("bin"))).collect();
     for (program, cfg) in PROGRAMS {
         println!("cargo::rustc-check-cfg=cfg({cfg})");
-        let found = folders.iter().map(|folder| folder.join(program)).find(|path| path.is_file());
-        // A place where it may be installed later.
-        let place = found.clone().unwrap_or_else(|| PathBuf::from("/usr/bin").join(program));
-        println!("cargo::rerun-if-changed={}", place.display());
-        if are_required || found.is_some() {
+        if are_required || folders.iter().any(|folder| folder.join(program).is_file()) {
             println!("cargo::rustc-cfg={cfg}");
         }
     }
@@ -47,16 +58,24 @@ fn main() {
     }
 }
 
+/// Runs this script again when the file changes, if the file exists.
+fn watch(file: &str) {
+    if Path::new(file).exists() {
+        println!("cargo::rerun-if-changed={file}");
+    }
+}
+
 /// Adds the commit to the version, unless the sources are a part of some other repository, or of none.
 fn tell_commit() {
     let git = |asked: &str| {
         let output = Command::new("git").arg("rev-parse").args(asked.split(' ')).output().ok()?;
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
-    if let (Some(""), Some(log), Some(commit)) =
-        (git("--show-prefix").as_deref(), git("--git-path logs/HEAD"), git("--short=9 HEAD"))
-    {
-        println!("cargo::rerun-if-changed={log}");
+    if let (Some(""), Some(commit)) = (git("--show-prefix").as_deref(), git("--short=9 HEAD")) {
+        // The reflog changes with every commit, but a clone may be configured to keep none.
+        for file in ["--git-path logs/HEAD", "--git-path HEAD"].into_iter().filter_map(git) {
+            watch(&file);
+        }
         println!("cargo::rustc-env=RINGHOLD_VERSION={}+{commit}", env!("CARGO_PKG_VERSION"));
     }
 }
