@@ -2,6 +2,9 @@
 //!
 //! Those that are one operation on one key share one frame for each node, and the dispatcher keeps their order on each key. A few others, such
 //! as `MGET` or `RENAME`, run at the same time, provided that they share no key with any other command of the batch.
+//!
+//! A script may use keys that it does not declare. Its owner then declines it, and it runs in the router after the batch. So only commands
+//! on its declared key may follow a script in a batch, because the owner holds those back too.
 
 use std::{borrow::Cow, collections::HashMap};
 
@@ -110,6 +113,10 @@ impl<'r> Part<'r> {
             .map_or(Use::Compound, |subject| if subject.access == Access::Read { Use::Read } else { Use::Write })
     }
 
+    fn only_key(&self) -> Option<&str> {
+        self.subject().map(|subject| subject.key)
+    }
+
     fn key_hashes(&self) -> impl Iterator<Item = u64> {
         self.known.keys().of(&self.request.args[1..]).map(|key| xxh3_64(key))
     }
@@ -121,12 +128,17 @@ pub(super) fn plan<'r>(cx: &Context<'_>, requests: &'r [Request]) -> Vec<Part<'r
     let (mut bytes, mut compounds, mut strongest, mut runs_programs) = (0, 0, Use::Read, None);
     // The strongest use of each key. Most batches are all reads or all writes, and never need it.
     let mut uses: Option<HashMap<u64, Use>> = None;
+    let mut has_script = false;
     for request in requests.iter().take(COMMANDS_MAX) {
         let Some(part) = Part::of(cx, request, &mut runs_programs) else { break };
+        if has_script && parts.last().and_then(Part::only_key) != part.only_key() {
+            break;
+        }
         let own = part.key_use();
         bytes += request.args.iter().map(|arg| arg.len()).sum::<usize>();
         if let Way::Script(_, program) = &part.way {
             bytes += program.text_bytes();
+            has_script = true;
         }
         compounds += usize::from(own == Use::Compound);
         // A read behind a write of its key would take another round trip within the same deadline, so it starts the next batch.
