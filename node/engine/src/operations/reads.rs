@@ -96,7 +96,7 @@ impl Engine {
         }
     }
 
-    /// A read waits for a transaction that holds its key, and then for the replicas to acknowledge its commit. Until then it would see the
+    /// A read waits for a transaction that writes its key, and then for the replicas to acknowledge its commit. Until then it would see the
     /// record from before the transaction, whose other keys may be visible already.
     #[inline(always)]
     fn check_not_held(
@@ -106,7 +106,7 @@ impl Engine {
         part: usize,
         op: &PointOp<'_>,
     ) -> Result<(), Fault> {
-        let is_held = shard.holds.blocks(&self.shared.total, context.info.number, op.hash, context.now.mono_ms);
+        let is_held = shard.holds.blocks_reads(&self.shared.total, context.info.number, op.hash, context.now.mono_ms);
         let is_committing = shard.parts[part].uncommitted_transaction(op.hash).is_some();
         if (is_held && !FailPoint::ReadHeldKeys.is_set())
             || (is_committing && !FailPoint::ReadBeforeTransactionCommits.is_set())

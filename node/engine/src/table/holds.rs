@@ -144,10 +144,23 @@ impl Holds {
         self.keys.get_mut(&hash)?.hold.as_deref_mut()
     }
 
-    /// Whether a plain operation on this key has to wait. A hold whose time is over ends here.
+    /// Whether a plain write of this key has to wait. A hold whose time is over ends here.
     #[inline]
     pub(crate) fn blocks(&mut self, total: &Budget, space: u16, hash: u64, now_ms: u64) -> bool {
         !self.keys.is_empty() && self.live(total, hash, now_ms).is_some_and(|hold| hold.space == space)
+    }
+
+    /// Whether a plain read of this key has to wait.
+    ///
+    /// A transaction stages all its writes before it commits any, so a key without a staged write can be read as it is. The exception is a
+    /// record that has expired under the hold: the read would miss it, and the transaction could still extend its TTL.
+    #[inline]
+    pub(crate) fn blocks_reads(&mut self, total: &Budget, space: u16, hash: u64, now_ms: u64) -> bool {
+        let blocks = |hold: &Hold| {
+            let has_expired = hold.staged.record.as_ref().is_some_and(|it| (1..=now_ms).contains(&it.deadline_ms));
+            hold.space == space && (hold.staged.has_effect() || has_expired)
+        };
+        !self.keys.is_empty() && self.live(total, hash, now_ms).is_some_and(blocks)
     }
 
     /// The hold on a key, unless its time is over.

@@ -114,6 +114,17 @@ fn a_staged_write_is_invisible_and_blocks_the_key_until_its_commit() {
 }
 
 #[test]
+fn a_key_that_a_transaction_only_reads_blocks_writes_but_no_reads_until_it_expires() {
+    let mut rig = Rig::new(unlimited());
+    assert!(run(&mut rig, "k", "set k 1 px 100").is_ok());
+    assert_eq!(stage(&mut rig, "k", "get k; setnx k 2").as_deref(), Ok("$1 1 :0"));
+    assert_eq!(rig.get("k").as_deref(), Some(&b"1"[..]));
+    assert_eq!(fault(rig.set("k", &New::value(b"9"))), Fault::Held);
+    rig.advance(200);
+    assert_eq!(fault(rig.run("k", Action::Get)), Fault::Held);
+}
+
+#[test]
 fn a_hold_ends_with_its_time_or_its_epoch_and_gives_its_room_back() {
     let ends: [fn(&mut Rig); 3] = [
         |rig| rig.advance(HOLD_MS),
