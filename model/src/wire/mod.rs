@@ -57,8 +57,8 @@ pub use point::{
     Action, CONDITIONS_MAX, ClaimEndRequest, Condition, Conflict, History, NewRecord, PointFrame, PointOp, PointRequest,
 };
 pub use program::{
-    Code, HOLD_MS, PROGRAM_COMMANDS_MAX, PROGRAM_REPLY_BYTES_MAX, Program, SCRIPT_BYTES_MAX, ScriptCode, Step,
-    append_command, take_command,
+    Code, GRANT_MIN_MS, HOLD_MS, PROGRAM_COMMANDS_MAX, PROGRAM_REPLY_BYTES_MAX, Program, SCRIPT_BYTES_MAX, ScriptCode,
+    Step, append_command, take_command,
 };
 pub use progress::{Fill, Filled, ProgressReply};
 pub use pubsub::{FEED_REPLY_BYTES_MAX, FeedReply, Message, MovableFeedReply, PubSubRequest, PublishReply, Topic};

@@ -19,6 +19,11 @@ pub const PROGRAM_REPLY_BYTES_MAX: usize = 4 << 20;
 pub const SCRIPT_BYTES_MAX: usize = 16 * 1024;
 /// How long a hold lasts after it was acquired or renewed, in milliseconds.
 pub const HOLD_MS: u64 = 2_500;
+/// The least time that is left of a hold when it is granted, in milliseconds.
+///
+/// For routers of feature level 4, the time of a hold counts from the arrival of the request for it. Otherwise a router that stalls while
+/// it is queued for a key would block that key for its wait and a whole hold after it.
+pub const GRANT_MIN_MS: u64 = 400;
 
 /// Code that runs on one key in one atomic step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

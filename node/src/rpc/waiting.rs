@@ -6,7 +6,10 @@ use std::{
 };
 
 use ringhold_engine::{Commit, Engine, Executed, Outcome, Turn};
-use ringhold_model::wire::{Action, Fault, PointOp, PointRequest};
+use ringhold_model::{
+    FeatureLevel,
+    wire::{Action, Fault, PointOp, PointRequest},
+};
 
 use super::point::Terms;
 use crate::clock::Clock;
@@ -56,12 +59,12 @@ impl Waiting {
         clock: &Clock,
         request: &PointRequest<'_>,
         Executed { mut outcomes, commit }: Executed,
-        Terms { deadline, waits, .. }: Terms,
+        Terms { deadline, waits, level }: Terms,
     ) -> Vec<Outcome> {
         let mut later: Vec<(Vec<usize>, Commit)> = Vec::new();
         // Requests that only wait for replicas give their count back before they do.
         let may_wait = self.0.fetch_add(1, Relaxed) < WAITING_MAX && waits;
-        let mut waiter = Waiter { all: self, engine, place: None };
+        let (mut waiter, arrived_ms) = (Waiter { all: self, engine, place: None }, clock.now().mono_ms);
         while let Some(first) = outcomes.iter().position(is_held).filter(|_| may_wait) {
             let (op, left) = (&request.ops[first], deadline.remaining().saturating_sub(REPLY_TIME));
             if left.is_zero() {
@@ -81,7 +84,10 @@ impl Waiting {
             }
             let places: Vec<usize> = (first..outcomes.len()).filter(|at| is_held(&outcomes[*at])).collect();
             let ops: Vec<PointOp<'_>> = places.iter().map(|at| request.ops[*at].clone()).collect();
-            let executed = engine.execute_in_turn(&request.with_ops(ops), queued.turn, clock.now());
+            let now = clock.now();
+            // Older routers rely on a hold for its whole time after the response.
+            let waited_ms = if level >= FeatureLevel::V4 { now.mono_ms.saturating_sub(arrived_ms) } else { 0 };
+            let executed = engine.execute_after_wait(&request.with_ops(ops), queued.turn, waited_ms, now);
             places.iter().zip(executed.outcomes).for_each(|(at, outcome)| outcomes[*at] = outcome);
             later.extend(executed.commit.map(|commit| (places, commit)));
         }

@@ -35,6 +35,8 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) level: FeatureLevel,
     /// The request's place in the queue of a held key, if it has waited.
     pub(crate) turn: Option<Turn>,
+    /// The part of the request's wait that is deducted from the time of the holds that it acquires, in milliseconds.
+    pub(crate) waited_ms: u64,
     /// The bytes of replies that the request's programs have made so far.
     pub(crate) reply_bytes: Cell<usize>,
     /// The CPU time that the request's scripts have taken so far.
@@ -83,6 +85,7 @@ impl<'a> RequestContext<'a> {
             copies_min: view.min_in_sync,
             level: view.level,
             turn: None,
+            waited_ms: 0,
             script_time: Cell::default(),
             event_names: Cell::default(),
             reply_bytes: Cell::new(0),

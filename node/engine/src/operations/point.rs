@@ -22,6 +22,7 @@ struct Mode<'a> {
     stub_write: Option<&'a StubWrite<'a>>,
     is_restored: bool,
     turn: Option<Turn>,
+    waited_ms: u64,
 }
 
 impl Engine {
@@ -34,7 +35,12 @@ impl Engine {
 
     /// Like [`Engine::execute`], for a request that has waited for a held key.
     pub fn execute_in_turn(&self, request: &PointRequest<'_>, turn: Turn, now: Now) -> Executed {
-        self.run(request, Mode { turn: Some(turn), ..Mode::default() }, now)
+        self.execute_after_wait(request, turn, 0, now)
+    }
+
+    /// Like [`Engine::execute_in_turn`], but the holds that the request acquires end `waited_ms` earlier.
+    pub fn execute_after_wait(&self, request: &PointRequest<'_>, turn: Turn, waited_ms: u64, now: Now) -> Executed {
+        self.run(request, Mode { turn: Some(turn), waited_ms, ..Mode::default() }, now)
     }
 
     /// Does the one operation of a frame as [`Engine::execute`] would, with a value that a backend outside keeps.
@@ -50,13 +56,20 @@ impl Engine {
         self.run(request, Mode { is_restored: true, ..Mode::default() }, now).outcomes
     }
 
-    fn run(&self, request: &PointRequest<'_>, Mode { stub_write, is_restored, turn }: Mode<'_>, now: Now) -> Executed {
+    fn run(&self, request: &PointRequest<'_>, mode: Mode<'_>, now: Now) -> Executed {
+        let Mode { stub_write, is_restored, turn, waited_ms } = mode;
         let view = self.view.load();
         let Some(info) = view.space(request.namespace, request.backend) else {
             let outcomes = request.ops.iter().map(|_| Outcome::Failed(Fault::UnknownNamespace)).collect();
             return Executed { outcomes, commit: None };
         };
-        let context = RequestContext { stub_write, is_restored, turn, ..RequestContext::of(request, &view, info, now) };
+        let context = RequestContext {
+            stub_write,
+            is_restored,
+            turn,
+            waited_ms,
+            ..RequestContext::of(request, &view, info, now)
+        };
         self.shared.stored_replies.answered(request.router, request.lowest_open);
         let mut executed = match request.ops.len() > 1 && request.ops.iter().all(|op| op.action.is_read()) {
             true => Executed { outcomes: self.read_all(&context, &request.ops), commit: None },

@@ -5,7 +5,7 @@
 use ringhold_model::{
     FeatureLevel, OpId, Version,
     value::Kind,
-    wire::{Condition, Conflict, Fault, HOLD_MS, NewRecord, PointOp, Step},
+    wire::{Condition, Conflict, Fault, GRANT_MIN_MS, HOLD_MS, NewRecord, PointOp, Step},
 };
 
 use super::{
@@ -101,7 +101,7 @@ impl Engine {
                 space,
                 key: op.key.into(),
                 last_n: 0,
-                ends_at_ms: now_ms + HOLD_MS,
+                ends_at_ms: now_ms + HOLD_MS.saturating_sub(context.waited_ms).max(GRANT_MIN_MS),
                 staged: Staged::of(None),
                 is_invalidated: false,
                 reserved: None,
@@ -113,7 +113,7 @@ impl Engine {
         let allowance = more.as_ref().and_then(|_| shard.space(shared, context.info).allowance.clone());
         let hold = shard.holds.get_mut(op.hash).ok_or(Fault::HoldLost)?;
         (hold.staged, hold.last_n) = (staged, step.id.n);
-        if matches!(step.step, Step::Hold) {
+        if matches!(step.step, Step::Hold) && !step.acquires {
             hold.ends_at_ms = now_ms + HOLD_MS;
         }
         if let Some(Growth { pool, items, bytes }) = more {

@@ -6,7 +6,7 @@ use ringhold_model::{
     Epoch,
     cluster::Quota,
     config::CacheConfig,
-    wire::{Action, Allotted, Code, Fault, HOLD_MS, Program, Step, append_command},
+    wire::{Action, Allotted, Code, Fault, GRANT_MIN_MS, HOLD_MS, Program, Step, append_command},
 };
 
 use super::rig::{DEFAULT, EPOCH, New, Rig, unlimited};
@@ -253,6 +253,20 @@ fn the_queued_transactions_of_a_stalled_router_do_not_block_a_key_one_after_the_
     assert_eq!(stage(&mut rig, "k", "set k 1"), Err(Fault::Held));
     rig.advance(250);
     assert!(stage(&mut rig, "k", "set k 1").is_ok(), "a waiter that never takes its turn loses it");
+}
+
+#[test]
+fn the_wait_for_a_hold_counts_against_its_time() {
+    for (waited_ms, left_ms) in [(1_000, HOLD_MS - 1_000), (HOLD_MS, GRANT_MIN_MS)] {
+        let mut rig = Rig::new(unlimited());
+        let turn = rig.engine.queue_for(rig.hash("k"), None, true, rig.now).turn;
+        let acquire = Action::Transact { n: rig.next(), transaction: 2, acquires: true, step: Box::new(Step::Hold) };
+        rig.engine.execute_after_wait(&rig.request(rig.op("k", acquire), false, 1), turn, waited_ms, rig.now);
+        rig.advance(left_ms - 1);
+        assert!(rig.engine.holder(rig.hash("k"), rig.now).is_some());
+        rig.advance(1);
+        assert_eq!(rig.engine.holder(rig.hash("k"), rig.now), None);
+    }
 }
 
 #[test]

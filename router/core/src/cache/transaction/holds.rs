@@ -163,9 +163,12 @@ impl Transaction<'_> {
     }
 
     /// Waits for a key while holding no other, so that the wait blocks nobody and may take as long as the request.
+    ///
+    /// The owner deducts the wait from the time of the hold, so after a long wait the hold is due for renewal at once.
     async fn wait_for_first(&mut self, ops: &[Op<'_>]) -> Result<Vec<OwnedOutcome>, Abort> {
+        let sent_at = Instant::now();
         let outcomes = self.send(ops, WhenHeld::WaitAtOnce, self.terms.deadline).await;
-        self.holds.renewed_at = Instant::now();
+        self.holds.renewed_at = sent_at + sent_at.elapsed().saturating_sub(RENEWED_AFTER);
         checked(ops, outcomes)
     }
 
