@@ -72,6 +72,7 @@ fail_points! {
     "C1" SkipDigests "A copy that differs is not found out. It does no harm alone: digests are a net under other rules."
     "S6" HandOverOpenHolds "The leader hands a range over without waiting for its holds."
     "S6" KeepHoldsForever "A hold whose router is gone never ends."
+    "S7" WriteBeforeConfirming "A commit writes before it has confirmed the holds of the keys that it only reads."
     "F1" ReportBeforeCommit "A change is reported before it is committed."
     "F2" MergeWithoutStamps "A router passes on the events of a new primary without waiting for those of the former one."
     "F3" SkipFeedReset "A router that may have missed events carries on without telling its listeners."

@@ -140,6 +140,11 @@ impl Caller {
         self.0.link.welcome()
     }
 
+    /// Whether the connection is open, as far as this side has noticed.
+    pub fn is_connected(&self) -> bool {
+        self.0.link.is_connected()
+    }
+
     /// How many calls wait for an answer.
     pub fn waiting(&self) -> usize {
         self.0.link.waiting()

@@ -80,6 +80,10 @@ impl Link {
         self.state.lock().welcome
     }
 
+    pub(crate) fn is_connected(&self) -> bool {
+        matches!(self.state.lock().phase, Phase::Open)
+    }
+
     pub(crate) fn waiting(&self) -> usize {
         self.state.lock().calls.waiting()
     }

@@ -14,6 +14,7 @@ mod calm;
 mod catches_linear;
 mod catches_oracle;
 mod catches_proxy;
+mod commits;
 mod crowds;
 mod disks;
 mod exactly_once;

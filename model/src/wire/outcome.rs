@@ -112,7 +112,7 @@ pub enum Outcome<I, F = Fault> {
     Ran {
         /// Its replies in RESP, one after the other.
         replies: Bytes,
-        /// Whether it changed the record.
+        /// Whether it changed the record. For a step of a transaction: whether the key has a staged write, which nodes report since level 4.
         has_written: bool,
     },
     /// A transaction was committed on this key.

@@ -239,7 +239,10 @@ impl Stage<'_> {
                 Ok(Outcome::Miss)
             }
             Step::Read { .. } => Ok(self.item().map_or(Outcome::Miss, Outcome::Hit)),
-            Step::Run(program) => Ok(Outcome::Ran { replies: self.run(program)?.into(), has_written: false }),
+            Step::Run(program) => {
+                let replies = Stage { staged: &mut *self.staged, ..self }.run(program)?.into();
+                Ok(Outcome::Ran { replies, has_written: self.staged.has_effect() })
+            }
             Step::Set(record) => {
                 self.set(record)?;
                 let strategy = self.context.info.strategy(record.strategy);

@@ -26,6 +26,10 @@ fn ran(op: &PointOp<'_>) -> PointResult<'static> {
             Step::Run(_) => ran,
             Step::Commit => PointResult::Committed { version: None, has_written: true },
             Step::Read { .. } => stored(&PointOp { action: Action::Get, ..op.clone() }),
+            Step::Set(ref record) => {
+                stored(&PointOp { action: Action::Set { n: 0, record: record.clone() }, ..op.clone() })
+            }
+            Step::Delete(_) => PointResult::Deleted { found: true },
             _ => PointResult::Miss,
         },
         _ => stored(op),
@@ -70,6 +74,14 @@ async fn a_transaction_takes_one_round_trip_on_one_key_and_two_on_several() {
         requests(&mock),
         ["Runa", "Runa Runb", "Commita Commitb", "Holdb Reada", "Deletea Namea Nameb Setb", "Commitb", "Commita"]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_that_is_only_read_is_committed_before_the_written_one() {
+    let mock = cluster(FeatureLevel::V4, &[1]);
+    mock.script(1, |asked| Answer::Now(each(asked, ran)));
+    told(&mock, "COPY a b REPLACE\r\n").await;
+    assert_eq!(requests(&mock), ["Holdb Reada", "Nameb Setb", "Commita", "Commitb"]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -87,6 +87,11 @@ impl Nodes {
         }
     }
 
+    /// Whether the data connection to a node is open, and the node has not failed since its last response.
+    pub(crate) fn seems_alive(&self, view: &View, node: NodeId) -> bool {
+        self.process(view, node).is_ok_and(|process| process.data.is_connected() && !process.health.has_failed())
+    }
+
     /// Which nodes reads should rather not go to now. With `only_stalled`, being late by a few milliseconds is no reason.
     pub(super) fn avoidance(&self, now: Instant, only_stalled: bool) -> Avoidance {
         let known = self.known.lock();

@@ -1,12 +1,15 @@
-//! Two-phase commit on holds: acquiring the keys, staging steps at their owners, and committing or releasing them.
+//! The first phase of a commit on holds: acquiring the keys and staging steps at their owners, or releasing them.
 //!
 //! All keys are tried at once. If one is held by another transaction, this one keeps only the keys that come before it in a global order, and
 //! then waits for it. Nobody waits while holding a later key, so there is no deadlock.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use ringhold_model::{
-    Version,
+    Epoch, FeatureLevel, Version,
     wire::{Action, Fault, HOLD_MS, Pick, Step},
 };
 use ringhold_rpc::Deadline;
@@ -15,7 +18,6 @@ use tokio::time::Instant;
 use super::{
     Abort, KeyIndex, Transaction,
     attempt::Method,
-    keys::Keys,
     send::{Op, chunk_length, step_bytes},
 };
 use crate::cache::{Applied, Failure, OwnedOutcome, Reason, WhenHeld};
@@ -36,22 +38,34 @@ const RELEASE_WAIT: Duration = Duration::from_secs(1);
 pub(super) struct Holds {
     id: u64,
     /// The keys that are held, or may be because a request for them was not answered.
-    keys: BTreeSet<KeyIndex>,
+    pub(super) keys: BTreeMap<KeyIndex, Held>,
     /// When the oldest hold was granted or renewed.
     renewed_at: Instant,
     has_stalled: bool,
 }
 
+/// The router's knowledge of one hold.
+#[derive(Debug)]
+pub(super) struct Held {
+    pub(super) hash: u64,
+    /// The epoch of the key's range when the hold was requested. A hold ends with its epoch.
+    pub(super) epoch: Epoch,
+    /// When the owner last responded to a step on the key.
+    pub(super) heard_at: Instant,
+    /// Whether a write may be staged.
+    pub(super) is_written: bool,
+}
+
 impl Holds {
     pub(super) fn new() -> Self {
-        Self { id: rand::random(), keys: BTreeSet::new(), renewed_at: Instant::now(), has_stalled: false }
+        Self { id: rand::random(), keys: BTreeMap::new(), renewed_at: Instant::now(), has_stalled: false }
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
 
-    fn op<'a>(&self, key: KeyIndex, acquires: bool, step: Step<'a>) -> Op<'a> {
+    pub(super) fn op<'a>(&self, key: KeyIndex, acquires: bool, step: Step<'a>) -> Op<'a> {
         (key, Action::Transact { n: 0, transaction: self.id, acquires, step: Box::new(step) })
     }
 }
@@ -85,7 +99,7 @@ impl Transaction<'_> {
     }
 
     /// Acquires all declared keys that are not held yet, checks the watched ones, and takes `steps` in the same round trip.
-    async fn acquire(&mut self, steps: &[(KeyIndex, Step<'_>)]) -> Result<Vec<OwnedOutcome>, Abort> {
+    pub(super) async fn acquire(&mut self, steps: &[(KeyIndex, Step<'_>)]) -> Result<Vec<OwnedOutcome>, Abort> {
         if self.watched.iter().any(|(key, seen)| seen.is_some() && self.keys.namespace_id(*key).is_none()) {
             return Err(Abort::WatchLost);
         }
@@ -115,7 +129,7 @@ impl Transaction<'_> {
             if was_empty {
                 (self.holds.renewed_at, self.holds.has_stalled) = (Instant::now(), false);
             }
-            self.holds.keys.extend(keys);
+            self.note_requested(keys);
             let results = match was_empty && when_held != WhenHeld::Fail {
                 true => self.wait_for_first(&ops).await?,
                 false => self.round_trip(&ops, when_held).await?,
@@ -129,7 +143,7 @@ impl Transaction<'_> {
                     _ => {}
                 }
             }
-            self.holds.keys.retain(|key| !refused.contains(key));
+            self.holds.keys.retain(|key, _| !refused.contains(key));
             match keys.iter().position(|key| refused.contains(key)) {
                 None => (rest, when_held) = (&rest[keys.len()..], WhenHeld::Fail),
                 Some(first) if may_wait && when_held == WhenHeld::Fail => {
@@ -153,13 +167,40 @@ impl Transaction<'_> {
         let mut missing: Vec<_> = self
             .keys
             .indices()
-            .filter(|key| !self.holds.keys.contains(key) && self.keys.namespace_id(*key).is_some())
+            .filter(|key| !self.holds.keys.contains_key(key) && self.keys.namespace_id(*key).is_some())
             .collect();
         missing.sort_by_cached_key(|key| {
             let id = self.keys.namespace_id(*key).unwrap_or_default();
             (id, view.hash(id, &self.keys.get(*key).text))
         });
         missing
+    }
+
+    fn note_requested(&mut self, keys: &[KeyIndex]) {
+        let (view, heard_at) = (self.cache.dispatcher.view.load(), Instant::now());
+        for key in keys {
+            let hash = view.hash(self.keys.namespace_id(*key).unwrap_or_default(), &self.keys.get(*key).text);
+            self.holds.keys.insert(*key, Held { hash, epoch: view.route(hash).epoch, heard_at, is_written: false });
+        }
+    }
+
+    fn note_outcomes(&mut self, ops: &[Op<'_>], outcomes: &[OwnedOutcome]) {
+        // Older nodes do not report whether a program has staged a write.
+        let is_reported = self.cache.dispatcher.view.load().state.level >= FeatureLevel::V4;
+        let now = Instant::now();
+        for ((key, _), outcome) in ops.iter().zip(outcomes) {
+            let Some(held) = self.holds.keys.get_mut(key) else { continue };
+            held.heard_at = now;
+            match outcome {
+                OwnedOutcome::Committed { .. } => _ = self.holds.keys.remove(key),
+                OwnedOutcome::Ran { has_written, .. } => {
+                    held.is_written |= *has_written || (self.is_write && !is_reported)
+                }
+                OwnedOutcome::Deleted { found } => held.is_written |= found,
+                OwnedOutcome::Hit(_) | OwnedOutcome::Miss | OwnedOutcome::Conflict(_) | OwnedOutcome::Failed(_) => {}
+                _ => held.is_written = true,
+            }
+        }
     }
 
     /// Waits for a key while holding no other, so that the wait blocks nobody and may take as long as the request.
@@ -169,22 +210,24 @@ impl Transaction<'_> {
         let sent_at = Instant::now();
         let outcomes = self.send(ops, WhenHeld::WaitAtOnce, self.terms.deadline).await;
         self.holds.renewed_at = sent_at + sent_at.elapsed().saturating_sub(RENEWED_AFTER);
+        self.note_outcomes(ops, &outcomes);
         checked(ops, outcomes)
     }
 
     /// Sends steps that must be answered while the holds last.
-    async fn round_trip(&mut self, ops: &[Op<'_>], when_held: WhenHeld) -> Result<Vec<OwnedOutcome>, Abort> {
+    pub(super) async fn round_trip(&mut self, ops: &[Op<'_>], when_held: WhenHeld) -> Result<Vec<OwnedOutcome>, Abort> {
         let deadline = Deadline::since(self.holds.renewed_at, RELIED_ON).earlier(self.terms.deadline);
         let sent_at = Instant::now();
         let outcomes = self.send(ops, when_held, deadline).await;
         self.holds.has_stalled |= sent_at.elapsed() >= STALLED_AFTER;
+        self.note_outcomes(ops, &outcomes);
         match checked(ops, outcomes) {
             Err(Abort::Failed(failure)) if deadline.has_passed() => Err(Abort::Retry(failure)),
             result => result,
         }
     }
 
-    async fn renew(&mut self) -> Result<(), Abort> {
+    pub(super) async fn renew(&mut self) -> Result<(), Abort> {
         let now = Instant::now();
         let age = now - self.holds.renewed_at;
         if self.holds.is_empty() || age < RENEWED_AFTER {
@@ -194,53 +237,15 @@ impl Transaction<'_> {
         if self.holds.has_stalled && self.extra_round_trips.0 == 0 {
             return if age < UNRENEWED_MAX { Ok(()) } else { Err(Abort::Retry(Failure::refused(Fault::HoldLost))) };
         }
-        let ops: Vec<_> = self.holds.keys.iter().map(|key| self.holds.op(*key, false, Step::Hold)).collect();
+        let ops: Vec<_> = self.holds.keys.keys().map(|key| self.holds.op(*key, false, Step::Hold)).collect();
         self.round_trip(&ops, WhenHeld::Fail).await?;
         self.holds.renewed_at = now;
         Ok(())
     }
 
-    /// Like [`Transaction::commit`] with [`Isolation::Required`](super::Isolation::Required). Returns the version that each key has afterwards,
-    /// in the order in which the keys were first declared.
-    ///
-    /// # Errors
-    /// The attempt has ended. A failure says whether a part may have been applied.
-    pub async fn commit_holds(&mut self) -> Result<Vec<Option<Version>>, Abort> {
-        self.acquire(&[]).await?;
-        self.renew().await?;
-        let (mut versions, mut may_have_written) = (vec![None; self.keys.all.len()], false);
-        for wave in 0..=Keys::WAVE_MAX {
-            let keys: Vec<_> = self.holds.keys.iter().copied().filter(|key| self.keys.get(*key).wave == wave).collect();
-            if keys.is_empty() {
-                continue;
-            }
-            let ops: Vec<_> = keys.iter().map(|key| self.holds.op(*key, false, Step::Commit)).collect();
-            // Giving up now would leave a part, so a commit has its own time.
-            let outcomes = self.send(&ops, WhenHeld::Fail, Deadline::after(self.terms.timeout)).await;
-            let mut first_failure = None;
-            for (key, outcome) in keys.into_iter().zip(outcomes) {
-                if let OwnedOutcome::Committed { version, has_written } = outcome {
-                    self.holds.keys.remove(&key);
-                    versions[key.0] = version;
-                    may_have_written |= has_written;
-                    continue;
-                }
-                let failure = failure_of(outcome);
-                may_have_written |= self.is_write && failure.applied == Applied::Unknown;
-                first_failure.get_or_insert(failure);
-            }
-            match first_failure {
-                Some(failure) if may_have_written => return Err(Abort::Failed(Failure::unknown(failure.reason))),
-                Some(failure) => return Err(Abort::Retry(Failure::not_applied(failure.reason))),
-                None => {}
-            }
-        }
-        Ok(versions)
-    }
-
     /// Releases those of these keys that are held.
     async fn release(&mut self, keys: &[KeyIndex]) {
-        let held: Vec<_> = keys.iter().filter(|key| self.holds.keys.remove(key)).collect();
+        let held: Vec<_> = keys.iter().filter(|key| self.holds.keys.remove(key).is_some()).collect();
         let ops: Vec<_> = held.into_iter().map(|key| self.holds.op(*key, false, Step::Release)).collect();
         if !ops.is_empty() {
             self.send(&ops, WhenHeld::Fail, Deadline::after(RELEASE_WAIT)).await;
@@ -249,7 +254,7 @@ impl Transaction<'_> {
 
     /// Releases everything. The next attempt has another id, so that a delayed step of this one cannot affect it.
     pub(super) async fn release_all(&mut self) {
-        self.release(&self.holds.keys.iter().copied().collect::<Vec<_>>()).await;
+        self.release(&self.holds.keys.keys().copied().collect::<Vec<_>>()).await;
         self.holds = Holds::new();
     }
 }

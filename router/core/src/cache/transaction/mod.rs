@@ -4,16 +4,17 @@
 //! execute ── one key ──▶ program at the owner
 //!    │                        │ declined
 //!    ▼                        ▼
-//! Transaction ── holds: acquire ▶ stage ▶ commit          memory, feature level 3, up to 1,000 keys
-//!             └─ conditional writes, one for each key     everything else
+//! Transaction ── holds: acquire ▶ stage ▶ confirm ▶ commit  memory, feature level 3, up to 1,000 keys
+//!             └─ conditional writes, one for each key       everything else
 //! ```
 //!
-//! Decision 22 explains the protocol. Reading order: `command` → `execute` → `attempt` → `runner` → `holds`, `conditional` → `buffer`, `entry`,
-//! `write` → `send`.
+//! Decision 22 explains the protocol. Reading order: `command` → `execute` → `attempt` → `runner` → `holds`, `commit`, `conditional` →
+//! `buffer`, `entry`, `write` → `send`.
 
 mod attempt;
 mod buffer;
 mod command;
+mod commit;
 mod conditional;
 mod entry;
 mod execute;

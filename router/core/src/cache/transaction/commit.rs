@@ -1,0 +1,99 @@
+//! The second phase of a commit on holds: confirming that the holds still exist, and then writing.
+//!
+//! A failure before the first write costs only a retry, but one after it leaves a part of the transaction. So the keys that were only read
+//! are committed first, which makes a transaction with one written key all or nothing. With several written keys, those whose owner may
+//! have failed since its last response are checked in the same round trip.
+
+use std::time::Duration;
+
+use ringhold_model::{
+    Version,
+    fail_point::FailPoint,
+    wire::{Pick, Step},
+};
+use ringhold_rpc::Deadline;
+
+use super::{
+    Abort, KeyIndex, Transaction,
+    holds::{Held, failure_of},
+    keys::Keys,
+};
+use crate::cache::{Applied, Failure, OwnedOutcome, WhenHeld, view::View};
+
+/// A hold whose owner has not responded for this long is checked. Only an attempt that has waited for something is that slow.
+const CHECKED_AFTER: Duration = Duration::from_millis(50);
+
+impl Transaction<'_> {
+    /// Like [`Transaction::commit`] with [`Isolation::Required`](super::Isolation::Required). Returns the version that each key has afterwards,
+    /// in the order in which the keys were first declared.
+    ///
+    /// # Errors
+    /// The attempt has ended. A failure says whether a part may have been applied.
+    pub async fn commit_holds(&mut self) -> Result<Vec<Option<Version>>, Abort> {
+        self.acquire(&[]).await?;
+        self.renew().await?;
+        let (mut versions, mut may_have_written) = (vec![None; self.keys.all.len()], false);
+        if !FailPoint::WriteBeforeConfirming.is_set() {
+            self.confirm_holds(&mut versions).await?;
+        }
+        for wave in 0..=Keys::WAVE_MAX {
+            let keys: Vec<_> = self.holds.keys.keys().copied().filter(|key| self.keys.get(*key).wave == wave).collect();
+            if keys.is_empty() {
+                continue;
+            }
+            let ops: Vec<_> = keys.iter().map(|key| self.holds.op(*key, false, Step::Commit)).collect();
+            // Giving up now would leave a part, so a commit has its own time.
+            let outcomes = self.send(&ops, WhenHeld::Fail, Deadline::after(self.terms.timeout)).await;
+            let mut first_failure = None;
+            for (key, outcome) in keys.into_iter().zip(outcomes) {
+                if let OwnedOutcome::Committed { version, has_written } = outcome {
+                    self.holds.keys.remove(&key);
+                    versions[key.0] = version;
+                    may_have_written |= has_written;
+                    continue;
+                }
+                let failure = failure_of(outcome);
+                may_have_written |= self.is_write && failure.applied == Applied::Unknown;
+                first_failure.get_or_insert(failure);
+            }
+            match first_failure {
+                Some(failure) if may_have_written => return Err(Abort::Failed(Failure::unknown(failure.reason))),
+                Some(failure) => return Err(Abort::Retry(Failure::not_applied(failure.reason))),
+                None => {}
+            }
+        }
+        Ok(versions)
+    }
+
+    /// Commits the keys that were only read, and checks the written ones that are in doubt. Nothing is written.
+    async fn confirm_holds(&mut self, versions: &mut [Option<Version>]) -> Result<(), Abort> {
+        let view = self.cache.dispatcher.view.load_full();
+        let writes_several = self.holds.keys.values().filter(|held| held.is_written).nth(1).is_some();
+        let confirm = |(key, held): (&KeyIndex, &Held)| {
+            let step = match held.is_written {
+                false => Step::Commit,
+                true if writes_several && self.is_in_doubt(&view, held) => {
+                    Step::Read { pick: Some(Pick::Nothing), is_access: false }
+                }
+                true => return None,
+            };
+            Some(self.holds.op(*key, false, step))
+        };
+        let ops: Vec<_> = self.holds.keys.iter().filter_map(confirm).collect();
+        if !ops.is_empty() {
+            for ((key, _), outcome) in ops.iter().zip(self.round_trip(&ops, WhenHeld::Fail).await?) {
+                if let OwnedOutcome::Committed { version, .. } = outcome {
+                    versions[key.0] = version;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn is_in_doubt(&self, view: &View, held: &Held) -> bool {
+        let route = view.route(held.hash);
+        held.heard_at.elapsed() >= CHECKED_AFTER
+            || route.epoch != held.epoch
+            || !route.primary.is_some_and(|node| self.cache.dispatcher.nodes.seems_alive(view, node))
+    }
+}

@@ -1,0 +1,134 @@
+//! A node fails while a transaction holds one of its keys and waits for another key, which the test holds itself.
+
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
+use redis::{RedisResult, Value};
+use ringhold_model::{
+    RouterId, Version,
+    cluster::ClusterState,
+    config::Backend,
+    key::DEFAULT_NAMESPACE,
+    wire::{Action, Condition, Fault, Method, PointOp, PointReply, PointRequest, PointResult, Step, decode},
+};
+
+use crate::{
+    ground::{Ground, Plan, connect_redis},
+    harness::{direct::route, wait},
+};
+
+const PLAN: Plan = Plan { nodes: 3, routers: 1, copies: 2, proxies: false };
+
+/// A cluster, the node that will fail, and two keys in the order in which transactions acquire them.
+struct Scene {
+    ground: Ground,
+    state: ClusterState,
+    victim: usize,
+    /// Its primary is the victim.
+    first: String,
+    /// The victim has no replica of it.
+    second: String,
+}
+
+impl Scene {
+    async fn start() -> Self {
+        let ground = Ground::start(PLAN).await;
+        ground.wait_settled().await;
+        let (state, victim) = (ground.state().await, (ground.leader().await + 1) % PLAN.nodes);
+        let id = ground.id_in(&state, victim);
+        let keys = || (0..1_000).map(|number| format!("key:{number}"));
+        let hash = |key: &String| route(&state, key).0;
+        let has_victim = |key: &String| {
+            let range = state.range(state.range_of(hash(key))).expect("the range exists");
+            range.in_sync.iter().any(|member| member.node == id)
+        };
+        let first = keys().filter(|key| route(&state, key).2 == Some(id)).min_by_key(hash).expect("a key");
+        let second = keys().filter(|key| !has_victim(key)).max_by_key(hash).expect("a key");
+        Self { ground, state, victim, first, second }
+    }
+
+    async fn query<T: redis::FromRedisValue>(&self, line: &str) -> RedisResult<T> {
+        let mut words = line.split(' ');
+        let mut command = redis::cmd(words.next().expect("a name"));
+        command.arg(words.collect::<Vec<_>>());
+        command.query_async(&mut connect_redis(self.ground.fleet.routers()[0].redis()).await).await
+    }
+
+    /// Sends an operation to a key's primary as another router would, and returns its fault.
+    async fn send(&self, key: &str, action: impl FnOnce(u64) -> Action<'static>) -> Option<Fault> {
+        static NEXT: AtomicU64 = AtomicU64::new(1);
+        let (n, (hash, epoch, primary)) = (NEXT.fetch_add(1, Relaxed), route(&self.state, key));
+        let request = PointRequest {
+            view: self.state.applied,
+            namespace: self.state.namespace_id(DEFAULT_NAMESPACE).expect("the default namespace exists"),
+            backend: Backend::Memory,
+            router: RouterId(7),
+            lowest_open: n,
+            retry: false,
+            any_copy: false,
+            ops: vec![PointOp { hash, epoch, key, action: action(n) }],
+        };
+        let node = self.ground.direct(self.ground.number_of(&self.state, primary.expect("a primary")));
+        let frame = node.call(Method::Point, &request).await.expect("the node responds");
+        let reply: PointReply<'_> = decode(&frame).expect("a reply");
+        if let PointResult::Failed(fault) = &reply.results[0] { Some(fault.clone()) } else { None }
+    }
+
+    /// Runs a client that needs both keys. `fail` is called while the client's router holds the first key and waits for the second.
+    async fn run<T: Send + 'static>(
+        &mut self,
+        client: impl Future<Output = T> + Send + 'static,
+        fail: fn(&mut Ground, usize),
+    ) -> T {
+        let step = |step: Step<'static>| {
+            move |n| Action::Transact { n, transaction: 1, acquires: step == Step::Hold, step: Box::new(step) }
+        };
+        assert_eq!(self.send(&self.second, step(Step::Hold)).await, None);
+        let client = tokio::spawn(client);
+        let probe = |n| Action::Delete { n, when: vec![Condition::OneOf(vec![Version::default()])] };
+        wait::until("the first key to be held", async || {
+            (self.send(&self.first, probe).await == Some(Fault::Held)).then_some(())
+        })
+        .await;
+        fail(&mut self.ground, self.victim);
+        // A replica answers this once the router has noticed the failure.
+        self.query::<Value>(&format!("GET {}", self.first)).await.expect("a single failure fails no read");
+        self.send(&self.second, step(Step::Release)).await;
+        client.await.expect("the client does not panic")
+    }
+}
+
+fn kill(ground: &mut Ground, node: usize) {
+    ground.fleet.kill(&[node]);
+}
+
+fn stall(ground: &mut Ground, node: usize) {
+    ground.fleet.process(node).stall();
+}
+
+#[tokio::test]
+async fn a_pop_from_several_lists_loses_no_element_when_the_node_of_an_empty_list_dies() {
+    let mut scene = Scene::start().await;
+    let (empty, full) = (scene.first.clone(), scene.second.clone());
+    assert_eq!(scene.query(&format!("RPUSH {full} job")).await, Ok(1));
+    let mut connection = connect_redis(scene.ground.fleet.routers()[0].redis()).await;
+    let pop = redis::cmd("BLPOP").arg(empty).arg(&full).arg(0).to_owned();
+    let popped: RedisResult<(String, String)> =
+        scene.run(async move { pop.query_async(&mut connection).await }, kill).await;
+    let left: Vec<String> = scene.query(&format!("LRANGE {full} 0 -1")).await.expect("the list can be read");
+    assert_eq!(popped.iter().count() + left.len(), 1, "BLPOP returned {popped:?}, and the list holds {left:?}");
+}
+
+#[tokio::test]
+async fn no_key_is_written_when_the_node_of_another_has_failed_before_the_commit() {
+    for fail in [kill, stall] {
+        let mut scene = Scene::start().await;
+        let (from, to) = (scene.first.clone(), scene.second.clone());
+        scene.query::<()>(&format!("MSET {from} 100 {to} 100")).await.expect("the keys are stored");
+        scene.ground.wait_commits_known([from.clone()]).await;
+        let mut connection = connect_redis(scene.ground.fleet.routers()[0].redis()).await;
+        let transfer = redis::pipe().atomic().decr(&from, 10).incr(&to, 10).to_owned();
+        let reply = scene.run(async move { transfer.exec_async(&mut connection).await }, fail).await;
+        let balances: Vec<u64> = scene.query(&format!("MGET {from} {to}")).await.expect("the keys can be read");
+        assert_eq!(balances, if reply.is_ok() { [90, 110] } else { [100, 100] }, "EXEC returned {reply:?}");
+    }
+}
