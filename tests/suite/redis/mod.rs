@@ -12,6 +12,7 @@ mod logins;
 mod long_pipelines;
 mod messages;
 mod neighbours;
+mod new_namespaces;
 mod notifications;
 mod pipelines;
 mod rate_limits;

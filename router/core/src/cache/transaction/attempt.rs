@@ -6,7 +6,10 @@
 use std::time::Duration;
 
 use ringhold_commands::Environment;
-use ringhold_model::{FeatureLevel, Version, wire::Fault};
+use ringhold_model::{
+    FeatureLevel, Version,
+    wire::{Fault, Step},
+};
 use ringhold_rpc::Backoff;
 
 use super::{
@@ -217,15 +220,11 @@ impl<'a> Transaction<'a> {
             } else if !cache.runs_programs(&name) {
                 self.give_up_isolation("the namespace's items are kept by a backend, not in memory alone")?;
             }
-            // Holds need a namespace. With a single key, a conditional write is as good, and creates the namespace only to store something.
-            let is_needed = self.isolation == Isolation::Required || (self.is_write && self.keys.all.len() > 1);
-            match id {
-                None if is_needed && self.method != Method::Conditional => {
-                    id = Some(cache.make_namespace(&name, deadline).await.map_err(Abort::Failed)?);
-                }
-                None if self.is_write => self.method = Method::Conditional,
-                // The keys of a namespace that does not exist are missing, and need no holds to be read.
-                _ => {}
+            let is_needed = self.keys.namespaces[self.resolved].is_needed
+                || (self.isolation == Isolation::Required && self.is_write);
+            // The keys of a namespace that does not exist are missing, and need no holds to be read.
+            if id.is_none() && is_needed && self.method != Method::Conditional {
+                id = Some(cache.make_namespace(&name, deadline).await.map_err(Abort::Failed)?);
             }
             self.keys.namespaces[self.resolved].id = id;
             self.resolved += 1;
@@ -234,6 +233,37 @@ impl<'a> Transaction<'a> {
             return Err(Abort::Retry(Failure::refused(Fault::NotInMemory)));
         }
         Ok(())
+    }
+
+    /// Ends the attempt if it is about to store something in a namespace that does not exist. Other clients may write there as soon as
+    /// it is created, so the next attempt creates it first, and reads its keys again under holds.
+    pub(super) fn require_namespaces(&mut self, steps: &[(KeyIndex, Step<'_>)]) -> Result<(), Abort> {
+        let mut result = Ok(());
+        for (key, step) in steps {
+            let at = self.keys.get(*key).namespace;
+            let namespace = &mut self.keys.namespaces[at];
+            if namespace.id.is_none() && matches!(step, Step::Set(_) | Step::Increment { .. } | Step::Edit(_)) {
+                namespace.is_needed = true;
+                result = Err(Abort::Retry(Failure::not_applied(Reason::DeadlinePassed)));
+            }
+        }
+        result
+    }
+
+    /// Checks that the namespaces that this attempt found missing still are, now that it holds all its other keys. A transaction in one
+    /// missing namespace needs no check, because it takes effect at the moment of its lookup.
+    pub(super) async fn confirm_missing_namespaces(&self) -> Result<(), Abort> {
+        let namespaces = &self.keys.namespaces;
+        if namespaces.len() == 1 || namespaces.iter().all(|namespace| namespace.id.is_some()) {
+            return Ok(());
+        }
+        let dispatcher = &self.cache.dispatcher;
+        dispatcher.catch_up(self.terms.deadline).await.map_err(Abort::Failed)?;
+        let view = dispatcher.view.load();
+        match namespaces.iter().any(|namespace| namespace.id.is_none() && view.namespace(&namespace.name).is_some()) {
+            true => Err(Abort::Retry(Failure::not_applied(Reason::Contended))),
+            false => Ok(()),
+        }
     }
 
     fn give_up_isolation(&mut self, reason: &str) -> Result<(), Abort> {

@@ -31,6 +31,7 @@ impl Transaction<'_> {
     /// The attempt has ended. A failure says whether a part may have been applied.
     pub async fn commit_holds(&mut self) -> Result<Vec<Option<Version>>, Abort> {
         self.acquire(&[]).await?;
+        self.confirm_missing_namespaces().await?;
         self.renew().await?;
         let (mut versions, mut may_have_written) = (vec![None; self.keys.all.len()], false);
         if !FailPoint::WriteBeforeConfirming.is_set() {

@@ -79,6 +79,7 @@ impl Transaction<'_> {
     /// The attempt has ended, and nothing was written.
     pub async fn stage(&mut self, steps: &[(KeyIndex, Step<'_>)]) -> Result<Vec<OwnedOutcome>, Abort> {
         self.prepare().await?;
+        self.require_namespaces(steps)?;
         let chunk = |steps: &[(KeyIndex, Step<'_>)]| chunk_length(steps, |(_, step)| step_bytes(step));
         if self.holds.is_empty() && self.method == Method::AtOwners && chunk(steps) == steps.len() {
             return self.acquire(steps).await;

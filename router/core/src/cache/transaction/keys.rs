@@ -23,6 +23,8 @@ pub(super) struct Namespace {
     pub(super) name: String,
     /// `None` if it does not exist, or has not been looked up.
     pub(super) id: Option<NamespaceId>,
+    /// Whether an attempt has tried to store something in it, so that the next attempt has to create it.
+    pub(super) is_needed: bool,
     by_text: HashMap<Box<str>, KeyIndex>,
 }
 
@@ -49,7 +51,12 @@ impl Keys {
     pub(super) fn add(&mut self, namespace: &str, text: &str) -> KeyIndex {
         self.find(namespace, text).unwrap_or_else(|| {
             let at = self.namespaces.iter().position(|known| known.name == namespace).unwrap_or_else(|| {
-                self.namespaces.push(Namespace { name: namespace.to_owned(), id: None, by_text: HashMap::new() });
+                self.namespaces.push(Namespace {
+                    name: namespace.to_owned(),
+                    id: None,
+                    is_needed: false,
+                    by_text: HashMap::new(),
+                });
                 self.namespaces.len() - 1
             });
             let key = KeyIndex(self.all.len());
