@@ -219,7 +219,7 @@ fn a_page_stops_at_its_bytes_but_has_at_least_one_record() {
 }
 
 #[test]
-fn records_written_after_a_removal_began_survive_it() {
+fn a_removal_takes_what_matches_either_its_pattern_or_a_tag() {
     let mut rig = Rig::new(unlimited());
     let new = New { tags: vec!["red"], ..New::value(b"1") };
     for at in 0..100 {
@@ -228,6 +228,25 @@ fn records_written_after_a_removal_began_survive_it() {
     assert_eq!(rig.remove(None, &["blue"]), 0);
     assert_eq!(rig.remove(Some("key1"), &["red"]), 100);
     assert_eq!(rig.remove(Some("*"), &["red"]), 0, "repeating is safe");
+}
+
+#[test]
+fn a_removal_takes_records_that_are_changed_while_it_runs() {
+    let mut rig = Rig::new(unlimited());
+    rig.set("counter", &New { tags: vec!["red"], ..New::value(b"1") });
+    let packed = super::holds::packed("incr counter");
+    let increment = |n| Action::Run { n, program: super::holds::program(&packed), when: Vec::new() };
+    let next = std::cell::Cell::new(rig.next());
+    // The engine asks whether to stop whenever it has released a shard.
+    let increment_if_present = || {
+        if matches!(rig.send(rig.op("counter", Action::Peek), false, 1), Outcome::Hit(_)) {
+            let n = next.replace(next.get() + 1);
+            rig.send(rig.op("counter", increment(n)), false, n);
+        }
+        false
+    };
+    let request = RemoveRequest { selection: rig.selection(None), tags: vec!["red"] };
+    assert_eq!(rig.engine.remove(&request, rig.now, &increment_if_present).unwrap().removed, 1);
 }
 
 #[test]

@@ -4,12 +4,12 @@ use std::{collections::BTreeSet, ops::ControlFlow};
 
 use parking_lot::MutexGuard;
 use ringhold_model::{
-    Generation, RangeId, Version,
+    Generation, RangeId,
     config::Backend,
     wire::{Fault, RemoveRequest, Selection},
 };
 
-use super::selection::{LOOKS_PER_HOLD, Selected, Served, Stop};
+use super::selection::{LOOKS_PER_HOLD, Selected, Stop};
 use crate::{
     records::{Reason, Rows},
     table::{Commit, CommitOutcome, Engine, Now, Shard, Shared},
@@ -66,12 +66,11 @@ struct Sweep {
     idle: BTreeSet<RangeId>,
 }
 
-/// Last version of each range of a shard when a removal began with it: later records survive.
-struct Horizon(Vec<Version>);
-
 impl Engine {
-    /// Removes the records that match the selection's pattern, if it has one, or carry any of the tags. Records
-    /// written after the engine began with their shard survive. Stopped, it says which ranges it was through with.
+    /// Removes the records that match the selection's pattern, if it has one, or carry any of the tags. If it is stopped, it reports which
+    /// ranges it has finished.
+    ///
+    /// A record is removed even if it has changed since the removal began, because a change such as `INCR` keeps older data.
     pub fn remove(&self, request: &RemoveRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Removal, Fault> {
         let mut selected = self.select(&request.selection, stop)?;
         selected.copies_min = self.view.load().min_in_sync;
@@ -100,16 +99,14 @@ impl Engine {
         sweep: &mut Sweep,
         now: Now,
     ) -> ControlFlow<()> {
-        let (horizon, tagged) = self.begin_removal(number, selected, request);
+        let tagged = self.begin_removal(number, selected, request);
         for slots in tagged.chunks(LOOKS_PER_HOLD) {
             selected.go_on()?;
             let mut shard = self.shards[number].lock();
             let served = selected.serve(&mut shard);
             for at in slots {
-                if shard.still_tagged(*at, selected.info.number, &request.tags).is_some()
-                    && horizon.covers(&shard, &self.shared, &served, *at)
-                    && shard.is_kept(shard.slots.get(*at), now.mono_ms)
-                {
+                let slot = shard.still_tagged(*at, selected.info.number, &request.tags);
+                if slot.is_some_and(|slot| served.holds(&self.shared, slot.hash) && shard.is_kept(slot, now.mono_ms)) {
                     sweep.remove(&self.shared, &mut shard, *at, now);
                 }
             }
@@ -120,7 +117,7 @@ impl Engine {
         }
         self.walk_shard(number, selected, 0, now, &mut |shard, served, found, _| {
             for at in found {
-                if horizon.covers(shard, &self.shared, served, *at) {
+                if shard.slots.live(*at).is_some_and(|slot| served.holds(&self.shared, slot.hash)) {
                     sweep.remove(&self.shared, shard, *at, now);
                 }
             }
@@ -160,14 +157,12 @@ impl Engine {
         number: usize,
         selected: &Selected<'_>,
         RemoveRequest { selection, tags }: &RemoveRequest<'_>,
-    ) -> (Horizon, Vec<u32>) {
+    ) -> Vec<u32> {
         let mut shard = self.shards[number].lock();
         let is_matched = |key: &str| selection.pattern.is_some() && selected.matches_key(key);
         shard.claims.invalidate(selected.info.number, tags, is_matched);
         shard.holds.invalidate(selected.info.number, tags, is_matched);
-        let horizon =
-            shard.parts.iter().map(|part| Version { epoch: part.range.epoch(), seq: part.range.applied() }).collect();
-        (Horizon(horizon), shard.tagged_slots(selected.info.number, tags))
+        shard.tagged_slots(selected.info.number, tags)
     }
 }
 
@@ -191,14 +186,5 @@ impl Sweep {
             shard.remove(shared, at, Reason::Invalidated, now.mono_ms);
             self.removed += u64::from(was_shown);
         }
-    }
-}
-
-impl Horizon {
-    /// True when the record was there when the removal began and its range is still served in the same epoch.
-    fn covers(&self, shard: &Shard, shared: &Shared, served: &Served, at: u32) -> bool {
-        let Some(slot) = shard.slots.live(at) else { return false };
-        let range = shard.part_index(shared, slot.hash);
-        served.holds(shared, slot.hash) && slot.bytes().version() <= self.0[range]
     }
 }
