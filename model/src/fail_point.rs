@@ -73,6 +73,7 @@ fail_points! {
     "S6" HandOverOpenHolds "The leader hands a range over without waiting for its holds."
     "S6" KeepHoldsForever "A hold whose router is gone never ends."
     "S7" WriteBeforeConfirming "A commit writes before it has confirmed the holds of the keys that it only reads."
+    "O3" RemoveWithoutFence "A clear or an invalidation lets transactions read the items that it has not reached yet."
     "F1" ReportBeforeCommit "A change is reported before it is committed."
     "F2" MergeWithoutStamps "A router passes on the events of a new primary without waiting for those of the former one."
     "F3" SkipFeedReset "A router that may have missed events carries on without telling its listeners."

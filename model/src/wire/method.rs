@@ -125,6 +125,8 @@ methods! {
     /// Why a node is in no cluster yet, as an optional text. It is asked before there is a feature level, so callers must accept that
     /// older nodes refuse it (control).
     JoinObstacle = 17,
+    /// Raise or lift the fence around a clear or an invalidation. Since level 4 (data).
+    Fence = 56,
 }
 
 impl Method {
@@ -194,6 +196,7 @@ impl Method {
             | Self::DataKey
             | Self::ForeignRows
             | Self::Changes
+            | Self::Fence
             | Self::Survey => false,
         }
     }

@@ -12,6 +12,7 @@ mod control;
 mod direct;
 mod election;
 mod fault;
+mod fence;
 mod first_stats;
 mod handover;
 mod lease;
@@ -45,6 +46,7 @@ pub use control::{
 pub use direct::Glimpse;
 pub use election::{PreVoteReply, StepDownRequest};
 pub use fault::{Allotted, Fault};
+pub use fence::FenceRequest;
 pub use first_stats::FirstSpaceStats;
 pub use handover::{PrepareHandoverReply, PrepareHandoverRequest};
 pub use lease::{

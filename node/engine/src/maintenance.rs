@@ -48,6 +48,7 @@ impl Engine {
             let unused = shard.lock().slots.take_unused();
             drop(unused);
         }
+        self.shared.fences.expire(now.mono_ms);
         self.retire_spaces();
         let trimmed = self.trim_part(TRIMS_PER_STEP, now.mono_ms);
         budget == 0 || trimmed >= TRIMS_PER_STEP

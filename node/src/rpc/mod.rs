@@ -10,6 +10,7 @@ mod behind;
 mod bounds;
 mod changes;
 mod claims;
+mod fence;
 mod found;
 mod history;
 mod key_wait;

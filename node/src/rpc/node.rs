@@ -331,6 +331,7 @@ impl DataService {
             Method::PubSub => pubsub::call(&self.0, call),
             Method::KeyWait => super::key_wait::call(&self.0, call),
             Method::Changes => super::changes::call(&self.0, call),
+            Method::Fence => super::fence::call(&self.0, call),
             Method::DataKey => super::backup::data_key(&self.0, call),
             Method::ForeignRows => super::backup::foreign_rows(&self.0, call),
             Method::ClaimEnd => claims::call(&self.0, call),

@@ -16,6 +16,7 @@ mod new_namespaces;
 mod notifications;
 mod pipelines;
 mod rate_limits;
+mod removals;
 mod rest_transactions;
 mod revocation;
 mod scripts;

@@ -4,6 +4,7 @@
 
 use ringhold_model::{
     FeatureLevel, OpId, Version,
+    events::EventNames,
     value::Kind,
     wire::{Condition, Conflict, Fault, GRANT_MIN_MS, HOLD_MS, NewRecord, PointOp, Step},
 };
@@ -104,6 +105,7 @@ impl Engine {
                 ends_at_ms: now_ms + HOLD_MS.saturating_sub(context.waited_ms).max(GRANT_MIN_MS),
                 staged: Staged::of(None),
                 is_invalidated: false,
+                is_fenced: false,
                 reserved: None,
             };
             shard.holds.insert(op.hash, hold);
@@ -137,8 +139,10 @@ impl Engine {
         let is_closed = shard.holds.is_closed(shard.part_index(shared, op.hash), now_ms);
         let own = shard.holds.live(&shared.total, op.hash, now_ms).filter(|hold| step.continues(hold, op));
         if !step.acquires {
-            let is_refused_renewal = is_closed && *step.step == Step::Hold;
-            return own.filter(|_| !is_refused_renewal).map(|hold| hold.staged.clone()).ok_or(Fault::HoldLost);
+            // The commit of an invalidated hold stores nothing, which is right only for what was staged before the invalidation.
+            let is_refused =
+                |hold: &Hold| hold.is_invalidated || (*step.step == Step::Hold && (is_closed || hold.is_fenced));
+            return own.filter(|hold| !is_refused(hold)).map(|hold| hold.staged.clone()).ok_or(Fault::HoldLost);
         }
         // The transaction's release of its earlier hold has not arrived.
         if own.is_some() {
@@ -148,7 +152,11 @@ impl Engine {
             return Err(Fault::HoldLost);
         }
         shard.holds.check_free(op.hash, context.turn, now_ms)?;
-        self.stage(context, shard, op).map(|(staged, _)| staged)
+        let (staged, _) = self.stage(context, shard, op)?;
+        match &staged.record {
+            Some(record) if shared.fences.covers(context.info.namespace, &record.block, now_ms) => Err(Fault::HoldLost),
+            _ => Ok(staged),
+        }
     }
 
     fn commit(
@@ -173,10 +181,14 @@ impl Engine {
         let found = shard.find_current(context.info.number, op.hash, op.key.as_bytes());
         let existing =
             found.filter(|at| staged.base.is_some() || shard.is_live(shard.slots.get(*at), context.now.mono_ms));
+        // A transaction is ordered before a clear or an invalidation that has begun under its hold. That removal therefore takes the
+        // staged record too, unless it is a new item that does not match.
+        if is_invalidated && staged.has_effect() && staged.record.is_some() {
+            staged.replace(None);
+            staged.names = EventNames::default();
+        }
         if existing.is_none() && staged.base.is_some() {
-            // A clear or an invalidation has removed the record. The transaction is ordered before that removal, which then takes the
-            // staged record too, unless that is a new item which it does not match.
-            let survives = !is_invalidated && matches!(staged.difference, Difference::Whole);
+            let survives = matches!(staged.difference, Difference::Whole);
             staged = if survives { Staged { base: None, ..staged } } else { Staged::of(None) };
         }
         let is_unchanged = existing.map(|at| shard.slots.get(at).bytes().version()) == staged.base;

@@ -14,6 +14,7 @@ use parking_lot::{Mutex, MutexGuard};
 use ringhold_model::{Incarnation, RangeId, config::Backend, key::range_start};
 
 use super::{
+    fences::Fences,
     key_stats::times::Times,
     lease::{Always, Lease},
     range::state::Ranges,
@@ -132,6 +133,7 @@ impl Engine {
             has_tiers: AtomicBool::new(false),
             loads: Loads::default(),
             stored_replies: StoredReplies::default(),
+            fences: Fences::default(),
             overdrawn_items: AtomicU64::new(0),
             overdrawn_bytes: AtomicU64::new(0),
         };

@@ -57,6 +57,8 @@ pub(crate) struct Hold {
     pub staged: Staged,
     /// Whether a clear or an invalidation has begun that would remove the staged record.
     pub is_invalidated: bool,
+    /// Whether a fence waits for this hold to end.
+    pub is_fenced: bool,
     /// The room that the staged record needs beyond the live one.
     pub reserved: Option<Reservation>,
 }
@@ -134,6 +136,11 @@ impl Holds {
     /// Whether a key with one of these hashes is held.
     pub(crate) fn has_any(&self, hashes: RangeInclusive<u64>) -> bool {
         self.keys.range(hashes).any(|(_, entry)| entry.hold.is_some())
+    }
+
+    /// All holds with the hashes of their keys, including those whose time is over.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &Hold)> {
+        self.keys.iter().filter_map(|(hash, entry)| Some((*hash, entry.hold.as_deref()?)))
     }
 
     pub(crate) fn get(&self, hash: u64) -> Option<&Hold> {

@@ -11,6 +11,7 @@ pub(super) mod claims;
 pub(super) mod engine;
 pub(super) mod expiry;
 pub(super) mod feed;
+pub(super) mod fences;
 pub(super) mod holds;
 pub(super) mod key_stats;
 pub(super) mod key_waits;

@@ -13,6 +13,7 @@ use ringhold_model::{Generation, RangeId};
 
 use super::{
     claims::Claims,
+    fences::Fences,
     holds::Holds,
     key_waits::KeyWaits,
     lease::Lease,
@@ -59,6 +60,7 @@ pub(crate) struct Shared {
     pub has_tiers: AtomicBool,
     pub loads: Loads,
     pub stored_replies: StoredReplies,
+    pub fences: Fences,
     /// Items taken in beyond the limits, ever, because nothing could go; see `Plan::overdraw`. Relaxed: a mere count.
     pub overdrawn_items: AtomicU64,
     /// Bytes of them.

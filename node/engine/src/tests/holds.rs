@@ -3,10 +3,13 @@
 use std::task::{Context, Poll, Waker};
 
 use ringhold_model::{
-    Epoch,
+    Epoch, RouterId,
     cluster::Quota,
     config::CacheConfig,
-    wire::{Action, Allotted, Code, Fault, GRANT_MIN_MS, HOLD_MS, Program, Step, append_command},
+    value::Kind,
+    wire::{
+        Action, Allotted, Code, Fault, FenceRequest, GRANT_MIN_MS, HOLD_MS, NewRecord, Program, Step, append_command,
+    },
 };
 
 use super::rig::{DEFAULT, EPOCH, New, Rig, unlimited};
@@ -194,6 +197,57 @@ fn a_commit_does_not_bring_back_what_was_invalidated_or_cleared_under_the_hold()
         assert_eq!(commit(&mut rig, "k"), Ok(false));
         assert_eq!((rig.get("k"), rig.engine.shared.total.bytes()), (None, 0));
     }
+}
+
+#[test]
+fn a_new_item_that_is_staged_when_a_removal_passes_is_not_stored() {
+    let removals: [fn(&mut Rig) -> u64; 3] =
+        [|rig| rig.remove(Some("k*"), &[]), |rig| rig.remove(None, &["t"]), Rig::clear];
+    for remove in removals {
+        let mut rig = Rig::new(unlimited());
+        rig.put("k:replaced", b"0");
+        for key in ["k:new", "k:replaced"] {
+            step(
+                &mut rig,
+                1,
+                key,
+                true,
+                Step::Set(NewRecord { tags: vec!["t"], ..NewRecord::new(b"1", Kind::Number) }),
+            );
+        }
+        remove(&mut rig);
+        assert_eq!(fault(step(&mut rig, 1, "k:new", false, Step::Hold)), Fault::HoldLost);
+        assert!(commit(&mut rig, "k:new").is_ok() && commit(&mut rig, "k:replaced").is_ok());
+        assert_eq!((rig.get("k:new"), rig.get("k:replaced"), rig.engine.shared.total.bytes()), (None, None, 0));
+    }
+}
+
+#[test]
+fn a_fence_waits_for_holds_on_the_items_that_it_covers_and_grants_no_new_ones() {
+    let mut rig = Rig::new(unlimited());
+    let request = FenceRequest {
+        id: (RouterId(9), 1),
+        namespaces: vec![DEFAULT],
+        pattern: Some("p*"),
+        tags: vec!["t"],
+        lifts: false,
+    };
+    rig.set("tagged", &New { tags: vec!["t"], ..New::value(b"1") });
+    ["page", "other"].into_iter().for_each(|key| rig.put(key, b"1"));
+    assert!(stage(&mut rig, "tagged", "del tagged").is_ok() && stage(&mut rig, "other", "get other").is_ok());
+    assert_eq!(rig.engine.fence(&request, rig.now), Ok(false));
+    assert_eq!(fault(step(&mut rig, 1, "tagged", false, Step::Hold)), Fault::HoldLost, "it is not renewed");
+    assert_eq!(commit(&mut rig, "tagged"), Ok(true));
+    assert_eq!(rig.engine.fence(&request, rig.now), Ok(true));
+    assert_eq!(stage(&mut rig, "page", "get page"), Err(Fault::HoldLost));
+    assert!(stage(&mut rig, "pristine", "set pristine 1").is_ok(), "a missing key has nothing to carry");
+
+    rig.advance(HOLD_MS);
+    assert!(stage(&mut rig, "page", "get page").is_ok(), "the fence of a dead router ends");
+    assert_eq!(rig.engine.fence(&request, rig.now), Ok(false));
+    assert_eq!(commit(&mut rig, "page"), Ok(false));
+    assert_eq!(rig.engine.fence(&FenceRequest { lifts: true, ..request }, rig.now), Ok(true));
+    assert!(stage(&mut rig, "page", "get page").is_ok());
 }
 
 #[test]

@@ -15,6 +15,8 @@ use super::{Afterwards, Cache, Coverage, Failure, Filter};
 
 /// Longest wait for the figures from before a clear.
 const FIGURES_WAIT: Duration = Duration::from_millis(250);
+/// The pattern and the tags of a clear's fence.
+const EVERYTHING: (Option<&str>, &[&str]) = (Some("*"), &[]);
 
 /// What was removed.
 #[derive(Debug)]
@@ -37,7 +39,8 @@ impl Cache {
 
     /// Removes what matches the filter's pattern or carries one of `tags`.
     pub async fn remove(&self, filter: Filter<'_>, tags: &[&str], deadline: Deadline) -> Result<Removed, Failure> {
-        let total = self.dispatcher.remove(filter, tags, deadline).await?;
+        let removal = self.dispatcher.remove(filter, tags, deadline);
+        let total = self.dispatcher.behind_fence(with_holds(filter), (filter.pattern, tags), deadline, removal).await?;
         let is_done = total.coverage.is_complete();
         Ok(Removed { count: total.count, coverage: total.coverage, is_done, is_estimate: false })
     }
@@ -53,7 +56,9 @@ impl Cache {
     ) -> Result<Removed, Failure> {
         let figures_deadline = Deadline::after(FIGURES_WAIT).earlier(deadline);
         let figures = self.node_stats(Some(filter.namespace), figures_deadline);
-        let (before, cleared) = join(figures, self.dispatcher.remove_all(filter, caller, afterwards, deadline)).await;
+        let removal = self.dispatcher.remove_all(filter, caller, afterwards, deadline);
+        let removal = self.dispatcher.behind_fence(with_holds(filter), EVERYTHING, deadline, removal);
+        let (before, cleared) = join(figures, removal).await;
         let cleared = cleared?;
         let (count, is_done) = (cleared.total.count, cleared.is_done());
         let estimate = estimate(&cleared.total.coverage, &cleared.reached, &before, filter).filter(|_| is_done);
@@ -63,6 +68,23 @@ impl Cache {
             None => (count, cleared.reached),
         };
         Ok(Removed { count, coverage, is_done, is_estimate: estimate.is_some() })
+    }
+
+    /// Runs `clears`, which clears these namespaces one after another, so that no transaction can move an item from one that is still to be
+    /// cleared to one that has been.
+    ///
+    /// # Errors
+    /// The router could not find out which of the namespaces exist, and `clears` has not been started.
+    pub async fn clearing_together<T>(
+        &self,
+        namespaces: &[&str],
+        deadline: Deadline,
+        clears: impl Future<Output = T>,
+    ) -> Result<T, Failure> {
+        self.await_view(deadline).await?;
+        self.dispatcher.catch_up(deadline).await?;
+        let ids = namespaces.iter().filter_map(|name| self.dispatcher.view.load().namespace(name)).collect();
+        Ok(self.dispatcher.behind_fence(ids, EVERYTHING, deadline, clears).await)
     }
 
     /// Removes a namespace with all it holds, by the command that `command` makes. Where it could not be cleared everywhere it stays.
@@ -86,6 +108,11 @@ impl Cache {
         // A node that has not heard of it yet would still acknowledge writes of other routers, and then drop them.
         self.change(command, deadline).await.map(|_| all)
     }
+}
+
+/// The filter's namespace, if transactions can hold keys in its backend.
+fn with_holds(filter: Filter<'_>) -> Vec<NamespaceId> {
+    if filter.backend == Backend::Memory { vec![filter.namespace] } else { Vec::new() }
 }
 
 /// Freeing what was cleared may take longer than the caller waits, and is counted only as it is done. Where all nodes act by the clear,

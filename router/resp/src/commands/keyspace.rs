@@ -59,11 +59,7 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
             }
             match name {
                 "flushdb" => empty(cx, cx.session.database()).await?,
-                _ => {
-                    for database in 0..cx.session.databases() {
-                        empty(cx, database).await?;
-                    }
-                }
+                _ => Box::pin(empty_all(cx)).await?,
             }
             reply.ok();
         }
@@ -73,6 +69,19 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
 
 fn is_one_of(word: &[u8], words: &[&str]) -> bool {
     words.iter().any(|one| word.eq_ignore_ascii_case(one.as_bytes()))
+}
+
+/// Removes all keys of the caller's databases.
+async fn empty_all(cx: &Context<'_>) -> Result<(), Error> {
+    let databases = 0..cx.session.databases();
+    let namespaces: Vec<&str> = databases.clone().filter_map(|database| cx.session.namespace_of(database)).collect();
+    let clears = async {
+        for database in databases {
+            empty(cx, database).await?;
+        }
+        Ok(())
+    };
+    cx.cache.clearing_together(&namespaces, cx.deadline, clears).await?
 }
 
 /// Removes all keys of a database.

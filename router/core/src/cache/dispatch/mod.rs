@@ -4,7 +4,7 @@
 //!
 //! Reading order: `dispatcher` -> `first` (nearly every request) with `batch` and `reply` -> `run` (everything else that can happen to an
 //! operation), with its decisions in `pending`, `plan` and `verdict` and its knowledge in `health`, `latency` and `budget` -> `fan_out`,
-//! `scan` -> `ask` -> `claims`, `key_wait` -> `propose`, `lease_holders`, `clear`.
+//! `scan` -> `ask` -> `claims`, `key_wait` -> `propose`, `lease_holders`, `clear`, `fence`.
 
 mod ask;
 mod batch;
@@ -16,6 +16,7 @@ mod counters;
 mod coverage;
 mod dispatcher;
 mod fan_out;
+mod fence;
 mod first;
 mod flight;
 mod health;
