@@ -2,7 +2,7 @@
 
 use ringhold_model::cluster::{Change, Command, Move};
 
-use super::{copies, facts::Facts, loss, plan, primaries, silences::Silences};
+use super::{bursts::Bursts, copies, facts::Facts, loss, plan, primaries, silences::Silences};
 
 /// Most steps in one command: at some thirty bytes each it stays far below the bound of a log entry, 64 KiB.
 const STEPS_MAX: usize = 1_024;
@@ -21,6 +21,7 @@ pub fn urgent(facts: &Facts<'_>) -> Vec<Command> {
 #[derive(Clone, Debug, Default)]
 pub struct Duties {
     silences: Silences,
+    bursts: Bursts,
 }
 
 impl Duties {
@@ -36,7 +37,7 @@ impl Duties {
             Some(plan) => commands.push(plan),
             None => {
                 commands.extend(batches(&copies::additions(facts), |moves| Command::AddPending { moves }));
-                let balanced: Vec<Move> = primaries::balanced(facts);
+                let balanced: Vec<Move> = self.bursts.admit(primaries::balanced(facts), facts.now_ms);
                 commands.extend(batches(&balanced, |moves| Command::Handover { moves }));
             }
         }

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! members  one step of the Raft membership at a time ── voters
-//! work     the commands that are due ── duties ── plan, copies, loss, silences
+//! work     the commands that are due ── duties ── plan, copies, loss, silences, bursts
 //! urgent   those that ranges wait for ── duties ── primaries, loss
 //! ```
 //!
@@ -12,6 +12,7 @@
 //! Plain functions look at the facts and say what is next; loops do it under a timeout and look again. Nothing is
 //! remembered but for how long something has been so, so a new leader simply goes on.
 
+mod bursts;
 mod copies;
 mod duties;
 mod facts;

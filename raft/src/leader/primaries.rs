@@ -4,9 +4,6 @@ use ringhold_model::{NodeId, cluster::Move};
 
 use super::facts::{Assignment, Facts};
 
-/// Most handovers for the sake of balance at a time: each makes a range's writes wait for a moment.
-const BALANCING_MAX: usize = 64;
-
 /// Primaries of nodes that are about to stop, or away (rule L9), go to another in-sync member that is alive and stays; the plan's
 /// order decides. For one that is away a member that is about to stop will do. So do those of a former leader that nobody hears: its lease may
 /// run, but the new primary needs its promise, or its exclusion, anyway.
@@ -54,7 +51,7 @@ pub(super) fn balanced(facts: &Facts<'_>) -> Vec<Move> {
         let may_lead = assignment.has_copy(first) && facts.is_able(first);
         may_lead.then(|| step(&assignment, first))
     });
-    moves.take(BALANCING_MAX).collect()
+    moves.collect()
 }
 
 fn step(assignment: &Assignment<'_>, to: NodeId) -> Move {

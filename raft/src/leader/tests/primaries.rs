@@ -27,7 +27,6 @@ fn ranges_go_to_the_first_owner_once_all_living_owners_are_in_sync() {
         change(&mut world);
         assert_eq!(steps(&balanced(&world.facts())), expected, "{name}");
     }
-    assert_eq!(balanced(&World::of(2, &"21>12 ".repeat(100)).facts()).len(), 64, "so many at a time");
 }
 
 #[test]

@@ -200,13 +200,19 @@ impl Cluster {
         works
     }
 
-    /// Everyone is up and stays, and moves go on; then rounds until nothing is due.
+    /// Everyone is up and stays, and moves go on; then rounds until nothing is due, even after the quiet time of a burst.
     fn heal(&mut self) -> usize {
         self.up = (1..=NODES).map(NodeId).collect();
         self.stopping.clear();
         self.patch(|patch| patch.moves_paused = Some(false));
         self.pass(2 * LEASE);
-        (0..ROUNDS_MAX).find(|_| !self.round()).expect("it comes to rest")
+        let is_at_rest = |_: &usize| {
+            !self.round() && {
+                self.pass(crate::leader::bursts::QUIET_MS);
+                !self.round()
+            }
+        };
+        (0..ROUNDS_MAX).find(is_at_rest).expect("it comes to rest")
     }
 }
 
