@@ -154,6 +154,16 @@ pub enum Fault {
         /// The limit, in bytes.
         max: u64,
     },
+    /// The writes of a transaction can never fit on one of the nodes together. Since level 4.
+    #[error("the transaction needs more {what} than a node may hold: at least {needed}, where the limit is {max}")]
+    TransactionTooLarge {
+        /// Whether the figures count items or bytes.
+        what: Allotted,
+        /// The amount that the transaction's writes would take on that node.
+        needed: u64,
+        /// The limit that they break.
+        max: u64,
+    },
 }
 
 /// What a quota bounds.
@@ -177,6 +187,11 @@ impl fmt::Display for Allotted {
 impl Fault {
     /// This fault as a program of `level` reads it: the same, or the nearest that it knows.
     pub fn for_level(&self, level: FeatureLevel) -> Cow<'_, Self> {
+        if let Self::TransactionTooLarge { needed, max, .. } = *self
+            && level < FeatureLevel::V4
+        {
+            return Cow::Owned(Self::TooLarge { bytes: needed, max });
+        }
         if level < FeatureLevel::V3 {
             match *self {
                 Self::TooManyLeases => return Cow::Owned(Self::Overloaded),

@@ -105,7 +105,7 @@ pub(crate) fn encoded(node: &Node, job: Job, outcomes: &mut [Outcome]) -> Result
 
 fn put(node: &Node, engine: &Engine, job: Job, outcomes: &mut [Outcome], reply: &mut ReplyBuffer) -> Result<(), Fault> {
     open(engine, job, outcomes);
-    if job.level < FeatureLevel::V3 {
+    if job.level < FeatureLevel::V4 {
         tell_as_known(outcomes, job.level);
     }
     let head = PointAnswer { view: engine.applied_index(), results: outcomes.len() };

@@ -14,6 +14,7 @@ mod messages;
 mod neighbours;
 mod new_namespaces;
 mod notifications;
+mod oversized;
 mod pipelines;
 mod rate_limits;
 mod removals;

@@ -6,7 +6,7 @@ use ringhold_model::{
     FeatureLevel, OpId, Version,
     events::EventNames,
     value::Kind,
-    wire::{Condition, Conflict, Fault, GRANT_MIN_MS, HOLD_MS, NewRecord, PointOp, Step},
+    wire::{Allotted, Condition, Conflict, Fault, GRANT_MIN_MS, HOLD_MS, NewRecord, PointOp, Step},
 };
 
 use super::{
@@ -18,7 +18,7 @@ use super::{
     stub_write::incremented_value,
 };
 use crate::{
-    records::Margin,
+    records::{Budget, Margin},
     replica::OpResult,
     table::{Difference, Engine, Hold, Outcome, Reservation, Shard, Staged},
 };
@@ -60,8 +60,46 @@ impl Engine {
             _ if context.level < FeatureLevel::V3 => Err(Fault::NotInMemory),
             // The first attempt may have been executed. Starting the transaction again is simpler than finding out, and as safe.
             _ if context.retry => Err(Fault::HoldLost),
-            _ => self.with_room(context, op, |margin| self.attempt_step(context, op, (step, margin), waits)),
+            _ => {
+                let mut lacking = None;
+                let result = self.with_room(context, op, |margin| {
+                    let attempted = self.attempt_step(context, op, (step, margin), waits)?;
+                    lacking = attempted.as_ref().err().and_then(|shortfall| shortfall.needs);
+                    Ok(attempted)
+                });
+                match (result, lacking) {
+                    (Err(Fault::Overloaded), Some(lacking)) => {
+                        self.check_transaction_fits(context, step, lacking).and(Err(Fault::Overloaded))
+                    }
+                    (result, _) => result,
+                }
+            }
         }
+    }
+
+    /// Fails if the transaction's own reservations leave no room for this many more items and bytes, so that a retry would fail too.
+    fn check_transaction_fits(
+        &self,
+        context: &RequestContext<'_>,
+        step: TransactionStep<'_>,
+        (mut items, mut bytes): (u64, u64),
+    ) -> Result<(), Fault> {
+        let (pool, owner) = (&context.info.pool, (step.id.router, step.transaction));
+        for shard in &self.shards {
+            let shard = shard.lock();
+            let own = shard.holds.iter().filter(|(_, hold)| hold.owner == owner);
+            for reserved in own.filter_map(|(_, hold)| hold.reserved.as_ref()) {
+                (items, bytes) = (items + reserved.items, bytes + reserved.bytes);
+            }
+        }
+        let budgets = pool.budget.iter().chain(pool.is_in_total.then_some(&self.shared.total));
+        if let Some(max) = budgets.map(Budget::max_items).find(|max| (1..items).contains(max)) {
+            return Err(Fault::TransactionTooLarge { what: Allotted::Items, needed: items, max });
+        }
+        self.check_fits(pool, bytes).map_err(|fault| match fault {
+            Fault::TooLarge { max, .. } => Fault::TransactionTooLarge { what: Allotted::Memory, needed: bytes, max },
+            other => other,
+        })
     }
 
     fn attempt_step(

@@ -13,7 +13,7 @@ use ringhold_model::{
     members::members,
     structure::{Contents, Structure, size_class},
     value::Kind,
-    wire::{Fault, NewRecord, NodeStats, SpaceStats},
+    wire::{Fault, NewRecord, SpaceStats},
 };
 use ringhold_rpc::Deadline;
 
@@ -71,6 +71,11 @@ pub struct Footprint {
 }
 
 impl Footprint {
+    /// The least that a structure grows by, or takes already, if it has members with this many bytes.
+    pub(super) const fn of_members(bytes: u64) -> Self {
+        Self { items: 1, bytes }
+    }
+
     /// The footprint of the same write if it replaces an item whose value has `former_size` bytes.
     #[must_use]
     pub fn replacing(self, record: &NewRecord<'_>, former_size: u64) -> Self {
@@ -102,13 +107,15 @@ impl Cache {
     ) -> Result<Capacity, Failure> {
         // Only for memory do the nodes report the total of all namespaces.
         let nodes = self.node_stats((backend == Backend::Memory).then_some(namespace), deadline).await;
-        let view = self.dispatcher.view.load_full();
-        let config = CacheConfig { backend, ..view.state.config_of(namespace, backend).0 };
-        let quota = view.state.namespaces.get(&namespace).map(|record| record.quota).unwrap_or_default();
-        let mut capacity = Capacity { view, namespace, config, quota, limits: Vec::new() };
+        let mut capacity = Capacity::without_nodes(self.dispatcher.view.load_full(), namespace, backend);
         for (node, stats) in &nodes {
             match stats {
-                Some(stats) => capacity.add_node(stats),
+                Some(stats) => capacity.add_node(
+                    stats.node,
+                    stats.primary_ranges.into(),
+                    [stats.total_records, stats.total_bytes],
+                    &stats.spaces,
+                ),
                 None if capacity.view.state.primaries_of(*node).next().is_none() => {}
                 None => return Err(Failure::not_applied(Reason::NoAnswer)),
             }
@@ -118,6 +125,27 @@ impl Cache {
 }
 
 impl Capacity {
+    /// The room that a namespace would have in memory if the nodes held nothing else.
+    pub(super) fn of_empty_nodes(view: Arc<View>, namespace: NamespaceId) -> Self {
+        let mut capacity = Self::without_nodes(view.clone(), namespace, Backend::Memory);
+        for node in view.active_nodes() {
+            let primary_ranges = view.state.primaries_of(node).count();
+            capacity.add_node(node, primary_ranges as u64, [0, 0], &[]);
+        }
+        capacity
+    }
+
+    fn without_nodes(view: Arc<View>, namespace: NamespaceId, backend: Backend) -> Self {
+        let config = CacheConfig { backend, ..view.state.config_of(namespace, backend).0 };
+        let quota = view.state.namespaces.get(&namespace).map(|record| record.quota).unwrap_or_default();
+        Self { view, namespace, config, quota, limits: Vec::new() }
+    }
+
+    /// Whether the nodes compress values, so that they may take far less than their footprints.
+    pub(super) const fn is_compressed(&self) -> bool {
+        self.config.compression_enabled
+    }
+
     /// The limits that are set, with what the charged items need of them.
     pub fn limits(&self) -> &[Limit] {
         &self.limits
@@ -168,38 +196,40 @@ impl Capacity {
         }
     }
 
-    fn add_node(&mut self, stats: &NodeStats) {
+    /// Counts a write against the limits of its primary alone.
+    pub(super) fn charge_primary(&mut self, key: &str, footprint: Footprint) {
+        let primary = self.view.route(self.view.hash(self.namespace, key)).primary;
+        for limit in self.limits.iter_mut().filter(|limit| Some(limit.node) == primary) {
+            limit.needed += if limit.counts_items { footprint.items } else { footprint.bytes };
+        }
+    }
+
+    /// Adds the limits of a node that holds `total` items and bytes in these spaces.
+    fn add_node(&mut self, node: NodeId, primary_ranges: u64, total: [u64; 2], spaces: &[SpaceStats]) {
         let (view, backend) = (self.view.clone(), self.config.backend);
         let default = view.namespace(DEFAULT_NAMESPACE).unwrap_or_default();
         let has_own_config = |id: NamespaceId| id != default && view.state.configs.contains_key(&(id, backend));
         let held = |is_counted: &dyn Fn(NamespaceId) -> bool| {
-            let spaces = stats.spaces.iter().filter(|space| space.backend == backend && is_counted(space.namespace));
+            let spaces = spaces.iter().filter(|space| space.backend == backend && is_counted(space.namespace));
             sum(spaces, |space| [space.items + space.copy_items, space.bytes + space.copy_bytes])
         };
         let with_margin = |max: u64| max - max / MARGIN_DIVISOR;
         let (shared, _) = view.state.config_of(default, backend);
         let shared = [shared.max_items, shared.max_memory];
         if backend == Backend::Memory {
-            self.add_limits(
-                LimitScope::Node,
-                stats.node,
-                shared,
-                [stats.total_records, stats.total_bytes],
-                with_margin,
-            );
+            self.add_limits(LimitScope::Node, node, shared, total, with_margin);
         } else if !has_own_config(self.namespace) {
-            self.add_limits(LimitScope::Node, stats.node, shared, held(&|id| !has_own_config(id)), with_margin);
+            self.add_limits(LimitScope::Node, node, shared, held(&|id| !has_own_config(id)), with_margin);
         }
         let namespace = self.namespace;
         if has_own_config(namespace) {
             let own = [self.config.max_items, self.config.max_memory];
-            self.add_limits(LimitScope::Namespace, stats.node, own, held(&|id| id == namespace), with_margin);
+            self.add_limits(LimitScope::Namespace, node, own, held(&|id| id == namespace), with_margin);
         }
-        let led =
-            sum(stats.spaces.iter().filter(|space| space.namespace == namespace), |space| [space.items, space.bytes]);
-        let (part, whole) = (u128::from(stats.primary_ranges), view.ranges().max(1) as u128);
+        let led = sum(spaces.iter().filter(|space| space.namespace == namespace), |space| [space.items, space.bytes]);
+        let (part, whole) = (u128::from(primary_ranges), view.ranges().max(1) as u128);
         let share = |max: u64| (u128::from(max) * part).div_ceil(whole) as u64;
-        self.add_limits(LimitScope::Quota, stats.node, [self.quota.max_items, self.quota.max_memory], led, share);
+        self.add_limits(LimitScope::Quota, node, [self.quota.max_items, self.quota.max_memory], led, share);
     }
 
     /// Adds the limits on items and on bytes, in that order, unless they are 0.

@@ -211,6 +211,7 @@ impl ApiError {
             Fault::TooLarge { .. }
             | Fault::ReplyFull { .. }
             | Fault::ValueTooLarge { .. }
+            | Fault::TransactionTooLarge { .. }
             | Fault::StructureTooLarge { .. } => Self::TooLarge(fault.to_string()),
             Fault::OverQuota(_) => Self::OverQuota(format!(
                 "{}; remove items, let them expire, or have the quota raised (PUT /api/namespaces/{{namespace}}/quota)",

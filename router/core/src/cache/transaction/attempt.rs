@@ -55,7 +55,8 @@ impl Abort {
 pub(super) enum Method {
     /// Under holds. Commands with one key run at its owner.
     AtOwners,
-    /// Under holds. All commands run in the router, because an owner has declined one.
+    /// Under holds. All commands run in the router, and their writes are staged at the commit. An owner has declined a command, or the
+    /// transaction is large.
     InRouter,
     /// Without holds. All commands run in the router, and each key gets one conditional write.
     Conditional,
@@ -77,6 +78,9 @@ pub struct Transaction<'a> {
     resolved: usize,
     pub(super) holds: Holds,
     pub(super) buffer: Buffer,
+    /// An estimate of the bytes that this attempt has written: the arguments of its writing commands, and the results of those that ran in
+    /// the router. It starts again whenever a large transaction has to stage its buffer early.
+    pub(super) written_bytes: usize,
     pub(super) conditional: Conditional,
     /// The environment of the first command. It is the same in every attempt, so that a rerun makes the same choices.
     first_environment: Environment,
@@ -103,6 +107,7 @@ impl<'a> Transaction<'a> {
             resolved: 0,
             holds: Holds::new(),
             buffer: Buffer::default(),
+            written_bytes: 0,
             conditional: Conditional::default(),
             first_environment: environment,
             environment,
@@ -151,7 +156,10 @@ impl<'a> Transaction<'a> {
         self.prepare().await?;
         match self.method {
             Method::Conditional => self.commit_conditionally().await,
-            _ => self.commit_holds().await.map(drop),
+            _ => {
+                self.stage_buffer().await?;
+                self.commit_holds().await.map(drop)
+            }
         }
     }
 
@@ -171,7 +179,7 @@ impl<'a> Transaction<'a> {
             let applied = if self.conditional.has_written() { Applied::Unknown } else { failure.applied };
             return Err(Abort::Failed(Failure { applied, ..failure }));
         }
-        (self.resolved, self.environment) = (0, self.first_environment);
+        (self.resolved, self.written_bytes, self.environment) = (0, 0, self.first_environment);
         (self.extra_round_trips.0, self.conditional.are_watched_checked) = (0, self.conditional.has_written());
         self.keys.all.iter_mut().for_each(|key| key.wave = 0);
         let mut buffer = std::mem::take(&mut self.buffer);

@@ -27,8 +27,8 @@ use crate::cache::Failure;
 
 /// After this many fetches of members, a structure is fetched whole.
 const PARTIAL_FETCHES_MAX: usize = 6;
-/// The most bytes that a buffer fetches.
-const BYTES_MAX: usize = 256 << 20;
+/// The most bytes that a buffer fetches. A transaction under holds also stages its buffered writes when they reach this size.
+pub(super) const BYTES_MAX: usize = 256 << 20;
 
 /// A read that a command waits for.
 #[derive(Clone, Debug)]

@@ -80,6 +80,9 @@ impl Transaction<'_> {
     pub async fn stage(&mut self, steps: &[(KeyIndex, Step<'_>)]) -> Result<Vec<OwnedOutcome>, Abort> {
         self.prepare().await?;
         self.require_namespaces(steps)?;
+        if self.is_large(steps.iter().map(|(_, step)| step_bytes(step)).sum()) {
+            self.check_fit(steps)?;
+        }
         let chunk = |steps: &[(KeyIndex, Step<'_>)]| chunk_length(steps, |(_, step)| step_bytes(step));
         if self.holds.is_empty() && self.method == Method::AtOwners && chunk(steps) == steps.len() {
             return self.acquire(steps).await;

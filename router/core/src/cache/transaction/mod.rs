@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Decision 22 explains the protocol. Reading order: `command` → `execute` → `attempt` → `runner` → `holds`, `commit`, `conditional` →
-//! `buffer`, `entry`, `write` → `send`.
+//! `buffer`, `entry`, `write` → `size`, `send`.
 
 mod attempt;
 mod buffer;
@@ -22,6 +22,7 @@ mod holds;
 mod keys;
 mod runner;
 mod send;
+mod size;
 mod write;
 
 pub use attempt::{Abort, Isolation, Transaction};

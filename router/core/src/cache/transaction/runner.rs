@@ -1,5 +1,5 @@
 //! Runs the commands of an attempt. A command with one key is queued for that key's owner. Any other command runs here, on a buffer that
-//! fetches what the command reads; its writes are then queued for the owners, or stay in the buffer until a conditional commit.
+//! fetches what the command reads; its writes are then queued for the owners, or stay in the buffer until the commit if all commands run here.
 
 use std::collections::HashMap;
 
@@ -13,7 +13,11 @@ use ringhold_model::{
 };
 
 use super::{
-    Abort, Command, CommandProgram, KeyIndex, Transaction, attempt::Method, buffer::Fetch, entry::Fetched, write::Write,
+    Abort, Command, CommandProgram, KeyIndex, Transaction,
+    attempt::Method,
+    buffer::{BYTES_MAX, Fetch},
+    entry::{Change, Fetched},
+    write::Write,
 };
 use crate::cache::{Failure, OwnedOutcome};
 
@@ -96,7 +100,11 @@ impl Transaction<'_> {
         let mut queue = Queue::default();
         if self.method == Method::Conditional {
             self.check_watched().await?;
-            self.prefetch(commands, reply.protocol).await?;
+        }
+        let writes = commands.iter().filter(|command| command.spec.is_write());
+        self.note_written(writes.flat_map(|command| &command.args).map(|arg| arg.len()).sum());
+        if self.method != Method::AtOwners {
+            self.prefetch(commands, &mut replies).await?;
         }
         for (at, command) in commands.iter().enumerate() {
             let key = command.only_key().filter(|_| self.method == Method::AtOwners);
@@ -117,6 +125,34 @@ impl Transaction<'_> {
         Ok(())
     }
 
+    /// Stages the writes that the buffer has kept.
+    pub(super) async fn stage_buffer(&mut self) -> Result<(), Abort> {
+        let mut queue = Queue::default();
+        self.queue_buffer(&mut queue);
+        if !queue.work.is_empty() {
+            let mut no_replies = Replies { protocol: Protocol::Resp2, each: Vec::new(), bytes: 0, bytes_max: 0 };
+            self.flush(&mut queue, &[], &mut no_replies).await?;
+        }
+        Ok(())
+    }
+
+    /// Empties the buffer. From here on, the staged records at the owners are the only copy of its writes.
+    fn queue_buffer(&mut self, queue: &mut Queue) {
+        let buffer = std::mem::take(&mut self.buffer);
+        for (key, write) in buffer.writes(FeatureLevel::V3) {
+            queue.push(key, Work::Write(write));
+            queue.push(key, Work::Name(buffer.names(key)));
+        }
+    }
+
+    /// Moves the rest of a transaction into the router once it is large, so that nothing is evicted before its size is known.
+    fn note_written(&mut self, bytes: usize) {
+        self.written_bytes += bytes;
+        if self.method == Method::AtOwners && self.is_large(self.written_bytes) {
+            self.method = Method::InRouter;
+        }
+    }
+
     fn declare_keys_of(&mut self, command: &Command<'_>) -> Result<(), Failure> {
         let mut source = None;
         for (namespace, key) in command.keys() {
@@ -129,11 +165,11 @@ impl Transaction<'_> {
     }
 
     /// Fetches in one round trip what each of many commands reads first.
-    async fn prefetch(&mut self, commands: &[Command<'_>], protocol: Protocol) -> Result<(), Abort> {
+    async fn prefetch(&mut self, commands: &[Command<'_>], replies: &mut Replies) -> Result<(), Abort> {
         if commands.len() < 2 {
             return Ok(());
         }
-        let (mut fetches, mut discarded) = (Vec::new(), Reply::new(protocol, 0));
+        let (mut fetches, mut discarded) = (Vec::new(), Reply::new(replies.protocol, 0));
         for command in commands {
             fetches.extend(
                 self.buffer.try_run(&self.keys, command, self.environment, &mut discarded).err().into_iter().flatten(),
@@ -143,8 +179,15 @@ impl Transaction<'_> {
         fetches.retain(|fetch| !self.is_pinned(fetch.key));
         fetches.sort_by_key(|fetch| fetch.key);
         fetches.dedup_by_key(|fetch| fetch.key);
-        let outcomes = self.fetch_directly(&fetches).await?;
-        self.absorb(&fetches, outcomes)
+        if fetches.is_empty() { Ok(()) } else { self.fetch(&mut Queue::default(), &fetches, replies).await }
+    }
+
+    async fn fetch(&mut self, queue: &mut Queue, fetches: &[Fetch], replies: &mut Replies) -> Result<(), Abort> {
+        let outcomes = match self.method {
+            Method::Conditional => self.fetch_directly(fetches).await?,
+            _ => self.flush(queue, fetches, replies).await?,
+        };
+        self.absorb(fetches, outcomes)
     }
 
     async fn run_here(
@@ -160,22 +203,22 @@ impl Transaction<'_> {
                 Ok(changes) => break changes,
                 Err(fetches) => fetches,
             };
-            let outcomes = match self.method {
-                Method::Conditional => self.fetch_directly(&fetches).await?,
-                _ => self.flush(queue, &fetches, replies).await?,
-            };
-            self.absorb(&fetches, outcomes)?;
+            self.fetch(queue, &fetches, replies).await?;
         };
         self.environment = self.environment.next();
         replies.set(at, reply.out.into())?;
+        let size =
+            |change: &Change| if let Change::Replace(Some(record)) = change { record.meta.size as usize } else { 0 };
+        self.note_written(changes.iter().map(|(_, change)| size(change)).sum());
         self.buffer.apply(changes);
-        if self.method != Method::Conditional {
-            // From here on, the staged records at the owners are the only copy.
-            let buffer = std::mem::take(&mut self.buffer);
-            for (key, write) in buffer.writes(FeatureLevel::V3) {
-                queue.push(key, Work::Write(write));
-                queue.push(key, Work::Name(buffer.names(key)));
+        match self.method {
+            Method::AtOwners => self.queue_buffer(queue),
+            Method::InRouter if self.written_bytes > BYTES_MAX => {
+                self.queue_buffer(queue);
+                self.flush(queue, &[], replies).await?;
+                self.written_bytes = 0;
             }
+            Method::InRouter | Method::Conditional => {}
         }
         Ok(())
     }
