@@ -1,6 +1,9 @@
-//! A node fails while a transaction holds one of its keys and waits for another key, which the test holds itself.
+//! A node or a router fails while a transaction holds one of its keys and waits for another key, which the test holds itself.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::{
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    time::{Duration, Instant},
+};
 
 use redis::{RedisResult, Value};
 use ringhold_model::{
@@ -10,6 +13,7 @@ use ringhold_model::{
     key::DEFAULT_NAMESPACE,
     wire::{Action, Condition, Fault, Method, PointOp, PointReply, PointRequest, PointResult, Step, decode},
 };
+use tokio::task::JoinSet;
 
 use crate::{
     ground::{Ground, Plan, connect_redis},
@@ -73,27 +77,37 @@ impl Scene {
         if let PointResult::Failed(fault) = &reply.results[0] { Some(fault.clone()) } else { None }
     }
 
-    /// Runs a client that needs both keys. `fail` is called while the client's router holds the first key and waits for the second.
+    /// Acquires or releases the test's own hold on the second key.
+    async fn step(&self, step: Step<'static>) -> Option<Fault> {
+        let acquires = step == Step::Hold;
+        self.send(&self.second, |n| Action::Transact { n, transaction: 1, acquires, step: Box::new(step) }).await
+    }
+
+    async fn is_held(&self, key: &str) -> bool {
+        let probe = |n| Action::Delete { n, when: vec![Condition::OneOf(vec![Version::default()])] };
+        self.send(key, probe).await == Some(Fault::Held)
+    }
+
+    /// Starts a client that needs both keys, and returns when its router holds the first key and waits for the second.
+    async fn begin<T: Send + 'static>(&self, client: impl Future<Output = T> + Send + 'static) -> JoinSet<T> {
+        assert_eq!(self.step(Step::Hold).await, None);
+        let client = JoinSet::from_iter([client]);
+        wait::until("the first key to be held", async || self.is_held(&self.first).await.then_some(())).await;
+        client
+    }
+
+    /// Runs such a client to its end, and lets the victim fail while the client waits.
     async fn run<T: Send + 'static>(
         &mut self,
         client: impl Future<Output = T> + Send + 'static,
         fail: fn(&mut Ground, usize),
     ) -> T {
-        let step = |step: Step<'static>| {
-            move |n| Action::Transact { n, transaction: 1, acquires: step == Step::Hold, step: Box::new(step) }
-        };
-        assert_eq!(self.send(&self.second, step(Step::Hold)).await, None);
-        let client = tokio::spawn(client);
-        let probe = |n| Action::Delete { n, when: vec![Condition::OneOf(vec![Version::default()])] };
-        wait::until("the first key to be held", async || {
-            (self.send(&self.first, probe).await == Some(Fault::Held)).then_some(())
-        })
-        .await;
+        let mut client = self.begin(client).await;
         fail(&mut self.ground, self.victim);
         // A replica answers this once the router has noticed the failure.
         self.query::<Value>(&format!("GET {}", self.first)).await.expect("a single failure fails no read");
-        self.send(&self.second, step(Step::Release)).await;
-        client.await.expect("the client does not panic")
+        self.step(Step::Release).await;
+        client.join_next().await.expect("one task").expect("the client does not panic")
     }
 }
 
@@ -131,4 +145,21 @@ async fn no_key_is_written_when_the_node_of_another_has_failed_before_the_commit
         let balances: Vec<u64> = scene.query(&format!("MGET {from} {to}")).await.expect("the keys can be read");
         assert_eq!(balances, if reply.is_ok() { [90, 110] } else { [100, 100] }, "EXEC returned {reply:?}");
     }
+}
+
+#[tokio::test]
+async fn a_router_that_stalls_in_the_queue_of_a_key_blocks_it_for_three_seconds_at_most() {
+    let scene = Scene::start().await;
+    let mut connection = connect_redis(scene.ground.fleet.routers()[0].redis()).await;
+    let transfer = redis::pipe().atomic().incr(&scene.first, 1).incr(&scene.second, 1).to_owned();
+    let _client = scene.begin(async move { transfer.exec_async(&mut connection).await }).await;
+    // The router asks for its place in the queue before it sends this read.
+    scene.query::<Value>(&format!("GET {}", scene.second)).await.expect("a key without a staged write can be read");
+    scene.ground.fleet.routers()[0].process.stall();
+    let stalled = Instant::now();
+    // The length of the wait in the queue is what is tested.
+    tokio::time::sleep(Duration::from_millis(1_500)).await;
+    scene.step(Step::Release).await;
+    wait::until("the key to be free", async || (!scene.is_held(&scene.second).await).then_some(())).await;
+    assert!(stalled.elapsed() < Duration::from_millis(3_750), "the key was blocked for {:?}", stalled.elapsed());
 }
