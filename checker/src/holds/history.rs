@@ -4,11 +4,11 @@ use std::{array, fmt};
 
 use super::{
     scenario::Scenario,
-    state::{ABSENT, CLIENTS, Client, FIRST_READ, INVALIDATOR, KEYS, Key, Values, WRITER, digit, initial_value},
+    state::{ABSENT, CLIENTS, Client, FIRST_READ, INVALIDATOR, KEYS, Key, Value, Values, WRITER, digit, initial_value},
 };
 
 /// A broken guarantee.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Violation {
     /// No fault happened, but no serial order of whole transactions explains the replies and the final values.
     NotSerializable,
@@ -20,6 +20,14 @@ pub enum Violation {
     MovedDataLost,
     /// A client was told "unknown" although no fault happened.
     UnknownWithoutFault,
+    /// A transaction that writes one key has written it, and its router has reported an unknown outcome.
+    SingleWriteUnknown,
+    /// A router has begun to write although it knew that it could not write all keys.
+    DoomedCommit,
+    /// A read waits although no transaction writes its key.
+    IdleKeyBlocked,
+    /// A value from before an acknowledged invalidation is left under one of its keys.
+    OutlivedInvalidation,
     /// A client or a handover waits, or a key stays held, and only a fault could end that.
     Stuck,
 }
@@ -32,6 +40,10 @@ impl fmt::Display for Violation {
             Self::AppliedTwice => "applied twice",
             Self::MovedDataLost => "moved data lost",
             Self::UnknownWithoutFault => "unknown without a fault",
+            Self::SingleWriteUnknown => "a single write is unknown",
+            Self::DoomedCommit => "a commit is bound to be partial",
+            Self::IdleKeyBlocked => "an idle key is blocked",
+            Self::OutlivedInvalidation => "a value outlives an invalidation",
             Self::Stuck => "blocked forever",
         })
     }
@@ -115,12 +127,20 @@ impl History {
         if had_fault {
             return Ok(());
         }
+        if !self.may_begin(INVALIDATOR) && scenario.invalidation.iter().any(|key| is_from_the_start(last[*key])) {
+            return Err(Violation::OutlivedInvalidation);
+        }
         if self.0.iter().any(|operation| operation.status == Status::Ended(Reply::Unknown)) {
             return Err(Violation::UnknownWithoutFault);
         }
         // Invalidations are not isolated from transactions.
         if self.may_begin(INVALIDATOR) && !is_explained(None) { Err(Violation::NotSerializable) } else { Ok(()) }
     }
+}
+
+/// Whether a value is the initial value of some key, with any digits appended.
+fn is_from_the_start(value: Value) -> bool {
+    if value >= 10 { is_from_the_start(value / 10) } else { (0..KEYS).any(|key| value == initial_value(key)) }
 }
 
 /// The search for an order of the operations that respects real time and gives the results that the clients got.
@@ -157,7 +177,7 @@ impl Explanation<'_> {
         for key in self.keys() {
             match client {
                 WRITER if self.scenario.write == Some(key) => values[key] = values[key] * 10 + digit(WRITER),
-                INVALIDATOR if self.scenario.invalidation == Some(key) => values[key] = ABSENT,
+                INVALIDATOR if self.scenario.invalidation.contains(&key) => values[key] = ABSENT,
                 FIRST_READ.. if self.scenario.reads[client - FIRST_READ] == key && values[key] != seen[key] => {
                     return None;
                 }

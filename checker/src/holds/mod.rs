@@ -2,7 +2,7 @@
 //!
 //! There are two or three keys, each in a range of its own, up to two transactions, a client that reads keys one after the other, and a
 //! client that writes one key. Requests are delayed, reordered and duplicated. The replicas' acknowledgement of an effect is a step of its
-//! own. A scenario may add a planned handover, and faults.
+//! own. A scenario may add a planned handover, an invalidation, and faults.
 //!
 //! The model takes from the replication model that a range has one primary at a time, and that a new primary has every committed effect
 //! and some prefix of the others. It simplifies three things:

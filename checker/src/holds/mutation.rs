@@ -45,7 +45,12 @@ mutations! {
     CommitNotRemembered: "update, duplicate, faults", "A repeated commit is answered \"hold lost\" although it was applied.";
     PartialCommitRetried: "two updates, fault", "A transaction is retried although some of its commits were applied.";
     PartialCommitSucceeds: "two updates, fault", "A transaction is reported as done although one of its commits was refused.";
-    LostReadIsUnknown: "watch, duplicate", "\"Hold lost\" from a key that is only read makes the outcome unknown.";
+    LostReadIsUnknown: "watch and move, fault", "Keys that are only read are committed with the written ones, and their loss makes the outcome unknown.";
+    CommitDespiteFailover: "two updates, fault", "A router sends its first write although it knows that another key has a new primary.";
+    ReadsWaitForReaders: "snapshot, fault", "A read waits for a transaction that does not write its key.";
+    InvalidationWithoutFence: "move and invalidation", "An invalidation removes its keys one after another, while transactions go on.";
+    FenceDoesNotWait: "move and invalidation", "An invalidation does not wait for the holds that were open when its fence was raised.";
+    InvalidationSparesNewItems: "copy and invalidation", "An invalidation passes a missing key, and the item that is staged for it is stored.";
     SourceWithDestination: "move, duplicate, faults", "The source of a move is committed together with its destination.";
     HoldsNeverExpire: "two updates, fault", "A hold outlives its router.";
     HandoverDoesNotWait: "handover of one range", "A planned handover does not wait for open holds.";

@@ -7,7 +7,8 @@ use super::{
     mutation::Mutation,
     scenario::Program,
     state::{
-        AcquireId, Body, Client, Commit, Effect, Hold, Key, Model, Owner, Request, Slot, State, Ticket, Value, WRITER,
+        ABSENT, AcquireId, Body, Client, Commit, Effect, Hold, INVALIDATOR, Key, Model, Owner, Phase, Removal, Request,
+        Slot, State, Ticket, Value, WRITER,
     },
 };
 
@@ -17,13 +18,9 @@ impl Owner {
         self.tail.last().map_or(self.committed, |effect| effect.value)
     }
 
-    pub(super) fn answers_reads(&self, model: &Model) -> bool {
-        let awaits_commit = match model.mutation {
-            Some(Mutation::ReadsDoNotWaitForCommit) => false,
-            Some(Mutation::ReadsCheckNewestEffectOnly) => self.tail.last().is_some_and(Effect::is_commit),
-            _ => self.tail.iter().any(Effect::is_commit),
-        };
-        !awaits_commit && (self.hold.is_none() || model.has(Mutation::ReadsIgnoreHolds))
+    /// Whether a fence covers the key's value.
+    pub(super) fn is_fenced(&self) -> bool {
+        self.removal == Removal::Fenced && self.newest() != ABSENT
     }
 
     pub(super) fn is_ready_for_handover(&self, model: &Model) -> bool {
@@ -44,11 +41,35 @@ impl Owner {
             self.tickets += 1;
             Ticket::Issued(self.tickets)
         };
-        self.hold = Some(Hold { id, ticket, base: self.newest(), is_awaited });
+        self.hold = Some(Hold { id, ticket, base: self.newest(), is_invalidated: false, is_awaited });
     }
 }
 
 impl State {
+    /// Whether the primary answers a read. A write may be staged as late as its transaction begins to commit.
+    pub(super) fn answers_reads(&self, model: &Model, key: Key) -> bool {
+        let owner = &self.owners[key];
+        let awaits_commit = match model.mutation {
+            Some(Mutation::ReadsDoNotWaitForCommit) => false,
+            Some(Mutation::ReadsCheckNewestEffectOnly) => owner.tail.last().is_some_and(Effect::is_commit),
+            _ => owner.tail.iter().any(Effect::is_commit),
+        };
+        let is_blocked = owner.hold.is_some_and(|Hold { id: AcquireId { client, .. }, .. }| match model.mutation {
+            Some(Mutation::ReadsIgnoreHolds) => false,
+            Some(Mutation::ReadsWaitForReaders) => true,
+            _ => model.scenario.transactions[client].writes(key) && self.routers[client].phase != Phase::Acquiring,
+        });
+        !awaits_commit && !is_blocked
+    }
+
+    /// Removes the key's value, whether it is held or not.
+    pub(super) fn invalidate(&mut self, key: Key) {
+        let owner = &mut self.owners[key];
+        owner.hold.iter_mut().for_each(|hold| hold.is_invalidated = true);
+        owner.removal = Removal::Done;
+        owner.write(INVALIDATOR, ABSENT);
+    }
+
     /// Handles a request. Unless `is_awaited`, its response is lost.
     pub(super) fn receive(&mut self, model: &Model, Request { key, body }: Request, is_awaited: bool) {
         let response = match body {
@@ -71,9 +92,11 @@ impl State {
     fn acquire(&mut self, model: &Model, key: Key, id: AcquireId, waits: bool, is_awaited: bool) -> Option<Slot> {
         let owner = &mut self.owners[key];
         let is_closed = owner.is_closed && !model.has(Mutation::ClosedRangeGrants);
+        let is_fenced = owner.is_fenced();
         match &mut owner.hold {
             Some(hold) if hold.id == id => hold.is_awaited |= is_awaited,
             _ if is_closed && !model.has(Mutation::ClosedRangeMakesWait) => return Some(Slot::Lost),
+            None if is_fenced => return Some(Slot::Lost),
             None if !is_closed => owner.grant(model, id, is_awaited),
             Some(_) if !waits && !is_closed => return Some(Slot::Refused),
             _ if owner.queue.contains(&id) => {}
@@ -95,15 +118,16 @@ impl State {
             }
         }
         let newest = owner.newest();
-        let base = match owner.hold.take_if(|hold| hold.ticket == ticket) {
-            Some(hold) => hold.base,
-            None if model.has(Mutation::CommitWithoutHold) => newest,
+        let is_removed = match owner.hold.take_if(|hold| hold.ticket == ticket) {
+            Some(hold) if model.has(Mutation::InvalidationSparesNewItems) => hold.base != newest,
+            Some(hold) => hold.base != newest || hold.is_invalidated,
+            None if model.has(Mutation::CommitWithoutHold) => false,
             // A commit that writes nothing leaves no result, so this is also the response to its duplicate.
             None => return Some(Slot::Lost),
         };
         let Some(staged) = value else { return Some(Slot::Committed { has_written: false }) };
         // If the record was removed under the hold, the commit is ordered before the removal and stores nothing.
-        let value = if base == newest || model.has(Mutation::CommitWithoutVersionCheck) { staged } else { newest };
+        let value = if !is_removed || model.has(Mutation::CommitWithoutVersionCheck) { staged } else { newest };
         owner.tail.push(Effect { value, client, attempt, is_awaited });
         None
     }
@@ -112,6 +136,9 @@ impl State {
     pub(super) fn serve(&mut self, model: &Model, key: Key) {
         let owner = &mut self.owners[key];
         let is_closed = owner.is_closed && !model.has(Mutation::ClosedRangeGrants);
+        if owner.hold.is_none() && owner.is_fenced() {
+            return mem::take(&mut owner.queue).into_iter().for_each(|id| self.answer_acquire(key, id, Slot::Lost));
+        }
         if owner.hold.is_none() && !owner.queue.is_empty() && !is_closed {
             let id = owner.queue.remove(0);
             owner.grant(model, id, true);
@@ -130,7 +157,11 @@ impl State {
         let Effect { value, client, attempt, is_awaited } = effect;
         self.owners[key].committed = value;
         if !effect.is_commit() {
-            self.history.end(client, Reply::Done);
+            let is_removed =
+                |owner: &Owner| owner.removal == Removal::Done && owner.tail.iter().all(|it| it.client != INVALIDATOR);
+            if client != INVALIDATOR || model.scenario.invalidation.iter().all(|key| is_removed(&self.owners[*key])) {
+                self.history.end(client, Reply::Done);
+            }
             return Ok(());
         }
         if self.owners[key].results[client].replace(attempt).is_some() {

@@ -3,11 +3,11 @@
 use std::array;
 
 use super::{
-    history::Reply,
+    history::{Reply, Violation},
     mutation::Mutation,
     state::{
         ABSENT, AcquireId, Body, Client, Commit, Hold, KEYS, Key, Model, Phase, Request, Router, Slot, State,
-        TRANSACTIONS, digit,
+        TRANSACTIONS, Ticket, digit,
     },
 };
 
@@ -98,29 +98,42 @@ impl State {
         }
         self.history.observe(client, seen);
         self.routers[client].phase = Phase::Committing;
-        self.commit_held(model, client, |key| !program.moves_from(key) || model.has(Mutation::SourceWithDestination));
+        self.continue_committing(model, client);
     }
 
+    /// Commits the keys in waves: those that are only read, then the written ones, then the source of a move.
     fn continue_committing(&mut self, model: &Model, client: Client) {
-        let slots = self.routers[client].slots;
+        let (program, slots) = (model.scenario.transactions[client], self.routers[client].slots);
         let has_written = slots.contains(&Slot::Committed { has_written: true });
-        // A key that is only read also answers "hold lost" to a repeated commit. That is a reason to retry, but it leaves no part.
-        let is_written = |key| {
-            model.scenario.transactions[client].write(key, self.history.seen(client), digit(client)).is_some()
-                || model.has(Mutation::LostReadIsUnknown)
-        };
-        if !(0..KEYS).any(|key| slots[key] == Slot::Lost && (!has_written || is_written(key))) {
-            if slots.iter().any(|slot| matches!(slot, Slot::Held { .. })) {
-                self.commit_held(model, client, |_| true);
-            } else {
-                self.end(client, Reply::Done);
-            }
-        } else if !has_written || model.has(Mutation::PartialCommitRetried) {
-            self.restart(client);
-        } else {
-            self.release_from(client, 0);
-            self.end(client, if model.has(Mutation::PartialCommitSucceeds) { Reply::Done } else { Reply::Unknown });
+        if slots.contains(&Slot::Lost) {
+            return self.fail_commit(model, client, has_written);
         }
+        let wave_of = |key: Key| match model.mutation {
+            _ if !program.writes(key) => u8::from(model.has(Mutation::LostReadIsUnknown)),
+            Some(Mutation::SourceWithDestination) => 1,
+            _ => 1 + u8::from(program.moves_from(key)),
+        };
+        let held = || (0..KEYS).filter(|key| matches!(slots[*key], Slot::Held { .. }));
+        let Some(wave) = held().map(wave_of).min() else { return self.end(client, Reply::Done) };
+        let has_failed = |key: Key| matches!(slots[key], Slot::Held { ticket: Ticket::Issued(ticket), .. } if ticket <= self.owners[key].failed_tickets);
+        if wave == 1 && held().filter(|key| program.writes(*key)).count() > 1 && held().any(has_failed) {
+            if !model.has(Mutation::CommitDespiteFailover) {
+                return self.restart(client);
+            }
+            self.violation = Some(Violation::DoomedCommit);
+        }
+        self.commit_held(model, client, |key| wave_of(key) == wave);
+    }
+
+    fn fail_commit(&mut self, model: &Model, client: Client, has_written: bool) {
+        if !has_written || model.has(Mutation::PartialCommitRetried) {
+            return self.restart(client);
+        }
+        if (0..KEYS).filter(|key| model.scenario.transactions[client].writes(*key)).count() == 1 {
+            self.violation = Some(Violation::SingleWriteUnknown);
+        }
+        self.release_from(client, 0);
+        self.end(client, if model.has(Mutation::PartialCommitSucceeds) { Reply::Done } else { Reply::Unknown });
     }
 
     fn request_holds(&mut self, model: &Model, client: Client, keys: &[Key], waits: bool) {

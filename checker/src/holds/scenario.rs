@@ -12,8 +12,10 @@ pub struct Scenario {
     pub(super) reads: &'static [Key],
     /// The key that the single writer appends to.
     pub(super) write: Option<Key>,
-    /// A key that an invalidation removes, whether it is held or not.
-    pub(super) invalidation: Option<Key>,
+    /// The keys that one invalidation removes, whether they are held or not.
+    pub(super) invalidation: &'static [Key],
+    /// Whether the invalidation raises a fence first. Those of release 0.2.0 do not.
+    pub(super) has_fence: bool,
     /// The keys whose ranges one planned handover moves.
     pub(super) handover: &'static [Key],
     /// The number of requests that are delivered twice.
@@ -45,6 +47,8 @@ pub(super) enum Program {
     Watch { watched: Key, target: Key },
     /// Renames `source` to `destination`.
     Move { source: Key, destination: Key },
+    /// Copies `source` to `destination`.
+    Copy { source: Key, destination: Key },
 }
 
 impl Program {
@@ -52,7 +56,9 @@ impl Program {
         match self {
             Self::Append(keys) | Self::Read(keys) => keys.contains(&key),
             Self::Watch { watched, target } => key == watched || key == target,
-            Self::Move { source, destination } => key == source || key == destination,
+            Self::Move { source, destination } | Self::Copy { source, destination } => {
+                key == source || key == destination
+            }
         }
     }
 
@@ -62,9 +68,15 @@ impl Program {
             Self::Append(keys) if keys.contains(&key) => Some(seen[key] * 10 + digit),
             Self::Watch { target, .. } if key == target => Some(seen[key] * 10 + digit),
             Self::Move { source, .. } if key == source => Some(ABSENT),
-            Self::Move { source, destination } if key == destination => Some(seen[source]),
+            Self::Move { source, destination } | Self::Copy { source, destination } if key == destination => {
+                Some(seen[source])
+            }
             _ => None,
         }
+    }
+
+    pub(super) fn writes(self, key: Key) -> bool {
+        self.write(key, &Values::default(), 0).is_some()
     }
 
     pub(super) fn watches(self, key: Key) -> bool {
@@ -87,6 +99,7 @@ const C: Key = 2;
 
 const BOTH: Program = Program::Append(&[A, B]);
 const MOVE: Program = Program::Move { source: A, destination: B };
+const COPY: Program = Program::Copy { source: B, destination: A };
 const WATCH: Program = Program::Watch { watched: A, target: B };
 const ANY_FAULT: &[Fault] = &[Fault::Failover, Fault::Expiry, Fault::RouterDeath, Fault::ReplicaRead];
 
@@ -96,7 +109,8 @@ const fn plain(name: &'static str, transactions: &'static [Program]) -> Scenario
         transactions,
         reads: &[],
         write: None,
-        invalidation: None,
+        invalidation: &[],
+        has_fence: true,
         handover: &[],
         duplicates: 0,
         faults: &[],
@@ -119,7 +133,10 @@ pub const SCENARIOS: &[Scenario] = &[
     Scenario { reads: &[A, B], handover: &[B], ..plain("handover of one range", &[BOTH, BOTH]) },
     Scenario { write: Some(A), handover: &[A, B], ..plain("handover of both ranges", &[MOVE, BOTH]) },
     Scenario { reads: &[A, B], handover: &[A, B], duplicates: 1, ..plain("handover, duplicate", &[BOTH]) },
-    Scenario { reads: &[A], invalidation: Some(A), ..plain("invalidation", &[BOTH, BOTH]) },
+    Scenario { reads: &[A], invalidation: &[A], has_fence: false, ..plain("invalidation", &[BOTH, BOTH]) },
+    Scenario { invalidation: &[A, B], ..plain("move and invalidation", &[MOVE, BOTH]) },
+    Scenario { invalidation: &[A, B], ..plain("copy and invalidation", &[COPY, MOVE]) },
+    Scenario { reads: &[A, B], ..faulty("snapshot, fault", &[Program::Read(&[A, B])], 1) },
     Scenario { reads: &[A, B], ..faulty("two updates, fault", &[BOTH, BOTH], 1) },
     Scenario { reads: &[A], write: Some(A), duplicates: 1, ..faulty("update, duplicate, faults", &[BOTH], 2) },
     Scenario { write: Some(A), duplicates: 1, ..faulty("move, duplicate, faults", &[MOVE], 2) },

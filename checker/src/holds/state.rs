@@ -2,7 +2,11 @@
 
 use std::{array, fmt};
 
-use super::{history::History, mutation::Mutation, scenario::Scenario};
+use super::{
+    history::{History, Violation},
+    mutation::Mutation,
+    scenario::Scenario,
+};
 
 pub(super) const KEYS: usize = 3;
 pub(super) const TRANSACTIONS: usize = 2;
@@ -57,6 +61,8 @@ pub(super) struct State {
     pub(super) history: History,
     pub(super) duplicates: u8,
     pub(super) faults: u8,
+    /// A guarantee that a router has just broken.
+    pub(super) violation: Option<Violation>,
 }
 
 impl State {
@@ -69,6 +75,7 @@ impl State {
             history: History::default(),
             duplicates: 0,
             faults: 0,
+            violation: None,
         }
     }
 
@@ -100,7 +107,20 @@ pub(super) struct Owner {
     pub(super) queue: Vec<AcquireId>,
     /// The number of tickets issued by all primaries, which stands for an epoch and a counter.
     pub(super) tickets: u8,
+    /// The last ticket that a failed primary has issued. Routers learn of a failover at once.
+    pub(super) failed_tickets: u8,
     pub(super) is_closed: bool,
+    pub(super) removal: Removal,
+}
+
+/// The progress of the invalidation on one key.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(super) enum Removal {
+    #[default]
+    NotBegun,
+    /// No hold is granted while the key has a value.
+    Fenced,
+    Done,
 }
 
 #[derive(Clone, Copy, Debug, Hash)]
@@ -125,6 +145,8 @@ pub(super) struct Hold {
     pub(super) ticket: Ticket,
     /// The value that the transaction's steps are staged from.
     pub(super) base: Value,
+    /// Whether the invalidation has passed the key under this hold.
+    pub(super) is_invalidated: bool,
     /// Whether a request is waiting for the grant to be answered.
     pub(super) is_awaited: bool,
 }

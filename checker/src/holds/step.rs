@@ -7,8 +7,8 @@ use super::{
     mutation::Mutation,
     scenario::Fault,
     state::{
-        ABSENT, Body, Client, FIRST_READ, Handover, INVALIDATOR, KEYS, Key, Model, Phase, Request, State, WRITER,
-        digit, key_name,
+        ABSENT, Body, Client, FIRST_READ, Handover, INVALIDATOR, KEYS, Key, Model, Owner, Phase, Removal, Request,
+        State, WRITER, digit, key_name,
     },
 };
 use crate::search::{Successor, System};
@@ -24,6 +24,7 @@ pub(super) enum Step {
     Acknowledge(Key),
     Read(Client, Key),
     Write(Key),
+    Fence(Key),
     Invalidate(Key),
     /// A hold that no router counts on expires, which is not a fault.
     ExpireAbandoned(Key),
@@ -51,6 +52,12 @@ impl System for Model {
         if steps.is_empty() && !state.is_over(self) {
             found.push((Step::Wait, Err(Violation::Stuck)));
         }
+        if let Some((_, key)) = state.next_read(self)
+            && !state.answers_reads(self, key)
+            && !self.scenario.transactions.iter().any(|program| program.writes(key))
+        {
+            found.push((Step::Wait, Err(Violation::IdleKeyBlocked)));
+        }
         if state.faults < self.scenario.faults_max {
             state.fault_steps(self, &mut steps);
         }
@@ -70,8 +77,9 @@ impl State {
     }
 
     fn client_steps(&self, model: &Model, steps: &mut Vec<Step>) {
-        // A router pauses before it tries again. Attempts that a closed range would refuse again are left out, as they have no bound.
-        let is_closed = self.owners.iter().any(|owner| owner.is_closed);
+        // A router pauses before it tries again. Attempts that a closed range or a fence would refuse again are left out, as they have
+        // no bound.
+        let is_closed = self.owners.iter().any(|owner| owner.is_closed || owner.is_fenced());
         for (client, router) in self.routers.iter().enumerate().take(model.scenario.transactions.len()) {
             if router.phase == Phase::Idle && (router.attempt == 0 || !is_closed) {
                 steps.push(Step::Begin(client));
@@ -79,7 +87,7 @@ impl State {
         }
         if let Some((client, key)) = self.next_read(model) {
             let is_moving = self.handover == Handover::Proposed && model.scenario.handover.contains(&key);
-            if is_moving || self.owners[key].answers_reads(model) {
+            if is_moving || self.answers_reads(model, key) {
                 steps.push(Step::Read(client, key));
             }
         }
@@ -88,7 +96,22 @@ impl State {
         {
             steps.push(Step::Write(key));
         }
-        steps.extend(model.scenario.invalidation.filter(|_| self.history.may_begin(INVALIDATOR)).map(Step::Invalidate));
+        self.invalidation_steps(model, steps);
+    }
+
+    fn invalidation_steps(&self, model: &Model, steps: &mut Vec<Step>) {
+        let keys = || model.scenario.invalidation.iter().copied();
+        if model.scenario.has_fence && !model.has(Mutation::InvalidationWithoutFence) {
+            steps.extend(keys().filter(|key| self.owners[*key].removal == Removal::NotBegun).map(Step::Fence));
+            let is_ready = |owner: &Owner| match owner.removal {
+                Removal::NotBegun => false,
+                _ => !owner.is_fenced() || owner.hold.is_none() || model.has(Mutation::FenceDoesNotWait),
+            };
+            if !keys().all(|key| is_ready(&self.owners[key])) {
+                return;
+            }
+        }
+        steps.extend(keys().filter(|key| self.owners[*key].removal != Removal::Done).map(Step::Invalidate));
     }
 
     fn cluster_steps(&self, model: &Model, steps: &mut Vec<Step>) {
@@ -150,6 +173,7 @@ impl State {
         self.take(model, step)?;
         (0..KEYS).for_each(|key| self.serve(model, key));
         (0..self.routers.len()).for_each(|client| self.advance(model, client));
+        self.violation.map_or(Ok(()), Err)?;
         if !self.history.is_running() && self.owners.iter().all(|owner| owner.tail.is_empty()) {
             self.history.check(model.scenario, array::from_fn(|key| self.owners[key].committed), self.faults > 0)?;
         }
@@ -183,9 +207,13 @@ impl State {
                 let value = self.owners[key].newest() * 10 + digit(WRITER);
                 self.owners[key].write(WRITER, value);
             }
+            Step::Fence(key) => {
+                self.history.begin(INVALIDATOR);
+                self.owners[key].removal = Removal::Fenced;
+            }
             Step::Invalidate(key) => {
                 self.history.begin(INVALIDATOR);
-                self.owners[key].write(INVALIDATOR, ABSENT);
+                self.invalidate(key);
             }
             Step::ExpireAbandoned(key) | Step::Expire(key) => self.end_hold(key),
             Step::Close(key) => self.close(model, key),
@@ -196,7 +224,10 @@ impl State {
                     self.change_primary(model, *key, self.owners[*key].tail.len())?;
                 }
             }
-            Step::Failover(key, kept) => self.change_primary(model, key, kept)?,
+            Step::Failover(key, kept) => {
+                self.owners[key].failed_tickets = self.owners[key].tickets;
+                self.change_primary(model, key, kept)?;
+            }
             Step::KillRouter(client) => self.end(client, Reply::Unknown),
             Step::Wait => {}
         }
@@ -214,6 +245,7 @@ impl fmt::Display for Step {
             Self::Acknowledge(key) => write!(out, "the replicas acknowledge an effect on {}", key_name(key)),
             Self::Read(_, key) => write!(out, "the reader reads {}", key_name(key)),
             Self::Write(key) => write!(out, "the writer appends to {}", key_name(key)),
+            Self::Fence(key) => write!(out, "an invalidation raises its fence at {}", key_name(key)),
             Self::Invalidate(key) => write!(out, "an invalidation removes {}", key_name(key)),
             Self::ExpireAbandoned(key) => write!(out, "the abandoned hold on {} expires", key_name(key)),
             Self::Close(key) => write!(out, "the range of {} is closed to new holds", key_name(key)),

@@ -7,7 +7,7 @@ use ringhold_checker::holds::{Mutation, SCENARIOS, Verdict, explore};
 use crate::STATES_MAX;
 
 /// Every step but `Wait`, which is a violation.
-const STEPS: [&str; 16] = [
+const STEPS: [&str; 17] = [
     "Acknowledge",
     "Begin",
     "Close",
@@ -16,6 +16,7 @@ const STEPS: [&str; 16] = [
     "Expire",
     "ExpireAbandoned",
     "Failover",
+    "Fence",
     "FinishHandover",
     "Invalidate",
     "KillRouter",
