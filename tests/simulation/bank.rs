@@ -101,6 +101,7 @@ pub(crate) async fn ask_any(router: &Router, work: &Work, random: &mut StdRng) {
         10 => Request { writes: vec![(from, -amount), (from, amount)], reads: vec![from], watch: Some(from) },
         11 => Request { writes: vec![(from, -amount), (from, amount)], ..Request::default() },
         12..14 => Request { reads: accounts, ..Request::default() },
+        14..16 => Request { writes: vec![(from, -amount), (from, amount)], reads: vec![third], watch: None },
         _ => {
             for account in accounts {
                 ask(router, work, Request { reads: vec![account], ..Request::default() }).await;

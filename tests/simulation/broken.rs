@@ -102,6 +102,21 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
             scenario = Scenario::planned(seed);
             &[Drain, Weights]
         }
+        "S7" => {
+            scenario = Scenario { transactions: 0.9, clients: 4, ..Scenario::transactions(seed) };
+            &[Crash, Pause]
+        }
+        "O3" => {
+            scenario = Scenario {
+                transactions: 0.1,
+                moves: 0.5,
+                clients: 1,
+                latency_ms: (1, 5),
+                late_ms: 50,
+                ..Scenario::planned(seed)
+            };
+            &[Weights]
+        }
         "F3" => {
             scenario = Scenario { clears: 0, ..Scenario::mirrors(seed) };
             &[Crash, Cut]

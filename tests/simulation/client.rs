@@ -18,6 +18,7 @@ use crate::{
     bank::{self, Bank},
     chance::now_ms,
     history::{Call, Event, History},
+    movers::{self, Movers},
     places::{self, Places},
     trace::Trace,
 };
@@ -41,6 +42,7 @@ pub(crate) struct Work {
     pub(crate) history: History,
     pub(crate) places: Places,
     pub(crate) bank: Bank,
+    pub(crate) movers: Movers,
     pub(crate) trace: Trace,
     pub(crate) values: Arc<AtomicU64>,
     pub(crate) is_over: Arc<AtomicBool>,
@@ -58,6 +60,8 @@ pub(crate) struct Work {
     pub(crate) loads: f64,
     /// The share of calls that use the accounts.
     pub(crate) transactions: f64,
+    /// The share of calls that move an item while it is cleared.
+    pub(crate) moves: f64,
 }
 
 impl Work {
@@ -98,6 +102,10 @@ pub(crate) async fn run(router: Arc<Router>, work: Work, id: usize, seed: u64) {
         }
         if work.transactions > 0.0 && random.random_bool(work.transactions) {
             bank::ask_any(&router, &work, &mut random).await;
+            continue;
+        }
+        if work.moves > 0.0 && random.random_bool(work.moves) {
+            movers::move_during_clear(&router, &work, &mut random).await;
             continue;
         }
         if work.loads > 0.0 && random.random_bool(work.loads) {

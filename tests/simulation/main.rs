@@ -9,7 +9,7 @@
 //! The same seed gives the same run, to the last byte that arrives. Why not turmoil: a machine must be able to stand still while
 //! time goes on, and what a cut held back must arrive afterwards, as TCP sees to. How to run it: docs/testing.md.
 //!
-//! Reading order: `chance` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` → `client`, `places`, `bank`, `mirror` → `director` → `rest` →
+//! Reading order: `chance` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` → `client`, `places`, `bank`, `movers`, `mirror` → `director` → `rest` →
 //! `invariants` → `run`.
 #![cfg(target_os = "linux")]
 
@@ -33,6 +33,7 @@ mod linear {
 mod logs;
 mod machines;
 mod mirror;
+mod movers;
 mod net;
 mod places;
 mod rest;

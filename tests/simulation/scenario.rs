@@ -139,6 +139,8 @@ pub(crate) struct Scenario {
     pub(crate) loads: f64,
     /// The share of calls that use the accounts, mostly in transactions.
     pub(crate) transactions: f64,
+    /// The share of calls that move an item while it is cleared. Only runs without faults judge them.
+    pub(crate) moves: f64,
     /// Each router has a client that keeps copies by the change feed.
     pub(crate) has_mirrors: bool,
     /// Only operators move ranges and nothing fails or stalls, so transactions must be isolated.
@@ -209,6 +211,7 @@ impl Scenario {
             tags: *choose(&mut random, &[0, 2, 2]),
             loads: 0.0,
             transactions: 0.0,
+            moves: 0.0,
             has_mirrors: false,
             is_faultless: false,
             broken: Vec::new(),
@@ -293,6 +296,7 @@ impl Scenario {
         let drawn = Self::transactions(seed);
         Self {
             is_faultless: true,
+            moves: 0.03,
             troubles: BTreeSet::from([Trouble::Drain, Trouble::Join, Trouble::Leave, Trouble::Weights]),
             pause_ms: (200, 1_000),
             latency_ms: (1, drawn.latency_ms.1.min(20)),
@@ -313,7 +317,7 @@ impl Scenario {
 
     /// The same while operators add, drain, reweight and restart nodes.
     pub(crate) fn planned_mirrors(seed: u64) -> Self {
-        Self { has_mirrors: true, transactions: 0.0, clears: (seed % 3) as u32, ..Self::planned(seed) }
+        Self { has_mirrors: true, transactions: 0.0, moves: 0.0, clears: (seed % 3) as u32, ..Self::planned(seed) }
     }
 
     /// What a node hears, or says, is lost for some seconds.

@@ -21,6 +21,7 @@ use crate::{
     invariants::Watch,
     machines::{self, NodeMachine, RouterMachine, address},
     mirror::Mirror,
+    movers::Movers,
     net::Net,
     places::Places,
     scenario::Scenario,
@@ -74,6 +75,7 @@ impl World {
             history: History::default(),
             places: Places::default(),
             bank: Bank::default(),
+            movers: Movers::default(),
             trace: trace.clone(),
             values: Arc::new(AtomicU64::new(1)),
             is_over: Arc::new(AtomicBool::new(false)),
@@ -85,6 +87,7 @@ impl World {
             tags: scenario.tags,
             loads: scenario.loads,
             transactions: scenario.transactions,
+            moves: scenario.moves,
         };
         let mut world = Self {
             nodes: nodes.collect(),

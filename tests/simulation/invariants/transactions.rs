@@ -39,6 +39,7 @@ pub(super) fn check(story: &Story<'_>) -> Vec<String> {
     }
     if world.scenario.is_faultless {
         found.extend(operations.iter().filter_map(without_faults));
+        found.extend(world.work.movers.complaints());
         found.extend(serialize(&whole, &operations).err().map(|complaint| format!("not serializable: {complaint}")));
     }
     found
@@ -78,6 +79,10 @@ fn order_of(account: usize, operations: &[Operation]) -> Result<Order, String> {
         let stored: Vec<i64> = places.iter().map(|place| log[*place]).collect();
         let is_right = match operation.outcome {
             Outcome::Done => stored == own || (stored.is_empty() && last_read < operation.end),
+            // A transaction that writes one key has no reason to care about a hold once it has written that key.
+            Outcome::Unknown(ref error) if own.len() == operation.writes.len() && error.contains("lost its hold") => {
+                stored.is_empty()
+            }
             Outcome::Unknown(_) => stored == own || stored.is_empty(),
             Outcome::WatchLost | Outcome::Refused(_) => stored.is_empty(),
         };
