@@ -17,6 +17,9 @@ mod failure;
 mod fields;
 mod memory;
 mod output;
+#[cfg(test)]
+#[path = "../tests/suite/parsers/replay.rs"]
+mod replay;
 mod roles;
 mod settings;
 mod signals;

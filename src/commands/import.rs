@@ -1,11 +1,12 @@
 //! `import`: streams a file or standard input to the router, which reads items. The rows of a table are turned into items on the way.
 //!
-//! Reading order: `format` → `text` → `items` → `json_rows` → `csv_rows` → `rows`.
+//! Reading order: `format` → `text` → `items` → `json_rows` → `quotes` → `csv_rows` → `rows`.
 
 mod csv_rows;
 mod format;
 mod items;
 mod json_rows;
+mod quotes;
 mod rows;
 mod text;
 

@@ -3,7 +3,10 @@
 //! The header is the row that has the columns of the key template, which also tells the separator. No type is guessed from what a cell
 //! looks like, and nothing above the header is skipped unless it is a title.
 
-use std::io::Read;
+use std::{
+    collections::HashSet,
+    io::{self, Read},
+};
 
 use anyhow::{Result, anyhow, bail};
 use csv::{ByteRecord, Reader, ReaderBuilder};
@@ -11,6 +14,7 @@ use serde_json::json;
 
 use super::{
     items::{Items, find_column, listed},
+    quotes,
     text::Position,
 };
 
@@ -18,8 +22,6 @@ use super::{
 const SEPARATORS: &[u8] = b",;\t|";
 /// The header is looked for in so many rows.
 const HEADER_ROWS_MAX: usize = 20;
-/// A row that is appended to the file. It ends up inside a cell if the file ends within quotes, which the parser does not report.
-const END: &str = "\0end";
 
 /// The separator of a CSV file, and the position of its header.
 #[derive(Clone, Copy, Debug)]
@@ -59,11 +61,16 @@ pub(super) fn layout(start: &[u8], columns: &[String], separator: Option<u8>) ->
         tables.iter().filter_map(|(separator, rows)| Some((*separator, rows, rows.iter().position(is_header)?)));
     // Among equals `max_by_key` takes the last, and the comma is to win.
     let Some((separator, rows, rows_above)) = headers.rev().max_by_key(|(_, rows, at)| filled(&rows[*at])) else {
-        let firsts = tables.iter().filter_map(|(_, rows)| rows.iter().find(|row| filled(row) > 0));
-        let Some(first) = firsts.rev().max_by_key(|row| row.len()) else { bail!("it has no rows") };
+        let firsts =
+            tables.iter().filter_map(|(separator, rows)| Some((*separator, rows.iter().find(|row| filled(row) > 0)?)));
+        let Some((separator, first)) = firsts.rev().max_by_key(|(_, row)| row.len()) else { bail!("it has no rows") };
+        // Malformed quoting can hide the header. Only whole lines are checked, because `start` may end anywhere.
+        let lines = &start[..start.iter().rposition(|byte| matches!(byte, b'\r' | b'\n')).unwrap_or(start.len())];
+        let quoting =
+            quotes::check(lines, separator, 1).err().map(|fault| format!(". Also, {fault}")).unwrap_or_default();
         bail!(
             "no row at its top has the {} {} that --key names; the first row has {}. A CSV file needs a header row with the names of \
-             its columns. If they are not separated by commas, semicolons, tabs or bars, give --separator",
+             its columns. If they are not separated by commas, semicolons, tabs or bars, give --separator{quoting}",
             if columns.len() == 1 { "column" } else { "columns" },
             listed(&columns.iter().map(String::as_str).collect::<Vec<_>>()),
             listed(&first.iter().map(String::as_str).collect::<Vec<_>>()),
@@ -82,14 +89,16 @@ pub(super) fn layout(start: &[u8], columns: &[String], separator: Option<u8>) ->
 
 /// Converts the rows, and returns a sentence that says what was taken for the header.
 pub(super) fn convert(text: impl Read, layout: Layout, position: &Position, items: &mut Items<'_>) -> Result<String> {
-    let mut rows = Rows { parser: parser(text.chain(&b"\n"[..]).chain(END.as_bytes()), layout.separator), position };
+    let parser = parser(Recorder { text, recorded: Vec::new() }, layout.separator);
+    let mut rows = Rows { parser, separator: layout.separator, position };
     for _ in 0..layout.rows_above {
-        rows.next()?;
+        rows.skip_title()?;
     }
     let (header_line, header) = rows.next()?.ok_or_else(|| anyhow!("it has no rows"))?;
     let names: Vec<&str> = header.iter().map(|name| name.trim()).collect();
-    if let Some(at) = (0..names.len()).find(|at| !names[*at].is_empty() && names[..*at].contains(&names[*at])) {
-        bail!("the header in line {header_line} has the column {:?} twice; rename one", names[at]);
+    let mut seen = HashSet::new();
+    if let Some(name) = names.iter().find(|name| !name.is_empty() && !seen.insert(**name)) {
+        bail!("the header in line {header_line} has the column {name:?} twice; rename one");
     }
     let width = names.iter().rposition(|name| !name.is_empty()).map_or(0, |last| last + 1);
     let places: Option<Vec<usize>> =
@@ -153,7 +162,8 @@ fn is_total(row: &[String]) -> bool {
 }
 
 struct Rows<'a, R> {
-    parser: Reader<R>,
+    parser: Reader<Recorder<R>>,
+    separator: u8,
     position: &'a Position,
 }
 
@@ -161,17 +171,44 @@ impl<R: Read> Rows<'_, R> {
     /// Returns the next row with the line on which it begins.
     fn next(&mut self) -> Result<Option<(u64, Vec<String>)>> {
         let mut row = ByteRecord::new();
-        if !self.parser.read_byte_record(&mut row)? || row.as_slice() == END.as_bytes() {
+        if !self.parser.read_byte_record(&mut row)? {
             return Ok(None);
         }
-        if let Some(text) = row.as_slice().strip_suffix(END.as_bytes()) {
-            let line = self.position.end_row(text.trim_ascii_end());
-            bail!(
-                "a quote in the row at line {line} is never closed; the file is cut off, or the quote must be doubled"
-            );
-        }
-        let line = self.position.end_row(row.as_slice());
+        let recorded = std::mem::take(&mut self.parser.get_mut().recorded);
+        let text = without_outer_line_breaks(&recorded);
+        let line = self.position.end_row(text);
+        quotes::check(text, self.separator, line)?;
         let cells: Result<Vec<_>, _> = row.iter().map(|cell| str::from_utf8(cell).map(str::to_owned)).collect();
         Ok(Some((line, cells.map_err(|_| anyhow!("line {line} is not UTF-8; save the file as \"CSV UTF-8\""))?)))
+    }
+
+    /// Skips a row above the header. A title of one line is free text, but one of several lines may have swallowed rows.
+    fn skip_title(&mut self) -> Result<()> {
+        self.parser.read_byte_record(&mut ByteRecord::new())?;
+        let recorded = std::mem::take(&mut self.parser.get_mut().recorded);
+        let text = without_outer_line_breaks(&recorded);
+        let line = self.position.end_row(text);
+        if line < self.position.line() { quotes::check(text, self.separator, line) } else { Ok(()) }
+    }
+}
+
+/// Removes the empty lines before a row, and the line break that ends it.
+fn without_outer_line_breaks(recorded: &[u8]) -> &[u8] {
+    let text = &recorded[recorded.iter().take_while(|byte| matches!(byte, b'\r' | b'\n')).count()..];
+    let text = text.strip_suffix(b"\n").unwrap_or(text);
+    text.strip_suffix(b"\r").unwrap_or(text)
+}
+
+/// Keeps the bytes that the parser has read. They are exactly those of one row, because the text gives at most one line per read.
+struct Recorder<R> {
+    text: R,
+    recorded: Vec<u8>,
+}
+
+impl<R: Read> Read for Recorder<R> {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let count = self.text.read(out)?;
+        self.recorded.extend_from_slice(&out[..count]);
+        Ok(count)
     }
 }

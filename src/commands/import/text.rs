@@ -15,22 +15,28 @@ const ROW_BYTES_MAX: usize = 64 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Position {
     line: Cell<u64>,
+    /// The bytes of the current row so far, and the line of its first one.
     row_bytes: Cell<usize>,
+    row_line: Cell<u64>,
 }
 
 impl Position {
     /// Ends a row, and returns the line on which it began, given the text that it spans.
     pub(super) fn end_row(&self, text: &[u8]) -> u64 {
         self.row_bytes.set(0);
-        let is_break =
-            |(at, byte): &(usize, &u8)| **byte == b'\n' || (**byte == b'\r' && text.get(at + 1) != Some(&b'\n'));
-        self.line().saturating_sub(text.iter().enumerate().filter(is_break).count() as u64).max(1)
+        self.line().saturating_sub(line_breaks(text)).max(1)
     }
 
     /// The line of the last byte that was read, from 1.
     pub(super) const fn line(&self) -> u64 {
         self.line.get()
     }
+}
+
+/// Counts the line breaks in a text, each of which may be LF, CRLF or CR.
+pub(super) fn line_breaks(text: &[u8]) -> u64 {
+    let is_break = |(at, byte): &(usize, &u8)| **byte == b'\n' || (**byte == b'\r' && text.get(at + 1) != Some(&b'\n'));
+    text.iter().enumerate().filter(is_break).count() as u64
 }
 
 /// Returns at most one line per read, so that a parser with a buffer is never ahead of its row.
@@ -80,15 +86,20 @@ impl<R: Read> Read for Text<'_, R> {
         let count = bytes.iter().position(|byte| matches!(byte, b'\n' | b'\r')).map_or(bytes.len(), |end| end + 1);
         out[..count].copy_from_slice(&bytes[..count]);
         let (Some(&first), Some(&last)) = (out[..count].first(), out[..count].last()) else { return Ok(0) };
-        let Position { line, row_bytes } = self.position;
+        let Position { line, row_bytes, row_line } = self.position;
         if self.last_byte == b'\n' || (self.last_byte == b'\r' && first != b'\n') {
             line.set(line.get() + 1);
         }
         (self.at, self.last_byte) = (self.at + count, last);
+        // Empty lines before a row do not count as its beginning.
+        if row_bytes.get() == 0 || (row_line.get() == 0 && !matches!(first, b'\r' | b'\n')) {
+            row_line.set(if matches!(first, b'\r' | b'\n') { 0 } else { line.get() });
+        }
         row_bytes.set(row_bytes.get() + count);
         if row_bytes.get() > ROW_BYTES_MAX {
             return Err(io::Error::other(format!(
-                "a row is longer than {} MiB; is a quote not closed?",
+                "the row that begins in line {} is longer than {} MiB; is a quote not closed?",
+                row_line.get().max(1),
                 ROW_BYTES_MAX >> 20
             )));
         }

@@ -2,10 +2,10 @@
 
 use std::io::Write;
 
-use crate::settings::{Given, build};
-
-#[path = "../../../tests/suite/parsers/replay.rs"]
-mod replay;
+use crate::{
+    replay,
+    settings::{Given, build},
+};
 
 /// Stands for a password, and must not be shown.
 const CANARY: &str = "canary-5f1c";

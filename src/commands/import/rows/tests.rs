@@ -1,3 +1,5 @@
+use std::sync::LazyLock;
+
 use serde_json::{Value, json};
 
 use super::*;
@@ -113,8 +115,8 @@ fn what_could_be_misread_is_refused_with_its_place() {
         (b"[]", "it has no rows"),
         (b"id,name,name\n1,a,b\n", "\"name\" twice"),
         (b"id,name\n1,Ada\n2", "line 3 has only 1 of the 2 columns"),
-        (b"id,name\n1,Ada\n2,\"Bo", "row at line 3 is never closed"),
-        (b"id,name\n1,\"Ada\n2,Bob\n", "row at line 2 is never closed"),
+        (b"id,name\n1,Ada\n2,\"Bo", "quote in line 3 is never closed"),
+        (b"id,name\n1,\"Ada\n2,Bob\n", "quote in line 2 is never closed"),
         (b"id,name\n1,Lovelace, Ada\n", "line 2 has text in column 3"),
         (b"id,name\n1,Ada\n ,Bob\n", "line 3 has nothing in \"id\""),
         (b"id,name\n1,Ada\n1,Bob\n", "line 3 has the key \"user:1\", as line 2 does"),
@@ -131,6 +133,65 @@ fn what_could_be_misread_is_refused_with_its_place() {
         let error = users(text).unwrap_err();
         assert!(error.contains(expected), "{}: {error}", text.escape_ascii());
     }
+}
+
+#[test]
+fn malformed_quoting_is_refused_with_its_line() {
+    for end in ["\n", "\r\n", "\r"] {
+        for (text, expected) in [
+            ("id,name\n1,\"Ann\n2,Bob\n3,\"Di\"\n4,Ed\n", "begins in line 2 and ends at a quote in line 4"),
+            ("id\tname\n\n1\t\"Red\" Ann\n", "line 3 has text after the closing quote"),
+            ("id,name\n1,\"Ann \\\"A\\\" Lee\"", "line 2 has text after the closing quote"),
+            ("id,a,b\n1,\"x\ny\",\"z\n\n\n", "quote in line 3 is never closed"),
+            ("id,\"name\n1,\"Ann\"\n2,Bob\n", "begins in line 1 and ends at a quote in line 2"),
+            ("\"id,name\n1,Ann\n", "quote in line 1 is never closed"),
+            ("\"Users\nid,name\n1,\"Ann\"\nid,name\n2,Bob\n", "begins in line 1"),
+        ] {
+            let error = users(text.replace('\n', end)).unwrap_err();
+            assert!(error.contains(expected), "{text:?} with {end:?}: {error}");
+        }
+    }
+}
+
+#[test]
+fn a_quote_that_opens_no_cell_is_text() {
+    assert_eq!(items("\"Best\" users\nid,name\n1,Ann \"A\" 6\"\n")[0]["value"]["name"], "Ann \"A\" 6\"");
+}
+
+#[test]
+fn a_wide_header_takes_linear_time() {
+    let cpu_time = || {
+        let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+        time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
+    };
+    let cost = |columns: usize| {
+        let header: String = (0..columns).map(|number| format!(",c{number:05}")).collect();
+        let (text, start) = (format!("id{header}\n1{}\n", ",1".repeat(columns)), cpu_time());
+        assert_eq!(items(text).len(), 1);
+        cpu_time() - start
+    };
+    let (narrow, wide) = (cost(1_000), cost(30_000));
+    assert!(wide < 100.0 * narrow, "{narrow} s for 1,000 columns, and {wide} s for 30,000");
+}
+
+/// Converts arbitrary bytes. They are either refused, or become lines of JSON.
+fn any_table(input: &[u8]) {
+    static ARGUMENTS: LazyLock<ImportArgs> = LazyLock::new(|| {
+        let words = ["ringhold", "import", "-", "--key", "{id}"].map(Into::into);
+        let Some(Command::Import(arguments)) = parse(&words).unwrap().command else { panic!("another command") };
+        arguments
+    });
+    let mut out = Vec::new();
+    if convert(input, ARGUMENTS.key.as_ref().unwrap(), &ARGUMENTS, &mut out).is_ok() {
+        for line in str::from_utf8(&out).unwrap().lines().filter(|line| !line.is_empty()) {
+            serde_json::from_str::<serde::de::IgnoredAny>(line).unwrap();
+        }
+    }
+}
+
+#[test]
+fn no_bytes_break_the_reader_of_tables() {
+    crate::replay::replay("tables", any_table);
 }
 
 #[test]
