@@ -41,7 +41,7 @@ pub(crate) use self::{
     completions::CompletionsArgs,
     flags::{ForDev, ForNode, ForRouter, ForShow, SettingFlags},
     key_template::KeyTemplate,
-    migrate::MigrateArgs,
+    migrate::{Doubt, MigrateArgs},
     parse::parse,
     watch::WatchArgs,
 };

@@ -2,7 +2,7 @@
 
 use std::{num::NonZeroU32, path::PathBuf};
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use ringhold_router::Secret;
 
 use super::{client::Conflict, parse};
@@ -26,6 +26,9 @@ pub(crate) struct MigrateArgs {
     /// Keep copying when the cache is full, which evicts items
     #[arg(long)]
     pub(crate) allow_eviction: bool,
+    /// Exit with 0 although keys may be missing for one of these reasons, separated by commas
+    #[arg(long, value_enum, value_name = "DOUBT", value_delimiter = ',')]
+    pub(crate) accept: Vec<Doubt>,
     /// Read all keys and report what would not work, but store nothing
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -35,4 +38,15 @@ pub(crate) struct MigrateArgs {
     /// PEM file with a client certificate for the source, and its private key
     #[arg(long, value_name = "FILE")]
     pub(crate) source_cert_file: Option<PathBuf>,
+}
+
+/// A reason to doubt that every key of the source was seen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum Doubt {
+    /// The source is a replica that may not be in sync with its primary.
+    Replica,
+    /// The source is a cluster whose hash slots may be moving.
+    Resharding,
+    /// The source may have keys, databases or nodes that it does not show.
+    HiddenKeys,
 }

@@ -24,6 +24,8 @@ pub(super) enum Problem {
     Database(u32),
     Type(String),
     FieldTtls,
+    /// The list changed between its pages in every attempt to read it.
+    ListChanged,
     KeyTooLong,
     /// It has a value or member of more than so many bytes.
     ValueTooLarge(u64),
@@ -44,6 +46,7 @@ impl Problem {
             ),
             Self::Type(name) => format!("Ringhold does not have the type {name}"),
             Self::FieldTtls => "Ringhold has no TTLs on hash fields, so these fields would never expire".into(),
+            Self::ListChanged => "the list kept changing while it was read; stop its writers and run again".into(),
             Self::KeyTooLong => format!("the key is longer than {KEY_BYTES_LIMIT} bytes"),
             Self::ValueTooLarge(max) => {
                 format!("a value or member is larger than the router's CACHE_MAX_VALUE_SIZE of {}", units::bytes(*max))
@@ -60,6 +63,11 @@ impl Problem {
             Self::UnexpectedReply => "the source sent a reply that Redis would not send".into(),
             Self::Rejected(_) => "Ringhold rejected it".into(),
         }
+    }
+
+    /// Whether the key was replaced by one of another type after its type was looked up.
+    pub(super) fn is_type_change(&self) -> bool {
+        matches!(self, Self::Refused(refusal) if refusal.code == "WRONGTYPE")
     }
 
     /// The details of the problem that are specific to this key, if there are any.

@@ -3,12 +3,20 @@
 //! It is a client of both. It reads the source with `SCAN` and ordinary read commands, which replicas, managed services and read-only users
 //! allow, and writes through the import endpoint. One batch is read while the previous one is stored.
 //!
-//! Reading order: `source` → `survey` → `item` → `throttle` → `values` → `scan` → `room` → `report` → `target`.
+//! Reading order: `source` → `info` → `doubts` → `replication` → `slots` → `databases` → `survey` → `item` → `throttle` → `pages` →
+//! `values` → `lists` → `scan` → `room` → `report` → `target`.
 
+mod databases;
+mod doubts;
+mod info;
 mod item;
+mod lists;
+mod pages;
+mod replication;
 mod report;
 mod room;
 mod scan;
+mod slots;
 mod source;
 mod survey;
 mod target;
@@ -20,6 +28,7 @@ use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 
 use self::{
+    doubts::Doubts,
     report::Report,
     scan::Scanner,
     source::{PASSWORD_VARIABLE, Source},
@@ -38,7 +47,8 @@ use crate::{
 
 pub(super) async fn migrate(arguments: &MigrateArgs, client: &Client, namespace: Option<&str>) -> Result<(), Failure> {
     let source = Source::new(arguments, std::env::var(PASSWORD_VARIABLE).ok(), client.timeout)?;
-    let survey = Survey::take(&source).await?;
+    let mut doubts = Doubts::new(&arguments.accept);
+    let survey = Survey::take(&source, &mut doubts).await?;
     let mut sizes = BTreeMap::<u32, u64>::new();
     survey.databases.iter().for_each(|database| *sizes.entry(database.number).or_default() += database.keys);
     let numbers: Vec<u32> = sizes.keys().copied().collect();
@@ -46,10 +56,10 @@ pub(super) async fn migrate(arguments: &MigrateArgs, client: &Client, namespace:
     announce(&source, &survey, &sizes, &target);
 
     let mut report = Report::new(arguments.dry_run);
-    let copied = until_signal(copy(arguments, &source, &survey, &target, &mut report)).await?;
+    let copied = until_signal(copy(arguments, &source, &survey, &target, &mut report, &mut doubts)).await?;
     let copied = copied.unwrap_or_else(|| Err(Failure::failed("interrupted")));
     let printed = print_line(&match client.output {
-        Output::Json => report.to_json(&survey, copied.is_ok()).to_string(),
+        Output::Json => report.to_json(&survey, &doubts, copied.is_ok()).to_string(),
         Output::Table => report.to_text(&survey),
     });
     let subject = match arguments.dry_run {
@@ -57,12 +67,12 @@ pub(super) async fn migrate(arguments: &MigrateArgs, client: &Client, namespace:
         false => "the copy is incomplete, and running it again adds the missing keys",
     };
     copied.map_err(|failure| failure.about(subject))?;
-    report.check(arguments.allow_eviction).and(printed)
+    report.check(arguments.allow_eviction, &doubts).and(printed)
 }
 
 /// Says on standard error what is about to be read, and where it goes.
 fn announce(source: &Source, survey: &Survey, sizes: &BTreeMap<u32, u64>, target: &Target<'_>) {
-    let cluster = match survey.primaries().len() {
+    let cluster = match survey.slots.primaries().len() {
         0 => String::new(),
         shards => format!(", a cluster of {}", counted(shards as u64, "shard")),
     };
@@ -83,13 +93,21 @@ async fn copy(
     survey: &Survey,
     target: &Target<'_>,
     report: &mut Report,
+    doubts: &mut Doubts,
 ) -> Result<(), Failure> {
     let verb = if arguments.dry_run { "check" } else { "migrate" };
     let bar = progress::items(verb, survey.databases.iter().map(|database| database.keys).sum());
     let (batches, mut waiting) = mpsc::channel(1);
     let (pattern, throttle) = (arguments.pattern.as_deref(), Throttle::new(arguments.rate));
-    let mut scanner =
-        Scanner { source, pattern, value_bytes_max: target.value_bytes_max, throttle, bar: &bar, batches };
+    let mut scanner = Scanner {
+        source,
+        pattern,
+        value_bytes_max: target.value_bytes_max,
+        throttle,
+        bar: &bar,
+        batches,
+        doubts: &mut *doubts,
+    };
     // It owns the scanner, so that the channel closes when the last database has been read.
     let read = async move {
         for database in &survey.databases {
@@ -106,5 +124,5 @@ async fn copy(
     let copied: Result<_, Failure> = tokio::try_join!(read, write);
     bar.finish_and_clear();
     copied?;
-    survey.check_slots(source).await
+    survey.confirm(source, doubts).await
 }

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{item::Problem, room::Room, survey::Survey};
+use super::{doubts::Doubts, item::Problem, room::Room, survey::Survey};
 use crate::{commands::backup::counted, failure::Failure};
 
 /// The keys that are named for each problem.
 const EXAMPLES_MAX: usize = 3;
+/// More lists are named, because the user has to find the writers of each.
+const CHANGING_LISTS_NAMED_MAX: usize = 1_000;
 /// Longer keys are shortened.
 const KEY_BYTES_SHOWN: usize = 80;
 
@@ -47,7 +49,8 @@ impl Report {
         }
         let group = self.problems.entry(problem.reason()).or_default();
         group.count += 1;
-        if group.examples.len() < EXAMPLES_MAX {
+        let named_max = if matches!(problem, Problem::ListChanged) { CHANGING_LISTS_NAMED_MAX } else { EXAMPLES_MAX };
+        if group.examples.len() < named_max {
             let start = &key[..key.len().min(KEY_BYTES_SHOWN)];
             let shown = str::from_utf8(start)
                 .map_or_else(|_| format!("\"{}\"", start.escape_ascii()), |text| format!("{text:?}"));
@@ -72,8 +75,8 @@ impl Report {
         self.room.tightest().iter().all(|limit| limit.fits())
     }
 
-    /// Fails if a key was not copied, or would not be.
-    pub(super) fn check(&self, allows_eviction: bool) -> Result<(), Failure> {
+    /// Fails if a key was not copied, would not be, or may have been missed.
+    pub(super) fn check(&self, allows_eviction: bool, doubts: &Doubts) -> Result<(), Failure> {
         let mut faults = Vec::new();
         if self.failed() > 0 {
             let verb = if self.is_dry_run { "cannot" } else { "could not" };
@@ -82,6 +85,7 @@ impl Report {
         if !self.fits() && !allows_eviction {
             faults.push("the keys do not fit into the cache".into());
         }
+        faults.extend(doubts.check().err().map(|failure| failure.text()));
         if faults.is_empty() { Ok(()) } else { Err(Failure::failed(faults.join(", and "))) }
     }
 
@@ -115,13 +119,13 @@ impl Report {
         text
     }
 
-    /// `is_complete` says whether the whole source was read.
-    pub(super) fn to_json(&self, survey: &Survey, is_complete: bool) -> Value {
+    /// `is_complete` says whether the copy ran to its end.
+    pub(super) fn to_json(&self, survey: &Survey, doubts: &Doubts, is_complete: bool) -> Value {
         let problem =
             |(reason, group): (_, &Group)| json!({"reason": reason, "count": group.count, "examples": group.examples});
         json!({
             "dry_run": self.is_dry_run,
-            "complete": is_complete,
+            "complete": is_complete && doubts.is_empty(),
             "copied_count": self.copied,
             "skipped_count": self.skipped,
             "expired_count": self.expired,
@@ -131,7 +135,8 @@ impl Report {
             "fits": self.is_dry_run.then(|| self.fits()),
             "limits": self.room.tightest(),
             "missing_commands": survey.missing_commands,
-            "warnings": survey.warnings,
+            "warnings": survey.warnings.iter().chain(doubts.reasons()).collect::<Vec<_>>(),
+            "doubts": doubts.to_json(),
         })
     }
 }

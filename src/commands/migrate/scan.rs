@@ -7,14 +7,19 @@ use redis::cmd;
 use tokio::sync::mpsc::Sender;
 
 use super::{
+    databases::{Census, Database},
+    doubts::Doubts,
     item::{Item, Problem},
+    pages::REPLY_BYTES,
+    replication::Replication,
     source::Source,
-    survey::Database,
     throttle::Throttle,
-    values::{Found, REPLY_BYTES, Values, scan_page},
+    values::{Found, Values, scan_page},
 };
-use crate::failure::Failure;
+use crate::{cli::Doubt, failure::Failure};
 
+/// How often a key is read if it keeps changing its type.
+const ATTEMPTS_MAX: u32 = 5;
 /// A batch is passed on when it has reached any of these.
 const BATCH_KEYS: usize = 1_000;
 const BATCH_BYTES: usize = 2 << 20;
@@ -26,6 +31,8 @@ pub(super) struct Batch {
     pub(super) database: u32,
     pub(super) items: Vec<Item>,
     pub(super) problems: Vec<(Vec<u8>, Problem)>,
+    /// Keys that changed their type while they were read. They stay behind when the batch is sent, and are read again.
+    retyped: Vec<(Vec<u8>, Problem)>,
     bytes: usize,
     begun: Option<Instant>,
 }
@@ -38,49 +45,78 @@ pub(super) struct Scanner<'a> {
     pub(super) throttle: Throttle,
     pub(super) bar: &'a ProgressBar,
     pub(super) batches: Sender<Batch>,
+    pub(super) doubts: &'a mut Doubts,
 }
 
 impl Scanner<'_> {
     /// Reads one database. If it has no namespace, its keys are only counted.
     pub(super) async fn scan(&mut self, database: &Database, has_namespace: bool) -> Result<(), Failure> {
-        let mut server = self.source.connect(&database.server).await?;
-        if database.number > 0 {
-            server.call(cmd("SELECT").arg(database.number)).await?;
+        let server = self.source.connect(&database.server).await?;
+        let mut values = Values::open(server, database, self.value_bytes_max).await?;
+        let before = Census::take(&mut values.server, database.number).await?;
+        let listed = self.walk(&mut values, database, has_namespace).await?;
+        if let Some(before) = before.filter(|before| self.pattern.is_none() && listed < before.lasting_keys)
+            && Census::take(&mut values.server, database.number).await?.as_ref() == Some(&before)
+        {
+            let (Database { server, number, .. }, keys) = (database, before.lasting_keys);
+            let reason = format!("database {number} of {server} holds at least {keys} keys, but SCAN listed {listed}");
+            self.doubts.add(Doubt::HiddenKeys, reason);
         }
-        let mut values =
-            Values { server, value_bytes_max: self.value_bytes_max, may_have_field_ttls: database.may_have_field_ttls };
-        let (mut batch, mut cursor) = (Batch { database: database.number, ..Batch::default() }, 0);
+        Ok(())
+    }
+
+    /// Scans the selected database, and returns the number of keys that the scan has listed.
+    async fn walk(&mut self, values: &mut Values, database: &Database, has_namespace: bool) -> Result<u64, Failure> {
+        let mut replication = Replication::watch(&mut values.server, self.doubts).await?;
+        let (mut batch, mut cursor, mut listed) = (Batch { database: database.number, ..Batch::default() }, 0, 0);
         let (step, end) = (self.throttle.step(), self.bar.position() + database.keys);
         loop {
             let mut scan = cmd("SCAN");
             scan.arg(cursor).arg("COUNT").arg(step).arg(self.pattern.map(|pattern| ("MATCH", pattern)));
             let reply = values.server.call(&scan).await?;
             let (next, names) = scan_page(reply).ok_or_else(|| values.server.unexpected())?;
+            listed += names.len() as u64;
             // The keys that do not match the pattern cost the source time too.
             let examined = u32::try_from(names.len()).unwrap_or(u32::MAX).max(if next == 0 { 0 } else { step });
             self.throttle.admit(examined).await;
             if has_namespace {
-                self.read(&mut values, names, &mut batch).await?;
+                self.read(values, names, &mut batch).await?;
             } else {
                 let found = names.into_iter().map(|name| (name, Err(Problem::Database(database.number))));
                 self.add(&mut batch, found.collect()).await?;
             }
             self.bar.set_position(if next == 0 { end } else { end.min(self.bar.position() + u64::from(examined)) });
             cursor = next;
+            if cursor == 0 || replication.is_due() {
+                replication.check(&mut values.server, self.doubts).await?;
+            }
             if cursor == 0 {
-                return self.send(&mut batch).await;
+                return self.send(&mut batch).await.map(|()| listed);
             }
         }
     }
 
-    async fn read(&mut self, values: &mut Values, names: Vec<Vec<u8>>, batch: &mut Batch) -> Result<(), Failure> {
+    async fn read(&mut self, values: &mut Values, mut names: Vec<Vec<u8>>, batch: &mut Batch) -> Result<(), Failure> {
+        for _ in 0..ATTEMPTS_MAX {
+            self.read_once(values, names, batch).await?;
+            names = batch.retyped.iter().map(|(name, _)| name.clone()).collect();
+            if names.is_empty() {
+                return Ok(());
+            }
+        }
+        batch.problems.append(&mut batch.retyped);
+        Ok(())
+    }
+
+    async fn read_once(&mut self, values: &mut Values, names: Vec<Vec<u8>>, batch: &mut Batch) -> Result<(), Failure> {
+        batch.retyped.clear();
         let mut unfit = Vec::new();
         let keys = values.inspect(names, &mut unfit).await?;
         self.add(batch, unfit).await?;
         let (mut small, mut bytes) = (Vec::new(), 0);
         for key in keys {
-            if key.page.is_some() {
-                let found = values.read_pages(key, &mut self.throttle).await?;
+            if let Some(size) = key.large {
+                let found = values.read_pages(key, size, &mut self.throttle).await?;
                 self.add(batch, vec![found]).await?;
                 continue;
             }
@@ -100,6 +136,7 @@ impl Scanner<'_> {
             batch.bytes += item.as_ref().map_or(name.len(), Item::bytes);
             match item {
                 Ok(item) => batch.items.push(item),
+                Err(problem) if problem.is_type_change() => batch.retyped.push((name, problem)),
                 Err(problem) => batch.problems.push((name, problem)),
             }
             if batch.items.len() + batch.problems.len() >= BATCH_KEYS || batch.bytes >= BATCH_BYTES {
@@ -113,7 +150,8 @@ impl Scanner<'_> {
     }
 
     async fn send(&self, batch: &mut Batch) -> Result<(), Failure> {
-        let full = std::mem::replace(batch, Batch { database: batch.database, ..Batch::default() });
+        let retyped = std::mem::take(&mut batch.retyped);
+        let full = std::mem::replace(batch, Batch { database: batch.database, retyped, ..Batch::default() });
         self.batches.send(full).await.map_err(|_| Failure::failed("the import has stopped"))
     }
 }

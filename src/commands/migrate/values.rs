@@ -1,6 +1,6 @@
 //! Reads the types, values and TTLs of keys from one database.
 //!
-//! Sizes are looked up first. So no reply is much larger than [`REPLY_BYTES`], and no command keeps the source busy for long.
+//! Sizes are looked up first. So no reply is very large, and no command keeps the source busy for long.
 
 use std::time::Instant;
 
@@ -11,16 +11,15 @@ use ringhold_model::{
 };
 
 use super::{
+    databases::Database,
     item::{Content, Item, Problem},
+    lists,
+    pages::{PAGE_MEMBERS, Pager, Size},
     source::{Connection, Reply},
     throttle::Throttle,
 };
 use crate::failure::Failure;
 
-/// The size that the replies of one round trip should not exceed.
-pub(super) const REPLY_BYTES: u64 = 1 << 20;
-/// The most members that one command asks for.
-const PAGE_MEMBERS: u64 = 1_000;
 /// The assumed size of a member, if the source refuses `MEMORY USAGE`.
 const MEMBER_BYTES_GUESS: u64 = 4_096;
 
@@ -34,18 +33,40 @@ pub(super) struct Key {
     kind: Kind,
     /// The estimated size of its value.
     pub(super) bytes: u64,
-    /// The members of one page, if it is too large for one command.
-    pub(super) page: Option<u64>,
+    /// The size of a structure that is too large for one command.
+    pub(super) large: Option<Size>,
 }
 
 /// A connection with a selected database.
 pub(super) struct Values {
     pub(super) server: Connection,
     pub(super) value_bytes_max: u64,
-    pub(super) may_have_field_ttls: bool,
+    /// Whether `INFO` says that no hash has TTLs on its fields. That counts only if the user may not run `HPTTL`.
+    counts_no_field_ttls: bool,
+    checks_field_ttls: bool,
 }
 
 impl Values {
+    /// Selects the database, and finds out whether the server has TTLs on hash fields.
+    pub(super) async fn open(
+        mut server: Connection,
+        database: &Database,
+        value_bytes_max: u64,
+    ) -> Result<Self, Failure> {
+        if database.number > 0 {
+            server.call(cmd("SELECT").arg(database.number)).await?;
+        }
+        // The error of an unknown command repeats its arguments. The client library could not parse one with a binary key.
+        let probe = server.try_call(cmd("HPTTL").arg("ringhold-probe").arg("FIELDS").arg(1).arg("field")).await?;
+        let is_unknown = probe.is_err_and(|refusal| {
+            let text = refusal.to_string().to_lowercase();
+            ["unknown", "unsupported", "not supported"].iter().any(|part| text.contains(part))
+        });
+        let checks_field_ttls = !is_unknown || database.hashes_with_field_ttls > Some(0);
+        let counts_no_field_ttls = database.hashes_with_field_ttls == Some(0);
+        Ok(Self { server, value_bytes_max, counts_no_field_ttls, checks_field_ttls })
+    }
+
     /// Looks up the types and sizes of keys. Those that cannot be copied are added to `found`.
     pub(super) async fn inspect(&mut self, names: Vec<Vec<u8>>, found: &mut Vec<Found>) -> Result<Vec<Key>, Failure> {
         let mut commands = Pipeline::new();
@@ -59,7 +80,7 @@ impl Values {
                 Ok((kind, length_command)) => {
                     commands.cmd(length_command).arg(&name);
                     if kind.is_structure() {
-                        commands.cmd("MEMORY").arg("USAGE").arg(&name);
+                        commands.add_command(memory_usage(&name, kind));
                     }
                     typed.push((name, kind));
                 }
@@ -76,11 +97,11 @@ impl Values {
                 (Ok(bytes), None) if bytes > self.value_bytes_max => {
                     found.push((name, Err(Problem::ValueTooLarge(self.value_bytes_max))));
                 }
-                (Ok(bytes), None) => keys.push(Key { name, kind, bytes, page: None }),
+                (Ok(bytes), None) => keys.push(Key { name, kind, bytes, large: None }),
                 (Ok(members), Some(memory)) => {
-                    let bytes = memory.unwrap_or(members.saturating_mul(MEMBER_BYTES_GUESS));
-                    let page = (REPLY_BYTES / (bytes / members.max(1)).max(1)).clamp(1, PAGE_MEMBERS);
-                    keys.push(Key { name, kind, bytes, page: (members > page).then_some(page) });
+                    let size = Size { members, bytes: memory.ok() };
+                    let bytes = size.bytes.unwrap_or(members.saturating_mul(MEMBER_BYTES_GUESS));
+                    keys.push(Key { name, kind, bytes, large: (!size.is_small()).then_some(size) });
                 }
             }
         }
@@ -126,58 +147,66 @@ impl Values {
     }
 
     /// Reads a large structure page by page. For the throttle, a page counts as one key.
-    pub(super) async fn read_pages(&mut self, key: Key, throttle: &mut Throttle) -> Result<Found, Failure> {
-        let (mut content, mut cursor) = (Content::new(key.kind, self.value_bytes_max), 0);
-        loop {
-            match self.read_page(&key, cursor, &mut content).await? {
-                Ok(0) => break,
-                Ok(next) => cursor = next,
-                Err(problem) => return Ok((key.name, Err(problem))),
-            }
-            throttle.admit(1).await;
-        }
-        if key.kind != Kind::Sequence {
-            content.deduplicate();
-        }
+    pub(super) async fn read_pages(&mut self, key: Key, size: Size, throttle: &mut Throttle) -> Result<Found, Failure> {
+        let content = match key.kind {
+            Kind::Sequence => lists::read(self, &key.name, throttle).await?,
+            _ => self.scan_members(&key, size, throttle).await?,
+        };
         let ttl_ms = integer(Some(self.server.try_call(cmd("PTTL").arg(&key.name)).await?));
-        let item = ttl_ms.and_then(|ttl_ms| content.into_item(&key.name, ttl_ms, Instant::now()));
+        let item = content.and_then(|content| content.into_item(&key.name, ttl_ms?, Instant::now()));
         Ok((key.name, item))
     }
 
-    /// Adds one page to `content`, and returns the next cursor, which is 0 at the end. A list's cursor is an index.
-    async fn read_page(
+    /// Looks up the current size of a list.
+    pub(super) async fn measure_list(&mut self, name: &[u8]) -> Result<Result<Size, Problem>, Failure> {
+        let mut commands = Pipeline::new();
+        commands.cmd("LLEN").arg(name).add_command(memory_usage(name, Kind::Sequence));
+        let mut replies = self.server.pipeline(&commands).await?.into_iter();
+        let [members, bytes] = [replies.next(), replies.next()].map(|reply| integer(reply).map(i64::unsigned_abs));
+        Ok(members.map(|members| Size { members, bytes: bytes.ok() }))
+    }
+
+    /// Reads a hash, set or sorted set. A scan returns every member that exists from its beginning to its end.
+    async fn scan_members(
         &mut self,
-        key: &Key,
-        cursor: u64,
-        content: &mut Content,
-    ) -> Result<Result<u64, Problem>, Failure> {
-        let (name, count) = (&key.name, key.page.unwrap_or(PAGE_MEMBERS));
-        let page = if key.kind == Kind::Sequence {
-            let reply = self.server.try_call(cmd("LRANGE").arg(name).arg(cursor).arg(cursor + count - 1)).await?;
-            strings(Some(reply)).map(|page| (if (page.len() as u64) < count { 0 } else { cursor + count }, page))
-        } else {
-            let scan = match key.kind {
-                Kind::Hash => "HSCAN",
-                Kind::Set => "SSCAN",
-                _ => "ZSCAN",
-            };
-            match self.server.try_call(cmd(scan).arg(name).arg(cursor).arg("COUNT").arg(count)).await? {
-                Ok(reply) => Ok(scan_page(reply).ok_or_else(|| self.server.unexpected())?),
-                Err(refusal) => Err(refusal.into()),
-            }
+        Key { name, kind, .. }: &Key,
+        size: Size,
+        throttle: &mut Throttle,
+    ) -> Result<Result<Content, Problem>, Failure> {
+        let (scan, width) = match kind {
+            Kind::Hash => ("HSCAN", 2),
+            Kind::Set => ("SSCAN", 1),
+            _ => ("ZSCAN", 2),
         };
-        if let Some(command) = page.as_ref().ok().and_then(|(_, page)| self.field_ttls(name, key.kind, page)) {
-            let reply = self.server.try_call(&command).await?;
-            if let Err(problem) = self.check_field_ttls(reply) {
+        let (mut content, mut pager) = (Content::new(*kind, self.value_bytes_max), Pager::new(*kind, size));
+        let mut cursor = 0;
+        loop {
+            let reply = self.server.try_call(cmd(scan).arg(name).arg(cursor).arg("COUNT").arg(pager.count)).await?;
+            let (next, page) = match reply {
+                Ok(reply) => scan_page(reply).ok_or_else(|| self.server.unexpected())?,
+                Err(refusal) => return Ok(Err(refusal.into())),
+            };
+            let mut added = content.extend(&page);
+            if let Some(command) = self.field_ttls(name, *kind, &page) {
+                let reply = self.server.try_call(&command).await?;
+                added = self.check_field_ttls(reply).and(added);
+            }
+            if let Err(problem) = added {
                 return Ok(Err(problem));
             }
+            if next == 0 {
+                content.deduplicate();
+                return Ok(Ok(content));
+            }
+            pager.advance(page.len() as u64 / width, page.iter().map(|part| part.len() as u64).sum());
+            cursor = next;
+            throttle.admit(1).await;
         }
-        Ok(page.and_then(|(next, page)| content.extend(&page).map(|()| next)))
     }
 
     /// Returns the command that asks for the TTLs of these fields, if they can have any.
     fn field_ttls(&self, name: &[u8], kind: Kind, pairs: &[Vec<u8>]) -> Option<Cmd> {
-        (self.may_have_field_ttls && kind == Kind::Hash && !pairs.is_empty()).then(|| {
+        (self.checks_field_ttls && kind == Kind::Hash && !pairs.is_empty()).then(|| {
             let fields: Vec<&[u8]> = pairs.iter().step_by(2).map(Vec::as_slice).collect();
             cmd("HPTTL").arg(name).arg("FIELDS").arg(fields.len()).arg(fields).take()
         })
@@ -187,13 +216,21 @@ impl Values {
         match reply {
             Ok(Value::Array(ttls)) if ttls.iter().any(|ttl| matches!(ttl, Value::Int(0..))) => Err(Problem::FieldTtls),
             Ok(_) => Ok(()),
-            Err(refusal) if refusal.text.starts_with("unknown command") => {
-                self.may_have_field_ttls = false;
+            Err(refusal) if refusal.code == "NOPERM" && self.counts_no_field_ttls => {
+                self.checks_field_ttls = false;
                 Ok(())
             }
             Err(refusal) => Err(refusal.into()),
         }
     }
+}
+
+/// Returns the command that measures a structure. By default it samples only five members, which may be much smaller than the rest.
+/// With these samples it is exact for every structure that can be read whole. A list is always measured exactly, which is cheap because
+/// Redis visits only its blocks.
+fn memory_usage(name: &[u8], kind: Kind) -> Cmd {
+    let samples = if kind == Kind::Sequence { 0 } else { PAGE_MEMBERS };
+    cmd("MEMORY").arg("USAGE").arg(name).arg("SAMPLES").arg(samples).take()
 }
 
 /// Returns the kind for a reply to `TYPE`, and the command that tells the length of such a key.
@@ -227,7 +264,7 @@ fn integer(reply: Option<Reply>) -> Result<i64, Problem> {
 }
 
 /// Returns the string or the strings of a reply.
-fn strings(reply: Option<Reply>) -> Result<Vec<Vec<u8>>, Problem> {
+pub(super) fn strings(reply: Option<Reply>) -> Result<Vec<Vec<u8>>, Problem> {
     let string = |value| if let Value::BulkString(bytes) = value { Ok(bytes) } else { Err(Problem::UnexpectedReply) };
     match reply.transpose()? {
         Some(Value::Array(values)) => values.into_iter().map(string).collect(),

@@ -25,7 +25,10 @@ async fn a_dry_run_names_all_that_the_copy_then_leaves_out() {
     for _ in 0..33 {
         call::<()>(&mut source, &format!("RPUSH huge {}", &large[1..]));
     }
-    call::<()>(&mut source, "SELECT 16; SET far 1; CONFIG RESETSTAT; XLEN jobs; XLEN jobs; PFCOUNT visitors");
+    call::<()>(
+        &mut source,
+        "SELECT 16; SET far 1; CONFIG RESETSTAT; CLIENT TRACKING ON; XLEN jobs; XLEN jobs; PFCOUNT visitors",
+    );
     let findings = [
         "Left out 1 key: Ringhold does not have the type stream.\n  \"jobs\" in database 0",
         "Left out 2 keys: a value or member is larger than the router's CACHE_MAX_VALUE_SIZE",

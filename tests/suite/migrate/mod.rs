@@ -1,7 +1,10 @@
 //! `ringhold migrate`, run as the real binary against real Redis servers.
 
+mod doubts;
 mod findings;
+mod relay;
 mod sources;
+mod structures;
 
 use std::{
     future::ready,

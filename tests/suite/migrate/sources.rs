@@ -53,13 +53,11 @@ async fn a_replica_is_copied_by_users_who_may_only_read() {
     call::<()>(&mut source, "ACL SETUSER most on >p ~* +@read +select");
 
     migrate(&cluster, &format!("redis://part:p@{at}/0"), 1, &["Copied 1 key.", "Left out 4 keys", "NOPERM"]);
-    migrate(&cluster, &format!("redis://bare:p@{at}"), 0, &["Copied 4 keys", "only database 0 is read"]);
-    migrate(&cluster, &format!("redis://most:p@{at}"), 0, &["Copied 1 key;", "refuses INFO"]);
+    migrate(&cluster, &format!("redis://bare:p@{at}"), 1, &["Copied 4 keys", "--accept replica,hidden-keys"]);
+    migrate(&cluster, &format!("redis://most:p@{at} --accept replica"), 0, &["Copied 1 key;", "refuses INFO"]);
     for (database, count) in [(0, 5), (2, 1)] {
         assert_eq!(assert_same(&[primary.address], cluster.redis_addresses()[0], database), count);
     }
-    call::<()>(&mut source, &format!("REPLICAOF 127.0.0.1 {}", free_address().port()));
-    migrate(&cluster, &format!("redis://{at}"), 0, &["not connected to its primary"]);
 }
 
 #[tokio::test]
