@@ -1,6 +1,9 @@
-//! Signals that ask the process to stop: the first one drains, the second one ends it at once.
+//! Signals that ask the process to stop: the first one drains, and a second SIGINT or SIGTERM ends the process at once.
+//!
+//! SIGHUP starts a clean stop too, but is never counted. A closing terminal sends it more than once, and a closing session sends it
+//! together with SIGTERM. Neither means that the user wants to give up the data.
 
-use std::{io, process, thread};
+use std::{fs, io, process, thread};
 
 use anyhow::Context;
 use tokio::{
@@ -11,8 +14,9 @@ use tokio_util::sync::CancellationToken;
 
 /// Exit code after the second signal: 128 plus the number of SIGINT, as shells expect.
 const INTERRUPTED: i32 = 130;
+const HANGUP: &str = "SIGHUP";
 
-/// A token that is cancelled by the first SIGINT or SIGTERM.
+/// A token that is cancelled by the first SIGINT, SIGTERM or SIGHUP.
 ///
 /// The waiting thread has its own runtime, so that a second signal is obeyed whatever the others are busy with. It lives
 /// as long as the process and is joined by nobody.
@@ -26,10 +30,16 @@ pub(crate) fn watch() -> anyhow::Result<CancellationToken> {
     };
     let token = cancel.clone();
     let wait = move || {
-        let name = runtime.block_on(signals.next());
-        tracing::info!("{name} received: draining; a second signal stops at once");
+        let first = runtime.block_on(signals.next());
         token.cancel();
-        let name = runtime.block_on(signals.next());
+        if first == HANGUP {
+            tracing::info!("{first} received: draining");
+            let name = runtime.block_on(signals.next_except_hangup());
+            tracing::info!("{name} received: still draining; a second signal stops at once");
+        } else {
+            tracing::info!("{first} received: draining; a second signal stops at once");
+        }
+        let name = runtime.block_on(signals.next_except_hangup());
         tracing::warn!("{name} received again: stopping at once");
         process::exit(INTERRUPTED)
     };
@@ -37,21 +47,45 @@ pub(crate) fn watch() -> anyhow::Result<CancellationToken> {
     Ok(cancel)
 }
 
-struct Signals {
+/// The handlers of the signals that ask a process to stop.
+pub(crate) struct Signals {
     interrupt: Signal,
     terminate: Signal,
+    /// `None` if the process was started with SIGHUP ignored, as `nohup` does.
+    hangup: Option<Signal>,
 }
 
 impl Signals {
-    fn install() -> io::Result<Self> {
-        Ok(Self { interrupt: signal(SignalKind::interrupt())?, terminate: signal(SignalKind::terminate())? })
+    /// Installs the handlers. It must be called within a runtime.
+    pub(crate) fn install() -> io::Result<Self> {
+        Ok(Self {
+            interrupt: signal(SignalKind::interrupt())?,
+            terminate: signal(SignalKind::terminate())?,
+            hangup: (!is_ignored(SignalKind::hangup())).then(|| signal(SignalKind::hangup())).transpose()?,
+        })
     }
 
-    /// Name of the next one.
-    async fn next(&mut self) -> &'static str {
+    /// Waits for any of the signals, and returns its name.
+    pub(crate) async fn next(&mut self) -> &'static str {
+        tokio::select! {
+            _ = self.interrupt.recv() => "SIGINT",
+            _ = self.terminate.recv() => "SIGTERM",
+            Some(()) = async { self.hangup.as_mut()?.recv().await } => HANGUP,
+        }
+    }
+
+    /// Waits for SIGINT or SIGTERM, and returns its name.
+    pub(crate) async fn next_except_hangup(&mut self) -> &'static str {
         tokio::select! {
             _ = self.interrupt.recv() => "SIGINT",
             _ = self.terminate.recv() => "SIGTERM",
         }
     }
+}
+
+/// Whether the process ignores a signal. Linux lists the ignored signals as a bit mask.
+fn is_ignored(kind: SignalKind) -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    mask.is_some_and(|mask| mask & (1 << (kind.as_raw_value() - 1)) != 0)
 }

@@ -2,29 +2,33 @@
 
 use std::time::Duration;
 
-use tokio::{
-    signal::unix::{SignalKind, signal},
-    time::{Instant, sleep, sleep_until},
-};
+use anyhow::Context;
+use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::failure::Failure;
+use crate::{failure::Failure, signals::Signals};
 
 /// After a failure, the next run of a series begins no later than this.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
-/// Runs `work`, or drops it and returns `None` on SIGINT or SIGTERM.
+/// Runs `work`, or drops it and returns `None` on SIGINT, SIGTERM or SIGHUP.
 pub(super) async fn until_signal<T>(work: impl Future<Output = T>) -> Result<Option<T>, Failure> {
-    let failed = |error| Failure::Failed(anyhow::Error::new(error).context("signals cannot be handled"));
-    let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
+    let mut signals = Signals::install().context("signals cannot be handled")?;
     tokio::select! {
         outcome = work => Ok(Some(outcome)),
-        _ = terminate.recv() => Ok(None),
-        _ = interrupt.recv() => Ok(None),
+        _ = signals.next() => Ok(None),
     }
 }
 
-/// Runs `work` after `first` and then at the interval `every`, until SIGINT or SIGTERM. A failure is reported and retried sooner.
+/// Runs the cleanup after a first signal. Only SIGINT and SIGTERM end it, because a closing terminal repeats SIGHUP.
+pub(super) async fn until_second_signal<T>(work: impl Future<Output = T>) -> Result<Option<T>, Failure> {
+    let mut signals = Signals::install().context("signals cannot be handled")?;
+    tokio::select! {
+        outcome = work => Ok(Some(outcome)),
+        _ = signals.next_except_hangup() => Ok(None),
+    }
+}
+
+/// Runs `work` after `first` and then at the interval `every`, until a signal arrives. A failure is reported and retried sooner.
 pub(super) async fn repeat(
     first: Duration,
     every: Duration,

@@ -3,15 +3,20 @@
 use std::{
     io::{BufRead, BufReader, Read, Write},
     net::TcpStream,
+    path::Path,
 };
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use tempfile::TempDir;
 
 use crate::{
     dev::Dev,
     fleet::{Fleet, errors_in},
-    harness::wait,
+    harness::{
+        process::{PRESENT, Process, free_address},
+        wait,
+    },
 };
 
 #[tokio::test]
@@ -66,6 +71,32 @@ async fn a_second_signal_ends_the_process_at_once() {
     dev.process.signal(Signal::TERM);
     assert_eq!(dev.process.wait().code(), Some(130));
     drop(stream);
+}
+
+#[tokio::test]
+async fn sighup_stops_every_role_cleanly_unless_it_was_ignored_at_the_start() {
+    let folder = TempDir::new().expect("a temporary folder");
+    let roles = [
+        "dev --nodes 1 --port 0 --node-port 0 --redis-port off --data dev".to_owned(),
+        format!("node --listen {} --health-listen {} --data node", free_address(), free_address()),
+        format!("router --port {} --nodes {}", free_address().port(), free_address()),
+    ];
+    for (number, role) in roles.iter().enumerate() {
+        for disposition in ["default", "ignore"] {
+            let (name, line) = (format!("{number}-{disposition}"), format!("--{disposition}-signal=HUP"));
+            let arguments: Vec<_> = [&line, PRESENT].into_iter().chain(role.split(' ')).collect();
+            let environment = [("RUST_LOG", "ringhold=debug")];
+            let mut process =
+                Process::start_of(Path::new("/usr/bin/env"), &name, folder.path(), &arguments, &environment);
+            wait::until("the start", async || process.logged().contains("ringhold starts").then_some(())).await;
+            process.signal(Signal::HUP);
+            if disposition == "ignore" {
+                process.signal(Signal::TERM);
+            }
+            assert_eq!(process.wait().code(), Some(0), "{role}");
+            assert_eq!(process.logged().contains("SIGHUP received"), disposition == "default", "{role}");
+        }
+    }
 }
 
 #[tokio::test]

@@ -31,7 +31,7 @@ pub(crate) use self::{
 };
 use super::{
     export_folder::ExportFolder,
-    schedule::{repeat, until_signal},
+    schedule::{repeat, until_second_signal, until_signal},
 };
 use crate::{
     cli::{BackupArgs, Output, RestoreBackupArgs},
@@ -125,8 +125,7 @@ async fn run(restore: &mut Restore<'_>) -> Result<Counts, Failure> {
     let outcome = match until_signal(restore.run()).await? {
         Some(outcome) => outcome,
         None => {
-            // A second signal ends this too.
-            until_signal(restore.abandon()).await?;
+            until_second_signal(restore.abandon()).await?;
             Err(Failure::failed("interrupted"))
         }
     };
