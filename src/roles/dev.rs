@@ -60,7 +60,7 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
     let redis = router.redis_address().map(|address| redis_url(address, settings.router.options.tls.is_some()));
     let redis = redis.unwrap_or(note);
     let banner = banner((&api, &redis), nodes.len(), &settings.dev.data, settings.dev.persist);
-    let snapshot = Snapshot::new(&settings.dev.data, options);
+    let snapshot = Snapshot::new(&settings.dev.data, options, !settings.node.sealing.keys.is_empty());
     let handles: Vec<_> = nodes.iter().map(|(_, node)| node.handle()).collect();
     let serve = || {
         if !snapshot.consume(settings.dev.persist, &handles, cancel)? {
@@ -68,8 +68,10 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
         }
         // The cluster runs even if nobody reads the banner.
         let _ = print_line(&banner);
-        router.run(cancel.clone()).context("the router failed")?;
-        if settings.dev.persist { snapshot.save() } else { Ok(()) }
+        let served = router.run(cancel.clone()).context("the router failed");
+        // The nodes hold the only copy of the items, so it is saved even if the router failed.
+        let saved = if settings.dev.persist { snapshot.save() } else { Ok(()) };
+        served.and(saved)
     };
     let stop_nodes = CancellationToken::new();
     thread::scope(|scope| {

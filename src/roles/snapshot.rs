@@ -1,7 +1,8 @@
 //! The snapshot of `ringhold dev --persist`: a backup that a clean stop writes and the next start consumes.
 //!
 //! The snapshot is gone from its place before the public router serves its first request, whether it was loaded or not. So it never holds
-//! anything older than what a client has seen, even after a crash.
+//! anything older than what a client has seen, even after a crash. It is deleted only if it was loaded. Otherwise it either stops the
+//! start or is set aside under a name of its own.
 //!
 //! Loading and saving go through a private router on loopback. It needs none of the user's credentials or certificates, has no rate limit,
 //! and no client can write while it works.
@@ -11,7 +12,7 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
     path::{Path, PathBuf},
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use anyhow::{Context, anyhow};
@@ -32,6 +33,8 @@ const FILE: &str = "snapshot.backup";
 const SET_ASIDE: &str = "snapshot.backup.set-aside";
 /// How long the nodes may take to serve. They read the items on their disks first.
 const START_MAX: Duration = Duration::from_secs(600);
+/// How long a cluster must look encrypted before a missing encryption key stops the start.
+const KEYLESS_MAX: Duration = Duration::from_secs(1);
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// The snapshot of one data folder, whose nodes this process has locked.
@@ -39,15 +42,25 @@ pub(super) struct Snapshot {
     folder: PathBuf,
     /// The options of the public router.
     router: Options,
+    has_encryption_key: bool,
+}
+
+/// The result of an attempt to load the snapshot that did not stop the start.
+enum Loaded {
+    /// The summary says how many items were loaded.
+    Fully(String),
+    /// The reason says what is missing.
+    Partly(String),
+    Cancelled,
 }
 
 impl Snapshot {
-    pub(super) fn new(folder: &Path, router: Options) -> Self {
-        Self { folder: folder.to_owned(), router }
+    pub(super) fn new(folder: &Path, router: Options, has_encryption_key: bool) -> Self {
+        Self { folder: folder.to_owned(), router, has_encryption_key }
     }
 
     /// Consumes the snapshot, if there is one: loads it if `is_wanted`, and otherwise sets it aside. Returns false if `cancel`
-    /// interrupted the loading. The snapshot then stays, and the caller must neither serve nor save.
+    /// interrupted the loading. The snapshot then stays, and the caller must neither serve nor save. The same holds after an error.
     pub(super) fn consume(
         &self,
         is_wanted: bool,
@@ -65,18 +78,34 @@ impl Snapshot {
             return Ok(true);
         }
         print_note(&format!("Loading {}.", file.display()));
-        match self.with_router(async |api| load(api, &file, nodes, cancel).await) {
-            Ok(None) => {
+        let loaded = self.with_router(async |api| {
+            let usable = async {
+                self.wait_for(nodes).await?;
+                Restore::check_encryption_key(api, &file).await
+            };
+            let Some(usable) = cancel.run_until_cancelled(usable).await else { return Ok(Loaded::Cancelled) };
+            usable?;
+            Ok(load(api, &file, cancel).await.unwrap_or_else(|failure| Loaded::Partly(failure.text())))
+        });
+        let loaded = loaded.map_err(|failure| {
+            anyhow!(
+                "{} cannot be loaded: {}. The snapshot stays for the next start; move it away to start without its items",
+                file.display(),
+                failure.text()
+            )
+        })?;
+        match loaded {
+            Loaded::Cancelled => {
                 print_note("Stopped while loading; the snapshot stays for the next start.");
                 return Ok(false);
             }
-            Ok(Some(summary)) => {
+            Loaded::Fully(summary) => {
                 let removed = fs::remove_file(&file).and_then(|()| File::open(&self.folder)?.sync_all());
                 removed.with_context(|| format!("{} cannot be removed", file.display()))?;
                 print_note(&summary);
             }
-            Err(failure) => {
-                self.set_aside(&format!("The items of the last run were not all loaded: {}", failure.text()))?
+            Loaded::Partly(reason) => {
+                self.set_aside(&format!("The items of the last run were not all loaded: {reason}"))?;
             }
         }
         Ok(true)
@@ -85,6 +114,9 @@ impl Snapshot {
     /// Writes the snapshot. The public router must have stopped.
     pub(super) fn save(&self) -> anyhow::Result<()> {
         let file = self.folder.join(FILE);
+        if file.exists() {
+            self.set_aside("A snapshot appeared while the cluster was running")?;
+        }
         print_note("Saving the items; a second Ctrl-C stops at once and loses them.");
         let saved = self.with_router(async |api| {
             // A backend that is down keeps its own items, and must not cost those in memory.
@@ -102,8 +134,36 @@ impl Snapshot {
         Ok(())
     }
 
+    /// Waits until the nodes serve. Nodes without an encryption key never do so in a cluster that encrypts its values.
+    async fn wait_for(&self, nodes: &[Handle]) -> Result<(), Failure> {
+        let is_encrypted = |node: &Handle| node.state().configs.values().any(|record| record.config.encryption_enabled);
+        // A node that knows a leader may still be replaying older configurations, so one look is not enough.
+        let mut keyless_since = None;
+        let start = Instant::now();
+        while !nodes.iter().all(Handle::is_ready) {
+            let lacks_key = !self.has_encryption_key
+                && nodes.iter().all(|node| node.status().leader.is_some() && is_encrypted(node));
+            keyless_since = lacks_key.then(|| keyless_since.unwrap_or_else(Instant::now));
+            if keyless_since.is_some_and(|since| since.elapsed() > KEYLESS_MAX) {
+                return Err(Failure::failed("the cluster encrypts its values, and CACHE_ENCRYPTION_KEY is not set"));
+            }
+            if start.elapsed() > START_MAX {
+                return Err(Failure::failed("the nodes did not start in time"));
+            }
+            tokio::time::sleep(CHECK_EVERY).await;
+        }
+        Ok(())
+    }
+
+    /// Renames the snapshot, and never replaces one that was set aside earlier.
     fn set_aside(&self, why: &str) -> anyhow::Result<()> {
-        let (file, aside) = (self.folder.join(FILE), self.folder.join(SET_ASIDE));
+        let (file, mut aside) = (self.folder.join(FILE), self.folder.join(SET_ASIDE));
+        for number in 2_u64.. {
+            if aside.symlink_metadata().is_err() {
+                break;
+            }
+            aside = self.folder.join(format!("{SET_ASIDE}-{number}"));
+        }
         let renamed = fs::rename(&file, &aside).and_then(|()| File::open(&self.folder)?.sync_all());
         renamed.with_context(|| format!("{} cannot be set aside", file.display()))?;
         let aside = aside.display();
@@ -157,29 +217,16 @@ async fn backends_that_respond(api: &Retrying) -> Result<Vec<Backend>, Failure> 
     Ok(backends)
 }
 
-/// Restores the snapshot and returns a summary, or `None` if it was cancelled.
-async fn load(
-    api: &Retrying,
-    file: &Path,
-    nodes: &[Handle],
-    cancel: &CancellationToken,
-) -> Result<Option<String>, Failure> {
-    let prepare = async {
-        let ready = async {
-            while !nodes.iter().all(Handle::is_ready) {
-                tokio::time::sleep(CHECK_EVERY).await;
-            }
-        };
-        tokio::time::timeout(START_MAX, ready).await.map_err(|_| Failure::failed("the nodes did not start in time"))?;
-        // Items that survived in a backend are as new as the snapshot's.
-        let rules = Rules { on_conflict: Some(Conflict::Skip), allows_eviction: true, skips_missing_backends: true };
-        Restore::prepare(api, file, rules).await
-    };
-    let Some(prepared) = cancel.run_until_cancelled(prepare).await else { return Ok(None) };
+/// Restores the snapshot.
+async fn load(api: &Retrying, file: &Path, cancel: &CancellationToken) -> Result<Loaded, Failure> {
+    // Items that survived in a backend are as new as the snapshot's.
+    let rules = Rules { on_conflict: Some(Conflict::Skip), allows_eviction: true, skips_missing_backends: true };
+    let prepared = cancel.run_until_cancelled(Restore::prepare(api, file, rules)).await;
+    let Some(prepared) = prepared else { return Ok(Loaded::Cancelled) };
     let mut restore = prepared?;
     restore.warnings().iter().for_each(|warning| print_note(&format!("warning: {warning}")));
     let Some(counts) = cancel.run_until_cancelled(restore.run()).await else {
-        return restore.abandon().await.map(|()| None);
+        return restore.abandon().await.map(|()| Loaded::Cancelled);
     };
     let counts = counts?;
     counts.check(true)?;
@@ -189,5 +236,9 @@ async fn load(
             summary += &format!("; {count} {outcome}");
         }
     }
-    Ok(Some(summary + "."))
+    if restore.leaves_out_items {
+        print_note(&format!("{summary}."));
+        return Ok(Loaded::Partly("a backend is missing or does not respond".into()));
+    }
+    Ok(Loaded::Fully(summary + "."))
 }

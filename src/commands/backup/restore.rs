@@ -44,6 +44,8 @@ pub(crate) struct Restore<'a> {
     target: Target,
     plan: Plan,
     conflict: Conflict,
+    /// Whether the backup has items on a backend that is missing or does not respond.
+    pub(crate) leaves_out_items: bool,
 }
 
 /// An API key that a restore brings back.
@@ -85,6 +87,7 @@ impl<'a> Restore<'a> {
             check_empty(api, &target.held, &contents).await?;
         }
         let mut plan = plan(&contents, &target, rules.allows_eviction)?;
+        let leaves_out_items = !missing.is_empty();
         plan.warnings.extend(missing.into_iter().map(|missing| format!("{missing}; they are left out")));
         for (space, demand) in contents.spaces.iter().filter(|(_, demand)| demand.largest_value > target.max_value_size)
         {
@@ -95,7 +98,13 @@ impl<'a> Restore<'a> {
         }
         // In an empty cluster, a key that exists when its turn comes was written during the restore, and is newer.
         let conflict = rules.on_conflict.unwrap_or(Conflict::Skip);
-        Ok(Self { api, reader, header, contents, target, plan, conflict })
+        Ok(Self { api, reader, header, contents, target, plan, conflict, leaves_out_items })
+    }
+
+    /// Fails if the backup is encrypted and the nodes cannot decrypt it. A damaged file is left for [`Restore::prepare`] to report.
+    pub(crate) async fn check_encryption_key(api: &Retrying, path: &FilePath) -> Result<(), Failure> {
+        let Ok((_, Header { encryption: Some(wrapped), .. })) = Reader::open(path) else { return Ok(()) };
+        data_key::unwrap(api, &wrapped).await.map(drop)
     }
 
     /// Restores the configuration and the items.

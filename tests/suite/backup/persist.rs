@@ -1,11 +1,17 @@
 //! `ringhold --persist` keeps items from a clean stop to the next start, and never brings back older ones.
 
-use std::fs;
+use std::{fs, net::TcpStream, path::Path};
 
+use rustix::process::Signal;
 use serde_json::json;
 
-use super::{Shell, assert_says};
-use crate::harness::{client::Api, process::Process, wait};
+use super::{Shell, assert_says, finish};
+use crate::harness::{
+    client::Api,
+    process::{PRESENT, Process, free_address},
+    redis_server::RedisServer,
+    wait,
+};
 
 /// A small cluster with authentication on.
 const DEV: &str = "--nodes 1 --ranges 16 --port 0 --node-port 0 --redis-port off --data data --cache-auth-enabled";
@@ -19,9 +25,13 @@ async fn start(shell: &Shell, flags: &str) -> (Process, Api) {
         printed.contains("Ctrl-C").then(|| url.trim().replace("localhost", "127.0.0.1"))
     });
     let api = Api::new(url.await).with_key(KEY);
+    until_serving(&api).await;
+    (process, api)
+}
+
+async fn until_serving(api: &Api) {
     wait::until("a listing", async || (api.get("/api/cache/keys").await.json()["complete"] == true).then_some(()))
         .await;
-    (process, api)
 }
 
 #[tokio::test]
@@ -53,6 +63,8 @@ async fn items_survive_a_clean_stop_and_every_start_consumes_the_snapshot() {
     assert_eq!(api.value("k").await, None);
     let said = dev.logged();
     assert_says(&said, &["--persist is not given"]);
+    let first_set_aside = fs::read(shell.path("data/snapshot.backup.set-aside")).unwrap();
+    assert!(first_set_aside == saved[..saved.len() - 1], "a later snapshot has replaced it");
     let advice = said.lines().find_map(|line| line.split_once("yourself: ringhold ")).expect("a command").1;
     shell.run(&api, advice, 0).await;
     assert_eq!(api.value("k").await, Some(json!("second")));
@@ -75,4 +87,67 @@ async fn a_backend_that_is_down_costs_no_items_in_memory() {
     assert_eq!(api.value("k").await, Some(json!(1)), "{}", dev.logged());
     assert!(dev.terminate().success());
     assert_says(&dev.logged(), &["backend redis does not respond", "Saved 1 item "]);
+}
+
+#[tokio::test]
+async fn a_wrong_or_missing_encryption_key_stops_the_start_and_keeps_the_snapshot() {
+    let shell = Shell { api_key: KEY.into(), ..Shell::new() };
+    let with_key = |byte: &str| {
+        let file = format!("{byte}.env");
+        fs::write(
+            shell.path(&file),
+            format!("CACHE_ENCRYPTION_ENABLED=true\nCACHE_ENCRYPTION_KEY={}\n", byte.repeat(32)),
+        )
+        .unwrap();
+        format!("dev --persist --env-file {file}")
+    };
+    let (mut dev, api) = start(&shell, &with_key("41")).await;
+    api.set("k", json!(1)).await;
+    assert!(dev.terminate().success());
+    for flags in [with_key("42"), "--persist".to_owned()] {
+        let said = finish(shell.start("http://127.0.0.1:1", &format!("{flags} {DEV}")), 1).await;
+        assert_says(&said, &["CACHE_ENCRYPTION_KEY", "The snapshot stays"]);
+    }
+    let (_dev, api) = start(&shell, &with_key("41")).await;
+    assert_eq!(api.value("k").await, Some(json!(1)));
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
+async fn a_snapshot_with_items_of_a_missing_backend_is_set_aside() {
+    let shell = Shell { api_key: KEY.into(), ..Shell::new() };
+    let redis = RedisServer::start("").await;
+    let (mut dev, api) = start(&shell, &format!("--persist --redis-url redis://{}", redis.address)).await;
+    api.set("k", json!(1)).await;
+    api.post("/api/cache/set", &json!({"key": "stored", "value": 2, "backend": "redis"})).await.ok();
+    assert!(dev.terminate().success());
+    let (dev, api) = start(&shell, "--persist").await;
+    assert_eq!(api.value("k").await, Some(json!(1)));
+    assert!(shell.path("data/snapshot.backup.set-aside").exists(), "{}", dev.logged());
+}
+
+#[tokio::test]
+async fn the_items_are_saved_when_the_terminal_closes() {
+    let (shell, address) = (Shell { api_key: KEY.into(), ..Shell::new() }, free_address());
+    let line = format!("--persist {}", DEV.replace("--port 0", &format!("--port {}", address.port())));
+    // Every write to /dev/full fails, as every write to a closed terminal does.
+    let script = format!("exec env --default-signal=HUP \"$0\" {line} >/dev/full 2>&1");
+    let mut dev = Process::start_of(
+        Path::new("/bin/sh"),
+        "dev",
+        shell.folder.path(),
+        &["-c", &script, PRESENT],
+        &[("CACHE_API_KEY", KEY)],
+    );
+    wait::until("the port", async || TcpStream::connect(address).ok()).await;
+    let api = Api::new(format!("http://{address}")).with_key(KEY);
+    until_serving(&api).await;
+    api.set("k", json!(1)).await;
+    // A closing session sends both signals, and the shell repeats SIGHUP.
+    for signal in [Signal::HUP, Signal::TERM, Signal::HUP] {
+        dev.signal(signal);
+    }
+    assert_eq!(dev.wait().code(), Some(0));
+    let (_dev, api) = start(&shell, "--persist").await;
+    assert_eq!(api.value("k").await, Some(json!(1)));
 }
