@@ -18,6 +18,7 @@ mod keys;
 mod left_out;
 mod load;
 mod migrate;
+mod partial_file;
 mod point;
 mod progress;
 mod remove;

@@ -42,7 +42,7 @@ fn init(nodes: &[String], cluster: &str, options: &CertsOptions) -> anyhow::Resu
     std::fs::create_dir_all(&options.dir).with_context(|| format!("{} cannot be made", options.dir.display()))?;
     let made = Authority::make(cluster)?;
     let pair = Pair::of_authority(&options.dir);
-    pair.create(&made)?;
+    pair.create(&made, &[])?;
     let (certificate, key) = (pair.certificate.display(), pair.key.display());
     print_line(&format!(
         "{certificate}: the CA certificate, which every node and router needs; keep {key} away from their machines"
@@ -71,9 +71,9 @@ fn issue(
 ) -> anyhow::Result<()> {
     let folder = options.dir.join(name);
     std::fs::create_dir_all(&folder).with_context(|| format!("{} cannot be made", folder.display()))?;
-    Pair::in_folder(folder.clone()).create(&authority.issue(role, hosts, options.days)?)?;
     let (known, _) = Pair::of_authority(&options.dir).read()?;
-    write(&folder.join("ca.crt"), &known)?;
+    let made = authority.issue(role, hosts, options.days)?;
+    Pair::in_folder(folder.clone()).create(&made, &[(&folder.join("ca.crt"), &known)])?;
     print_line(&format!("{}: all that a {role} of {} needs", folder.display(), authority.cluster())).map_err(shown)
 }
 

@@ -1,9 +1,8 @@
 //! `export`: streams to a file or to standard output, and tells a whole export from a broken one.
 
 use std::{
-    fs::{self, File},
-    io::{self, BufWriter, Write},
-    path::{Path as FilePath, PathBuf},
+    io::{self, Write},
+    path::Path as FilePath,
     time::Duration,
 };
 
@@ -11,7 +10,13 @@ use anyhow::Context;
 use reqwest::Method;
 use time::OffsetDateTime;
 
-use super::{export_folder::ExportFolder, left_out, progress, schedule::repeat};
+use super::{
+    export_folder::ExportFolder,
+    left_out,
+    partial_file::{ORDINARY, PartialFile},
+    progress,
+    schedule::repeat,
+};
 use crate::{
     cli::{ExportArgs, ExportFormat, word},
     client::{Client, Path, gap},
@@ -72,7 +77,7 @@ async fn write(file: &FilePath, arguments: &ExportArgs, client: &Client) -> Resu
 
 enum Target {
     Stdout(Escaping<io::Stdout>),
-    File { writer: BufWriter<File>, partial: PathBuf, path: PathBuf },
+    File(PartialFile),
 }
 
 impl Target {
@@ -80,36 +85,35 @@ impl Target {
         if path.as_os_str() == "-" {
             return Ok(Self::Stdout(Escaping::new(io::stdout())));
         }
-        let partial = path.with_added_extension("partial");
-        let file = File::create(&partial).with_context(|| format!("{} cannot be written", partial.display()))?;
-        Ok(Self::File { writer: BufWriter::new(file), partial, path: path.to_owned() })
+        Ok(Self::File(PartialFile::create(path, ORDINARY).with_context(|| unwritable(path))?))
     }
 
     fn write(&mut self, piece: &[u8]) -> Result<(), Failure> {
-        let written = match self {
-            Self::Stdout(out) => out.write_all(piece),
-            Self::File { writer, .. } => writer.write_all(piece),
-        };
-        written.map_err(Failure::of_output)
-    }
-
-    /// Flushes; a complete file gets its name, an incomplete one keeps `.partial`.
-    fn finish(self, is_complete: bool) -> Result<(), Failure> {
         match self {
-            Self::Stdout(mut out) => out.flush().map_err(Failure::of_output),
-            Self::File { writer, partial, path } => {
-                let file = writer.into_inner().map_err(|error| Failure::of_output(error.into_error()))?;
-                file.sync_all().map_err(Failure::of_output)?;
-                if is_complete {
-                    fs::rename(&partial, &path).with_context(|| format!("{} cannot be written", path.display()))?;
-                    print_note(&format!("exported to {}", path.display()));
-                } else {
-                    print_note(&format!("what was received is in {}", partial.display()));
-                }
-                Ok(())
-            }
+            Self::Stdout(out) => out.write_all(piece).map_err(Failure::of_output),
+            Self::File(partial) => Ok(partial.file.write_all(piece).with_context(|| unwritable(&partial.path))?),
         }
     }
+
+    /// Flushes the output. A complete export gets its name. One that the router could not complete keeps the suffix `.partial`.
+    fn finish(self, is_complete: bool) -> Result<(), Failure> {
+        match self {
+            Self::Stdout(mut out) => return out.flush().map_err(Failure::of_output),
+            Self::File(mut partial) if is_complete => {
+                partial.publish().with_context(|| unwritable(&partial.path))?;
+                print_note(&format!("exported to {}", partial.path.display()));
+            }
+            Self::File(partial) => {
+                let kept = partial.keep().map_err(Failure::of_output)?;
+                print_note(&format!("what was received is in {}", kept.display()));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn unwritable(path: &FilePath) -> String {
+    format!("{} cannot be written", path.display())
 }
 
 /// The end of what was received.

@@ -7,13 +7,15 @@
 //! ```
 
 use std::{
-    fs::{self, File},
+    fs,
     io::Write,
-    os::unix::fs::{MetadataExt, OpenOptionsExt, fchown},
+    os::unix::fs::{MetadataExt, fchown},
     path::{Path, PathBuf},
 };
 
 use anyhow::Context;
+
+use crate::commands::partial_file::{PRIVATE, PartialFile};
 
 /// A certificate and its private key, PEM.
 pub(super) struct Identified {
@@ -55,33 +57,40 @@ impl Pair {
         Ok((text(&self.certificate)?, text(&self.key)?))
     }
 
-    /// Writes both, neither of which exists.
-    pub(super) fn create(&self, made: &Identified) -> anyhow::Result<()> {
+    /// Writes both files, neither of which may exist, together with `others`.
+    pub(super) fn create(&self, made: &Identified, others: &[(&Path, &str)]) -> anyhow::Result<()> {
         if let Some(taken) = [&self.key, &self.certificate].into_iter().find(|path| path.exists()) {
             anyhow::bail!("{} exists; take another --dir, or `ringhold certs renew`", taken.display());
         }
-        self.replace(made)
+        write_together(&[others, &[(&self.key, &made.key), (&self.certificate, &made.certificate)]].concat())
     }
 
     /// Writes both; whoever reads one meanwhile gets it whole.
     pub(super) fn replace(&self, made: &Identified) -> anyhow::Result<()> {
-        write(&self.key, &made.key)?;
-        write(&self.certificate, &made.certificate)
+        write_together(&[(&self.key, &made.key), (&self.certificate, &made.certificate)])
     }
 }
 
 /// Readable by its owner alone, who stays the same: processes in containers are others than who renews.
 pub(in crate::commands) fn write(path: &Path, text: &str) -> anyhow::Result<()> {
-    let new = path.with_added_extension("partial");
-    let written = || -> std::io::Result<()> {
-        let _ = fs::remove_file(&new);
-        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&new)?;
+    write_together(&[(path, text)])
+}
+
+/// Renames the files only when all of them are on disk, so that a full disk cannot leave a new key beside an old certificate.
+fn write_together(files: &[(&Path, &str)]) -> anyhow::Result<()> {
+    let unwritable = |path: &Path| format!("{} cannot be written", path.display());
+    let stage = |path: &Path, text: &str| -> std::io::Result<PartialFile> {
+        let mut partial = PartialFile::create(path, PRIVATE)?;
         if let Ok(former) = fs::metadata(path) {
-            fchown(&file, Some(former.uid()), Some(former.gid()))?;
+            fchown(&partial.file, Some(former.uid()), Some(former.gid()))?;
         }
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        fs::rename(&new, path)
+        partial.file.write_all(text.as_bytes())?;
+        partial.file.sync_all()?;
+        Ok(partial)
     };
-    written().with_context(|| format!("{} cannot be written", path.display()))
+    let staged = files.iter().map(|(path, text)| stage(path, text).with_context(|| unwritable(path)));
+    for mut partial in staged.collect::<anyhow::Result<Vec<_>>>()? {
+        partial.publish().with_context(|| unwritable(&partial.path))?;
+    }
+    Ok(())
 }

@@ -1,6 +1,6 @@
 //! `cluster backup`, `restore` and `recover`: what a cluster agreed on outlives the machines that agreed.
 
-use std::{fs, path::Path};
+use std::{fs, io::ErrorKind, path::Path};
 
 use anyhow::Context;
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -9,7 +9,7 @@ use ringhold_model::{
     NodeId,
     cluster::{ClusterState, NodeState},
 };
-use ringhold_raft::{Begun, RecoveryError, Survivor};
+use ringhold_raft::{Begun, IdentityError, RecoveryError, Survivor};
 
 use crate::{
     cli::{RecoverArgs, RestoreArgs},
@@ -37,9 +37,27 @@ pub(super) fn restore(arguments: &RestoreArgs) -> Result<(), Failure> {
     let text = fs::read_to_string(file).with_context(|| format!("{} cannot be read", file.display()))?;
     let state = state_in(&text)?;
     let known = about(&state);
-    let begun = ringhold_raft::restore(&arguments.data, arguments.store, state).map_err(failed)?;
+    let begun = restore_or_clean_up(arguments, state).map_err(failed)?;
     print_note("note: this leaves out all items; `ringhold restore` loads those that `ringhold backup` has saved");
     print_line(&format!("{} holds {known}.\n{}", arguments.data.display(), next_steps(begun)))
+}
+
+/// Writes the data folder. If that fails, as on a full disk, a folder that was missing or empty is left without files.
+fn restore_or_clean_up(arguments: &RestoreArgs, state: ClusterState) -> Result<Begun, RecoveryError> {
+    let data = &arguments.data;
+    let was_empty = fs::read_dir(data)
+        .map_or_else(|error| error.kind() == ErrorKind::NotFound, |mut entries| entries.next().is_none());
+    let restored = ringhold_raft::restore(data, arguments.store, state);
+    // After these errors, the files belong to a node that has started on the folder meanwhile.
+    let is_taken =
+        matches!(restored, Err(RecoveryError::NotEmpty(_) | RecoveryError::Identity(IdentityError::Locked(_))));
+    if was_empty && restored.is_err() && !is_taken {
+        for path in fs::read_dir(data).into_iter().flatten().flatten().map(|entry| entry.path()) {
+            // The error of the restore is the one to report.
+            let _ = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
+        }
+    }
+    restored
 }
 
 /// Has a node go on alone, when that is confirmed; else tells what it would mean.

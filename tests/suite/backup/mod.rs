@@ -5,6 +5,7 @@ mod commands;
 mod configs;
 mod encryption;
 mod faults;
+mod full_disk;
 mod gate;
 mod persist;
 mod refusals;

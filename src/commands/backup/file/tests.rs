@@ -81,7 +81,7 @@ fn a_file_is_private_and_replaces_an_older_one_only_when_it_is_complete() {
     fs::write(&partial, "left by a backup that was killed").unwrap();
     let running = begin(&path, None).unwrap();
     assert_eq!(mode(&partial), 0o600);
-    assert!(format!("{:#}", begin(&path, None).err().unwrap()).contains("another backup"));
+    assert!(format!("{:#}", begin(&path, None).err().unwrap()).contains("another command"));
     drop(running);
     assert!(!partial.exists() && fs::read(&path).unwrap() == b"older");
     write(&path, None);

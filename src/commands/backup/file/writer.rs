@@ -1,10 +1,9 @@
 //! Writes a backup under a temporary name, and renames it once it is complete and on disk.
 
 use std::{
-    fs::{self, File},
-    io::{self, Seek, SeekFrom, Write},
-    os::unix::fs::OpenOptionsExt,
-    path::{Path, PathBuf},
+    fs,
+    io::{Seek, SeekFrom, Write},
+    path::Path,
 };
 
 use anyhow::{Context, anyhow, ensure};
@@ -14,13 +13,11 @@ use super::{
     Checksum, DataKey, END, HEADER, Header, ITEMS, MAGIC, PAYLOAD_BYTES_MAX, STATE, Space, SpaceSize, VERSION,
     associated_data, checksum,
 };
+use crate::commands::partial_file::{PRIVATE, PartialFile};
 
 /// A backup that is being written. Dropping it before [`Writer::finish`] deletes it.
 pub(in super::super) struct Writer {
-    file: File,
-    path: PathBuf,
-    /// `None` once the file has its final name.
-    partial: Option<PathBuf>,
+    partial: PartialFile,
     key: Option<DataKey>,
     end: Mark,
 }
@@ -43,13 +40,12 @@ impl Writer {
         // The rename must replace the file that a symbolic link points to, and never a device.
         let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
         ensure!(path.is_file() || path.symlink_metadata().is_err(), "{} is not a regular file", path.display());
-        let partial = path.with_added_extension("partial");
-        let mut file = create_private(&partial).with_context(|| format!("{} cannot be written", path.display()))?;
+        let partial =
+            PartialFile::create(&path, PRIVATE).with_context(|| format!("{} cannot be written", path.display()))?;
         let first_line = format!("{MAGIC}{VERSION}\n");
-        let written = file.write_all(first_line.as_bytes());
         let end = Mark { offset: first_line.len() as u64, checksum: checksum(&[first_line.as_bytes()]) };
-        let mut writer = Self { file, path, partial: Some(partial), key, end };
-        written.with_context(|| writer.unwritable())?;
+        let mut writer = Self { partial, key, end };
+        writer.partial.file.write_all(first_line.as_bytes()).with_context(|| writer.unwritable())?;
         writer.block(HEADER, &serde_json::to_vec(header)?)?;
         writer.packed(STATE, state)?;
         Ok(writer)
@@ -67,23 +63,16 @@ impl Writer {
     /// Discards everything after `mark`.
     pub(in super::super) fn truncate(&mut self, mark: Mark) -> anyhow::Result<()> {
         self.end = mark;
-        let truncated = self.file.set_len(mark.offset).and_then(|()| self.file.seek(SeekFrom::Start(mark.offset)));
+        let file = &mut self.partial.file;
+        let truncated = file.set_len(mark.offset).and_then(|()| file.seek(SeekFrom::Start(mark.offset)));
         truncated.map(drop).with_context(|| self.unwritable())
     }
 
     /// Writes the end block and gives the file its name. Returns its size in bytes.
     pub(in super::super) fn finish(mut self, spaces: &[SpaceSize]) -> anyhow::Result<u64> {
         self.packed(END, &serde_json::to_vec(spaces)?)?;
-        self.publish().with_context(|| self.unwritable())?;
+        self.partial.publish().with_context(|| self.unwritable())?;
         Ok(self.end.offset)
-    }
-
-    fn publish(&mut self) -> io::Result<()> {
-        self.file.sync_all()?;
-        self.partial.iter().try_for_each(|partial| fs::rename(partial, &self.path))?;
-        self.partial = None;
-        let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        File::open(folder.unwrap_or(Path::new(".")))?.sync_all()
     }
 
     fn packed(&mut self, kind: u8, plain: &[u8]) -> anyhow::Result<()> {
@@ -105,33 +94,12 @@ impl Writer {
         let head = [&[kind][..], &length.to_le_bytes(), &(!length).to_le_bytes()].concat();
         let checksum = checksum(&[&self.end.checksum, &head, payload]);
         let parts = [&head[..], payload, &checksum];
-        parts.iter().try_for_each(|part| self.file.write_all(part)).with_context(|| self.unwritable())?;
+        parts.iter().try_for_each(|part| self.partial.file.write_all(part)).with_context(|| self.unwritable())?;
         self.end = Mark { offset: self.end.offset + parts.iter().map(|part| part.len() as u64).sum::<u64>(), checksum };
         Ok(())
     }
 
     fn unwritable(&self) -> String {
-        format!("{} cannot be written", self.path.display())
+        format!("{} cannot be written", self.partial.path.display())
     }
-}
-
-impl Drop for Writer {
-    fn drop(&mut self) {
-        if let Some(partial) = &self.partial {
-            // If this fails, the next backup to the same path removes it.
-            let _ = fs::remove_file(partial);
-        }
-    }
-}
-
-/// Creates a new file with mode 0600. A leftover of a killed backup is replaced, but not the file of one that is running.
-fn create_private(path: &Path) -> io::Result<File> {
-    let busy = || io::Error::other("another backup is writing it");
-    if path.is_file() && matches!(File::open(path)?.try_lock(), Err(fs::TryLockError::WouldBlock)) {
-        return Err(busy());
-    }
-    let _ = fs::remove_file(path);
-    let file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
-    // Some network file systems have no locks; the backup works without one.
-    if matches!(file.try_lock(), Err(fs::TryLockError::WouldBlock)) { Err(busy()) } else { Ok(file) }
 }
