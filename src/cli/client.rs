@@ -224,7 +224,7 @@ pub(crate) struct ExportArgs {
     /// is complete
     #[arg(default_value = "-")]
     pub(crate) file: PathBuf,
-    /// Number of exports to keep in the folder; the oldest are deleted
+    /// Number of exports to keep in the folder; the oldest are deleted, but never the last one that holds items
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) keep: Option<u32>,
     /// Keep running and export at this interval, such as 30m, 6h or 1d

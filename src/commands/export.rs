@@ -1,7 +1,8 @@
 //! `export`: streams to a file or to standard output, and tells a whole export from a broken one.
 
 use std::{
-    io::{self, Write},
+    fs::File,
+    io::{self, Read, Seek, SeekFrom, Write},
     path::Path as FilePath,
     time::Duration,
 };
@@ -36,8 +37,9 @@ pub(super) async fn export(arguments: &ExportArgs, client: &Client, namespace: O
         Ok(())
     };
     let onto = async |exports: &ExportFolder| {
-        export(&exports.new_file(OffsetDateTime::now_utc())).await?;
-        exports.keep(arguments.keep)
+        let file = exports.unused_file(OffsetDateTime::now_utc());
+        export(&file).await?;
+        exports.keep(arguments.keep, &file, has_items)
     };
     match (exports, arguments.keep, arguments.every) {
         (Some(exports), _, None) => onto(&exports).await,
@@ -48,6 +50,17 @@ pub(super) async fn export(arguments: &ExportArgs, client: &Client, namespace: O
             arguments.file.display()
         ))),
     }
+}
+
+/// Whether an export holds any items, according to the count at its end. Returns `None` if the file is cut off or cannot be read.
+fn has_items(path: &FilePath) -> Option<bool> {
+    let (mut file, mut end) = (File::open(path).ok()?, Vec::new());
+    file.seek(SeekFrom::Start(file.metadata().ok()?.len().saturating_sub(TAIL_BYTES_MAX as u64))).ok()?;
+    file.read_to_end(&mut end).ok()?;
+    let end = String::from_utf8_lossy(&end);
+    let closing = format!("{{{}", &end[end.rfind("\"total_items\"")?..]);
+    let fields: Fields<'_> = serde_json::from_str(&closing).ok()?;
+    fields.get("coverage").and(fields.number("total_items")).map(|items| items > 0)
 }
 
 /// Writes an export. A file gets its name only when the export is complete.

@@ -12,10 +12,13 @@ use time::OffsetDateTime;
 use crate::{
     cli::{ExportFormat, word},
     failure::Failure,
+    terminal::print_note,
 };
 
 /// Length of a time such as `20270131T235959Z`, which stands behind the namespace.
 const STAMP_BYTES: usize = 16;
+/// A new file is named after any file whose time is at most this many seconds ahead of the clock.
+const SECONDS_AHEAD_MAX: u64 = 60;
 
 #[derive(Debug)]
 pub(super) struct ExportFolder {
@@ -35,12 +38,14 @@ impl ExportFolder {
         Self { folder: folder.to_owned(), prefix: "ringhold".to_owned(), suffix: ".backup".to_owned() }
     }
 
-    /// A new file's name. If another one was written in this second, it takes a later second.
-    pub(super) fn unused_file(&self, mut now: OffsetDateTime) -> PathBuf {
-        while self.new_file(now).exists() {
-            now += Duration::from_secs(1);
+    /// A new file's name. If others were written in this second, it takes a later second than theirs, so that it sorts as the newest.
+    pub(super) fn unused_file(&self, now: OffsetDateTime) -> PathBuf {
+        let file = |seconds| self.new_file(now + Duration::from_secs(seconds));
+        let mut seconds = (0..SECONDS_AHEAD_MAX).rfind(|seconds| file(*seconds).exists()).unwrap_or(0);
+        while file(seconds).exists() {
+            seconds += 1;
         }
-        self.new_file(now)
+        file(seconds)
     }
 
     pub(super) fn newest_backup(&self) -> Result<PathBuf, Failure> {
@@ -53,19 +58,39 @@ impl ExportFolder {
         fs::metadata(self.files(&self.suffix).ok()?.pop()?).ok()?.modified().ok()?.elapsed().ok()
     }
 
-    pub(super) fn new_file(&self, now: OffsetDateTime) -> PathBuf {
+    fn new_file(&self, now: OffsetDateTime) -> PathBuf {
         let ((year, month, day), (hour, minute, second)) = (now.to_calendar_date(), now.to_hms());
         let stamp = format!("{year:04}{:02}{day:02}T{hour:02}{minute:02}{second:02}Z", u8::from(month));
         self.folder.join(format!("{}-{stamp}{}", self.prefix, self.suffix))
     }
 
-    /// Removes all but the newest `count`, and what was left of exports that broke off.
-    pub(super) fn keep(&self, count: Option<u32>) -> Result<(), Failure> {
+    /// Removes all but the newest `count` files, and what was left of exports that broke off.
+    ///
+    /// The file that was just `written` always stays. So does the newest file that holds items, because a cache that has lost its items
+    /// produces empty files. `has_items` returns `None` for a file that it cannot read, which then stays until a newer one holds items.
+    pub(super) fn keep(
+        &self,
+        count: Option<u32>,
+        written: &Path,
+        has_items: impl Fn(&Path) -> Option<bool>,
+    ) -> Result<(), Failure> {
         let Some(count) = count else { return Ok(()) };
         let remove = || -> io::Result<()> {
-            let broken = self.files(&format!("{}.partial", self.suffix))?;
-            let old = self.files(&self.suffix)?.into_iter().rev().skip(count as usize);
-            broken.into_iter().chain(old).try_for_each(fs::remove_file)
+            self.files(&format!("{}.partial", self.suffix))?.into_iter().try_for_each(fs::remove_file)?;
+            let mut are_items_kept = has_items(written) == Some(true);
+            for (newer_files, file) in self.files(&self.suffix)?.iter().rev().enumerate() {
+                let holds_items = if are_items_kept { Some(false) } else { has_items(file) };
+                are_items_kept |= holds_items == Some(true);
+                match holds_items {
+                    _ if newer_files < count as usize || file == written => {}
+                    Some(false) => fs::remove_file(file)?,
+                    _ => print_note(&format!(
+                        "warning: {} is kept beyond --keep {count}, because no newer file holds any items",
+                        file.display()
+                    )),
+                }
+            }
+            Ok(())
         };
         Ok(remove().with_context(|| format!("old files in {} cannot be removed", self.folder.display()))?)
     }
@@ -118,7 +143,7 @@ mod tests {
         }
         made.iter().for_each(|path| fs::write(path, "").unwrap());
 
-        exports.keep(Some(2)).unwrap();
+        exports.keep(Some(2), &made[3], |_| Some(true)).unwrap();
         let mut left: Vec<String> = fs::read_dir(folder.path())
             .unwrap()
             .map(|entry| entry.unwrap().file_name().into_string().unwrap())

@@ -23,7 +23,7 @@ use serde_json::json;
 use time::OffsetDateTime;
 
 pub(super) use self::file::MAGIC;
-use self::{load::Counts, save::Saved};
+use self::{file::Reader, load::Counts, save::Saved};
 pub(crate) use self::{
     restore::{Restore, Rules},
     save::save,
@@ -49,18 +49,18 @@ pub(super) async fn backup(arguments: &BackupArgs, client: &Client, namespace: O
         return Err(Failure::usage(format!("there is no folder {}; create it first", path.display())));
     }
     let api = Retrying::new(client.clone());
-    let take = async |file: &Path| {
-        let saved = save(&api, file, Backend::ALL).await.map_err(|failure| failure.about("no backup was written"))?;
-        print_saved(&saved, client.output)
+    let write = async |file: &Path| {
+        save(&api, file, Backend::ALL).await.map_err(|failure| failure.about("no backup was written"))
     };
+    let take = async |file: &Path| print_saved(&write(file).await?, client.output);
     let folder = ExportFolder::of_backups(path);
     let add = async || {
+        let file = folder.unused_file(OffsetDateTime::now_utc());
+        let saved = write(&file).await?;
         // A closed standard output must not stop the retention.
-        let taken = take(&folder.unused_file(OffsetDateTime::now_utc())).await;
-        if matches!(taken, Ok(()) | Err(Failure::ReaderGone)) {
-            folder.keep(*keep)?;
-        }
-        taken
+        let printed = print_saved(&saved, client.output);
+        folder.keep(*keep, &file, |other| if other == file { Some(saved.items > 0) } else { has_items(other) })?;
+        printed
     };
     let interrupted = || Err(Failure::failed("interrupted; no backup was written"));
     match every {
@@ -76,6 +76,11 @@ pub(super) async fn backup(arguments: &BackupArgs, client: &Client, namespace: O
         None if keep.is_none() => until_signal(take(path)).await?.unwrap_or_else(interrupted),
         _ => Err(Failure::usage(format!("--keep and --every need an existing folder, not {}", path.display()))),
     }
+}
+
+/// Whether a backup holds any items. Returns `None` if the file is damaged or cannot be read.
+fn has_items(file: &Path) -> Option<bool> {
+    Reader::open(file).and_then(|(reader, _)| reader.has_items()).ok()
 }
 
 pub(super) async fn restore(

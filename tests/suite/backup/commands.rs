@@ -41,6 +41,44 @@ async fn a_folder_keeps_the_newest_backups_and_restores_the_newest() {
 }
 
 #[tokio::test]
+async fn empty_files_never_push_out_the_last_one_that_holds_items() {
+    let (cluster, shell) = (Cluster::start_with(one_node()).await, Shell::new());
+    let api = cluster.api();
+    for (folder, save, load) in
+        [("a", "backup", "restore"), ("b", "export", "import"), ("c", "export --format json", "import")]
+    {
+        fs::create_dir(shell.path(folder)).unwrap();
+        let files = || fs::read_dir(shell.path(folder)).unwrap().map(|file| file.unwrap().path()).collect::<Vec<_>>();
+        let save = format!("{save} {folder} --keep 1");
+        api.set("total_items", json!({"total_items": 0, "coverage": {}})).await;
+        shell.run(&api, &save, 0).await;
+        let good = files().remove(0);
+        shell.run(&api, "clear --all", 0).await;
+        for _ in 0..2 {
+            let said = shell.run(&api, &save, 0).await;
+            assert!(good.exists() && files().len() == 2, "{save}: {:?}", files());
+            assert_says(&said, &["is kept beyond --keep 1"]);
+        }
+        shell.run(&api, &format!("{load} {}", good.display()), 0).await;
+        shell.run(&api, &save, 0).await;
+        assert!(!good.exists() && files().len() == 1, "{save}: {:?}", files());
+    }
+}
+
+#[test]
+fn no_schedule_makes_up_a_missed_run() {
+    for timer in [
+        include_str!("../../../deploy/systemd/ringhold-backup.timer"),
+        include_str!("../../../deploy/systemd/ringhold-export.timer"),
+    ] {
+        assert!(!timer.contains("Persistent="), "{timer}");
+    }
+    assert!(
+        include_str!("../../../deploy/helm/ringhold/templates/backup.yaml").contains("\n  startingDeadlineSeconds: ")
+    );
+}
+
+#[tokio::test]
 async fn the_partial_commands_say_what_they_leave_out() {
     let (cluster, shell) = (Cluster::start_with(with_files(1)).await, Shell::new());
     let api = cluster.api();

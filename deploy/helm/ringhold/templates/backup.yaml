@@ -26,6 +26,8 @@ metadata:
     app.kubernetes.io/component: backup
 spec:
   schedule: {{ .Values.backup.schedule | quote }}
+  # A missed run is not made up later: after an outage the cache is empty, and that would become the newest backup.
+  startingDeadlineSeconds: 120
   concurrencyPolicy: Forbid
   successfulJobsHistoryLimit: 1
   failedJobsHistoryLimit: 3

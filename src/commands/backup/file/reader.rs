@@ -83,6 +83,17 @@ impl Reader {
         part.ok_or_else(|| self.damaged("a block has an unknown form"))
     }
 
+    /// Reads the rest of the file, and returns whether it has any items. The kinds of blocks and their checksums need no data key.
+    pub(in super::super) fn has_items(mut self) -> anyhow::Result<bool> {
+        let mut has_items = false;
+        loop {
+            match self.block()?.0 {
+                END => return Ok(has_items),
+                kind => has_items |= kind == ITEMS,
+            }
+        }
+    }
+
     pub(in super::super) fn damaged(&self, how: &str) -> anyhow::Error {
         anyhow!("{} is damaged: {how} (near byte {} of {})", self.path.display(), self.offset, self.size)
     }
