@@ -1,7 +1,12 @@
 //! What administrators did, as the cluster remembers it: in the replicated state, so that an entry is there exactly when its
 //! change is, and survives whatever the change survives. Bounded in entries and in the length of every text.
 
-use std::{cell::Cell, collections::VecDeque, sync::Arc};
+use std::{
+    cell::Cell,
+    cmp::Reverse,
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
@@ -9,8 +14,8 @@ use super::command::Command;
 
 /// Most changes that are remembered.
 pub const AUDIT_CHANGES_MAX: usize = 1_000;
-/// Most clears that are remembered. They are kept apart, because whoever may write may clear, and must not be able to push
-/// what administrators did out of the log.
+/// The most clears and changes of keyspace notifications that are kept. They have their own list, because they need only the `write` scope,
+/// and a tenant must not be able to push the administrators' changes out of the log.
 pub const AUDIT_CLEARS_MAX: usize = 200;
 /// Longest text in an entry, in bytes; the rest is cut off.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
@@ -125,13 +130,30 @@ impl AuditLog {
         list.push_back(Arc::new(entry));
     }
 
+    /// Adds the newest entry of an action that needs no `admin` scope. If that list is full, the caller with the most entries loses its oldest
+    /// one, so that a busy caller cannot erase what the others did.
+    pub(super) fn note_tenant_action(&mut self, entry: AuditEntry) {
+        self.clears.push_back(Arc::new(entry));
+        if self.clears.len() <= AUDIT_CLEARS_MAX {
+            return;
+        }
+        // Each caller's number of entries, and the position of its oldest one, which breaks ties.
+        let mut callers = BTreeMap::new();
+        for (at, entry) in self.clears.iter().enumerate() {
+            callers.entry(&entry.caller.who).or_insert((0, Reverse(at))).0 += 1;
+        }
+        if let Some((_, Reverse(oldest))) = callers.into_values().max() {
+            self.clears.remove(oldest);
+        }
+    }
+
     /// At most `max` entries below the index `before`, the newest first.
     pub fn page(&self, before: u64, max: usize) -> Vec<Arc<AuditEntry>> {
         let older = |list: &'_ VecDeque<Arc<AuditEntry>>| {
             list.iter().rev().filter(|entry| entry.index < before).take(max).cloned().collect::<Vec<_>>()
         };
         let mut page = [older(&self.changes), older(&self.clears)].concat();
-        page.sort_by_key(|entry| std::cmp::Reverse(entry.index));
+        page.sort_by_key(|entry| Reverse(entry.index));
         page.truncate(max);
         page
     }

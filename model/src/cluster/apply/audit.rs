@@ -39,7 +39,13 @@ impl ClusterState {
             changes: changes(before, subject.fields(self)),
             refusal: outcome.as_ref().err().map(|rejection| cut(&rejection.to_string())),
         };
-        self.audit.note(entry, matches!(command, Command::Clear { .. }));
+        match command {
+            // Below this level, nodes of earlier releases apply the same log and must drop the same entries.
+            Command::Clear { .. } | Command::SetNotifications { .. } if self.level >= FeatureLevel::V4 => {
+                self.audit.note_tenant_action(entry);
+            }
+            _ => self.audit.note(entry, matches!(command, Command::Clear { .. })),
+        }
         outcome
     }
 

@@ -25,7 +25,7 @@ use crate::{
 
 pub(super) fn calls() -> [Call; 1] {
     let about = "The last 1,000 changes to the configuration, namespaces, quotas, API keys and the cluster, including refused ones, and \
-        the last 200 clears of whole namespaces.";
+        200 recent clears of whole namespaces and changes of their keyspace notifications.";
     let page = Draft::new(Method::GET, "/api/audit", ADMIN, list)
         .about("audit", "access", "Read the audit log", about)
         .query("limit", schema::rows(1_000, 100), "The maximum number of entries on the page.")

@@ -1,6 +1,7 @@
 //! Tests of the rule book: tables by theme, and properties over random sequences of commands.
 
 mod access;
+mod audit;
 mod configs;
 mod encryption;
 mod loss;
