@@ -30,6 +30,8 @@ use super::{
 };
 use crate::seal;
 
+mod stale;
+
 /// Longest time that an item is stale.
 const STALE_MS_MAX: u64 = (1 << (8 * STALE_BYTES)) - 1;
 

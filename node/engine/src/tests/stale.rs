@@ -7,7 +7,7 @@ use ringhold_model::{
 };
 
 use super::rig::{New, Rig, unlimited};
-use crate::{Outcome, Prepared};
+use crate::{Block, Outcome, Prepared, table::Record};
 
 const STALE: Ttl = Ttl::ThenStale { ttl_ms: Some(100), stale_ms: 500 };
 
@@ -135,4 +135,19 @@ fn what_a_backend_has_too_is_never_stale() {
     let refused = rig.set("a", &New { ttl: STALE, strategy, ..New::value(b"1") });
     let Outcome::Failed(Fault::Unsupported(why)) = refused else { panic!("{refused:?}") };
     assert_eq!(why, "stale items are kept in memory alone, not with strategy=write_through");
+}
+
+#[test]
+fn a_stale_record_keeps_its_end_at_a_node_that_started_after_it_expired() {
+    let ttl = Ttl::ThenStale { ttl_ms: None, stale_ms: 20_000 };
+    let new = NewRecord { ttl, tags: vec!["tag"], ..NewRecord::new(b"1", Kind::Number) };
+    let block = Block::build("key", &new, 0).unwrap();
+    let mut record = Record { block, deadline_ms: 1_000, accessed_at_ms: 0, access_count: 0 };
+    // The record moves twice, each time with 12 seconds left, to nodes that started a moment ago.
+    for (sent_ms, received_ms) in [(9_000, 500), (500, 200)] {
+        record = Record::from_ref(&record.to_ref(sent_ms), received_ms).unwrap();
+        assert!(record.deadline_ms <= received_ms);
+        assert_eq!(record.deadline_ms + record.block.stale_ms(), received_ms + 12_000);
+        assert_eq!((record.block.value(), record.block.record().tags), (&b"1"[..], vec!["tag"]));
+    }
 }

@@ -37,9 +37,16 @@ impl Record {
 
     /// A record that was received; `None`: its head does not fit its bytes.
     pub(crate) fn from_ref(record: &RecordRef<'_>, now_ms: u64) -> Option<Self> {
+        let mut block = Block::from_parts(record.head, &record.bytes)?;
+        let deadline_ms = record.ttl_ms.map(|ttl| (now_ms as i64).saturating_add(ttl as i64));
+        if let Some(deadline_ms @ ..1) = deadline_ms {
+            // The record expired before this node started, which its clock cannot express. The deadline moves to the start, and the
+            // stale window becomes shorter by as much.
+            block = block.with_shorter_stale_window(deadline_ms.unsigned_abs() + 1);
+        }
         Some(Self {
-            block: Block::from_parts(record.head, &record.bytes)?,
-            deadline_ms: record.ttl_ms.map_or(0, |ttl| now_ms.saturating_add_signed(ttl as i64).max(1)),
+            block,
+            deadline_ms: deadline_ms.map_or(0, |deadline_ms| deadline_ms.max(1) as u64),
             accessed_at_ms: record.accessed_at_ms,
             access_count: record.access_count,
         })
