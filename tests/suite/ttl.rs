@@ -1,6 +1,7 @@
 //! How long items live.
 
 use serde_json::{Value, json};
+use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use crate::{
     harness::{client::Api, wait},
@@ -112,4 +113,26 @@ async fn a_default_ttl_of_zero_means_no_expiry_and_holds_at_once() {
         assert_eq!(set_with_ttl(&api, &format!("k{n}"), Value::Null).await, 77);
     }
     assert_eq!(set_with_ttl(&api, "own", json!(5)).await, 5);
+}
+
+#[tokio::test]
+async fn expires_at_is_not_late_by_the_time_that_the_response_took() {
+    let api = shared::api();
+    let keys: Vec<String> = (0..200).map(|n| format!("k{n}")).collect();
+    let items: Vec<Value> = keys.iter().map(|key| json!({"key": key, "value": 1, "ttl": 1_000})).collect();
+    api.post("/api/cache/set-batch", &json!(items)).await.ok();
+    let mut results = Vec::new();
+    for path in ["/api/cache/get-batch?consistency=strict", "/api/cache/get-batch?consistency=strict&peek=true"] {
+        results.extend(api.post(path, &json!(keys)).await.ok()["results"].as_array().expect("a list").clone());
+    }
+    let gets: Vec<Value> = keys[..20].iter().map(|key| json!({"op": "get", "key": key})).collect();
+    let committed = api.post("/api/cache/transaction", &json!(gets)).await.ok();
+    results.extend(committed["results"].as_array().expect("a list").clone());
+    results.push(json!({"result": api.get("/api/cache/get/k0?consistency=strict").await.ok()}));
+    for result in results {
+        let item = &result["result"]["cache_item"];
+        let time = |name: &str| OffsetDateTime::parse(item[name].as_str().expect("a text"), &Rfc3339).expect("a time");
+        let life_ms = (time("expires_at") - time("created_at")).whole_milliseconds();
+        assert!((900_000..=1_000_000).contains(&life_ms), "{item}");
+    }
 }

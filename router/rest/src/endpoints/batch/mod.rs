@@ -70,13 +70,13 @@ pub(crate) async fn get_batch(api: &ApiState, caller: &Caller, request: ItemRequ
     let query = api.read_query(request.query).await?;
     let body = api.declared_body(&request.parsed.body, request.body).await?;
     let keys = request::parse_get(&body, &api.options().limits)?;
-    let (mut writer, mut place_and_time) = (BatchWriter::new(&keys), None);
+    let (mut writer, mut backend, sent_ms) = (BatchWriter::new(&keys), None, wall_ms());
     let mut on_outcome = |at: usize, outcome: Outcome<'_>, loader: Loader| {
         let Some(key) = writer.item(at) else { return };
         match outcome {
             Outcome::Hit(item) => {
-                let at = *place_and_time.get_or_insert_with(|| (api.backend_now(query.backend), wall_ms()));
-                writer.results.hit(key, &item, at, loader);
+                let backend = *backend.get_or_insert_with(|| api.backend_now(query.backend));
+                writer.results.hit(key, &item, (backend, rest::render::read_at_ms(&item, sent_ms)), loader);
             }
             Outcome::Miss => writer.results.miss(key, loader),
             outcome => writer.results.failed(Some(key), &api.unexpected(Some(outcome), CallKind::Read)),

@@ -33,17 +33,18 @@ pub(crate) async fn get(api: &ApiState, caller: &Caller, request: ItemRequest<'_
     let when = request.parsed.conditions()?;
     let namespace = request.parsed.namespace()?;
     let op = One { key: &key, backend: query.backend, action: query.action() };
+    let sent_ms = wall_ms();
     let answer = |outcome: Outcome<'_>, loader: Loader| match outcome {
         Outcome::Hit(item) => {
             let tag = Tag::of_item(item.version, api.shared.view.load().state.level);
-            let now_ms = wall_ms();
-            let age_s = now_ms.saturating_sub(item.created_at_ms) / 1_000;
+            let read_ms = response::read_at_ms(&item, sent_ms);
+            let age_s = read_ms.saturating_sub(item.created_at_ms) / 1_000;
             let status = CacheStatus::Hit { age_s, ttl_s: item.ttl_ms.map(render::seconds) };
             if let Some(at) = Condition::first_unmet(when, Some(item.version)) {
                 return unmet(when, at, (item.version, tag)).map(|reply| reply.with_status(status));
             }
             let bytes = ITEM_BYTES + key.len() + item.value.len() + item.metadata.map_or(0, <[u8]>::len);
-            let at = (api.backend_now(query.backend), now_ms);
+            let at = (api.backend_now(query.backend), read_ms);
             let reply = Reply::tagged(tag, bytes, |out| response::hit(out, &key, &item, at, loader));
             Ok(reply.with_status(status))
         }

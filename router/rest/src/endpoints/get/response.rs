@@ -5,11 +5,27 @@ use ringhold_model::{
     config::Backend,
     wire::{Item, ItemRef},
 };
+use ringhold_router_core::cache::wall_ms;
 
 use crate::rest::render::splice::{self, number, raw, stamp, string, ttl, version};
 
-/// Answer of get when there is a record. `now_ms`: the wall clock, milliseconds since 1970.
-pub fn hit(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, (backend, now_ms): (Backend, u64), loader: Loader) {
+/// The milliseconds by which a node's wall clock may lag behind the system's clock, because the node rounds it.
+const ROUNDING_MS: u64 = 3;
+
+/// The time at which a node measured an item's remaining TTL, for a read that the router began at `sent_ms`.
+///
+/// A read that counts as an access has left that time in the item. For any other read the result is early rather than late, so that a client
+/// never keeps a value beyond its TTL.
+pub fn read_at_ms<B>(item: &Item<B>, sent_ms: u64) -> u64 {
+    match item.accessed_at_ms {
+        // An import can put the last access into the future.
+        accessed_at_ms if accessed_at_ms > sent_ms + ROUNDING_MS => accessed_at_ms.min(wall_ms()),
+        accessed_at_ms => accessed_at_ms.max(sent_ms.saturating_sub(ROUNDING_MS)),
+    }
+}
+
+/// Writes the response for an item that was found. `read_ms` is the result of [`read_at_ms`].
+pub fn hit(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, (backend, read_ms): (Backend, u64), loader: Loader) {
     raw(out, "{\"success\":true,\"found\":true");
     if is_stale(item) {
         raw(out, ",\"stale\":true");
@@ -25,7 +41,7 @@ pub fn hit(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, (backend, now_ms): 
         string(out, ",\"structure\":", name);
     }
     match item.ttl_ms {
-        Some(ttl_ms) => stamp(out, ",\"expires_at\":", now_ms.saturating_add(ttl_ms)),
+        Some(ttl_ms) => stamp(out, ",\"expires_at\":", read_ms.saturating_add(ttl_ms)),
         None => raw(out, ",\"expires_at\":null"),
     }
     raw(out, "}}");

@@ -11,7 +11,7 @@ pub(super) mod schemas;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ringhold_router_core::cache::{Caller, Permission, Reach, Terms};
+use ringhold_router_core::cache::{Caller, Permission, Reach, Terms, wall_ms};
 use ringhold_rpc::Deadline;
 use tokio::sync::Semaphore;
 use tokio_util::task::TaskTracker;
@@ -106,8 +106,9 @@ async fn answer(api: &ApiState, received: &Received) -> Result<Reply, ApiError> 
         timeout: options.request_timeout,
         value_bytes_max: options.limits.value_bytes,
     };
+    let sent_ms = wall_ms();
     let results = run::run(api, terms, namespace, &operations).await?;
-    Ok(Reply::json(0, |out| response::committed(out, &operations, &results)))
+    Ok(Reply::json(0, |out| response::committed(out, &operations, &results, sent_ms)))
 }
 
 /// Each operation needs what its own endpoint needs.

@@ -1,7 +1,7 @@
 //! The response of a committed transaction. Each result is the body that the operation's own endpoint would return.
 
 use ringhold_model::config::Backend;
-use ringhold_router_core::cache::{OwnedOutcome, wall_ms};
+use ringhold_router_core::cache::OwnedOutcome;
 
 use super::request::Operation;
 use crate::rest::render::{
@@ -9,8 +9,9 @@ use crate::rest::render::{
     splice::{number, raw, string},
 };
 
-pub(super) fn committed(out: &mut Vec<u8>, operations: &[Operation<'_>], outcomes: &[OwnedOutcome]) {
-    let (backend, now_ms) = (Backend::Memory, wall_ms());
+/// Writes the response. `sent_ms` is the time at which the transaction began.
+pub(super) fn committed(out: &mut Vec<u8>, operations: &[Operation<'_>], outcomes: &[OwnedOutcome], sent_ms: u64) {
+    let backend = Backend::Memory;
     number(out, "{\"success\":true,\"message\":\"Committed\",\"total_operations\":", operations.len() as u64);
     raw(out, ",\"results\":[");
     for (index, (operation, outcome)) in operations.iter().zip(outcomes).enumerate() {
@@ -18,7 +19,10 @@ pub(super) fn committed(out: &mut Vec<u8>, operations: &[Operation<'_>], outcome
         string(out, if index == 0 { "{\"key\":" } else { ",{\"key\":" }, key);
         raw(out, ",\"success\":true,\"result\":");
         match (outcome, operation) {
-            (OwnedOutcome::Hit(item), _) => render::hit(out, key, &item.borrow(), (backend, now_ms), Loader::Anybody),
+            (OwnedOutcome::Hit(item), _) => {
+                let item = item.borrow();
+                render::hit(out, key, &item, (backend, render::read_at_ms(&item, sent_ms)), Loader::Anybody);
+            }
             (&OwnedOutcome::Stored { version, ttl_ms, strategy, copies }, Operation::Set(set)) => {
                 let size = set.value.len() as u64;
                 render::stored(out, key, &Stored { size, ttl_ms, backend, strategy, version, copies });

@@ -8,7 +8,7 @@ use super::{request, response, transaction};
 use crate::{
     api::call::{Call, Draft},
     openapi::{
-        example::{VERSION, body},
+        example::{NOW_MS, VERSION, body},
         operation::answer,
     },
     rest::Limits,
@@ -41,5 +41,5 @@ fn committed() -> Value {
         OwnedOutcome::Counted { value: 42, version: VERSION, ttl_ms: None, copies: 2 },
         OwnedOutcome::Deleted { found: true },
     ];
-    body(|out| response::committed(out, &operations, &outcomes))
+    body(|out| response::committed(out, &operations, &outcomes, NOW_MS))
 }

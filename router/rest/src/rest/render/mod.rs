@@ -14,7 +14,7 @@ pub use crate::endpoints::{
     config::response::{config, config_changed},
     delete::response::deleted,
     export::response::{Source, Tail, json_entry, json_head, json_tail, ndjson_entry, ndjson_tail},
-    get::response::{Loader, hit, is_stale, miss},
+    get::response::{Loader, hit, is_stale, miss, read_at_ms},
     set::response::{Stored, stored},
 };
 
