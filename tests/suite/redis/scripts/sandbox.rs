@@ -4,7 +4,7 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::{Client, start};
-use crate::access::{FIRST_KEY, admin};
+use crate::access::{FIRST_KEY, admin, token_for};
 
 #[tokio::test]
 async fn a_script_that_exceeds_a_limit_has_written_nothing_and_holds_nothing() {
@@ -111,4 +111,33 @@ async fn the_stored_scripts_of_a_tenant_are_bounded_in_bytes() {
     client.call(&format!("AUTH {FIRST_KEY}")).await;
     let exists = client.call(&format!("SCRIPT EXISTS {}", hashes.join(" "))).await;
     assert!(exists.matches('1').count() == 20 && exists.ends_with("1]"), "{exists}");
+}
+
+#[tokio::test]
+async fn only_a_writer_evicts_the_stored_scripts_of_a_writer() {
+    let (mut cluster, mut writer) = start().await;
+    let mut hashes = Vec::new();
+    for n in 0..5 {
+        hashes.push(writer.load(&format!("return 'application {n}'")).await);
+    }
+    let mut nobody = Client::logged_in(&cluster, &token_for("", 1_000)).await;
+    for command in [&["SCRIPT", "LOAD", "return 1"], &["EVAL", "return 1", "0"], &["EVAL_RO", "return 1", "0"]] {
+        let reply = nobody.call_with(command).await;
+        assert!(reply.starts_with("-NOPERM"), "{command:?}: {reply}");
+    }
+    let mut reader = Client::with_new_key(&cluster, json!({"scopes": ["read"]})).await;
+    let mut last = String::new();
+    for n in 0..30 {
+        last = reader.load(&format!("return {n} --{}", "x".repeat(250_000))).await;
+    }
+    // The reader has also left room for the writer's next script.
+    hashes.extend([last, writer.load(&format!("return 'next' --{}", "x".repeat(250_000))).await]);
+
+    // A new router has no script cached.
+    cluster.start_router().await;
+    let mut client = Client::connect(cluster.redis_addresses()[1]).await;
+    client.call(&format!("AUTH {FIRST_KEY}")).await;
+    let exists = format!("SCRIPT EXISTS {}", hashes.join(" "));
+    let replies = client.pipeline(&format!("{exists}\nSCRIPT FLUSH\n{exists}")).await;
+    assert_eq!(replies, ["[1 1 1 1 1 1 1]", "OK", "[0 0 0 0 0 0 0]"]);
 }

@@ -91,8 +91,14 @@ async fn script(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(
     let is_mode = |mode: &Bytes| mode.eq_ignore_ascii_case(b"async") || mode.eq_ignore_ascii_case(b"sync");
     match (subcommand.as_slice(), &args[1..]) {
         (b"load", [text]) => {
+            let check = |permission| cx.session.caller.check(permission, Some(home(cx)));
+            let is_writer = check(WRITE).is_ok();
+            if !is_writer {
+                // A reader loads scripts for `EVALSHA_RO`.
+                check(READ)?;
+            }
             let script = eval::compile(cx, text).await?;
-            store::save(cx, &script).await?;
+            store::save(cx, &script, is_writer).await?;
             reply.bulk(script.sha1().to_string().as_bytes());
         }
         (b"exists", hashes @ [_, ..]) => {

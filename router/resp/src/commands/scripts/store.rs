@@ -1,5 +1,8 @@
 //! The scripts that clients have loaded. Each tenant has one hash from SHA-1 to text, in the cluster's own namespace.
 //!
+//! Only a caller with the `write` scope may evict scripts from that hash. A reader adds to it while it is less than half full, and after that to
+//! a second hash, which only readers use.
+//!
 //! Routers of release `1f45d4b` store each script under a key of its own, for all tenants. Those keys are still read, and short scripts are
 //! copied there, so that a script works whichever release has loaded it.
 
@@ -21,9 +24,9 @@ use ringhold_script::{Script, Sha1};
 use super::home;
 use crate::{context::Context, errors::unexpected};
 
-/// The most scripts of one tenant.
+/// The most scripts in one hash.
 const SCRIPTS_MAX: u32 = 1_024;
-/// The most bytes of one tenant's scripts.
+/// The most bytes of the scripts in one hash.
 const BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// The time for which scripts are kept after the last one was loaded.
 const TTL: Ttl = Ttl::Millis(30 * 24 * 60 * 60 * 1_000);
@@ -45,6 +48,10 @@ fn hash_key(cx: &Context<'_>) -> String {
     format!("scripts:{}", home(cx))
 }
 
+fn readers_hash_key(cx: &Context<'_>) -> String {
+    format!("readers-scripts:{}", home(cx))
+}
+
 fn old_key(sha1: Sha1) -> String {
     format!("script:{sha1}")
 }
@@ -53,40 +60,70 @@ fn old_key(sha1: Sha1) -> String {
 pub(super) async fn fetch(cx: &Context<'_>, sha1: Sha1) -> Result<Option<Bytes>, Error> {
     let first_value =
         |found: &[u8]| Some(Bytes::copy_from_slice(Found::read(found).ok()?.members.first()?.as_ref()?.value));
-    let text =
-        match read(cx, &hash_key(cx), Action::Pick(Pick::Named(vec![&sha1.0]))).await?.as_deref().and_then(first_value)
-        {
-            Some(text) => Some(text),
-            None => read(cx, &old_key(sha1), Action::Get)
-                .await?
-                .map(|stored| Bytes::copy_from_slice(&Value { kind: Kind::Text, stored: &stored }.bytes())),
-        };
+    for key in [hash_key(cx), readers_hash_key(cx)] {
+        let found = read(cx, &key, Action::Pick(Pick::Named(vec![&sha1.0]))).await?;
+        if let Some(text) = found.as_deref().and_then(first_value) {
+            return Ok(Some(text));
+        }
+    }
+    let stored = read(cx, &old_key(sha1), Action::Get).await?;
+    let text = stored.map(|stored| Bytes::copy_from_slice(&Value { kind: Kind::Text, stored: &stored }.bytes()));
     // A copy has another hash than its name says.
     Ok(text.filter(|text| Sha1::of(text) == sha1))
 }
 
-/// Stores a script, and evicts others while the tenant has too many.
-pub(super) async fn save(cx: &Context<'_>, script: &Script) -> Result<(), Error> {
-    let (key, sha1) = (hash_key(cx), script.sha1());
-    let put = vec![Member { name: &sha1.0, value: script.text() }];
-    let mut count = edit(cx, &key, Edit { put, ttl: Some(TTL), ..Edit::new(Kind::Hash) }).await?;
-    for _ in 0..EVICTIONS_MAX {
-        if count <= SCRIPTS_MAX && size(cx, &key).await? <= BYTES_MAX {
-            break;
-        }
-        let position = rand::random_range(0..u64::from(count.max(1)));
-        let Some(picked) = read(cx, &key, Action::Pick(Pick::At(vec![position]))).await? else { break };
-        let names = Found::read(&picked).unwrap_or_default().members.into_iter().flatten().map(|member| member.name);
-        count =
-            edit(cx, &key, Edit { remove: names.filter(|name| *name != sha1.0).collect(), ..Edit::new(Kind::Hash) })
-                .await?;
+/// Stores a script. `is_writer` says whether the caller has the `write` scope.
+pub(super) async fn save(cx: &Context<'_>, script: &Script, is_writer: bool) -> Result<(), Error> {
+    if is_writer {
+        add_and_evict(cx, &hash_key(cx), script).await?;
+    } else if !add_if_half_empty(cx, &hash_key(cx), script).await? {
+        add_and_evict(cx, &readers_hash_key(cx), script).await?;
     }
     copy_for_older_routers(cx, script).await
 }
 
+/// Adds a script to a hash that is less than half full. Returns false if it is not, or if another client has changed it meanwhile.
+async fn add_if_half_empty(cx: &Context<'_>, key: &str, script: &Script) -> Result<bool, Error> {
+    let (count, unchanged) = apply(cx, key, Action::Pick(Pick::Count), |outcome| match outcome {
+        Outcome::Hit(item) => {
+            Ok((Found::read(item.value).unwrap_or_default().length, Condition::OneOf(vec![item.version])))
+        }
+        Outcome::Miss => Ok((0, Condition::Absent)),
+        other => Err(unexpected(&other)),
+    })
+    .await?;
+    if count >= u64::from(SCRIPTS_MAX / 2) || size(cx, key).await? >= BYTES_MAX / 2 {
+        return Ok(false);
+    }
+    let sha1 = script.sha1();
+    let put = vec![Member { name: &sha1.0, value: script.text() }];
+    Ok(edit(cx, key, Edit { put, ttl: Some(TTL), when: vec![unchanged], ..Edit::new(Kind::Hash) }).await? > 0)
+}
+
+/// Adds a script to a hash, and evicts others while the hash is over its limits.
+async fn add_and_evict(cx: &Context<'_>, key: &str, script: &Script) -> Result<(), Error> {
+    let sha1 = script.sha1();
+    let put = vec![Member { name: &sha1.0, value: script.text() }];
+    let mut count = edit(cx, key, Edit { put, ttl: Some(TTL), ..Edit::new(Kind::Hash) }).await?;
+    for _ in 0..EVICTIONS_MAX {
+        if count <= SCRIPTS_MAX && size(cx, key).await? <= BYTES_MAX {
+            break;
+        }
+        let position = rand::random_range(0..u64::from(count.max(1)));
+        let Some(picked) = read(cx, key, Action::Pick(Pick::At(vec![position]))).await? else { break };
+        let names = Found::read(&picked).unwrap_or_default().members.into_iter().flatten().map(|member| member.name);
+        count = edit(cx, key, Edit { remove: names.filter(|name| *name != sha1.0).collect(), ..Edit::new(Kind::Hash) })
+            .await?;
+    }
+    Ok(())
+}
+
 /// Removes all scripts of the tenant.
 pub(super) async fn clear(cx: &Context<'_>) -> Result<(), Error> {
-    write(cx, &hash_key(cx), Action::Delete { n: 0, when: Vec::new() }).await.map(drop)
+    for key in [hash_key(cx), readers_hash_key(cx)] {
+        write(cx, &key, Action::Delete { n: 0, when: Vec::new() }).await?;
+    }
+    Ok(())
 }
 
 async fn copy_for_older_routers(cx: &Context<'_>, script: &Script) -> Result<(), Error> {
@@ -108,7 +145,7 @@ async fn size(cx: &Context<'_>, key: &str) -> Result<u64, Error> {
     Ok(summary.get(8..).and_then(|size| size.first_chunk()).map_or(0, |size| u64::from_le_bytes(*size)))
 }
 
-/// Returns the number of members after the edit.
+/// Returns the number of members after the edit, or 0 if one of its conditions does not hold.
 async fn edit(cx: &Context<'_>, key: &str, edit: Edit<'_>) -> Result<u32, Error> {
     write(cx, key, Action::Edit { n: 0, edit }).await
 }
