@@ -2,6 +2,8 @@
 //!
 //! Its unlock script pushes an element onto that list. Where lists are refused, or a router of an older release handles the unlock, no element
 //! ever comes. So such a `BLPOP` also watches the lock itself, and makes up the element once the lock is free.
+//!
+//! A credential that opens the lock but not the list, such as one limited to `lock:*`, only watches the lock. It never reads or changes the list.
 
 use std::time::Duration;
 
@@ -19,8 +21,24 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_
 /// The key of the lock that a command waits for, if it is python-redis-lock's `BLPOP`.
 pub(super) fn lock_of(name: &str, args: &[Bytes]) -> Option<String> {
     let ("blpop", [signal, _]) = (name, args) else { return None };
+    lock_of_signal(signal)
+}
+
+fn lock_of_signal(signal: &[u8]) -> Option<String> {
     let lock = [b"lock:", signal.strip_prefix(b"lock-signal:")?].concat();
     Some(cache_key(&lock).ok()?.into_owned())
+}
+
+/// Whether `key` is the signal list of a lock, and the caller's key patterns open the lock but not the list.
+pub(crate) fn opens_only_lock(caller: &Caller, key: &[u8]) -> bool {
+    caller.is_bound_to_keys()
+        && lock_of_signal(key).is_some_and(|lock| caller.check_key(&lock).is_ok())
+        && cache_key(key).is_ok_and(|key| caller.check_key(&key).is_err())
+}
+
+/// Whether a command is python-redis-lock's `BLPOP` from a caller that may only watch the lock.
+pub(crate) fn only_watches_lock(caller: &Caller, name: &str, args: &[Bytes]) -> bool {
+    matches!((name, args), ("blpop", [signal, _]) if opens_only_lock(caller, signal))
 }
 
 /// Completes when the lock does not exist.

@@ -15,6 +15,7 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream};
+pub(crate) use lock_signal::{only_watches_lock, opens_only_lock};
 pub(crate) use queues::Queues;
 use ringhold_commands::{Blocking, CommandSpec, Error, MemoryKeyspace, Reply};
 use ringhold_model::value::Kind;
@@ -83,7 +84,8 @@ pub(crate) async fn start(
     let end = blocking.timeout(&words, environment.now_ms)?.and_then(|timeout| Instant::now().checked_add(timeout));
     let kind = if spec.group() == "list" { Kind::Sequence } else { Kind::SortedSet };
     let lock = lock_signal::lock_of(spec.name, args);
-    let keys = match lock.is_some() && cx.cache.list_refusal().is_some() {
+    let is_list_closed = || cx.cache.list_refusal().is_some() || only_watches_lock(&cx.session.caller, spec.name, args);
+    let keys = match lock.is_some() && is_list_closed() {
         true => Vec::new(),
         false => awaited(cx.session.namespace(), blocking.keys.of(&words).copied().collect(), kind)?,
     };

@@ -31,7 +31,7 @@ use table::{Family, Handler};
 pub(super) use table::{Known, find};
 pub(super) use transactions::{end_refused, queue, stays_outside};
 
-use crate::{context::Context, request::Request};
+use crate::{blocking::only_watches_lock, context::Context, request::Request};
 
 /// The largest reply of a data command or a transaction, in bytes.
 pub(super) const REPLY_BYTES_MAX: usize = 256 * 1024 * 1024;
@@ -66,6 +66,12 @@ pub(super) fn check(cx: &Context<'_>, request: &Request) -> Result<&'static Know
         )));
     }
     match known.handler {
+        // In a transaction, `BLPOP` does not wait and would pop from the list.
+        Handler::Data(spec)
+            if cx.session.queue.is_none() && only_watches_lock(&cx.session.caller, spec.name, &request.args[1..]) =>
+        {
+            cx.session.caller.check(table::READ_WRITE, Some(cx.session.namespace()))?;
+        }
         Handler::Data(spec) => data::check(cx.session, cx.session.namespace(), spec, &request.args[1..])?,
         Handler::Router(_, command) => cx.session.caller.check(command.permission, Some(cx.session.namespace()))?,
     }

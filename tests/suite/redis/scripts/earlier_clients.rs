@@ -1,6 +1,8 @@
 //! The hashes that clients call without loading them, because release `1f45d4b` knew them.
 
-use super::start;
+use serde_json::json;
+
+use super::{Client, start};
 
 /// Runs commands, each followed by ` => ` and its reply. `…` stands for any rest of the reply.
 async fn play(transcript: &str) {
@@ -133,4 +135,40 @@ async fn the_tags_of_a_deleted_item_are_returned() {
         .await;
     let take = "EVALSHA 04907746998413a590f8f9d3fa941875bd85c6a8 1";
     assert_eq!(client.pipeline(&format!("{take} a\n{take} b\n{take} c\nEXISTS a b")).await, ["tags", "", "", "0"]);
+}
+
+#[tokio::test]
+async fn python_redis_lock_works_with_a_key_that_opens_only_the_locks() {
+    let (cluster, mut root) = start().await;
+    let key = json!({"scopes": ["read", "write"], "key_patterns": ["lock:*"]});
+    let mut holder = Client::with_new_key(&cluster, key.clone()).await;
+    let mut waiter = Client::with_new_key(&cluster, key).await;
+    let [prolong, unlock] =
+        ["EVALSHA fed16109024d968d9496e4140fe1355bac05ebff 2", "EVALSHA 90da91872223f85eb1376a17e3c4df21ace8c54b 2"];
+    root.call("RPUSH lock-signal:a secret secret").await;
+    holder.call("SET lock:a me EX 100").await;
+    assert_eq!(waiter.call("BLPOP lock-signal:a 0.01").await, "nil");
+    waiter.send("BLPOP lock-signal:a 0").await;
+    assert_eq!(holder.call(&format!("{prolong} lock:a lock-signal:a me 200")).await, "0");
+    assert_eq!(holder.call(&format!("{unlock} lock:a lock-signal:a me 1000")).await, "0");
+    assert_eq!(waiter.reply().await, "[lock-signal:a 1]");
+
+    // The list itself stays closed.
+    let any = root.load("return redis.call('DEL', KEYS[2])").await;
+    for command in [
+        "LPOP lock-signal:a".to_owned(),
+        "BRPOP lock-signal:a 1".to_owned(),
+        "BLPOP lock-signal:a lock:b 1".to_owned(),
+        format!("{unlock} lock:a other me 1000"),
+        format!("EVALSHA {any} 2 lock:a lock-signal:a"),
+    ] {
+        let reply = holder.call(&command).await;
+        assert!(reply.starts_with("-NOPERM"), "{command}: {reply}");
+    }
+    assert!(holder.pipeline("MULTI\nBLPOP lock-signal:a 1\nEXEC").await[1].starts_with("-NOPERM"));
+    assert_eq!(root.pipeline("LRANGE lock-signal:a 0 -1\nTTL lock-signal:a").await, ["[secret secret]", "-1"]);
+
+    let key = json!({"scopes": ["read", "write"], "key_patterns": ["lock:b"]});
+    let mut stranger = Client::with_new_key(&cluster, key).await;
+    assert!(stranger.call("BLPOP lock-signal:a 1").await.starts_with("-NOPERM"));
 }

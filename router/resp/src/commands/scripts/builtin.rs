@@ -133,6 +133,9 @@ const TAKE_TAGS: &str = r"
     if not value:find('^\157....%z..._....') then return '' end
     return value:sub(14, 13 + struct.unpack('>I3', value, 11))";
 
+/// The hash of python-redis-lock's script that extends a lock.
+pub(super) const PROLONG_HASH: &str = "fed16109024d968d9496e4140fe1355bac05ebff";
+
 const SCRIPTS: &[(&str, &str)] = &[
     // redis-py
     ("c3f8721cbb97f72bc19e972846bd7aaf91901658", RELEASE),
@@ -144,7 +147,7 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("b948f76fda6b97319d3426a2fb42b0d4f02c7146", RELEASE),
     ("0f8a745c1b5efe281bd1299ea0d1b2994c6ae601", COUNT_MILLISECONDS),
     // python-redis-lock
-    ("fed16109024d968d9496e4140fe1355bac05ebff", PROLONG),
+    (PROLONG_HASH, PROLONG),
     // limits
     ("f2994557f1daca13bfef97c2a31ca4b174e031ca", CLEAR),
     ("628bd136a573a06b346879695681af12ccef300f", COUNT_SECONDS),

@@ -9,6 +9,7 @@ use ringhold_script::{Script, Sha1};
 
 use super::{builtin, check_enabled, imitations, store, tenant};
 use crate::{
+    blocking::opens_only_lock,
     commands::table::READ_WRITE,
     context::{Context, cache_key},
 };
@@ -59,10 +60,17 @@ fn split_keys<'r>(cx: &Context<'_>, args: &'r [Bytes]) -> Result<(&'r [Bytes], &
     let split = args[2..]
         .split_at_checked(count)
         .ok_or(Error::of("ERR Number of keys can't be greater than number of args"))?;
-    for key in split.0 {
+    let keys = match split.0 {
+        // These scripts work without the signal list, because a waiting client also watches the lock.
+        [_, signal] if opens_only_lock(&cx.session.caller, signal) && imitations::takes_lock_signal(&args[0]) => {
+            &split.0[..1]
+        }
+        keys => keys,
+    };
+    for key in keys {
         cx.session.caller.check_key(&cache_key(key)?)?;
     }
-    Ok(split)
+    Ok((keys, split.1))
 }
 
 /// The script that runs for a hash, if the router has it without asking the cluster.

@@ -10,7 +10,7 @@ use std::{
 
 use ringhold_script::{Script, Sha1};
 
-use super::builtin::compile_all;
+use super::builtin::{PROLONG_HASH, compile_all};
 use crate::context::Context;
 
 /// Defines `times`, which returns a range of the window's timestamps. The newest is first. Without lists, they are joined by spaces.
@@ -61,7 +61,7 @@ const READ_WINDOW: &str = "
 const LOCK: &str = "
     local function release(lock, signal, ttl)
         redis.call('UNLINK', lock)
-        if not has_lists then return end
+        if not (has_lists and signal) then return end
         if redis.call('LPUSH', signal, 1) > 1 then redis.call('LTRIM', signal, 0, 0) end
         redis.call('PEXPIRE', signal, ttl)
     end";
@@ -74,10 +74,13 @@ const RESET_ALL_LOCKS: &str = "
     for _, name in names do release(name, (name:gsub(':', '-signal:', 1)), 1000) end
     return #names";
 
+/// The hash of python-redis-lock's script that releases a lock.
+const UNLOCK_HASH: &str = "90da91872223f85eb1376a17e3c4df21ace8c54b";
+
 const SCRIPTS: [(&str, &str, &str); 4] = [
     ("741eab638ba93ed71020bb821c45c022d0fa02c4", WINDOW, HIT_WINDOW),
     ("ad795214f59fe26d6fdec07973836dd16586f5ec", WINDOW, READ_WINDOW),
-    ("90da91872223f85eb1376a17e3c4df21ace8c54b", LOCK, UNLOCK),
+    (UNLOCK_HASH, LOCK, UNLOCK),
     ("b121d3548d693116c3851b63befe947e49f28c7c", LOCK, RESET_ALL_LOCKS),
 ];
 
@@ -92,6 +95,12 @@ pub(super) fn find(cx: &Context<'_>, sha1: Sha1) -> Option<Arc<Script>> {
     });
     let without_lists = COMPILED[0].get(&sha1)?;
     if has_lists(cx) { COMPILED[1].get(&sha1).cloned() } else { Some(without_lists.clone()) }
+}
+
+/// Whether a script, given by its hash or its text, is one of python-redis-lock's that name the lock's signal list in `KEYS[2]`.
+pub(super) fn takes_lock_signal(script: &[u8]) -> bool {
+    let sha1 = Sha1::parse(script).unwrap_or_else(|| Sha1::of(script));
+    [UNLOCK_HASH, PROLONG_HASH].contains(&sha1.to_string().as_str())
 }
 
 fn has_lists(cx: &Context<'_>) -> bool {
