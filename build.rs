@@ -11,7 +11,7 @@ use std::{
     process::Command,
 };
 
-const PROGRAMS: [(&str, &str); 9] = [
+const PROGRAMS: [(&str, &str); 11] = [
     ("redis-server", "has_redis"),
     ("memcached", "has_memcached"),
     ("mariadbd", "has_mariadb"),
@@ -21,6 +21,8 @@ const PROGRAMS: [(&str, &str); 9] = [
     ("chromium", "has_chromium"),
     ("node", "has_node"),
     ("go", "has_go"),
+    ("nginx", "has_nginx"),
+    ("haproxy", "has_haproxy"),
 ];
 
 /// Changes whenever apt installs or removes a package. On other systems, `touch build.rs` makes the tests notice a new program.

@@ -23,6 +23,7 @@ mod members;
 mod migration;
 mod neighbours;
 mod outside;
+mod proxies;
 mod recovery;
 mod redis_clients;
 mod restarts;

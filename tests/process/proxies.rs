@@ -1,0 +1,139 @@
+//! The proxy configurations of the manual, on the real proxies. Only their addresses are replaced.
+
+use std::{fs, net::SocketAddr, process::Command};
+
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::{Value, json};
+
+use crate::{
+    dev::Dev,
+    harness::{client::Api, process::free_address, wait},
+    outside::Killed,
+};
+
+const MANUAL: &str = include_str!("../../docs/deploy.md");
+
+/// Keys that a proxy changes if it decodes or normalises the path.
+const KEYS: [&str; 12] = [
+    "plain",
+    "page:https://shop.example/a?b=c&d=e+f#g",
+    "page:/a//b/",
+    "page:a%2Fb",
+    "page:a/b",
+    "page:100%",
+    "file:a/./b",
+    "page:x/../other",
+    "../../../../other",
+    "/cache/other",
+    "a b+c;d",
+    "größe",
+];
+
+/// The only code block of a language in the manual.
+fn example(language: &str) -> &'static str {
+    let blocks: Vec<_> = MANUAL.split(&format!("```{language}\n")).skip(1).collect();
+    assert_eq!(blocks.len(), 1, "each {language} example needs a test");
+    blocks[0].split("```").next().unwrap_or_default()
+}
+
+/// Replaces texts, all of which must occur.
+fn replaced(example: &str, replacements: &[(&str, String)]) -> String {
+    replacements.iter().fold(example.to_owned(), |text, (old, new)| {
+        assert!(text.contains(old), "the example has no `{old}`");
+        text.replace(old, new)
+    })
+}
+
+fn http_address(dev: &Dev) -> SocketAddr {
+    dev.url.trim_start_matches("http://").parse().expect("the URL is an address")
+}
+
+fn start_nginx(dev: &Dev, listen: SocketAddr) -> Killed {
+    let (folder, router) = (dev.folder.path().display(), http_address(dev).to_string());
+    let addresses =
+        [("10.0.0.11:8000", router.clone()), ("10.0.0.12:8000", router), ("listen 80;", format!("listen {listen};"))];
+    let example = replaced(example("nginx"), &addresses);
+    let temporary = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
+        .map(|name| format!("{name}_temp_path {folder}/{name};"))
+        .concat();
+    let config = format!(
+        "daemon off; master_process off; pid {folder}/nginx.pid; events {{}} http {{ access_log off; {temporary}\n{example}}}"
+    );
+    let file = dev.folder.path().join("nginx.conf");
+    fs::write(&file, config).expect("the file can be written");
+    Killed(Command::new("nginx").args(["-e", "stderr", "-c"]).arg(file).spawn().expect("nginx is installed"))
+}
+
+fn start_haproxy(dev: &Dev, listen: SocketAddr) -> Killed {
+    let banner = dev.process.printed();
+    let (_, rest) = banner.split_once("redis://").expect("the banner names the Redis port");
+    let router = rest.split_whitespace().next().unwrap_or_default().replace("localhost", "127.0.0.1");
+    let addresses = [
+        ("bind :6379", format!("bind {listen}")),
+        ("port 8000", format!("port {}", http_address(dev).port())),
+        ("10.0.0.11:6379", router.clone()),
+        ("10.0.0.12:6379", router),
+    ];
+    let file = dev.folder.path().join("haproxy.cfg");
+    fs::write(&file, replaced(example("haproxy"), &addresses)).expect("the file can be written");
+    Killed(Command::new("haproxy").args(["-db", "-n", "100", "-f"]).arg(file).spawn().expect("haproxy is installed"))
+}
+
+fn encoded(key: &str) -> String {
+    utf8_percent_encode(key, NON_ALPHANUMERIC).to_string()
+}
+
+#[test]
+fn every_proxy_example_of_the_manual_has_a_test() {
+    let (_, section) = MANUAL.split_once("\n## Behind a proxy\n").expect("the manual has this section");
+    let section = section.split("\n## ").next().unwrap_or_default();
+    let languages: Vec<_> = section.lines().filter_map(|line| line.strip_prefix("```")).step_by(2).collect();
+    assert_eq!(languages, ["nginx", "haproxy"]);
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_nginx), ignore = "nginx is not installed")]
+async fn the_nginx_example_keeps_keys_and_query_strings_intact() {
+    let (dev, listen) = (Dev::start(&["--nodes", "1"]).await, free_address());
+    let _nginx = start_nginx(&dev, listen);
+    wait::until("nginx to listen", async || tokio::net::TcpStream::connect(listen).await.ok()).await;
+    let (direct, proxied) = (dev.api(), Api::new(format!("http://{listen}/cache")));
+    direct.set("other", json!("untouched")).await;
+    for key in KEYS {
+        proxied.set(key, json!(key)).await;
+    }
+    for key in KEYS {
+        let name = encoded(key);
+        let item =
+            &proxied.get(&format!("/api/cache/get/{name}?peek=true&consistency=strict")).await.ok()["cache_item"];
+        assert_eq!((&item["value"], &item["access_count"]), (&json!(key), &json!(0)), "{key}");
+        if !key.contains('?') {
+            let listed = proxied.get(&format!("/api/cache/keys?pattern={name}&limit=5")).await.ok();
+            assert_eq!((&listed["keys"][0]["key"], &listed["keys"][1]), (&json!(key), &Value::Null), "{listed}");
+        }
+        proxied.delete(&format!("/api/cache/delete/{name}")).await.ok();
+        assert_eq!(direct.value(&name).await, None, "{key}");
+    }
+
+    // Slashes need no encoding.
+    proxied.set("https://shop.example//a", json!(1)).await;
+    assert_eq!(proxied.value("https://shop.example//a").await, Some(json!(1)));
+    // nginx refuses a path that would leave its root, and the manual says so.
+    assert_eq!(proxied.delete(&format!("/api/cache/delete/{}other", encoded(&"../".repeat(5)))).await.status, 400);
+    assert_eq!(direct.value("other").await, Some(json!("untouched")));
+}
+
+#[tokio::test]
+#[cfg_attr(not(has_haproxy), ignore = "haproxy is not installed")]
+async fn the_haproxy_example_keeps_keys_intact() {
+    let (dev, listen) = (Dev::start(&["--nodes", "1", "--redis-port", "0"]).await, free_address());
+    let _haproxy = start_haproxy(&dev, listen);
+    let client = redis::Client::open(format!("redis://{listen}")).expect("a URL");
+    let connect = async || client.get_connection().ok();
+    let mut connection = wait::until("haproxy to listen", connect).await;
+    for key in KEYS {
+        redis::cmd("SET").arg(key).arg(key).exec(&mut connection).expect("the key is stored");
+        assert_eq!(dev.api().value(&encoded(key)).await, Some(json!(key)));
+        assert_eq!(redis::cmd("GETDEL").arg(key).query(&mut connection).ok(), Some(key.to_owned()));
+    }
+}
