@@ -93,6 +93,11 @@ impl Protection<'_> {
         others.filter_map(|other| other.budget.as_ref()).map(Budget::bytes).sum()
     }
 
+    /// Bytes that all protected namespaces hold on this node.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.protected.iter().filter_map(|reserved| reserved.info.pool.budget.as_ref()).map(Budget::bytes).sum()
+    }
+
     fn fit_into_half(&mut self, limit: &Limit, view: &View, shared: &Shared) {
         let max = u128::from((limit.max)(&shared.total));
         let held = |reserved: &Reserved| u128::from(reserved.info.pool.budget.as_ref().map_or(0, limit.used));

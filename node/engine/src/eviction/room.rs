@@ -65,6 +65,22 @@ impl Engine {
         Ok(())
     }
 
+    /// Refuses a write that lacks room for `growth` more bytes, if no eviction can make it. Unlike [`Engine::check_fits`], this counts the
+    /// protected items of the write's own namespace, which are evicted only for that namespace's own limit.
+    pub(crate) fn check_growth(&self, pool: &Pool, growth: u64) -> Result<(), Fault> {
+        let max = self.shared.total.max_bytes();
+        if !pool.is_in_total || max == 0 || growth <= max / 3 {
+            return Ok(());
+        }
+        let view = self.view.load();
+        let protection = view.protection(&self.shared);
+        let (all, others) = (protection.bytes(), protection.bytes_beside(pool));
+        let own_max = pool.budget.as_ref().map(Budget::max_bytes).filter(|max| *max != 0).unwrap_or(u64::MAX);
+        let own = all.saturating_sub(others).min(own_max.saturating_sub(growth));
+        let max = max.saturating_sub(others + own);
+        if growth > max { Err(Fault::TooLarge { bytes: growth, max }) } else { Ok(()) }
+    }
+
     /// Frees what is due, else evicts the one record that goes first on the whole node. No lock is held by the caller. False:
     /// nothing can go. A record with the hash `spare`, which is to be overwritten, does not go while another can.
     pub(crate) fn make_room(&self, pool: &Arc<Pool>, short: Short, spare: Option<u64>, now_ms: u64) -> bool {

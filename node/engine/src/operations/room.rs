@@ -22,7 +22,7 @@ const PATIENCE: u32 = 64;
 pub(crate) struct Shortfall {
     pub pool: Arc<Pool>,
     pub short: Short,
-    /// The bytes to ask other nodes for if nothing can be evicted here.
+    /// The bytes that the write needs in addition to the record that it replaces.
     pub charge: u64,
     /// The items and bytes that a write needs which is expensive to repeat. They are all freed before its next attempt.
     pub needs: Option<(u64, u64)>,
@@ -49,6 +49,10 @@ impl Engine {
                 Ok(outcome) => return Ok(outcome),
                 Err(shortfall) => shortfall,
             };
+            if let Err(fault) = self.check_growth(&pool, charge) {
+                // A backend has taken the write already, and its caller handles a lack of room in memory.
+                return Err(if context.stub_write.is_some() { Fault::Overloaded } else { fault });
+            }
             let evict = || self.make_room(&pool, short, Some(op.hash), now_ms);
             let is_freed = evict();
             let is_short = |(items, bytes)| self.budget(&pool, short).short(items, bytes) != (0, 0);

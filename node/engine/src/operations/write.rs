@@ -170,7 +170,7 @@ impl Engine {
         if let Err(short) = self.reserve(pool, counts.saturating_sub(counted), bytes, margin) {
             pool.common.expect(op.hash);
             let needs = matches!(write.kind, Kind::Edit(_)).then_some((items, bytes));
-            return Ok(Err(Shortfall { pool: pool.clone(), short, charge, needs }));
+            return Ok(Err(Shortfall { pool: pool.clone(), short, charge: bytes.max(1), needs }));
         }
         if existing.is_none() {
             shard.free_hidden(shared, (context.info.number, op.hash), op.key.as_bytes(), now.mono_ms);

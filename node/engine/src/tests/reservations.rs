@@ -127,3 +127,20 @@ fn an_item_that_does_not_fit_beside_the_reservations_is_refused_and_evicts_nothi
     assert_eq!(items(&mut rig, DEFAULT), 10);
     rig.put("large", &[b'1'; 600]);
 }
+
+#[test]
+fn an_item_that_does_not_fit_beside_its_own_protected_namespace_evicts_nothing() {
+    let mut rig = rig(Strategy::Lru, 0, 1_000);
+    reserve(&mut rig, OTHER, 0, 400);
+    (0..6).for_each(|n| rig.put(&format!("page{n}"), &[b'1'; 100]));
+    rig.namespace = OTHER;
+    (0..4).for_each(|n| rig.put(&format!("session{n}"), &[b'1'; 100]));
+    let outcome = rig.set("large", &New::value(&[b'1'; 700]));
+    assert!(matches!(outcome, Outcome::Failed(Fault::TooLarge { bytes: 700, max: 600 })), "{outcome:?}");
+    rig.namespace = DEFAULT;
+    assert_eq!(rig.stats().items, 6);
+
+    // The item that a write replaces leaves its room to the new one.
+    rig.namespace = OTHER;
+    rig.put("session0", &[b'1'; 700]);
+}

@@ -60,6 +60,11 @@ impl Engine {
     pub(crate) fn make_room_for_replica(&self, range: RangeId, shortage: Shortage, now: Now) -> bool {
         let view = self.view.load();
         let only = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
+        let protection = view.protection(&self.shared);
+        if only.is_none() && shortage.bytes > self.shared.total.bytes().saturating_sub(protection.bytes()) {
+            // The record does not fit beside this node's protected items, so evictions here would be in vain.
+            return false;
+        }
         let first = self.start_of(range);
         let (primary, copies, is_again) = {
             let mut shard = self.shard_of(first).lock();
@@ -70,7 +75,6 @@ impl Engine {
             (part.range.primary(), u64::from(part.range.copies()), is_again)
         };
         let (mut led, mut held, mut of_primary) = (0, 0, 0);
-        let protection = view.protection(&self.shared);
         for shard in &self.shards {
             for part in &shard.lock().parts {
                 let items = protection.evictable_items(part, only.map(|info| info.number));
