@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{
-    eviction::Short,
+    eviction::{Short, headroom},
     policy::Pool,
     records::Reason,
     table::{Engine, Now, Shard, Shared, SpaceInfo, Wipe},
@@ -50,7 +50,10 @@ impl Engine {
         }
         self.shared.fences.expire(now.mono_ms);
         self.retire_spaces();
-        let trimmed = self.trim_part(TRIMS_PER_STEP, now.mono_ms);
+        let trimmed = self.trim_part(TRIMS_PER_STEP, now);
+        if self.is_filled_by_large_records() {
+            self.ask_for_room(&self.view.load().pools[0], Short::Total, (0, headroom(&self.shared.total)), now);
+        }
         budget == 0 || trimmed >= TRIMS_PER_STEP
     }
 
@@ -67,11 +70,11 @@ impl Engine {
 
     /// Evicts at most `max` records of each pool, and of all, that is over a lowered limit: this node's part of what is too much. The
     /// copies among it are for their primaries to evict. Returns how many went.
-    fn trim_part(&self, max: usize, now_ms: u64) -> usize {
-        self.over().iter().map(|(pool, short)| self.trim_one(pool, *short, max, now_ms)).sum()
+    fn trim_part(&self, max: usize, now: Now) -> usize {
+        self.over().iter().map(|(pool, short)| self.trim_one(pool, *short, max, now)).sum()
     }
 
-    fn trim_one(&self, pool: &Arc<Pool>, short: Short, max: usize, now_ms: u64) -> usize {
+    fn trim_one(&self, pool: &Arc<Pool>, short: Short, max: usize, now: Now) -> usize {
         let budget = self.budget(pool, short);
         let (led, held) = self.records_led();
         // Rounded down, so that a node that leads anything evicts at least one.
@@ -82,12 +85,12 @@ impl Engine {
             let (items, bytes) = budget.short(0, 0);
             items > goal.0 || bytes > goal.1
         };
-        let trimmed = (0..max).take_while(|_| is_too_much() && self.make_room(pool, short, None, now_ms)).count();
+        let trimmed = (0..max).take_while(|_| is_too_much() && self.make_room(pool, short, None, now)).count();
         let (items, bytes) = budget.short(0, 0);
         if trimmed == 0 && (items, bytes) != (0, 0) {
             // All that is left are copies, and their primaries may be within their limits. Half of it at a time, because others may be
             // at it already.
-            self.ask_for_room(pool, short, (items.div_ceil(2), bytes.div_ceil(2)), now_ms);
+            self.ask_for_room(pool, short, (items.div_ceil(2), bytes.div_ceil(2)), now);
         }
         trimmed
     }

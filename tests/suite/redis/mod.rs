@@ -7,6 +7,7 @@ mod connections;
 mod data;
 pub mod differential;
 mod isolation;
+mod large_keys;
 mod loads;
 mod logins;
 mod long_pipelines;

@@ -99,7 +99,7 @@ impl Shard {
     }
 
     /// The slots of a range, of all spaces and generations.
-    fn slots_of(&self, shared: &Shared, part: usize) -> Vec<u32> {
+    pub(crate) fn slots_of(&self, shared: &Shared, part: usize) -> Vec<u32> {
         let (first, last) = self.hashes_of(shared, part);
         let mut slots = Vec::with_capacity(self.parts[part].range.records() as usize);
         for space in self.spaces.iter().flatten() {

@@ -86,6 +86,12 @@ impl Protection<'_> {
         part.items(only) - protected.map(|reserved| part.items(Some(reserved.info.number))).sum::<u64>()
     }
 
+    /// The bytes of the items that [`Protection::evictable_items`] counts.
+    pub(crate) fn evictable_bytes(&self, part: &RangeState, only: Option<u16>) -> u64 {
+        let protected = self.protected.iter().filter(|_| only.is_none());
+        part.bytes(only) - protected.map(|reserved| part.bytes(Some(reserved.info.number))).sum::<u64>()
+    }
+
     /// Bytes that protected namespaces other than that of `pool` hold on this node.
     pub(crate) fn bytes_beside(&self, pool: &Pool) -> u64 {
         let others =

@@ -17,8 +17,8 @@ const LOOKS_PER_HOLD: u32 = 160;
 /// only move down the expiry wheel take looks too, and a slot of the wheel can hold many.
 const SEARCH_ROUNDS_MAX: u32 = 1_600;
 
-/// Evictions for one shortage of copies.
-const EVICTIONS_MAX: u32 = 1_024;
+/// The most evictions for one shortage of a replica: more than the smallest items that fit into a value of 1 MiB.
+const EVICTIONS_MAX: u32 = 16_384;
 
 /// Whose room is short.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,9 +82,9 @@ impl Engine {
     }
 
     /// Frees what is due, else evicts the one record that goes first on the whole node. No lock is held by the caller. False:
-    /// nothing can go. A record with the hash `spare`, which is to be overwritten, does not go while another can.
-    pub(crate) fn make_room(&self, pool: &Arc<Pool>, short: Short, spare: Option<u64>, now_ms: u64) -> bool {
-        self.free_some(now_ms) || self.evict(pool, short, spare, now_ms) || self.relist_one()
+    /// nothing can go. A record with the hash `spare`, which is to be overwritten, is never evicted.
+    pub(crate) fn make_room(&self, pool: &Arc<Pool>, short: Short, spare: Option<u64>, now: Now) -> bool {
+        self.free_some(now.mono_ms) || self.evict(pool, short, spare, now) || self.relist_one()
     }
 
     /// Frees some of what is due. False: nothing is, or none was found within the bound.
@@ -144,9 +144,14 @@ impl Engine {
             shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend)).map(|info| &info.pool);
         let (pool, short) = pool.map_or((&view.pools[0], Short::Total), |pool| (pool, Short::Pool));
         let budget = self.budget(pool, short);
+        // A shortage counts what is lacking beyond the room that is free already.
+        let needed =
+            |lacking: u64, max: u64, used: u64| if lacking == 0 { 0 } else { lacking + max.saturating_sub(used) };
+        let items = needed(shortage.items, budget.max_items(), budget.items());
+        let bytes = needed(shortage.bytes, budget.max_bytes(), budget.bytes());
         let mut freed = 0;
-        while freed < EVICTIONS_MAX && budget.short(shortage.items, shortage.bytes) != (0, 0) {
-            if !self.make_room(pool, short, None, now.mono_ms) {
+        while freed < EVICTIONS_MAX && budget.short(items, bytes) != (0, 0) {
+            if !self.make_room(pool, short, None, now) {
                 break;
             }
             freed += 1;
@@ -155,8 +160,8 @@ impl Engine {
     }
 
     /// Evicts one record of a pool, or of all, that is over a lowered limit. False: none is, or nothing can go.
-    pub(crate) fn trim(&self, now_ms: u64) -> bool {
-        self.over().first().is_some_and(|(pool, short)| self.make_room(pool, *short, None, now_ms))
+    pub(crate) fn trim(&self, now: Now) -> bool {
+        self.over().first().is_some_and(|(pool, short)| self.make_room(pool, *short, None, now))
     }
 
     /// The limit that is short.

@@ -16,11 +16,11 @@ use std::{
 use parking_lot::MutexGuard;
 use ringhold_model::config::Strategy;
 
-use super::{cause::Cause, room::Short, structures::Candidate};
+use super::{cause::Cause, large::LargeInUse, room::Short, structures::Candidate};
 use crate::{
     policy::{KEPT, LISTS, Look, POOL_LISTS, Pool, Rank, UNCACHED, queue_of, queues_of, rival_of},
     records::{Budget, Slot, fetch_lines},
-    table::{Engine, Shard, Shared},
+    table::{Engine, Now, Shard, Shared},
 };
 
 /// Records that are looked at for one whose end can be ordered now.
@@ -33,6 +33,9 @@ const SPARED_MAX: usize = 65_536;
 /// Items that their backends lack, which one search moves behind those that may go.
 const HELD_MAX: usize = 1_024;
 
+/// A record with its pool and the number of its shard.
+type Located<'a> = (&'a Pool, usize, Candidate);
+
 /// What an eviction is counted as, and its time.
 #[derive(Clone, Copy, Debug)]
 struct Why<'a> {
@@ -42,33 +45,45 @@ struct Why<'a> {
     spare: Option<u64>,
     /// The pools in which a substitute for the victim may be found. Empty when the victim is a substitute itself.
     pools: &'a [Arc<Pool>],
-    /// The structure without a TTL that has been idle longest in these pools, with its pool and shard.
-    idlest: Option<(&'a Pool, usize, Candidate)>,
+    /// The structure without a TTL that has been idle longest in these pools.
+    idlest: Option<Located<'a>>,
+    /// The records that are passed over while replicas crowd this node.
+    large: LargeInUse,
+    /// The pool whose own limit is reached. `None` stands for the node's limit.
+    only: Option<&'a Arc<Pool>>,
 }
 
 impl Engine {
     /// Evicts the one record that goes first. False: nothing can go.
-    pub(crate) fn evict(&self, pool: &Arc<Pool>, short: Short, spare: Option<u64>, now_ms: u64) -> bool {
+    pub(crate) fn evict(&self, pool: &Arc<Pool>, short: Short, spare: Option<u64>, now: Now) -> bool {
+        let budget = self.budget(pool, short);
+        let (cause, large) = (Cause::in_budget(budget), LargeInUse::of(budget, now));
+        let why = Why { cause, now_ms: now.mono_ms, spare, pools: &[], idlest: None, large, only: None };
         match (short, &pool.budget) {
-            (Short::Pool, Some(own)) => self.evict_from(slice::from_ref(pool), own, spare, now_ms),
-            _ => self.evict_from(&self.view.load().evictable(&self.shared), &self.shared.total, spare, now_ms),
+            (Short::Pool, Some(_)) => self.evict_from(slice::from_ref(pool), budget, Why { only: Some(pool), ..why }),
+            _ => self.evict_from(&self.view.load().evictable(&self.shared), budget, why),
         }
     }
 
-    fn evict_from(&self, pools: &[Arc<Pool>], budget: &Budget, spare: Option<u64>, now_ms: u64) -> bool {
-        let idlest = self.idlest_structure(pools, spare);
-        let why = Why { cause: Cause::in_budget(budget), now_ms, spare, pools, idlest };
+    fn evict_from(&self, pools: &[Arc<Pool>], budget: &Budget, why: Why<'_>) -> bool {
+        let (idlest, is_large_in_use) = self.idlest_structure(pools, why).unzip();
+        // If even the idlest structure is large and in use, the other lists give first, however much the structures hold.
+        let are_structures_last = is_large_in_use == Some(true);
+        let why = Why { pools, idlest: idlest.filter(|_| !are_structures_last), ..why };
         let mut without = [false; POOL_LISTS];
+        without[KEPT] = are_structures_last;
         while let Some(list) = most_over_its_share(pools, budget.is_bound_by_items(), without) {
-            if let Some(is_evicted) = self.evict_of(pools, list, why) {
-                return is_evicted;
+            match self.evict_of(pools, list, why) {
+                Some(false) if are_structures_last => break,
+                Some(is_evicted) => return is_evicted,
+                None => without[list] = true,
             }
-            without[list] = true;
         }
-        false
+        are_structures_last && self.evict_of(pools, KEPT, why) == Some(true)
     }
 
-    fn idlest_structure<'a>(&self, pools: &'a [Arc<Pool>], spare: Option<u64>) -> Option<(&'a Pool, usize, Candidate)> {
+    /// The structure without a TTL that has been idle longest, and whether it is large and in use.
+    fn idlest_structure<'a>(&self, pools: &'a [Arc<Pool>], why: Why<'_>) -> Option<(Located<'a>, bool)> {
         if !pools.iter().any(|pool| pool.is_open(KEPT)) {
             return None;
         }
@@ -76,8 +91,8 @@ impl Engine {
         let (pool, number) = lowest(pools, queue)?;
         let shard = self.shards[number].lock();
         // A write has just moved its own record to the end of the list, so that record is first only if it is alone.
-        let first = shard.lists.first(pool, (KEPT, queue)).filter(|at| spare != Some(shard.slots.get(*at).hash))?;
-        Some((pool, number, shard.candidate(first)))
+        let first = shard.lists.first(pool, (KEPT, queue)).filter(|at| why.spare != Some(shard.slots.get(*at).hash))?;
+        Some(((pool, number, shard.candidate(first)), why.large.covers(&self.shared, shard.slots.get(first))))
     }
 
     /// Evicts the first record of a list. `None`: there is only the one to spare.
@@ -105,6 +120,9 @@ impl Engine {
                 continue;
             };
             let mut shard = self.shards[number].lock();
+            if !LISTS[list].compares && shard.has_only(why.spare, pool, (list, queue)) {
+                return None;
+            }
             if spared == SPARED_MAX {
                 return Some(self.give_up(shard, pool, (list, queue), why));
             }
@@ -156,6 +174,17 @@ impl Engine {
         })
     }
 
+    /// Evicts another record because the shard `number` has only the one that the room is for: the first of another shard or queue.
+    #[cold]
+    fn evict_past_spare(&self, pool: &Pool, number: usize, (list, queue): (usize, usize), why: Why<'_>) -> bool {
+        let why = Why { pools: &[], ..why };
+        let others = queues_of(list).filter(|other| *other != queue).map(|other| (other, None));
+        [(queue, Some(number))].into_iter().chain(others).any(|(queue, but)| {
+            let first = pool.lowest_but(queue, but);
+            first.is_some_and(|(number, _)| self.give_up(self.shards[number].lock(), pool, (list, queue), why))
+        })
+    }
+
     /// The first item of a queue, of one shard, goes unless it was used more often than the first of its rival's, which then
     /// goes for it. One lock at a time: what changes in between makes a worse choice, but not a wrong one.
     fn contest(
@@ -201,7 +230,11 @@ impl Engine {
                 Some(next) => at = next,
                 // This is the search for a substitute, and the original victim can still go.
                 None if why.pools.is_empty() => return false,
-                None => {}
+                None => {
+                    let number = self.shard_number(shard.slots.get(at).hash);
+                    drop(shard);
+                    return self.evict_past_spare(pool, number, (list, queue), why);
+                }
             }
         }
         let hash = shard.slots.get(at).hash;
@@ -214,6 +247,13 @@ impl Engine {
             return self.give_up(self.shards[number].lock(), other, (KEPT, queues_of(KEPT).start), why)
                 || self.give_up(self.shard_of(hash).lock(), pool, (list, queue), why);
         }
+        if substitute.is_none() && why.large.covers(&self.shared, shard.slots.get(at)) {
+            let bytes = (self.shared.charge)(shard.slots.get(at).bytes());
+            drop(shard);
+            let why = Why { large: LargeInUse::NONE, ..why };
+            return !self.is_crowded_by_replicas(bytes, why.only)
+                && self.give_up(self.shard_of(hash).lock(), pool, (list, queue), why);
+        }
         let block = shard.evict_listed(&self.shared, substitute.unwrap_or(at), why.cause, why.now_ms);
         shard.fetch_victims(pool, (list, queue));
         drop(shard);
@@ -223,6 +263,12 @@ impl Engine {
 }
 
 impl Shard {
+    /// Whether the record with this hash is the only one in a pool's list.
+    fn has_only(&self, hash: Option<u64>, pool: &Pool, (list, queue): (usize, usize)) -> bool {
+        pool.items_of(list) == 1
+            && self.lists.first(pool, (list, queue)).is_some_and(|at| hash == Some(self.slots.get(at).hash))
+    }
+
     /// After an eviction from a queue: what the next ones will look at begins to come into the processor's caches. An item comes in three
     /// steps, one an eviction: its slot, what that leads to, and what is before it in its bucket.
     fn fetch_victims(&self, pool: &Pool, queue: (usize, usize)) {

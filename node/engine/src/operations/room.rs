@@ -6,7 +6,7 @@ use ringhold_model::wire::{Fault, PointOp};
 
 use super::context::RequestContext;
 use crate::{
-    eviction::Short,
+    eviction::{Short, headroom},
     policy::Pool,
     records::Margin,
     table::{Engine, Outcome},
@@ -38,6 +38,8 @@ impl Engine {
         mut attempt: impl FnMut(Margin) -> Result<Result<Outcome, Shortfall>, Fault>,
     ) -> Result<Outcome, Fault> {
         let now_ms = context.now.mono_ms;
+        // A router repeats a busy write until its deadline, but soon gives up on an overloaded node.
+        let room_is_coming = if context.stub_write.is_some() { Fault::Overloaded } else { Fault::Busy };
         let (mut margin, mut patience, mut is_last, mut left) = (Margin::Copies, PATIENCE, false, EVICTIONS_MAX);
         while left > 0 {
             left -= 1;
@@ -53,7 +55,7 @@ impl Engine {
                 // A backend has taken the write already, and its caller handles a lack of room in memory.
                 return Err(if context.stub_write.is_some() { Fault::Overloaded } else { fault });
             }
-            let evict = || self.make_room(&pool, short, Some(op.hash), now_ms);
+            let evict = || self.make_room(&pool, short, Some(op.hash), context.now);
             let is_freed = evict();
             let is_short = |(items, bytes)| self.budget(&pool, short).short(items, bytes) != (0, 0);
             while is_freed && left > 0 && needs.is_some_and(is_short) && evict() {
@@ -66,15 +68,17 @@ impl Engine {
                 patience -= if needs.is_some() { PATIENCE / 4 } else { 1 };
                 if patience == 0 {
                     // Records that make no room of the kind that is short need not go.
-                    let lacking = match self.budget(&pool, short).short(1, charge) {
+                    let budget = self.budget(&pool, short);
+                    let lacking = match budget.short(1, charge) {
                         (0, 0) => (1, charge),
-                        lacking => lacking,
+                        (items, 0) => (items, 0),
+                        (items, bytes) => (items, bytes + headroom(budget)),
                     };
-                    self.ask_for_room(&pool, short, lacking, now_ms);
-                    break;
+                    let has_asked = self.ask_for_room(&pool, short, lacking, context.now);
+                    return Err(if has_asked { room_is_coming } else { Fault::Overloaded });
                 }
             }
         }
-        Err(Fault::Overloaded)
+        Err(room_is_coming)
     }
 }

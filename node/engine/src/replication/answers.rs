@@ -12,6 +12,7 @@ use super::{
     replica_eviction::cross_range,
 };
 use crate::{
+    eviction::LargeInUse,
     replica::{
         Entry, MembershipProposal, Output, Refusal,
         message::{Answer, EffectRef, Reply},
@@ -23,6 +24,8 @@ use crate::{
 const MOVED_AT_ONCE: u64 = if cfg!(test) { 1 } else { 1_000 };
 /// Evictions elsewhere on this node for the effects of one promise.
 const EVICTIONS_MAX: u32 = 1_024;
+/// After this many refusals in a row, about two seconds, a member gets room even at the expense of a large record that is in use.
+const LARGE_REFUSALS_MAX: u8 = 40;
 
 /// What becomes of answers until all are taken: those who wait are then woken once.
 #[derive(Default)]
@@ -52,6 +55,7 @@ impl Engine {
                 Answer::Refused(Refusal::NoRoom { space, items, bytes, .. }) => {
                     self.make_room_for(sent, Shortage { space, items, bytes }, now);
                 }
+                Answer::Evicted => self.shared.ranges.outbox.demand_answered(to, now.mono_ms),
                 _ => {}
             }
         }
@@ -114,18 +118,20 @@ impl Engine {
         let view = self.view.load_full();
         let only = shortage.space.and_then(|(namespace, backend)| Some(view.space(namespace, backend)?.number));
         let protection = view.protection(&self.shared);
-        let (items, taken, refusals) = self.with_part(sent.range, |shard, part, _| {
+        let ((items, bytes), taken, refusals) = self.with_part(sent.range, |shard, part, _| {
             let part = &shard.parts[part];
-            (protection.evictable_items(part, only), part.range.taken(node), part.range.refusals(node))
+            let evictable = (protection.evictable_items(part, only), protection.evictable_bytes(part, only));
+            (evictable, part.range.taken(node), part.range.refusals(node))
         });
-        let is_sparse = items < cross_range::RECORDS_MIN && refusals <= cross_range::REFUSALS_MAX;
+        let is_sparse = cross_range::is_sparse((items, bytes), shortage) && refusals <= cross_range::REFUSALS_MAX;
+        let large = if refusals <= LARGE_REFUSALS_MAX { self.large_in_use(shortage, now) } else { LargeInUse::NONE };
         // What it has no room for does not go for itself.
         let newest = if is_sparse { taken } else { u64::MAX };
         // The range is silent until then, so its member hears of the room first.
         // Expired records go first, but the member may have none of them: so not at every refusal.
         let is_made = (refusals <= cross_range::REFUSALS_MAX && self.free_some(now.mono_ms))
             || (is_sparse && self.make_room_at(node, Some(sent.range), shortage, now))
-            || self.evict_in_range(sent.range, shortage, newest, now);
+            || self.evict_in_range(sent.range, shortage, (newest, large), now);
         // When nothing else is to be had, the member makes way as it is told again: at once, later by the next nudge.
         if is_made || refusals == 1 {
             self.with_part(sent.range, |shard, part, outputs| shard.parts[part].range.retry_full(node, outputs));
@@ -162,7 +168,7 @@ impl Engine {
             }
         });
         // What was overdrawn goes as soon as this node may order it.
-        let _ = (0..EVICTIONS_MAX).take_while(|_| self.trim(now.mono_ms)).count();
+        let _ = (0..EVICTIONS_MAX).take_while(|_| self.trim(now)).count();
     }
 
     /// Adds effects that this node lacks to its table and history, as far as there is room. To overdraw is the last resort, so

@@ -6,6 +6,7 @@ use ringhold_model::{fail_point::FailPoint, key::range_of};
 
 use super::plan::Plan;
 use crate::{
+    eviction::LargeInUse,
     records::Block,
     replica::{
         Disposition, Entry, Output, Refusal,
@@ -207,8 +208,12 @@ impl Engine {
         };
         // Removals of expired records count as room that is on its way.
         self.free_some(visit.now.mono_ms);
-        if !self.make_room_at(member, None, shortage, visit.now) {
-            self.evict_in_range(message.range, shortage, u64::MAX, visit.now);
+        let evict_in_range = |large| self.evict_in_range(message.range, shortage, (u64::MAX, large), visit.now);
+        let is_made = self.make_room_at(member, None, shortage, visit.now)
+            || evict_in_range(self.large_in_use(shortage, visit.now));
+        if !is_made && self.given_back_at(member, None, shortage.space) == (0, 0) {
+            // The member asks the primary that has the most other records there, so only large records in use are left.
+            evict_in_range(LargeInUse::NONE);
         }
         Ok(Said::Plain(Answer::Evicted))
     }

@@ -244,7 +244,10 @@ fn room_for_a_copy_is_made_in_the_order_of_the_policy() {
         let range = rig.range_of("k7");
         let expected = in_order_of_going(&rig, strategy, range, &keys);
         let shortage = Shortage { space: None, items: 2, bytes: 0 };
-        assert!(rig.engine.evict_in_range(range, shortage, u64::MAX, rig.now), "{strategy}");
+        assert!(
+            rig.engine.evict_in_range(range, shortage, (u64::MAX, crate::eviction::LargeInUse::NONE), rig.now),
+            "{strategy}"
+        );
         let left: Vec<_> = expected.iter().filter(|n| rig.peek(&format!("k{n}")).is_some()).collect();
         assert!(left.iter().copied().eq(&expected[2..]), "{strategy}: {left:?} of {expected:?}");
         assert_eq!(rig.stats().items, 398, "{strategy}");

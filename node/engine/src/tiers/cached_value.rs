@@ -82,7 +82,7 @@ impl Engine {
         }
         for _ in 0..EVICTIONS_MAX {
             let Err((pool, short)) = self.try_cache_value(info, location.hash, whole) else { return };
-            if !self.make_room(&pool, short, Some(location.hash), now.mono_ms) {
+            if !self.make_room(&pool, short, Some(location.hash), now) {
                 return;
             }
         }

@@ -10,20 +10,29 @@ use ringhold_model::{NamespaceId, NodeId, RangeId, config::Backend};
 
 use super::in_range::pools_of;
 use crate::{
-    eviction::{Cause, most_over_its_share},
+    eviction::{Cause, LargeInUse, compares, most_over_its_share},
     policy::{POOL_LISTS, Pool},
-    records::charge,
+    records::{Block, charge},
     table::{Engine, Now, Shard, Shared, Shortage},
 };
 
 /// With so many records the first of a range is old enough to go for a new one.
-pub(crate) const RECORDS_MIN: u64 = 32;
+const RECORDS_MIN: u64 = 32;
+/// A range gives up at most one part in this many of its bytes for one shortage, as long as other ranges can give.
+const RANGE_PARTS: u64 = 4;
 /// After so many refusals in a row room for the same record is not made elsewhere any more.
 pub(crate) const REFUSALS_MAX: u8 = 4;
 /// Records of a shard that are looked at for one that the copy has.
 const LOOKS_MAX: usize = 64;
-/// Evictions for one refusal.
+/// The evictions for one refusal that follow the exact order of the policy. Any further ones are spread evenly over the shards.
 const EVICTIONS_MAX: usize = 64;
+/// The records of a list that one hold of a shard's lock examines for those further evictions.
+const BULK_LOOKS_MAX: usize = 1_024;
+
+/// Whether a range with these evictable items and bytes has too little to cover a shortage with records that are old.
+pub(crate) const fn is_sparse((items, bytes): (u64, u64), shortage: Shortage) -> bool {
+    items < RECORDS_MIN || bytes / RANGE_PARTS < shortage.bytes
+}
 
 /// What may go.
 struct Wanted {
@@ -32,6 +41,8 @@ struct Wanted {
     only: Option<u16>,
     /// What counts no items makes no room for any.
     counts_items: bool,
+    /// These records stay.
+    large: LargeInUse,
 }
 
 impl Engine {
@@ -45,11 +56,12 @@ impl Engine {
             return true;
         }
         let (mut without, mut evicted) = ([false; POOL_LISTS], 0);
+        let large = self.large_in_use(shortage, now);
         while (items, bytes) != (0, 0) && evicted < EVICTIONS_MAX {
             // Asked each time: a namespace may have come within its reservation.
             let Some((only, pools)) = self.pools_short(&view, shortage.space) else { break };
             let Some(list) = most_over_its_share(&pools, items > 0, without) else { break };
-            let wanted = Wanted { member, only, counts_items: bytes == 0 };
+            let wanted = Wanted { member, only, counts_items: bytes == 0, large };
             match self.evict_first_at(&wanted, &pools, list, now) {
                 Some(freed) => {
                     items = items.saturating_sub(freed.0);
@@ -59,11 +71,20 @@ impl Engine {
                 None => without[list] = true,
             }
         }
+        if evicted == EVICTIONS_MAX {
+            for (number, shard) in self.shards.iter().enumerate() {
+                let Some((only, pools)) = self.pools_short(&view, shortage.space).filter(|_| bytes > 0) else { break };
+                let wanted = Wanted { member, only, counts_items: false, large };
+                let share = bytes.div_ceil((self.shards.len() - number) as u64);
+                let gone = shard.lock().evict_bytes_at(&self.shared, &wanted, &pools, share, now);
+                bytes = bytes.saturating_sub(gone.iter().map(self.shared.charge).sum());
+            }
+        }
         evicted > 0
     }
 
     /// Items and bytes that what a member has not taken yet gives back there, in all ranges but `except`.
-    fn given_back_at(
+    pub(crate) fn given_back_at(
         &self,
         member: NodeId,
         except: Option<RangeId>,
@@ -107,6 +128,39 @@ impl Engine {
 }
 
 impl Shard {
+    /// Evicts about `bytes` of this shard's first records that a member has. Returns their blocks, to be dropped after unlocking.
+    fn evict_bytes_at(
+        &mut self,
+        shared: &Shared,
+        wanted: &Wanted,
+        pools: &[Arc<Pool>],
+        mut bytes: u64,
+        now: Now,
+    ) -> Vec<Block> {
+        let (mut gone, mut without) = (Vec::new(), [false; POOL_LISTS]);
+        while bytes > 0
+            && let Some(list) = most_over_its_share(pools, false, without)
+        {
+            without[list] = true;
+            let first = pools.iter().flat_map(|pool| self.lists.walk(&self.slots, pool, list).take(BULK_LOOKS_MAX));
+            let mut first: Vec<_> = first.collect();
+            if pools.len() > 1 && compares(pools, list) {
+                first.sort_unstable();
+            }
+            for (_, at) in first {
+                // A record may have been evicted already, as the substitute for an earlier one.
+                if bytes == 0 || self.slots.live(at).is_none() || !self.may_go_at(shared, wanted, at) {
+                    continue;
+                }
+                let at = self.substitute(pools, at, |other| self.may_go_at(shared, wanted, other)).unwrap_or(at);
+                let block = self.evict_listed(shared, at, Cause::Copies, now.mono_ms);
+                bytes = bytes.saturating_sub((shared.charge)(&block));
+                gone.push(block);
+            }
+        }
+        gone
+    }
+
     /// The record that goes first of those that a member has.
     fn first_at(&self, shared: &Shared, wanted: &Wanted, pools: &[Arc<Pool>], list: usize) -> Option<u32> {
         let may_go = |at: u32| self.may_go_at(shared, wanted, at);
@@ -125,5 +179,6 @@ impl Shard {
             && !(wanted.counts_items && charge::items(slot.bytes()) == 0)
             && !self.is_stale(slot)
             && !self.is_pinned(shared, slot)
+            && !wanted.large.covers(shared, slot)
     }
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use ringhold_model::{NamespaceId, RangeId, config::Backend};
 
 use crate::{
-    eviction::{Cause, compares, in_giving_order, most_over_its_share},
+    eviction::{Cause, LargeInUse, compares, in_giving_order, most_over_its_share},
     policy::{POOL_LISTS, Pool},
     records::{Block, Slot, charge},
     table::{Engine, Now, Shard, Shared, Shortage, View},
@@ -36,12 +36,21 @@ struct Search<'a> {
     looks: usize,
     /// Number of the last effect whose record may go.
     newest: u64,
+    /// These records stay.
+    large: LargeInUse,
 }
 
 impl Engine {
     /// Evicts in a range until what a copy is short of is covered, or nothing is left, or enough was done for one hold of the
-    /// lock, or too much waits for copies. What was stored by effects after `newest` stays. False: nothing was evicted.
-    pub(crate) fn evict_in_range(&self, range: RangeId, shortage: Shortage, newest: u64, now: Now) -> bool {
+    /// lock, or too much waits for copies. What was stored by effects after `newest` stays, and so do the `large` records.
+    /// False: nothing was evicted.
+    pub(crate) fn evict_in_range(
+        &self,
+        range: RangeId,
+        shortage: Shortage,
+        (newest, large): (u64, LargeInUse),
+        now: Now,
+    ) -> bool {
         let view = self.view.load();
         let Shortage { space, items, bytes } = shortage;
         let Some((only, pools)) = self.pools_short(&view, space) else { return false };
@@ -55,6 +64,7 @@ impl Engine {
             bytes,
             looks: LOOKS_MAX,
             newest,
+            large,
         };
         let (mut gone, mut without) = (Vec::new(), [false; POOL_LISTS]);
         while !search.is_over(&gone) {
@@ -72,6 +82,13 @@ impl Engine {
         }
         drop(shard);
         !gone.is_empty()
+    }
+
+    /// Recognises the records that are in use, and large for the limit that a member has reached. All nodes have the same limits.
+    pub(crate) fn large_in_use(&self, shortage: Shortage, now: Now) -> LargeInUse {
+        let view = self.view.load();
+        let info = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
+        LargeInUse::of(info.and_then(|info| info.pool.budget.as_ref()).unwrap_or(&self.shared.total), now)
     }
 
     /// The pools whose records make room for a [`Shortage`], and the number of its space if it names one. `None`: there is no such space.
@@ -125,7 +142,11 @@ impl Shard {
                     search.looks -= 1;
                     let slot = self.slots.get(at);
                     let is_here = self.part_index(shared, slot.hash) == search.part;
-                    if is_here && search.only.is_none_or(|only| only == slot.space) && !self.is_stale(slot) {
+                    if is_here
+                        && search.only.is_none_or(|only| only == slot.space)
+                        && !self.is_stale(slot)
+                        && !search.large.covers(shared, slot)
+                    {
                         items = items.saturating_sub(charge::items(slot.bytes()));
                         bytes = bytes.saturating_sub((shared.charge)(slot.bytes()));
                         ranked.push((rank, at));
@@ -165,6 +186,7 @@ impl Shard {
                     && (charge::items(slot.bytes()) > 0 || search.bytes > 0)
                     && !self.is_stale(slot)
                     && !self.is_pinned(shared, slot)
+                    && !search.large.covers(shared, slot)
                     && search.takes_from(shared, slot.space)
             };
             // It may have gone already, as the substitute of an earlier one.

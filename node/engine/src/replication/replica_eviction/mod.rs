@@ -10,7 +10,8 @@
 //!           where the range holds much, or that helped nobody, of the range itself (in_range)
 //! ```
 //!
-//! A node that is full of copies and leads nothing that could go asks the primary of most of them (`request`).
+//! A node that is full of copies and leads nothing that could go asks the primary of most of them (`request`). A large record that
+//! is in use is evicted only when all of this has failed (`eviction/large.rs`).
 
 pub(super) mod cross_range;
 mod in_range;

@@ -10,7 +10,7 @@ use std::{
 use ringhold_model::{Epoch, MembershipId, NodeId, RangeId, config::Strategy};
 
 use crate::{
-    eviction::{Cause, Short},
+    eviction::{Cause, LargeInUse, Short, headroom},
     policy::{Pool, list_of},
     records::Block,
     replica::Role,
@@ -20,6 +20,8 @@ use crate::{
 /// Values that one hold of a shard's lock lets go of for copies, and records that it looks at to find them.
 const DROPPED_MAX: usize = 4;
 const LOOKS_MAX: usize = 64;
+/// The records of a range are examined one by one only if it has at most this many.
+const FEW_RECORDS: u64 = 8;
 
 /// What this node holds of a primary's records: all, and the range with most of them.
 #[derive(Clone, Copy, Debug, Default)]
@@ -89,33 +91,41 @@ impl Engine {
         let is_made = self.evict_for(&view, shortage, now);
         if !is_made {
             let (pool, short) = only.map_or((&view.pools[0], Short::Total), |info| (&info.pool, Short::Pool));
-            self.ask_for_room(pool, short, (shortage.items, shortage.bytes), now.mono_ms);
+            let bytes = if shortage.bytes == 0 { 0 } else { shortage.bytes + headroom(self.budget(pool, short)) };
+            self.ask_for_room(pool, short, (shortage.items, bytes), now);
         }
         is_made
     }
 
     /// Asks a primary to evict so many items and bytes here: the one of whose records this node holds most, so that what it gives up
-    /// is not what it has just written.
+    /// is not what it has just written. Returns false if there is no primary to ask.
     pub(crate) fn ask_for_room(
         &self,
         pool: &Arc<Pool>,
         short: Short,
         (items_short, bytes_short): (u64, u64),
-        now_ms: u64,
-    ) {
+        now: Now,
+    ) -> bool {
         let view = self.view.load();
         let only = view.spaces.iter().find(|info| short == Short::Pool && Arc::ptr_eq(&info.pool, pool));
         // A primary evicts from a protected namespace only when the demand names it.
         let protection = view.protection(&self.shared);
         let only = only.or(protection.crowded_out.filter(|_| short == Short::Total).map(|reserved| &reserved.info));
+        let large = LargeInUse::of(self.budget(pool, short), now);
         let mut primaries: BTreeMap<NodeId, Held> = BTreeMap::new();
         for shard in &self.shards {
             let shard = shard.lock();
-            for part in shard.parts.iter().filter(|part| part.range.role() == Role::Copy) {
-                let items = protection.evictable_items(part, only.map(|info| info.number));
+            for (at, part) in shard.parts.iter().enumerate().filter(|(_, part)| part.range.role() == Role::Copy) {
+                let mut items = protection.evictable_items(part, only.map(|info| info.number));
                 let (Some(primary), Some(me)) = (part.range.primary(), part.range.member()) else { continue };
                 if items == 0 {
                     continue;
+                }
+                // Large records in use do not count, so that a primary is asked for them only if no primary has others here.
+                if part.range.records() <= FEW_RECORDS && large.is_large(part.bytes(None)) {
+                    let is_large = |slot: &u32| large.covers(&self.shared, shard.slots.get(*slot));
+                    items = items
+                        .saturating_sub(shard.slots_of(&self.shared, at).into_iter().filter(is_large).count() as u64);
                 }
                 let held = primaries.entry(primary).or_default();
                 held.items += items;
@@ -125,9 +135,10 @@ impl Engine {
             }
         }
         let most = primaries.into_iter().max_by_key(|(_, held)| held.items);
-        let Some((primary, Held { largest: Some((_, range, epoch, membership)), .. })) = most else { return };
+        let Some((primary, Held { largest: Some((_, range, epoch, membership)), .. })) = most else { return false };
         let shortage = Shortage { space: only.map(|info| info.key()), items: items_short, bytes: bytes_short };
-        self.shared.ranges.outbox.demand(primary, Demand { range, epoch, membership, shortage }, now_ms);
+        self.shared.ranges.outbox.demand(primary, Demand { range, epoch, membership, shortage }, now.mono_ms);
+        true
     }
 }
 

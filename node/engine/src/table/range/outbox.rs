@@ -18,6 +18,8 @@ use super::demand::Demand;
 /// A primary that was asked for room is not asked again for so long (milliseconds): what it evicts for the first time may be on its way,
 /// and would be too much the second time.
 const ASKED_MS: u64 = 100;
+/// After a primary has responded, its removals are about to arrive, and it may be asked again after this many milliseconds.
+const ANSWERED_MS: u64 = 10;
 
 /// What is called when there is something to be sent to a node.
 pub(crate) type Wake = Arc<dyn Fn(NodeId) + Send + Sync>;
@@ -38,8 +40,8 @@ struct Said {
     tells: VecDeque<RangeId>,
     /// Room that it is to make here; the newest demand, for who is refused room asks again.
     demand: Option<Demand>,
-    /// When it was asked last.
-    asked_at_ms: Option<u64>,
+    /// It is not asked for room again before this time.
+    ask_after_ms: u64,
     /// Who sends was woken and has not looked since.
     is_woken: bool,
 }
@@ -109,15 +111,20 @@ impl Outbox {
     /// Asks for room, unless that was done just now.
     pub(crate) fn demand(&self, of: NodeId, demand: Demand, now_ms: u64) {
         let is_asked = self.with_queue(of, |said| {
-            let is_due = said.demand.is_some() || said.asked_at_ms.is_none_or(|at_ms| now_ms >= at_ms + ASKED_MS);
+            let is_due = said.demand.is_some() || now_ms >= said.ask_after_ms;
             if is_due {
-                (said.demand, said.asked_at_ms) = (Some(demand), Some(now_ms));
+                (said.demand, said.ask_after_ms) = (Some(demand), now_ms + ASKED_MS);
             }
             is_due
         });
         if is_asked {
             self.wake(of);
         }
+    }
+
+    /// Notes that a node has made the room that it was asked for, as far as it could.
+    pub(crate) fn demand_answered(&self, by: NodeId, now_ms: u64) {
+        self.with_queue(by, |said| said.ask_after_ms = said.ask_after_ms.min(now_ms + ANSWERED_MS));
     }
 
     /// What is to be asked of a node.

@@ -96,6 +96,11 @@ impl RangeState {
         only.map_or_else(|| self.sums.digest().items, |number| self.sums.of(number).items)
     }
 
+    /// The bytes of the records that [`RangeState::items`] counts.
+    pub(crate) fn bytes(&self, only: Option<u16>) -> u64 {
+        only.map_or_else(|| self.sums.bytes(), |number| self.sums.of(number).bytes)
+    }
+
     /// Does what the range wants done; `outputs` is empty afterwards.
     #[inline]
     pub(crate) fn act(&mut self, all: &Ranges, outputs: &mut Vec<Output>, woken: &mut Woken) {

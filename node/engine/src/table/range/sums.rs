@@ -63,6 +63,11 @@ impl Sums {
         self.all().find(|sum| sum.space == space).copied().unwrap_or_default()
     }
 
+    /// The bytes of all spaces.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.all().map(|sum| sum.bytes).sum()
+    }
+
     pub(crate) fn digest(&self) -> Digest {
         self.all().fold(Digest::default(), |all, sum| Digest {
             items: all.items + sum.items,

@@ -127,7 +127,7 @@ fn a_node_full_of_copies_asks_for_room() {
     assert_eq!(items(&world, 1), 10);
     let key = world.key_in(1, 0);
     let refused = settled(world.set(1, &key, "1"));
-    assert!(matches!(refused, Outcome::Failed(Fault::Overloaded)), "{refused:?}");
+    assert!(matches!(refused, Outcome::Failed(Fault::Busy)), "{refused:?}");
     world.flow();
     world.put(1, &key, "1");
     world.check_limits();

@@ -23,6 +23,7 @@ mod fresh;
 mod heal;
 mod history;
 mod laggards;
+mod large;
 mod leases;
 mod limits;
 mod links;

@@ -1,0 +1,118 @@
+//! The protection of large records that are in use.
+//!
+//! A node evicts only the records that it leads, and a primary evicts for a replica only among the records that the replica has. Those are fair
+//! samples of the cache while records are small. A large record crowds the others out of the sample, and would then be evicted however much it
+//! is used, while idle records of other primaries stay. So it is passed over, and those primaries are asked for room instead. It is still
+//! evicted when nothing else makes room.
+
+use std::sync::Arc;
+
+use crate::{
+    policy::Pool,
+    records::{Budget, Margin, Slot},
+    table::{Engine, Now, Shared},
+};
+
+/// A record is in use for this long after its last read or write.
+const IN_USE_MS: u64 = 60_000;
+/// A record that takes more than one part in this many of a limit is always large.
+const ALWAYS_LARGE_PARTS: u64 = 4;
+/// A record that takes less than one part in this many of a limit is never large.
+const NEVER_LARGE_PARTS: u64 = 1_000;
+/// Between those two bounds, a record is large if it has this many times the average size.
+const AVERAGES: u64 = 8;
+/// A node asks for room in the background only if it has this many replicas, so that most of them are small.
+const REPLICAS_MIN: u64 = 64;
+
+/// Recognises the records that are large and in use.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LargeInUse {
+    /// The limit of bytes.
+    bytes_max: u64,
+    /// Records with a larger charge are large.
+    small_bytes_max: u64,
+    /// Wall clock milliseconds.
+    used_since_ms: u64,
+}
+
+/// The evictable records of a node, by its role in their ranges.
+#[derive(Debug, Default)]
+struct Holdings {
+    led_items: u64,
+    led_bytes: u64,
+    replica_items: u64,
+    replica_bytes: u64,
+    /// The replicas that a balanced node holds for each record that it leads. At least 1.
+    replicas_per_led: u64,
+}
+
+impl LargeInUse {
+    /// Recognises no record.
+    pub(crate) const NONE: Self = Self { bytes_max: 0, small_bytes_max: 0, used_since_ms: u64::MAX };
+
+    /// Recognises the records that are large for this limit. Without a limit of bytes there are none.
+    pub(crate) fn of(budget: &Budget, now: Now) -> Self {
+        let (max, average) = (budget.max_bytes(), budget.bytes() / budget.items().max(1));
+        let small_bytes_max = (AVERAGES * average).clamp(max / NEVER_LARGE_PARTS, max / ALWAYS_LARGE_PARTS);
+        Self { bytes_max: max, small_bytes_max, used_since_ms: now.wall_ms.saturating_sub(IN_USE_MS) }
+    }
+
+    /// Whether a record of this many bytes is large. One that exceeds a lowered limit is not, because it has to be evicted in any case.
+    pub(crate) const fn is_large(self, bytes: u64) -> bool {
+        self.small_bytes_max < bytes && bytes <= self.bytes_max
+    }
+
+    /// Whether a record is large and in use. A value that a backend also holds needs no protection.
+    pub(crate) fn covers(self, shared: &Shared, slot: &Slot) -> bool {
+        slot.accessed_at_ms() >= self.used_since_ms
+            && self.is_large((shared.charge)(slot.bytes()))
+            && !slot.bytes().has_row()
+    }
+}
+
+impl Engine {
+    /// Whether the other records that this node leads, besides one of `bytes`, have less than half of their share of its memory. The rest
+    /// belongs to replicas. `only` is the pool whose own limit is reached, if it is not the node's limit.
+    pub(crate) fn is_crowded_by_replicas(&self, bytes: u64, only: Option<&Arc<Pool>>) -> bool {
+        let held = self.holdings(only);
+        2 * held.led_bytes.saturating_sub(bytes) * held.replicas_per_led < held.replica_bytes
+    }
+
+    /// Whether this node is nearly full and a few large records have displaced the others that it leads. Unless other primaries make room,
+    /// each new record then evicts the previous one, while idle replicas stay.
+    pub(crate) fn is_filled_by_large_records(&self) -> bool {
+        let total = &self.shared.total;
+        let max = total.max_bytes();
+        if max == 0 || total.bytes() + 2 * headroom(total) <= max {
+            return false;
+        }
+        let held = self.holdings(None);
+        held.led_bytes > max / ALWAYS_LARGE_PARTS
+            && held.replica_items >= REPLICAS_MIN
+            && 2 * held.led_items * held.replicas_per_led < held.replica_items
+    }
+
+    fn holdings(&self, only: Option<&Arc<Pool>>) -> Holdings {
+        let view = self.view.load();
+        let only = only.and_then(|pool| view.spaces.iter().find(|info| Arc::ptr_eq(&info.pool, pool)));
+        let (only, protection) = (only.map(|info| info.number), view.protection(&self.shared));
+        let mut held = Holdings { replicas_per_led: 1, ..Holdings::default() };
+        for shard in &self.shards {
+            for part in &shard.lock().parts {
+                let (items, bytes) = match part.range.is_primary() {
+                    true => (&mut held.led_items, &mut held.led_bytes),
+                    false => (&mut held.replica_items, &mut held.replica_bytes),
+                };
+                *items += protection.evictable_items(part, only);
+                *bytes += protection.evictable_bytes(part, only);
+                held.replicas_per_led = held.replicas_per_led.max(part.range.copies().saturating_sub(1).into());
+            }
+        }
+        held
+    }
+}
+
+/// The bytes that a node asks for beyond what it lacks, so that its next writes need not wait for another node too.
+pub(crate) fn headroom(budget: &Budget) -> u64 {
+    budget.max_bytes() - Margin::Copies.of(budget.max_bytes())
+}
