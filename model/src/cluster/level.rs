@@ -34,7 +34,7 @@ impl FeatureLevel {
     pub const V2: Self = Self(2);
     /// Release 0.2.0: reservations, commands at their owners, lists and the change feed.
     pub const V3: Self = Self(3);
-    /// Release 0.3.0: fences around clears and invalidations, and holds that report staged writes.
+    /// Release 0.3.0: fences around clears and invalidations, holds that report staged writes, and an audit log that callers share fairly.
     pub const V4: Self = Self(4);
     /// The level of this program, as it announces it to its peers. A gate never compares with this constant, which moves with each
     /// release: it names the level that introduced its feature.

@@ -2,6 +2,8 @@
 //!
 //! A step that stages a write also reserves its room, so that a commit is never refused for limits or quota. Decision 22 has the protocol.
 
+use std::sync::Arc;
+
 use ringhold_model::{
     FeatureLevel, OpId, Version,
     events::EventNames,
@@ -68,8 +70,8 @@ impl Engine {
                     Ok(attempted)
                 });
                 match (result, lacking) {
-                    (Err(Fault::Overloaded), Some(lacking)) => {
-                        self.check_transaction_fits(context, step, lacking).and(Err(Fault::Overloaded))
+                    (Err(fault @ (Fault::Overloaded | Fault::Busy)), Some(lacking)) => {
+                        self.check_transaction_fits(context, step, lacking).and(Err(fault))
                     }
                     (result, _) => result,
                 }
@@ -88,7 +90,8 @@ impl Engine {
         for shard in &self.shards {
             let shard = shard.lock();
             let own = shard.holds.iter().filter(|(_, hold)| hold.owner == owner);
-            for reserved in own.filter_map(|(_, hold)| hold.reserved.as_ref()) {
+            let reservations = own.filter_map(|(_, hold)| hold.reserved.as_ref());
+            for reserved in reservations.filter(|reserved| Arc::ptr_eq(&reserved.pool, pool)) {
                 (items, bytes) = (items + reserved.items, bytes + reserved.bytes);
             }
         }
@@ -232,7 +235,7 @@ impl Engine {
         let is_unchanged = existing.map(|at| shard.slots.get(at).bytes().version()) == staged.base;
         let growth = self.growth(context, shard, &staged, existing);
         let covers = |reserved: &Reservation| {
-            std::sync::Arc::ptr_eq(&reserved.pool, &growth.pool)
+            Arc::ptr_eq(&reserved.pool, &growth.pool)
                 && reserved.items >= growth.items
                 && reserved.bytes >= growth.bytes
         };
