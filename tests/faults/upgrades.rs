@@ -1,6 +1,9 @@
 //! From each earlier release to this build, one process after the other, under load.
 
+mod listener;
+mod queue;
 mod redis_load;
+mod transfers;
 
 use std::{path::PathBuf, process::Command, time::Duration};
 
@@ -22,6 +25,12 @@ const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
 // The Redis clients go on while this thread waits for a process to exit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
+async fn an_upgrade_from_6e93ae4_fails_no_request_and_loses_no_key() {
+    upgrade("6e93ae4", FeatureLevel::V3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
 async fn an_upgrade_from_1f45d4b_fails_no_request_and_loses_no_key() {
     upgrade("1f45d4b", FeatureLevel::V2).await;
 }
@@ -40,8 +49,8 @@ async fn upgrade(commit: &str, level: FeatureLevel) {
     ground.fleet.binary = PRESENT.into();
     load.start();
     // The Redis port came with level 2.
-    let mut redis =
-        (level >= FeatureLevel::V2).then(|| RedisLoad::start(ground.fleet.routers().iter().map(Router::redis)));
+    let routers = ground.fleet.routers().iter().map(Router::redis);
+    let mut redis = (level >= FeatureLevel::V2).then(|| RedisLoad::start(routers, level));
     load.requests_of(while_nothing_happens()).await;
 
     replace_router(&mut ground, &load, redis.as_mut(), 0).await;

@@ -1,41 +1,71 @@
-//! Redis clients that write every kind of item during an upgrade, check each reply, and never retry.
+//! Redis clients that use every feature of the older release during an upgrade, check each reply, and never retry.
 
 use std::{net::SocketAddr, time::Duration};
 
 use redis::aio::MultiplexedConnection;
+use ringhold_model::FeatureLevel;
 use tokio::{sync::watch, task::JoinSet};
 
+use super::{listener::Listener, queue, transfers};
 use crate::ground::connect_redis;
 
 /// The pause between a client's rounds, which paces the load.
-const PACE: Duration = Duration::from_millis(20);
+pub(super) const PACE: Duration = Duration::from_millis(20);
 
-/// One client per router.
+/// One client per router and workload.
 pub(super) struct RedisLoad {
-    /// The router of each client; `None` ends it.
+    /// The address of each router; `None` ends its clients.
     routes: Vec<watch::Sender<Option<SocketAddr>>>,
-    /// The router through which each client completed its latest round.
-    reached: Vec<watch::Receiver<Option<SocketAddr>>>,
-    clients: JoinSet<u64>,
+    /// For each client, the number of its router and the address through which it completed its latest round.
+    reached: Vec<(usize, watch::Receiver<Option<SocketAddr>>)>,
+    clients: JoinSet<Client>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Workload {
+    Items,
+    Transfers,
+    Queue,
+    Listener,
+}
+
+struct Client {
+    workload: Workload,
+    /// The number of its router.
+    number: usize,
+    rounds: u64,
+    /// The elements that it has taken from the queue.
+    popped: Vec<String>,
 }
 
 impl RedisLoad {
-    pub(super) fn start(routers: impl Iterator<Item = SocketAddr>) -> Self {
+    /// Starts the workloads that a cluster at this feature level supports.
+    pub(super) fn start(routers: impl Iterator<Item = SocketAddr>, level: FeatureLevel) -> Self {
+        let workloads: &[Workload] = match level >= FeatureLevel::V3 {
+            true => &[Workload::Items, Workload::Transfers, Workload::Queue, Workload::Listener],
+            false => &[Workload::Items],
+        };
         let mut load = Self { routes: Vec::new(), reached: Vec::new(), clients: JoinSet::new() };
         for (number, router) in routers.enumerate() {
-            let ((route, routed), (done, reached)) = (watch::channel(Some(router)), watch::channel(None));
-            load.clients.spawn(client(number, routed, done));
+            let route = watch::Sender::new(Some(router));
+            for &workload in workloads {
+                let (done, reached) = watch::channel(None);
+                let client = Client { workload, number, rounds: 0, popped: Vec::new() };
+                load.clients.spawn(client.run(route.subscribe(), done));
+                load.reached.push((number, reached));
+            }
             load.routes.push(route);
-            load.reached.push(reached);
         }
         load
     }
 
-    /// Moves a client to another router, and returns when it has left the previous one.
+    /// Moves a router's clients to another address, and returns when they have left the previous one.
     pub(super) async fn route(&mut self, number: usize, router: SocketAddr) {
         self.routes[number].send_replace(Some(router));
-        let moved = self.reached[number].wait_for(|reached| *reached == Some(router)).await;
-        assert!(moved.is_ok(), "Redis client {number} failed; see above");
+        for (_, reached) in self.reached.iter_mut().filter(|(of, _)| *of == number) {
+            let moved = reached.wait_for(|reached| *reached == Some(router)).await;
+            assert!(moved.is_ok(), "a Redis client of router {number} failed; see above");
+        }
     }
 
     /// Ends the clients. Panics if any of them got an error or a wrong reply.
@@ -43,33 +73,64 @@ impl RedisLoad {
         for route in &self.routes {
             route.send_replace(None);
         }
-        let rounds = self.clients.join_all().await;
-        println!("rounds of the Redis clients: {rounds:?}");
-        assert!(rounds.iter().all(|rounds| *rounds > 0));
+        let (mut pushed, mut popped) = (Vec::new(), Vec::new());
+        for client in self.clients.join_all().await {
+            println!("{:?} through router {}: {} rounds", client.workload, client.number, client.rounds);
+            assert!(client.rounds > 0);
+            if client.workload == Workload::Queue {
+                pushed.extend((1..=client.rounds).map(|round| queue::element(client.number, round)));
+                popped.extend(client.popped);
+            }
+        }
+        pushed.sort();
+        popped.sort();
+        assert_eq!(popped, pushed, "each element is popped exactly once");
     }
 }
 
-async fn client(
-    number: usize,
-    route: watch::Receiver<Option<SocketAddr>>,
-    reached: watch::Sender<Option<SocketAddr>>,
-) -> u64 {
-    let mut rounds = 0;
-    loop {
-        let Some(router) = *route.borrow() else { return rounds };
-        let mut connection = connect_redis(router).await;
-        redis::cmd("SELECT").arg(1).exec_async(&mut connection).await.expect("database 1 exists");
-        while *route.borrow() == Some(router) {
-            rounds += 1;
-            round(&mut connection, number, rounds).await;
-            reached.send_replace(Some(router));
-            tokio::time::sleep(PACE).await;
+impl Client {
+    async fn run(
+        mut self,
+        route: watch::Receiver<Option<SocketAddr>>,
+        reached: watch::Sender<Option<SocketAddr>>,
+    ) -> Self {
+        loop {
+            let Some(router) = *route.borrow() else { return self };
+            let (mut connection, mut second) = (connect(router).await, connect(router).await);
+            let mut listener = None;
+            while *route.borrow() == Some(router) {
+                self.rounds += 1;
+                let (number, round) = (self.number, self.rounds);
+                match self.workload {
+                    Workload::Items => write_items(&mut connection, number, round).await,
+                    Workload::Transfers => transfers::round(&mut connection, number, round).await,
+                    Workload::Queue => {
+                        self.popped.push(queue::round(&mut connection, &mut second, number, round).await)
+                    }
+                    Workload::Listener => {
+                        let mut subscribed = match listener.take() {
+                            Some(subscribed) => subscribed,
+                            None => Listener::subscribe(router, &mut connection).await,
+                        };
+                        subscribed.round(&mut connection, number, round).await;
+                        listener = Some(subscribed);
+                    }
+                }
+                reached.send_replace(Some(router));
+                tokio::time::sleep(PACE).await;
+            }
         }
     }
 }
 
+async fn connect(router: SocketAddr) -> MultiplexedConnection {
+    let mut connection = connect_redis(router).await;
+    redis::cmd("SELECT").arg(1).exec_async(&mut connection).await.expect("database 1 exists");
+    connection
+}
+
 /// Each reply depends on all rounds before it, so a write that was lost or applied twice shows.
-async fn round(connection: &mut MultiplexedConnection, client: usize, round: u64) {
+async fn write_items(connection: &mut MultiplexedConnection, client: usize, round: u64) {
     let key = |name: &str| [format!("{client}:{name}:").as_bytes(), b"\xff"].concat();
     let value = |round: u64| [b"\x00\xfe", &round.to_be_bytes()[..]].concat();
     let mut commands = redis::pipe();
