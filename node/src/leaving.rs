@@ -1,86 +1,184 @@
-//! The orderly end of a node (rule C5): its primaries are handed over, its copies taken out, and a last copy is waited for.
+//! The clean stop of a node (rule C5): its last replicas are copied, its primaries are handed over, and its replicas are retired.
 //!
-//! The leader does the handing over, once the renewals of the lease say that this node is about to stop. Here it is watched,
-//! for as long as it gets on.
+//! The leader does the copying and the handovers, once the node's lease renewals say that it is stopping. The node waits for as long as
+//! that makes progress, and logs an error if it has to exit with data that no other node has.
 
-use std::{fmt, sync::Arc, time::Duration};
+mod burden;
+mod peers;
 
-use ringhold_model::{
-    NodeId,
-    cluster::{ClusterState, NodeState},
-};
-use tokio::time::Instant;
+use std::{sync::Arc, time::Duration};
+
+use ringhold_model::{NodeId, cluster::ClusterState};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use self::{
+    burden::{Burden, last_replicas},
+    peers::{Peers, Status},
+};
 use crate::{proposals, rpc::Node, tiering::behind::drain};
 
-/// Longest time for all of it.
+/// The longest time for the whole handover.
 const LEAVE_MAX: Duration = Duration::from_secs(60);
-/// Without any progress for so long, waiting is of no use: the others are stopping as well, or there is no leader. Longer than
-/// it takes to elect a new one and to find out who cannot be reached.
+/// The node gives up after this long without progress. That is longer than it takes to elect a leader and to notice a node that is down.
 const STALL_MAX: Duration = Duration::from_secs(5);
-/// How often it is looked at, besides at every change of the state.
+/// The interval between checks. Each change of the cluster state causes a check too.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// What others would lose if this node stopped now.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Burden {
-    /// Ranges whose primary it is although another copy could be.
-    primaries: usize,
-    /// Ranges that only it holds although another living node is to have them.
-    last_copies: usize,
+/// Why a handover did not finish.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+enum Obstacle {
+    #[error("all other nodes are down or stopping")]
+    NoNode,
+    #[error("the cluster has no leader")]
+    NoLeader,
+    #[error("the handover has made no progress for {} s", STALL_MAX.as_secs())]
+    Stalled,
+    #[error("the handover did not finish within {} s", LEAVE_MAX.as_secs())]
+    TimedOut,
 }
 
-impl Burden {
-    const NONE: Self = Self { primaries: 0, last_copies: 0 };
-
-    /// `is_lost` tells which nodes are surely of no help.
-    fn of(state: &ClusterState, me: NodeId, is_lost: impl Fn(NodeId) -> bool) -> Self {
-        let is_able = |node: NodeId| {
-            let is_active = state.nodes.get(&node).is_some_and(|node| node.state == NodeState::Active);
-            node != me && is_active && !is_lost(node)
-        };
-        let mut burden = Self::NONE;
-        for (range, record) in state.primaries_of(me) {
-            let owners = state.plan.as_ref().and_then(|plan| plan.owners.get(usize::from(range.0)));
-            let mut wanted = owners.into_iter().flatten().copied().chain(record.pending.map(|member| member.node));
-            if record.in_sync.iter().any(|member| member.node != me && !is_lost(member.node)) {
-                burden.primaries += 1;
-            } else if wanted.any(is_able) {
-                burden.last_copies += 1;
-            }
-        }
-        burden
-    }
+/// The handover of one stopping node.
+struct Handover<'a> {
+    node: &'a Arc<Node>,
+    me: NodeId,
+    peers: Peers<'a>,
+    began: Instant,
 }
 
-impl fmt::Display for Burden {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} ranges to hand over, {} to be copied first", self.primaries, self.last_copies)
-    }
-}
-
-/// Leaves as far as that helps anybody; returns early on `end`.
+/// Hands over as much as other nodes can take. Returns early on `end`.
 pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
     node.set_leaving();
     // What backends lack goes with its ranges, or is written before the last one stops.
-    let relieved = async { tokio::join!(relieve(node), drain(node)) };
+    let relieved = async { tokio::join!(hand_over(node), drain(node)) };
     if end.run_until_cancelled(relieved).await.is_none() {
         return;
     }
-    let retired = tokio::time::timeout(STALL_MAX, retire(node));
-    match end.run_until_cancelled(retired).await {
-        Some(Ok(0)) | None => {}
-        Some(Ok(copies)) => tracing::info!(copies, "retired this node's replicas"),
-        Some(Err(_)) => {
-            tracing::warn!("could not retire this node's replicas in time; the other nodes will detect its absence")
-        }
-    }
-    let released = tokio::time::timeout(STALL_MAX, release_listeners(node));
+    let released = timeout(STALL_MAX, release_listeners(node));
     if let Some(Err(_)) = end.run_until_cancelled(released).await {
         tracing::warn!(
             "routers still listen to this node; their listeners will be reset and their subscribers disconnected"
         );
+    }
+}
+
+async fn hand_over(node: &Arc<Node>) {
+    // A process without an engine has never held anything, whatever the state gives to its id.
+    let (Some(me), Some(_)) = (node.control.node_id(), node.engine()) else { return };
+    let mut handover = Handover { node, me, peers: Peers::new(node, me), began: Instant::now() };
+    let before = node.control.state();
+    match handover.run().await {
+        Ok(()) => {
+            // A range that was reset meanwhile has left this node too, but not by a handover.
+            if before.primaries_of(me).next().is_some() && resets(&before) == resets(&node.control.state()) {
+                let elapsed_ms = handover.began.elapsed().as_millis() as u64;
+                tracing::info!(elapsed_ms, "all ranges were handed over to other nodes");
+            }
+            handover.keep_majority().await;
+        }
+        Err(obstacle) => handover.give_up(obstacle).await,
+    }
+    handover.peers.close().await;
+}
+
+impl Handover<'_> {
+    /// Waits until this node is a replica of no range.
+    async fn run(&mut self) -> Result<(), Obstacle> {
+        let mut states = self.node.control.watch();
+        let (mut before, mut filled, mut moved_at) = (Burden::NONE, 0, self.began);
+        loop {
+            self.peers.refresh().await;
+            let state = Arc::clone(&states.borrow_and_update());
+            let burden = self.burden(&state);
+            if burden == Burden::NONE && self.retire(&state).await {
+                return Ok(());
+            }
+            if !self.peers.has_taker(&state) {
+                return Err(Obstacle::NoNode);
+            }
+            if burden != before && burden != Burden::NONE {
+                tracing::info!("before this node stops: {burden}");
+            }
+            // Another stopping node watches the progress of its own ranges, and exits when they stall.
+            let waits_for_others = self.peers.has_leader() && burden.depends_on_stopping_nodes_only();
+            let filled_now = filled_bytes(self.node);
+            if (burden, filled_now) != (before, filled) || waits_for_others {
+                (before, filled, moved_at) = (burden, filled_now, Instant::now());
+            }
+            if self.began.elapsed() >= LEAVE_MAX {
+                return Err(Obstacle::TimedOut);
+            }
+            if moved_at.elapsed() >= STALL_MAX {
+                return Err(if self.peers.has_leader() { Obstacle::Stalled } else { Obstacle::NoLeader });
+            }
+            // The sender lives as long as the node's handle, so only the timeout can fail.
+            drop(timeout(LOOK_EVERY, states.changed()).await);
+        }
+    }
+
+    fn burden(&self, state: &ClusterState) -> Burden {
+        Burden::of(state, self.me, |id| self.peers.status(id))
+    }
+
+    /// Retires this node's replicas, and returns whether none is left.
+    ///
+    /// A node that has just crashed still has a lease, so it may have been made the primary of a range. This node's replica is then the
+    /// last one. It is therefore retired only after its primary has responded.
+    async fn retire(&self, state: &ClusterState) -> bool {
+        if !burden::holds_replicas(state, self.me) {
+            return true;
+        }
+        let retiring = async {
+            // Until the engine has applied the handovers, it accepts writes as a primary.
+            self.node.wait_until_applied(state.applied).await;
+            // The new primary tells only members when the writes that were in flight are committed.
+            self.node.writing.none().await;
+            if self.peers.confirm_primaries(state).await && self.burden(&self.node.control.state()) == Burden::NONE {
+                self.propose_retirement().await;
+            }
+        };
+        drop(timeout(STALL_MAX, retiring).await);
+        !burden::holds_replicas(&self.node.control.state(), self.me)
+    }
+
+    /// The proposal has no effect on ranges whose primary changes meanwhile.
+    async fn propose_retirement(&self) {
+        let changes = self.node.engine().map(|engine| engine.retire_copies()).unwrap_or_default();
+        if !changes.is_empty() && proposals::remove(self.node, &changes).await {
+            tracing::info!(copies = changes.len(), "retired this node's replicas");
+        }
+    }
+
+    /// Stays up while other stopping nodes need this node's vote for their own handovers.
+    async fn keep_majority(&mut self) {
+        while self.began.elapsed() < LEAVE_MAX && self.peers.need_vote(&self.node.control.state()) {
+            sleep(LOOK_EVERY).await;
+            self.peers.refresh().await;
+        }
+    }
+
+    /// Logs what is lost with this node, and retires the replicas that it can.
+    async fn give_up(&self, obstacle: Obstacle) {
+        let state = self.node.control.state();
+        let last = last_replicas(&state, self.me, |id| self.peers.status(id));
+        let statuses = self.node.engine().map(|engine| engine.range_statuses()).unwrap_or_default();
+        let items: u64 = statuses.iter().filter(|status| last.contains(&status.range)).map(|status| status.items).sum();
+        let ranges = last.len();
+        if items > 0 {
+            tracing::error!(
+                ranges,
+                items,
+                "this node stops with the last live replica of {ranges} ranges, because {obstacle}; their {items} items are lost, \
+                 except those that a backend holds"
+            );
+        } else if obstacle != Obstacle::NoNode {
+            tracing::warn!("this node stops without finishing its handover, because {obstacle}; no item is lost");
+        }
+        let stays = |id: &NodeId| self.peers.status(*id) == Status::Staying;
+        if self.peers.has_leader() && state.nodes.keys().any(stays) {
+            // If this fails, the other nodes notice that this one is gone when its lease ends.
+            drop(timeout(STALL_MAX, self.propose_retirement()).await);
+        }
     }
 }
 
@@ -91,37 +189,7 @@ async fn release_listeners(node: &Node) {
     while node.control.state().primaries_of(me).next().is_none()
         && (!engine.are_changes_drained() || node.pubsub.has_movable_feeds())
     {
-        tokio::time::sleep(LOOK_EVERY).await;
-    }
-}
-
-/// Waits until nobody loses anything by the end of this node.
-async fn relieve(node: &Arc<Node>) {
-    let Some(me) = node.control.node_id() else { return };
-    let began = Instant::now();
-    let mut states = node.control.watch();
-    let (mut before, mut moved_at) = (None, began);
-    loop {
-        let burden = Burden::of(&states.borrow_and_update(), me, |node_id| node.reach.is_lost(node_id));
-        if burden == Burden::NONE {
-            break;
-        }
-        let progress = Some((burden, filled_bytes(node)));
-        if progress != before {
-            (before, moved_at) = (progress, Instant::now());
-            tracing::info!("before this node stops: {burden}");
-        }
-        if began.elapsed() >= LEAVE_MAX || moved_at.elapsed() >= STALL_MAX {
-            tracing::warn!("the handover has stalled or timed out, so this node stops anyway: {burden}");
-            return;
-        }
-        tokio::select! {
-            () = tokio::time::sleep(LOOK_EVERY) => {}
-            changed = states.changed() => if changed.is_err() { return },
-        }
-    }
-    if before.is_some() {
-        tracing::info!(elapsed_ms = began.elapsed().as_millis() as u64, "all ranges were handed over to other nodes");
+        sleep(LOOK_EVERY).await;
     }
 }
 
@@ -131,97 +199,6 @@ fn filled_bytes(node: &Node) -> u64 {
     progress.filled.bytes + progress.fills.iter().map(|fill| fill.bytes).sum::<u64>()
 }
 
-/// Takes this node's copies out. Says how many there were.
-async fn retire(node: &Arc<Node>) -> usize {
-    // Until it acts by what was handed over, it takes writes in as a primary.
-    node.wait_until_applied(node.control.state().applied).await;
-    // What was handed over with writes under way: the new primary tells when they are committed, and tells members only.
-    node.writing.none().await;
-    let Some(engine) = node.engine() else { return 0 };
-    let mut copies = 0;
-    // Until it is a member of nothing: what was proposed is void where a primary changed meanwhile.
-    loop {
-        let changes = engine.retire_copies();
-        if changes.is_empty() || !proposals::remove(node, &changes).await {
-            return copies;
-        }
-        copies += changes.len();
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use ringhold_model::{
-        Epoch, MembershipId,
-        cluster::{Addresses, Member, Node, Plan, RangeRecord},
-    };
-
-    use super::*;
-
-    const ME: NodeId = NodeId(1);
-
-    fn node(state: NodeState) -> Node {
-        Node {
-            birth: 1,
-            boot: 1,
-            incarnation: None,
-            addresses: Addresses::default(),
-            zone: String::new(),
-            weight: 100,
-            state,
-            touched_at: 0,
-            set_weight: None,
-        }
-    }
-
-    /// Nodes 1 to 3 are active, 4 is leaving. `ranges`: in-sync members, the primary first, pending, and the plan.
-    fn state(ranges: &[(&[u64], Option<u64>, &[u64])]) -> ClusterState {
-        let mut state = ClusterState::default();
-        for id in 1..=4 {
-            let stands = if id == 4 { NodeState::Leaving } else { NodeState::Active };
-            state.nodes.insert(NodeId(id), node(stands));
-        }
-        let member = |id: &u64| Member { node: NodeId(*id), membership: MembershipId(1) };
-        for (in_sync, pending, _) in ranges {
-            state.ranges.push(RangeRecord {
-                epoch: Epoch(1),
-                primary: in_sync.first().map(|id| NodeId(*id)),
-                in_sync: in_sync.iter().map(member).collect(),
-                pending: pending.as_ref().map(member),
-                resets: 0,
-            });
-        }
-        let owners = ranges.iter().map(|(_, _, wanted)| wanted.iter().map(|id| NodeId(*id)).collect()).collect();
-        state.plan = Some(Plan { id: 1, owners, absent: Default::default() });
-        state
-    }
-
-    #[test]
-    fn what_others_can_take_is_waited_for_and_what_nobody_can_take_is_not() {
-        for (in_sync, pending, wanted, burden) in [
-            (&[1, 2][..], None, &[1, 2][..], (1, 0)),
-            (&[2, 1], None, &[1, 2], (0, 0)),
-            (&[1], None, &[1, 2], (0, 1)),
-            (&[1], None, &[2], (0, 1)),
-            (&[1], Some(2), &[1], (0, 1)),
-            (&[1], None, &[1], (0, 0)),
-            (&[1], None, &[4, 1], (0, 0)),
-            (&[1], None, &[9, 1], (0, 0)),
-            // Node 3 cannot be reached.
-            (&[1], None, &[1, 3], (0, 0)),
-            (&[1], Some(3), &[1, 3], (0, 0)),
-            (&[1, 3], None, &[1, 3], (0, 0)),
-            (&[1, 3], None, &[1, 2], (0, 1)),
-            (&[1, 3, 2], None, &[1, 3, 2], (1, 0)),
-        ] {
-            let state = state(&[(in_sync, pending, wanted)]);
-            let (primaries, last_copies) = burden;
-            let is_lost = |node| node == NodeId(3);
-            assert_eq!(
-                Burden::of(&state, ME, is_lost),
-                Burden { primaries, last_copies },
-                "{in_sync:?} {pending:?} {wanted:?}"
-            );
-        }
-    }
+fn resets(state: &ClusterState) -> u64 {
+    state.ranges.iter().map(|record| u64::from(record.resets)).sum()
 }

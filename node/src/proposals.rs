@@ -32,7 +32,11 @@ async fn go_on_with(node: &Arc<Node>) {
         // Set before the work: after one that takes longer, the next begins at once.
         tick = node.pace.next(LOOK_EVERY);
         let Some(engine) = node.engine() else { continue };
-        let (promoted, removed) = sorted(engine.wishes(CHANGES_MAX));
+        let (promoted, mut removed) = sorted(engine.wishes(CHANGES_MAX));
+        if node.is_leaving() {
+            // A replica that the plan does not want may be the one that takes over from this node.
+            removed.clear();
+        }
         let promoted = local::ready(node, promoted).await;
         for command in [Command::Promote { changes: promoted }, Command::Removed { changes: removed }] {
             // The next wishes are those of an engine that acts by the outcome: nothing is proposed twice.

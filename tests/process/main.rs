@@ -29,6 +29,7 @@ mod redis_clients;
 mod restarts;
 mod settings;
 mod signals;
+mod stops;
 mod strangers;
 mod tls;
 mod traces;

@@ -7,12 +7,15 @@ use ringhold_model::{
     cluster::{Change, Member, Move},
 };
 
-use super::facts::{Assignment, Facts};
+use super::{
+    evacuation,
+    facts::{Assignment, Facts},
+};
 
 /// Most copies that one node is filled with at the same time, so that none of them takes for ever.
-const PENDING_PER_NODE_MAX: usize = 64;
+pub(super) const PENDING_PER_NODE_MAX: usize = 64;
 /// Most in the whole cluster.
-const PENDING_MAX: usize = 128;
+pub(super) const PENDING_MAX: usize = 128;
 
 /// Whom ranges get as the next copy: wanted, and without one. Ranges with the fewest living copies come first. While moves
 /// are paused only what is lost is restored. A range with a member that is away waits for it: to fill a copy its primary would have
@@ -27,7 +30,9 @@ pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
     let lacks = |assignment: &Assignment<'_>| assignment.wanted.iter().any(|id| !assignment.has_copy(*id));
     let waits = |assignment: &Assignment<'_>| {
         let members = &assignment.record.in_sync;
-        assignment.record.pending.is_some() || members.iter().any(|member| facts.is_away(member.node))
+        assignment.record.pending.is_some()
+            || members.iter().any(|member| facts.is_away(member.node))
+            || evacuation::is_needed(facts, assignment)
     };
     let mut assignments: Vec<_> =
         facts.assignments().filter(|assignment| lacks(assignment) && !waits(assignment)).collect();
@@ -65,9 +70,9 @@ fn missing<'a>(facts: &'a Facts<'_>, assignment: &'a Assignment<'_>) -> impl Ite
 pub(super) fn cancellations(facts: &Facts<'_>) -> Vec<Change> {
     let hopeless = |assignment: &Assignment<'_>, member: Member| {
         let by_primary = assignment.record.primary.is_some_and(|by| facts.leases.is_unreachable(member.node, by));
-        let is_wanted = assignment.wanted.contains(&member.node) && facts.is_active(member.node);
-        let is_going = facts.leases.nodes.get(&member.node).is_some_and(|standing| standing.is_stopping);
-        !is_wanted || by_primary || is_going || !facts.leases.may_hold(member.node)
+        let is_planned = assignment.wanted.contains(&member.node) && facts.is_active(member.node);
+        let is_wanted = is_planned || evacuation::is_needed(facts, assignment);
+        !is_wanted || by_primary || facts.leases.is_stopping(member.node) || !facts.leases.may_hold(member.node)
     };
     let change = |assignment: Assignment<'_>| {
         let member = assignment.record.pending.filter(|member| hopeless(&assignment, *member))?;

@@ -2,7 +2,7 @@
 
 use ringhold_model::cluster::{Change, Command, Move};
 
-use super::{bursts::Bursts, copies, facts::Facts, loss, plan, primaries, silences::Silences};
+use super::{bursts::Bursts, copies, evacuation, facts::Facts, loss, plan, primaries, silences::Silences};
 
 /// Most steps in one command: at some thirty bytes each it stays far below the bound of a log entry, 64 KiB.
 const STEPS_MAX: usize = 1_024;
@@ -11,7 +11,7 @@ const STEPS_MAX: usize = 1_024;
 pub fn urgent(facts: &Facts<'_>) -> Vec<Command> {
     let mut commands: Vec<Command> =
         batches(&primaries::relieved(facts), |moves| Command::Handover { moves }).collect();
-    for changes in loss::exclusions(facts).values() {
+    for changes in loss::exclusions(facts).values().chain(evacuation::exclusions(facts).values()) {
         commands.extend(batches(changes, |changes| Command::Exclude { changes }));
     }
     commands
@@ -32,6 +32,7 @@ impl Duties {
         commands.extend(batches(&loss::resets(facts), |restarts| Command::Reset { restarts }));
         commands
             .extend(batches(&copies::cancellations(facts), |changes: Vec<Change>| Command::CancelPending { changes }));
+        commands.extend(batches(&evacuation::additions(facts), |moves| Command::AddPending { moves }));
         match plan::new_plan(facts) {
             // The next looks follow it.
             Some(plan) => commands.push(plan),

@@ -3,8 +3,8 @@
 //!
 //! ```text
 //! members  one step of the Raft membership at a time ── voters
-//! work     the commands that are due ── duties ── plan, copies, loss, silences, bursts
-//! urgent   those that ranges wait for ── duties ── primaries, loss
+//! work     the commands that are due ── duties ── plan, copies, evacuation, loss, silences, bursts
+//! urgent   those that ranges wait for ── duties ── primaries, loss, evacuation
 //! ```
 //!
 //! Both `work` and `urgent` pass their commands through `handovers`, which holds back planned handovers until no transaction is in the way.
@@ -15,6 +15,7 @@
 mod bursts;
 mod copies;
 mod duties;
+mod evacuation;
 mod facts;
 mod handovers;
 mod level;

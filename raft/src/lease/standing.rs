@@ -73,6 +73,11 @@ impl Leases {
         self.nodes.get(&node).is_some_and(|standing| standing.holds && !standing.is_stopping)
     }
 
+    /// Whether the node has said that it is about to stop.
+    pub fn is_stopping(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|standing| standing.is_stopping)
+    }
+
     /// Whether the node asked this leader for a lease.
     pub fn has_asked(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(|standing| standing.has_asked)

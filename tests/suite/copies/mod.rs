@@ -2,6 +2,7 @@
 
 mod changes;
 mod filling;
+mod last_replicas;
 mod loss;
 mod stopping;
 mod traffic;

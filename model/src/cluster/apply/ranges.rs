@@ -8,7 +8,7 @@ use crate::{
         state::{ClusterState, Member, NodeState, RangeRecord},
         step::{Change, Move, Restart},
     },
-    ids::{Epoch, MembershipId, NodeId, RangeId},
+    ids::{Epoch, FeatureLevel, MembershipId, NodeId, RangeId},
 };
 
 impl ClusterState {
@@ -16,7 +16,7 @@ impl ClusterState {
         self.each(index, moves, |state, record, wanted| {
             let may_come = record.primary.is_some() && record.pending.is_none() && !record.has_member(wanted.to);
             let pending = Some(Member { node: wanted.to, membership: MembershipId(index) });
-            (may_come && state.is_active(wanted.to)).then(|| RangeRecord { pending, ..record.clone() })
+            (may_come && state.may_get_replicas(wanted.to)).then(|| RangeRecord { pending, ..record.clone() })
         })
     }
 
@@ -74,6 +74,13 @@ impl ClusterState {
             }
         }
         Reply::Moved(made)
+    }
+
+    /// Whether a replica may be added at this node. From feature level 4 on, a draining node may get one too, so that a stopping node can
+    /// leave its last replicas there if no other node is up.
+    pub fn may_get_replicas(&self, id: NodeId) -> bool {
+        let is_draining = self.nodes.get(&id).is_some_and(|node| node.state == NodeState::Leaving);
+        self.is_active(id) || (is_draining && self.level >= FeatureLevel::V4)
     }
 
     pub(super) fn is_active(&self, id: NodeId) -> bool {

@@ -1,6 +1,7 @@
 //! The duties, each in a table, and all of them together against the rule book.
 
 mod copies;
+mod evacuation;
 mod handovers;
 mod loss;
 mod plan;

@@ -3,7 +3,7 @@ use crate::{
         Change, Command, Move, Reply,
         world::{World, member},
     },
-    ids::{Epoch, MembershipId, NodeId, RangeId},
+    ids::{Epoch, FeatureLevel, MembershipId, NodeId, RangeId},
 };
 
 /// `made` of the steps are made; all others are void, so that sending the same again makes none.
@@ -40,6 +40,7 @@ fn a_copy_is_added_filled_and_retired_without_a_new_epoch() {
 #[test]
 fn only_an_active_node_that_is_no_member_is_added_and_one_at_a_time() {
     let mut world = World::copied(4, 2);
+    world.state.level = FeatureLevel::V3;
     world.register(900, "n9").unwrap();
     world.apply(Command::Drain { node: NodeId(4), cancel: false }).unwrap();
     let unknown = Move { range: RangeId(9), epoch: world.range(0).epoch, to: NodeId(3) };
@@ -189,4 +190,13 @@ fn each_step_touches_those_whose_role_it_changes() {
     assert_eq!(touched(&world), [2, 3], "2 begins anew, 3 is no member any more");
     assert_eq!(world.range(0).in_sync, [member(2, world.state.applied)]);
     assert_eq!(world.state.nodes[&NodeId(4)].touched_at, index);
+}
+
+#[test]
+fn a_draining_node_may_get_a_replica_from_feature_level_4_on() {
+    let mut world = World::copied(4, 2);
+    world.state.level = FeatureLevel::V4;
+    world.apply(Command::Drain { node: NodeId(4), cancel: false }).unwrap();
+    let moves = vec![world.step(0, 4)];
+    assert_makes(&mut world, &Command::AddPending { moves }, 1);
 }

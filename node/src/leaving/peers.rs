@@ -1,0 +1,132 @@
+//! What a stopping node knows about the other nodes: which of them stay, which are stopping too, and which are down.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use futures_util::future::join_all;
+use ringhold_model::{
+    NodeId,
+    cluster::{ClusterState, NodeState},
+    wire::{BarrierReply, BarrierRequest, Channel, LeasesReply, Method, NodeLease},
+};
+use ringhold_rpc::{Caller, Callers, CallersOptions, Deadline};
+
+use super::burden::{holds_replicas, replicas};
+use crate::rpc::Node;
+
+/// The timeout of a call to another node. The leader confirms with a majority that it leads, and both may be far away.
+const CALL_MAX: Duration = Duration::from_secs(2);
+
+/// The status of another node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Status {
+    /// Nothing suggests that it is down or stopping.
+    Staying,
+    /// It has a lease and is stopping too.
+    Stopping,
+    /// It has no lease, but may get one in a moment, for example because it is starting.
+    WithoutLease,
+    /// This node cannot reach it.
+    Down,
+}
+
+/// The other nodes, as the leader and this node's own connections see them.
+pub(super) struct Peers<'a> {
+    node: &'a Node,
+    me: NodeId,
+    callers: Option<Callers>,
+    /// The leader's latest response. It is kept when the leader is gone, since the leader may have been one of the stopping nodes.
+    leases: BTreeMap<NodeId, NodeLease>,
+    has_leader: bool,
+}
+
+impl<'a> Peers<'a> {
+    pub(super) fn new(node: &'a Node, me: NodeId) -> Self {
+        let options = CallersOptions { cluster: node.control.cluster_id(), from: Some(me) };
+        let callers = node.connector.get().map(|connector| Callers::new(options, connector.clone()));
+        Self { node, me, callers, leases: BTreeMap::new(), has_leader: false }
+    }
+
+    /// Asks the leader which nodes have a lease and which are stopping.
+    pub(super) async fn refresh(&mut self) {
+        let reply = self.ask_leader().await;
+        self.has_leader = reply.is_some();
+        if let Some(reply) = reply {
+            self.leases = reply.nodes.into_iter().map(|lease| (lease.node, lease)).collect();
+        }
+    }
+
+    /// Whether a leader responded to the latest [`refresh`](Self::refresh).
+    pub(super) const fn has_leader(&self) -> bool {
+        self.has_leader
+    }
+
+    pub(super) fn status(&self, id: NodeId) -> Status {
+        match self.leases.get(&id) {
+            _ if id == self.me => Status::Stopping,
+            _ if self.node.reach.is_lost(id) => Status::Down,
+            Some(lease) if !lease.is_held => Status::WithoutLease,
+            Some(lease) if lease.is_stopping => Status::Stopping,
+            _ => Status::Staying,
+        }
+    }
+
+    /// Whether any node may be able to take ranges.
+    pub(super) fn has_taker(&self, state: &ClusterState) -> bool {
+        state.nodes.iter().any(|(id, node)| {
+            matches!(node.state, NodeState::Active | NodeState::Leaving)
+                && matches!(self.status(*id), Status::Staying | Status::WithoutLease)
+        })
+    }
+
+    /// Whether another stopping node still has replicas to hand over, and the voters that stay are no majority without this node.
+    pub(super) fn need_vote(&self, state: &ClusterState) -> bool {
+        let voters = self.node.control.status().voters;
+        let staying = voters.iter().filter(|id| self.status(**id) == Status::Staying).count();
+        let is_handing_over = |id: &NodeId| self.status(*id) == Status::Stopping && holds_replicas(state, *id);
+        self.has_leader
+            && voters.contains(&self.me)
+            && staying <= voters.len() / 2
+            && self.has_taker(state)
+            && state.nodes.keys().any(is_handing_over)
+    }
+
+    /// Whether the primaries of all ranges that this node holds respond now, and still are their primaries afterwards.
+    pub(super) async fn confirm_primaries(&self, state: &ClusterState) -> bool {
+        let primaries = |state: &ClusterState| -> BTreeSet<NodeId> {
+            replicas(state, self.me).filter_map(|(_, record)| record.primary).collect()
+        };
+        let asked = primaries(state);
+        let views = join_all(asked.iter().map(|id| self.barrier(state, *id))).await;
+        let Some(newest) = views.into_iter().try_fold(0, |newest, view| Some(view?.max(newest))) else { return false };
+        // A node that was restarted responds too, but its view then shows that it has lost its ranges.
+        self.node.wait_until_applied(newest).await;
+        primaries(&self.node.control.state()).is_subset(&asked)
+    }
+
+    pub(super) async fn close(self) {
+        if let Some(callers) = self.callers {
+            callers.close().await;
+        }
+    }
+
+    async fn ask_leader(&self) -> Option<LeasesReply> {
+        let caller = self.caller(&self.node.control.state(), self.node.control.status().leader?)?;
+        caller.call_typed(Method::Leases, &(), Deadline::after(CALL_MAX)).await.ok()
+    }
+
+    /// Waits until the node's engine has applied `state`, and returns the index of the node's view.
+    async fn barrier(&self, state: &ClusterState, id: NodeId) -> Option<u64> {
+        let deadline = Deadline::after(CALL_MAX);
+        let request = BarrierRequest { index: state.applied, timeout_ms: deadline.timeout_ms() };
+        let caller = self.caller(state, id)?;
+        let reply: BarrierReply = caller.call_typed(Method::Barrier, &request, deadline).await.ok()?;
+        Some(reply.view)
+    }
+
+    fn caller(&self, state: &ClusterState, id: NodeId) -> Option<Caller> {
+        Some(self.callers.as_ref()?.to(&state.nodes.get(&id)?.addresses.rpc, Channel::Control, Some(id)))
+    }
+}

@@ -1,0 +1,74 @@
+//! Copies the last live replicas of a stopping node to nodes that stay, wherever the plan wants them.
+//!
+//! The plan is left alone, because the stopping node usually returns soon. Once a new replica is in sync, the range is handed over like
+//! any other, and it moves back to its planned owners when they are up again.
+
+use std::collections::BTreeMap;
+
+use ringhold_model::{
+    NodeId,
+    cluster::{Change, Move},
+};
+
+use super::{
+    copies::{PENDING_MAX, PENDING_PER_NODE_MAX},
+    facts::{Assignment, Facts},
+};
+
+/// Whether the range's primary is stopping, and all its other members are down or stopping too.
+pub(super) fn is_needed(facts: &Facts<'_>, assignment: &Assignment<'_>) -> bool {
+    let leases = facts.leases;
+    let goes = |id: NodeId| leases.is_stopping(id) || !leases.may_hold(id);
+    assignment.record.primary.is_some_and(|primary| leases.is_stopping(primary) && leases.may_hold(primary))
+        && assignment.record.in_sync.iter().all(|member| goes(member.node))
+}
+
+/// The replicas to add. They do not wait for other moves, so only evacuations count against the limits on pending replicas.
+pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
+    let mut pending: BTreeMap<NodeId, usize> = BTreeMap::new();
+    for member in endangered(facts).filter_map(|assignment| assignment.record.pending) {
+        *pending.entry(member.node).or_default() += 1;
+    }
+    let room = PENDING_MAX.saturating_sub(pending.values().sum());
+    let add = |assignment: Assignment<'_>| {
+        let to = target(facts, &assignment)?;
+        let count = pending.entry(to).or_default();
+        *count += 1;
+        (*count <= PENDING_PER_NODE_MAX).then_some(Move { range: assignment.range, epoch: assignment.record.epoch, to })
+    };
+    endangered(facts).filter(|assignment| assignment.record.pending.is_none()).filter_map(add).take(room).collect()
+}
+
+/// The members that are away from ranges that are being evacuated, by node. A primary that lacks a member's promise or acknowledgement
+/// cannot fill a replica (rule L9). Such a member may still have the data, so it stays until there is a replica to fill.
+pub(super) fn exclusions(facts: &Facts<'_>) -> BTreeMap<NodeId, Vec<Change>> {
+    let mut excluded = BTreeMap::<NodeId, Vec<Change>>::new();
+    for Assignment { range, record, .. } in endangered(facts) {
+        let is_filling = record.pending.is_some_and(|member| facts.leases.stays(member.node))
+            && record.primary.is_some_and(|primary| facts.leases.holds(primary));
+        for &member in record.in_sync.iter().filter(|member| is_filling && facts.is_away(member.node)) {
+            excluded.entry(member.node).or_default().push(Change { range, epoch: record.epoch, member });
+        }
+    }
+    excluded
+}
+
+fn endangered<'a>(facts: &'a Facts<'_>) -> impl Iterator<Item = Assignment<'a>> {
+    // This runs many times per second, and usually no node is stopping.
+    let is_any_stopping = facts.leases.nodes.values().any(|standing| standing.is_stopping && standing.may_hold);
+    facts.assignments().take_while(move |_| is_any_stopping).filter(|assignment| is_needed(facts, assignment))
+}
+
+/// Prefers a planned owner, then any node that takes ranges, and then one that is draining or has weight 0.
+fn target(facts: &Facts<'_>, assignment: &Assignment<'_>) -> Option<NodeId> {
+    let primary = assignment.record.primary?;
+    let can_take = |id: &NodeId| {
+        facts.leases.stays(*id) && facts.state.may_get_replicas(*id) && !facts.leases.is_unreachable(*id, primary)
+    };
+    let spread = |nodes: Vec<NodeId>| {
+        let nodes: Vec<NodeId> = nodes.into_iter().filter(can_take).collect();
+        usize::from(assignment.range.0).checked_rem(nodes.len()).map(|at| nodes[at])
+    };
+    let planned = assignment.wanted.iter().copied().filter(can_take).find(|id| facts.is_active(*id));
+    planned.or_else(|| spread(facts.able())).or_else(|| spread(facts.state.nodes.keys().copied().collect()))
+}

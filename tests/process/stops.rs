@@ -1,0 +1,29 @@
+//! What a node logs when it stops with replicas that no other node can take.
+
+use serde_json::json;
+
+use crate::fleet::Fleet;
+
+const CLAIM: &str = "all ranges were handed over";
+
+#[tokio::test]
+async fn a_node_that_cannot_hand_over_logs_an_error_with_the_number_of_lost_items() {
+    let mut fleet = Fleet::start().await;
+    for n in 0..20 {
+        fleet.api().set(&format!("k{n}"), json!(n)).await;
+    }
+    for number in 0..2 {
+        assert_eq!(fleet.terminate(number).code(), Some(0));
+        assert!(log(&fleet, number).contains(CLAIM), "{}", log(&fleet, number));
+    }
+    assert_eq!(fleet.errors(), [""; 0]);
+
+    assert_eq!(fleet.terminate(2).code(), Some(0));
+    let errors = fleet.errors();
+    assert!(matches!(&errors[..], [error] if error.contains("their 20 items are lost")), "{errors:?}");
+    assert!(!log(&fleet, 2).contains(CLAIM));
+}
+
+fn log(fleet: &Fleet, number: usize) -> String {
+    std::fs::read_to_string(fleet.folder().join(format!("node-{number}.log"))).expect("the node has a log")
+}
