@@ -19,6 +19,9 @@ use ringhold_model::ClusterId;
 
 use crate::{Lock, identity::IdentityError, store::StoreKind};
 
+/// The extension of a file while it is being written.
+pub(crate) const PARTIAL_SUFFIX: &str = "tmp";
+
 /// A data folder that this process has for itself.
 pub(crate) struct Folder {
     path: PathBuf,
@@ -70,7 +73,7 @@ impl Folder {
 pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let folder = path.parent().unwrap_or(Path::new("."));
     let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(".tmp");
+    name.push(format!(".{PARTIAL_SUFFIX}"));
     let part = folder.join(name);
     let mut file = File::create(&part)?;
     file.write_all(bytes)?;

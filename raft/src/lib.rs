@@ -22,6 +22,7 @@ mod book;
 mod bootstrap;
 mod borrow;
 mod closing;
+mod config;
 mod diagnosis;
 mod election;
 mod error;

@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use openraft::{
-    Config, SnapshotPolicy,
-    error::{InitializeError, RaftError},
-};
+use openraft::error::{InitializeError, RaftError};
 use ringhold_model::{
     ClusterId,
     cluster::{Command, Rejection, Reply},
@@ -17,6 +14,7 @@ use tokio::{sync::mpsc, task::JoinSet};
 use crate::{
     announce,
     bootstrap::{self, ConsentCall, Step, Verdict, Wait, on_consent},
+    config::raft_config,
     diagnosis,
     error::RunError,
     folder::Folder,
@@ -259,7 +257,7 @@ impl Lifecycle {
     async fn start_raft(&mut self) -> Result<(), RunError> {
         let (Some(node), Some(log)) = (self.identity.standing.node(), self.log.clone()) else { return Ok(()) };
         let snapshots = Snapshots::open(&self.folder.snapshots(self.identity.standing.cluster()))?;
-        let machine = StateMachine::open(snapshots, log.purged()?, Arc::clone(&self.shared.view))?;
+        let machine = StateMachine::open(snapshots, log.purged()?, log.durability(), Arc::clone(&self.shared.view))?;
         self.shared.learn_from(&self.shared.view.state());
         let config = raft_config(&self.shared);
         let cluster = self.identity.standing.cluster();
@@ -365,27 +363,5 @@ async fn failure(raft: Option<&Raft>) -> String {
         if metrics.changed().await.is_err() {
             return "raft ended".to_owned();
         }
-    }
-}
-
-fn raft_config(shared: &Shared) -> Config {
-    let (timings, compaction) = (&shared.settings.timings, &shared.settings.compaction);
-    Config {
-        cluster_name: "ringhold".to_owned(),
-        heartbeat_interval: timings.heartbeat.as_millis() as u64,
-        // Who becomes a candidate, and when, is decided in `election`, and so is whose votes are refused. openraft's own times have
-        // to be as short as they can be then, which `validate` would not let pass.
-        enable_elect: false,
-        election_timeout_min: 1,
-        election_timeout_max: 2,
-        // The default re-sends the first chunk for ever to a peer that takes longer to store it.
-        install_snapshot_timeout: 10_000,
-        snapshot_max_chunk_size: 1 << 20,
-        max_payload_entries: store::READ_ENTRIES_MAX as u64,
-        snapshot_policy: SnapshotPolicy::LogsSinceLast(compaction.snapshot_after),
-        replication_lag_threshold: compaction.snapshot_after + compaction.keep + 1,
-        max_in_snapshot_log_to_keep: compaction.keep,
-        purge_batch_size: 256.min(compaction.keep.max(1)),
-        ..Config::default()
     }
 }

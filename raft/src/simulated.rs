@@ -5,11 +5,13 @@
 //! speak to. Who decides is either the nodes themselves, by Raft ([`Member`]), or one authority of the simulation's somewhere on the
 //! network, which can misbehave in ways that Raft seldom does.
 
+mod crash_point;
 mod disk;
 mod member;
 
 use std::{collections::BTreeSet, future::Future, sync::Arc, time::Duration};
 
+pub use crash_point::{CrashPoint, Moment, StoreWrite};
 pub use disk::Disk;
 pub use member::Member;
 
@@ -95,6 +97,10 @@ impl Simulated {
                 (Formation::Seeds(seeds.collect()), founding.clone())
             }
         };
+        let compaction = match &options.deciders {
+            Deciders::Members(Member { compaction: Some(compaction), .. }) => *compaction,
+            _ => Compaction::default(),
+        };
         let shared = Shared::new(Parts {
             settings: Settings {
                 value_keys: Vec::new(),
@@ -103,7 +109,7 @@ impl Simulated {
                 formation,
                 founding,
                 timings: options.timings,
-                compaction: Compaction::default(),
+                compaction,
                 has_data_plane: true,
             },
             addresses,
@@ -128,7 +134,8 @@ impl Simulated {
                 shared.learn([known(*authority, address.clone())]);
                 shared.election.heard(TERM, *authority);
             }
-            Deciders::Members(Member { founders, .. }) => {
+            Deciders::Members(Member { founders, disk, .. }) => {
+                disk.begin();
                 shared.learn(founders.iter().map(|seed| known(seed.id, seed.addresses.rpc.clone())));
             }
         }

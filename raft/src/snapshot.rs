@@ -13,7 +13,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    folder::write_atomically,
+    folder::{PARTIAL_SUFFIX, write_atomically},
     sealed,
     store::StoreError,
     types::{LogId, SnapshotMeta},
@@ -33,46 +33,28 @@ pub(crate) struct Stored {
     pub(crate) state: Vec<u8>,
 }
 
-/// A folder of snapshots; all calls block.
-#[derive(Clone, Debug)]
-pub(crate) struct Snapshots {
-    folder: PathBuf,
+impl Stored {
+    /// The index of the last entry that it covers.
+    pub(crate) fn last_index(&self) -> Option<u64> {
+        self.meta.last_log_id.map(|id| id.index)
+    }
 }
 
-impl Snapshots {
-    pub(crate) fn open(folder: &Path) -> Result<Self, StoreError> {
-        fs::create_dir_all(folder).map_err(StoreError::io(folder))?;
-        if let Some(parent) = folder.parent() {
-            File::open(parent).and_then(|dir| dir.sync_all()).map_err(StoreError::io(parent))?;
-        }
-        Ok(Self { folder: folder.to_owned() })
-    }
+/// Where a state machine keeps its snapshots: a folder, or a simulated disk.
+pub(crate) trait SnapshotStore: Clone + Send + Sync + 'static {
+    /// The newest snapshot that is whole. Blocking.
+    fn newest(&self) -> Result<Option<Stored>, StoreError>;
 
-    /// Stores a snapshot durably, then drops those before the last two.
-    pub(crate) fn save(&self, stored: &Stored) -> Result<(), StoreError> {
-        let path = self.folder.join(file_name(stored.meta.last_log_id));
-        write_atomically(&path, &sealed::seal(PLACE, stored)?).map_err(StoreError::io(&path))?;
-        for old in self.files()?.iter().rev().skip(KEEP) {
-            fs::remove_file(old).map_err(StoreError::io(old))?;
-        }
-        Ok(())
-    }
+    /// The same without blocking the Raft thread.
+    fn read(&self) -> impl Future<Output = Result<Option<Stored>, StoreError>> + Send;
 
-    /// The newest snapshot that is whole. `purged`: the log begins behind it, so a snapshot must cover it.
-    pub(crate) fn newest(&self, purged: Option<u64>) -> Result<Option<Stored>, StoreError> {
-        let mut found = None;
-        for path in self.files()?.iter().rev() {
-            match read(path) {
-                Ok(stored) => {
-                    found = Some(stored);
-                    break;
-                }
-                Err(error) => {
-                    tracing::error!(file = %path.display(), %error, "a snapshot is damaged; trying the one before");
-                }
-            }
-        }
-        let covered = found.as_ref().and_then(|stored| stored.meta.last_log_id).map(|id| id.index);
+    /// Stores a snapshot durably, without blocking the Raft thread.
+    fn write(&self, stored: Stored) -> impl Future<Output = Result<(), StoreError>> + Send;
+
+    /// The snapshot to start from. It has to cover the log's `purged` entries. Blocking.
+    fn covering(&self, purged: Option<u64>) -> Result<Option<Stored>, StoreError> {
+        let found = self.newest()?;
+        let covered = found.as_ref().and_then(Stored::last_index);
         if purged > covered {
             let from = covered.map_or(0, |index| index + 1);
             let upto = purged.unwrap_or_default();
@@ -80,15 +62,85 @@ impl Snapshots {
         }
         Ok(found)
     }
+}
 
-    /// Oldest first.
+/// A folder of snapshots; its own methods block.
+#[derive(Clone, Debug)]
+pub(crate) struct Snapshots {
+    folder: PathBuf,
+}
+
+impl Snapshots {
+    /// Creates the folder if necessary, and removes the partial files that crashes have left in it.
+    pub(crate) fn open(folder: &Path) -> Result<Self, StoreError> {
+        fs::create_dir_all(folder).map_err(StoreError::io(folder))?;
+        if let Some(parent) = folder.parent() {
+            File::open(parent).and_then(|dir| dir.sync_all()).map_err(StoreError::io(parent))?;
+        }
+        let snapshots = Self { folder: folder.to_owned() };
+        snapshots.files_ending_in(PARTIAL_SUFFIX)?.iter().try_for_each(|partial| remove(partial))?;
+        Ok(snapshots)
+    }
+
+    /// Stores a snapshot durably, then drops those before the last two.
+    pub(crate) fn save(&self, stored: &Stored) -> Result<(), StoreError> {
+        let path = self.folder.join(file_name(stored.meta.last_log_id));
+        write_atomically(&path, &sealed::seal(PLACE, stored)?).map_err(StoreError::io(&path))?;
+        self.files()?.iter().rev().skip(KEEP).try_for_each(|old| remove(old))
+    }
+
+    /// The complete snapshot files, oldest first.
     fn files(&self) -> Result<Vec<PathBuf>, StoreError> {
+        self.files_ending_in(SUFFIX)
+    }
+
+    fn files_ending_in(&self, suffix: &str) -> Result<Vec<PathBuf>, StoreError> {
         let entries = fs::read_dir(&self.folder).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let mut paths: Vec<_> =
             entries.map_err(StoreError::io(&self.folder))?.into_iter().map(|entry| entry.path()).collect();
-        paths.retain(|path| path.extension().is_some_and(|suffix| suffix == SUFFIX));
+        paths.retain(|path| path.extension().is_some_and(|extension| extension == suffix));
         paths.sort();
         Ok(paths)
+    }
+}
+
+impl SnapshotStore for Snapshots {
+    fn newest(&self) -> Result<Option<Stored>, StoreError> {
+        for path in self.files()?.iter().rev() {
+            match read(path) {
+                Ok(stored) => return Ok(Some(stored)),
+                Err(error) => {
+                    tracing::error!(file = %path.display(), %error, "a snapshot is damaged; trying the one before");
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    async fn read(&self) -> Result<Option<Stored>, StoreError> {
+        let snapshots = self.clone();
+        blocking(move || snapshots.newest()).await
+    }
+
+    async fn write(&self, stored: Stored) -> Result<(), StoreError> {
+        let snapshots = self.clone();
+        blocking(move || snapshots.save(&stored)).await
+    }
+}
+
+/// Files are written beside the Raft thread, which must go on sending heartbeats.
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
+) -> Result<T, StoreError> {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.unwrap_or_else(|error| Err(StoreError::Engine { action: "use a snapshot", message: error.to_string() }))
+}
+
+/// A snapshot may be built while another one is installed, and both then remove the same old file.
+fn remove(path: &Path) -> Result<(), StoreError> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(StoreError::io(path)(error)),
+        _ => Ok(()),
     }
 }
 
@@ -118,20 +170,20 @@ mod tests {
     fn the_last_two_snapshots_stay_and_the_newest_whole_one_is_read() {
         let dir = tempfile::tempdir().unwrap();
         let snapshots = Snapshots::open(dir.path()).unwrap();
-        assert_eq!(snapshots.newest(None).unwrap(), None);
+        assert_eq!(snapshots.covering(None).unwrap(), None);
         for index in [9, 10, 100] {
             snapshots.save(&stored(index)).unwrap();
         }
         let files = snapshots.files().unwrap();
         assert_eq!(files.len(), 2);
-        assert_eq!(snapshots.newest(Some(100)).unwrap(), Some(stored(100)));
+        assert_eq!(snapshots.covering(Some(100)).unwrap(), Some(stored(100)));
 
         let mut bytes = fs::read(&files[1]).unwrap();
         let at = bytes.len() / 2;
         bytes[at] ^= 1;
         fs::write(&files[1], bytes).unwrap();
-        assert_eq!(snapshots.newest(Some(10)).unwrap(), Some(stored(10)));
-        let refused = snapshots.newest(Some(11)).unwrap_err();
+        assert_eq!(snapshots.covering(Some(10)).unwrap(), Some(stored(10)));
+        let refused = snapshots.covering(Some(11)).unwrap_err();
         assert!(refused.to_string().contains("11 to 11"), "{refused}");
     }
 }

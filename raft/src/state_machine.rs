@@ -11,42 +11,52 @@ use openraft::{
 use ringhold_model::cluster::ClusterState;
 
 use crate::{
-    snapshot::{Snapshots, Stored},
-    store::StoreError,
+    snapshot::{SnapshotStore, Snapshots, Stored},
+    store::{Durability, StoreError},
     types::{Applied, Entry, LogId, SnapshotMeta, StorageError, StoredMembership, TypeConfig},
     view::View,
 };
 
 /// openraft's state machine.
-pub(crate) struct StateMachine {
+pub(crate) struct StateMachine<S = Snapshots> {
     state: Arc<ClusterState>,
     last_applied: Option<LogId>,
     membership: StoredMembership,
-    snapshots: Snapshots,
+    snapshots: S,
+    /// The log waits here for snapshots before it purges.
+    durability: Durability,
     view: Arc<View>,
 }
 
 /// Writes the state as of when it was made.
-pub(crate) struct SnapshotBuilder {
+pub(crate) struct SnapshotBuilder<S> {
     state: Arc<ClusterState>,
     last_applied: Option<LogId>,
     membership: StoredMembership,
-    snapshots: Snapshots,
+    snapshots: S,
+    durability: Durability,
 }
 
-impl StateMachine {
+impl<S: SnapshotStore> StateMachine<S> {
     /// Starts from the newest snapshot; the log begins behind `purged`. Blocking.
-    pub(crate) fn open(snapshots: Snapshots, purged: Option<u64>, view: Arc<View>) -> Result<Self, StoreError> {
+    pub(crate) fn open(
+        snapshots: S,
+        purged: Option<u64>,
+        durability: Durability,
+        view: Arc<View>,
+    ) -> Result<Self, StoreError> {
         let mut machine = Self {
             state: Arc::default(),
             last_applied: None,
             membership: StoredMembership::default(),
             snapshots,
+            durability,
             view,
         };
-        if let Some(stored) = machine.snapshots.newest(purged)? {
+        if let Some(stored) = machine.snapshots.covering(purged)? {
             machine.restore(&stored.meta, decode(&stored.state)?);
         }
+        machine.durability.note_snapshot(machine.last_applied.map(|id| id.index));
         machine.view.publish_own(&machine.state);
         Ok(machine)
     }
@@ -56,10 +66,18 @@ impl StateMachine {
         self.last_applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
     }
+
+    async fn install(&mut self, meta: &SnapshotMeta, bytes: Vec<u8>) -> Result<(), StoreError> {
+        let state = decode(&bytes)?;
+        save(&self.snapshots, &self.durability, Stored { meta: meta.clone(), state: bytes }).await?;
+        self.restore(meta, state);
+        self.view.publish_own(&self.state);
+        Ok(())
+    }
 }
 
-impl RaftStateMachine<TypeConfig> for StateMachine {
-    type SnapshotBuilder = SnapshotBuilder;
+impl<S: SnapshotStore> RaftStateMachine<TypeConfig> for StateMachine<S> {
+    type SnapshotBuilder = SnapshotBuilder<S>;
 
     async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
         Ok((self.last_applied, self.membership.clone()))
@@ -95,12 +113,13 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(replies)
     }
 
-    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
+    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder<S> {
         SnapshotBuilder {
             state: Arc::clone(&self.state),
             last_applied: self.last_applied,
             membership: self.membership.clone(),
             snapshots: self.snapshots.clone(),
+            durability: self.durability.clone(),
         }
     }
 
@@ -113,22 +132,20 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         meta: &SnapshotMeta,
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError> {
-        let bytes = snapshot.into_inner();
-        let state = decode(&bytes).map_err(|error| failed_read(&error))?;
-        save(&self.snapshots, Stored { meta: meta.clone(), state: bytes }).await?;
-        self.restore(meta, state);
-        self.view.publish_own(&self.state);
-        Ok(())
+        self.install(meta, snapshot.into_inner()).await.map_err(|error| {
+            // A purge is waiting for this snapshot, and openraft handles no error until the purge returns.
+            self.durability.fail(&error);
+            failed_write(&error)
+        })
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
-        let snapshots = self.snapshots.clone();
-        let stored = blocking(move || snapshots.newest(None)).await.map_err(|error| failed_read(&error))?;
+        let stored = self.snapshots.read().await.map_err(|error| failed_read(&error))?;
         Ok(stored.map(|stored| Snapshot { meta: stored.meta, snapshot: Box::new(Cursor::new(stored.state)) }))
     }
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
+impl<S: SnapshotStore> RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder<S> {
     async fn build_snapshot(&mut self) -> Result<Snapshot<TypeConfig>, StorageError> {
         let (index, term) = self.last_applied.map_or((0, 0), |id| (id.index, id.leader_id.term));
         let meta = SnapshotMeta {
@@ -138,23 +155,17 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
         };
         let state =
             self.state.to_bytes().map_err(|error| StorageIOError::write_snapshot(None, AnyError::new(&error)))?;
-        save(&self.snapshots, Stored { meta: meta.clone(), state: state.clone() }).await?;
+        let stored = Stored { meta: meta.clone(), state: state.clone() };
+        save(&self.snapshots, &self.durability, stored).await.map_err(|error| failed_write(&error))?;
         Ok(Snapshot { meta, snapshot: Box::new(Cursor::new(state)) })
     }
 }
 
-async fn save(snapshots: &Snapshots, stored: Stored) -> Result<(), StorageError> {
-    let snapshots = snapshots.clone();
-    let saved = blocking(move || snapshots.save(&stored)).await;
-    saved.map_err(|error| StorageIOError::write_snapshot(None, AnyError::new(&error)).into())
-}
-
-/// Files are written beside the Raft thread, which must go on sending heartbeats.
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
-) -> Result<T, StoreError> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.unwrap_or_else(|error| Err(StoreError::Engine { action: "use a snapshot", message: error.to_string() }))
+async fn save(snapshots: &impl SnapshotStore, durability: &Durability, stored: Stored) -> Result<(), StoreError> {
+    let last = stored.last_index();
+    snapshots.write(stored).await?;
+    durability.note_snapshot(last);
+    Ok(())
 }
 
 fn decode(bytes: &[u8]) -> Result<ClusterState, StoreError> {
@@ -163,4 +174,8 @@ fn decode(bytes: &[u8]) -> Result<ClusterState, StoreError> {
 
 fn failed_read(error: &StoreError) -> StorageError {
     StorageIOError::read_state_machine(AnyError::new(error)).into()
+}
+
+fn failed_write(error: &StoreError) -> StorageError {
+    StorageIOError::write_snapshot(None, AnyError::new(error)).into()
 }

@@ -88,6 +88,8 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
     }
     let troubles: &[Trouble] = match point.about().0 {
         _ if !has_trouble_of_its_own(point) => return scenario,
+        // The first crash point is before the leader's snapshot is stored.
+        _ if point == PurgeBeforeSnapshot => return Scenario::crash_points(seed, 0),
         "slow" => {
             scenario = Scenario::grey(seed);
             // The leader does not get through to one node, and a majority hears it.

@@ -13,7 +13,7 @@ use ringhold_model::{
     config::{Backend, CacheConfig},
 };
 use ringhold_raft::{
-    Founding,
+    Compaction, Founding,
     simulated::{Deciders, Member},
 };
 use ringhold_rpc::Deadline;
@@ -32,13 +32,15 @@ use crate::{
 /// Where clients count. To clients of Redis it is their database 1.
 pub(crate) const COUNTERS: &str = "db1";
 /// How long an order is brought to whoever leads.
-const ORDER_MAX: Duration = Duration::from_secs(2);
+pub(crate) const ORDER_MAX: Duration = Duration::from_secs(2);
 /// Nodes that are switched on together have formed a cluster by then.
 const FORMED_MAX_MS: u64 = 20_000;
 /// Between orders that have to be given again until they are seen to be followed.
 pub(crate) const AGAIN_MS: u64 = 500;
 /// States that are remembered.
 const STATES_MAX: usize = 16;
+/// In runs with crash points, a node that misses a few entries needs the leader's snapshot.
+const COMPACTION: Compaction = Compaction { snapshot_after: 4, keep: 1 };
 
 /// See the module.
 pub(crate) enum Control {
@@ -50,6 +52,7 @@ pub(crate) enum Control {
 pub(crate) struct Members {
     founders: Vec<Seed>,
     founding: Founding,
+    compaction: Option<Compaction>,
     /// The last that any of them had applied, the newest last.
     states: VecDeque<Arc<ClusterState>>,
 }
@@ -66,7 +69,8 @@ impl Control {
         let config = CacheConfig { max_items: scenario.max_items, ..CacheConfig::default() };
         let founding = Founding { range_bits: scenario.range_bits, config, default_backend: Backend::Memory };
         if scenario.has_raft {
-            return Self::Members(Members { founders, founding, states: VecDeque::from([Arc::default()]) });
+            let compaction = scenario.crash_point.map(|_| COMPACTION);
+            return Self::Members(Members { founders, founding, compaction, states: VecDeque::from([Arc::default()]) });
         }
         let authority = Authority::new(scenario.seed ^ 3, manners(scenario), trace.clone());
         let form = Command::Form {
@@ -90,10 +94,11 @@ impl Control {
     pub(crate) fn deciders(&self, machine: &NodeMachine) -> Deciders {
         match self {
             Self::Authority(_, host) => Deciders::Authority(AUTHORITY, address(*host)),
-            Self::Members(Members { founders, founding, .. }) => Deciders::Members(Member {
+            Self::Members(Members { founders, founding, compaction, .. }) => Deciders::Members(Member {
                 disk: machine.disk.clone(),
                 founders: founders.clone(),
                 founding: founding.clone(),
+                compaction: *compaction,
             }),
         }
     }

@@ -1,5 +1,6 @@
 //! Makes trouble, and ends it.
 
+mod crash_points;
 mod isolated;
 mod operator;
 mod overlap;
@@ -98,6 +99,7 @@ impl Director {
 
     /// Does what is due.
     pub(crate) fn act(&mut self, world: &mut World) {
+        self.crash_frozen_nodes(world);
         self.end(world, false);
         self.see_through(world, false);
         self.finish_leaving(world);
@@ -116,6 +118,8 @@ impl Director {
     /// Ends everything; what was ordered is still to be [seen through](Self::see_through).
     pub(crate) fn heal(&mut self, world: &mut World) {
         world.trace.tell(now_ms(), "heals", &());
+        world.nodes.iter().for_each(|machine| machine.disk.set_crash_point(None));
+        self.crash_frozen_nodes(world);
         for (at, _) in std::mem::take(&mut self.leaving) {
             if world.nodes[at].process.is_some() {
                 world.crash_node(at, true);
@@ -211,6 +215,8 @@ impl Director {
                 }
             }
             Trouble::Overlap => self.overlap(world),
+            Trouble::CrashAtWrite => self.set_crash_points(world),
+            Trouble::Depose => self.depose(world),
             Trouble::Strike => self.is_armed = true,
             Trouble::Starve => {
                 let pair = Step::Filling.find(world);

@@ -113,6 +113,12 @@ fn equally_slow_disks_cost_no_leader() {
     all_serve(fleet::THROTTLED);
 }
 
+/// A node that is killed before or after any write of its Raft store starts again. The first 14 seeds cover each crash point once.
+#[test]
+fn a_node_that_is_killed_at_any_write_of_its_raft_store_starts_again() {
+    all_serve(fleet::CRASH_POINTS);
+}
+
 /// While ranges are handed over as planned, no client sees a part of a transaction, and none fails.
 #[test]
 fn transactions_are_serializable_through_drains_joins_and_restarts() {

@@ -1,10 +1,13 @@
 //! What one run is like, all of it drawn from its seed.
 
+mod raft;
+
 use std::collections::BTreeSet;
 
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
 use ringhold_model::fail_point::FailPoint;
 use ringhold_node::engine::CHUNK_BYTES;
+use ringhold_raft::simulated::CrashPoint;
 
 use crate::strike::{Step, Victim};
 
@@ -55,6 +58,10 @@ pub(crate) enum Trouble {
     Standstill,
     /// One node is paused, and another one crashes as the first returns. Only in [`Scenario::idle`].
     Overlap,
+    /// Some nodes are killed when they next reach the scenario's crash point. Only in [`Scenario::crash_points`].
+    CrashAtWrite,
+    /// The leader is cut off from the other nodes, and appends an entry that it cannot commit. Only where it is asked for.
+    Depose,
 }
 
 impl Trouble {
@@ -157,6 +164,8 @@ pub(crate) struct Scenario {
     pub(crate) rehome_after_s: u32,
     /// Clients only read during the trouble, and no range may lose its data.
     pub(crate) is_idle: bool,
+    /// Where [`Trouble::CrashAtWrite`] kills nodes. If it is set, the nodes take a snapshot every few entries.
+    pub(crate) crash_point: Option<CrashPoint>,
 }
 
 impl Scenario {
@@ -165,6 +174,7 @@ impl Scenario {
         match seed % 6 {
             1 if seed % 18 == 7 => Self::idle(seed),
             1 if seed % 18 == 13 => Self::throttled(seed),
+            1 if seed % 36 == 19 => Self::crash_points(seed, seed / 36),
             1 => Self::grey(seed),
             3 | 5 => Self::drawn(seed, true),
             _ => Self::drawn(seed, false),
@@ -220,6 +230,7 @@ impl Scenario {
             reset_after_s: 2,
             rehome_after_s: 3,
             is_idle: false,
+            crash_point: None,
         }
     }
 

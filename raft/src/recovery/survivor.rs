@@ -15,7 +15,7 @@ use super::{Begun, RecoveryError, begin::begin};
 use crate::{
     folder::Folder,
     identity::{Identity, IdentityError},
-    snapshot::Snapshots,
+    snapshot::{SnapshotStore as _, Snapshots},
     store::{self, StoreError, StoreKind},
 };
 
@@ -47,7 +47,7 @@ impl Survivor {
         let kind = StoreKind::named(&identity.store).ok_or_else(nobody)?;
         let cluster = identity.standing.cluster();
         let log = store::open(kind, &folder.log(cluster, kind), Arc::new(|_| {}))?;
-        let snapshot = Snapshots::open(&folder.snapshots(cluster))?.newest(log.purged()?)?;
+        let snapshot = Snapshots::open(&folder.snapshots(cluster))?.covering(log.purged()?)?;
         let mut state = match &snapshot {
             Some(stored) => ClusterState::from_bytes(&stored.state)
                 .map_err(|error| StoreError::Corrupt(format!("snapshot: {error}")))?,

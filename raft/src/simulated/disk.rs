@@ -1,6 +1,8 @@
-//! A disk under a Raft log: a crash cuts it back to what was synced, and a sync takes as long as the simulation wants.
+//! A disk under a Raft log and its snapshots: a crash cuts it back to what was synced, and a sync takes as long as the simulation wants.
+//!
+//! At a [`CrashPoint`] the disk freezes: no write returns or becomes durable any more. The simulation then kills the process.
 
-use std::{collections::BTreeMap, fmt::Debug, ops::RangeBounds, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, fmt::Debug, future::pending, ops::RangeBounds, sync::Arc, time::Duration};
 
 use openraft::{
     LogState, OptionalSend, RaftLogReader,
@@ -9,8 +11,10 @@ use openraft::{
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
+use super::crash_point::{CrashPoint, Moment, StoreWrite};
 use crate::{
-    store::Durability,
+    snapshot::{SnapshotStore, Stored},
+    store::{Durability, StoreError},
     types::{Entry, LogId, StorageError, TypeConfig, Vote},
 };
 
@@ -30,6 +34,13 @@ struct State {
     /// What the next one will find if this one crashes now.
     synced: Records,
     unsynced: Vec<Change>,
+    /// The newest snapshot. It is a file of its own, so a sync of the log does not include it.
+    snapshot: Option<Stored>,
+    crash_point: Option<CrashPoint>,
+    /// The running process has reached the crash point.
+    is_frozen: bool,
+    /// Why the latest process could not start from this disk.
+    start_failure: Option<String>,
     is_stalled: bool,
     sync_time: Duration,
     /// Of the running process.
@@ -71,12 +82,31 @@ impl Disk {
         self.0.lock().is_stalled
     }
 
+    /// Sets the point at which the running or a later process dies, once.
+    pub fn set_crash_point(&self, point: Option<CrashPoint>) {
+        self.0.lock().crash_point = point;
+    }
+
+    /// Whether the latest process has reached the crash point.
+    pub fn is_frozen(&self) -> bool {
+        self.0.lock().is_frozen
+    }
+
+    /// Why the latest process could not start from this disk, if it could not.
+    pub fn start_failure(&self) -> Option<String> {
+        self.0.lock().start_failure.clone()
+    }
+
+    pub(super) fn note_start_failure(&self, why: String) {
+        self.0.lock().start_failure = Some(why);
+    }
+
     /// A process begins: what a former one had not synced is gone.
     pub(super) fn begin(&self) {
         let mut state = self.0.lock();
         state.unsynced.clear();
         state.written = state.synced.clone();
-        (state.durability, state.turn) = Default::default();
+        (state.durability, state.turn, state.is_frozen, state.start_failure) = Default::default();
     }
 
     /// Tells which entries of the running process are durable.
@@ -92,13 +122,49 @@ impl Disk {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.0.lock().written.entries.is_empty()
+        let state = self.0.lock();
+        state.written.entries.is_empty() && state.written.purged.is_none()
     }
 
-    fn write(&self, change: Change) {
-        let mut state = self.0.lock();
-        state.written.take(&change);
-        state.unsynced.push(change);
+    /// The index of the last purged entry.
+    pub(super) fn purged(&self) -> Option<u64> {
+        self.0.lock().written.purged.map(|id| id.index)
+    }
+
+    async fn change(&self, write: StoreWrite, change: Change) {
+        self.between_crash_points(write, |state, is_last| {
+            state.written.take(&change);
+            state.unsynced.push(change);
+            if is_last {
+                state.synced = state.written.clone();
+            }
+        })
+        .await;
+    }
+
+    /// Makes a write, and never returns if the process dies before or after it. `apply` is told whether this is the last write.
+    async fn between_crash_points(&self, write: StoreWrite, apply: impl FnOnce(&mut State, bool)) {
+        let is_frozen = {
+            let mut state = self.0.lock();
+            let moment = state.crash_point.take_if(|point| point.write == write).map(|point| point.moment);
+            if !state.is_frozen && moment != Some(Moment::Before) {
+                apply(&mut state, moment.is_some());
+            }
+            state.is_frozen |= moment.is_some();
+            state.is_frozen
+        };
+        if is_frozen {
+            pending::<()>().await;
+        }
+    }
+
+    /// Takes the time of one fsync.
+    async fn wait_for_sync(&self) {
+        let sync_time = self.0.lock().sync_time;
+        sleep(sync_time.max(SYNC)).await;
+        while self.is_stalled() || self.is_frozen() {
+            sleep(SYNC).await;
+        }
     }
 
     /// Ends when everything written before is durable.
@@ -108,11 +174,7 @@ impl Disk {
         let _turn = turn.lock().await;
         let (count, appends) = (self.0.lock().unsynced.len(), durability.unsynced());
         durability.begin_sync();
-        let sync_time = self.0.lock().sync_time;
-        sleep(sync_time.max(SYNC)).await;
-        while self.is_stalled() {
-            sleep(SYNC).await;
-        }
+        self.wait_for_sync().await;
         let mut state = self.0.lock();
         let State { synced, unsynced, .. } = &mut *state;
         unsynced.drain(..count).for_each(|change| synced.take(&change));
@@ -134,6 +196,32 @@ impl Records {
             Change::Vote(vote) => self.vote = Some(*vote),
             Change::Committed(committed) => self.committed = *committed,
         }
+    }
+}
+
+impl SnapshotStore for Disk {
+    fn newest(&self) -> Result<Option<Stored>, StoreError> {
+        Ok(self.0.lock().snapshot.clone())
+    }
+
+    async fn read(&self) -> Result<Option<Stored>, StoreError> {
+        self.newest()
+    }
+
+    async fn write(&self, stored: Stored) -> Result<(), StoreError> {
+        // A node's own snapshot covers only entries that it has committed.
+        let is_own = stored.meta.last_log_id <= self.0.lock().written.committed;
+        let write = if is_own { StoreWrite::OwnSnapshot } else { StoreWrite::LeadersSnapshot };
+        // The file is synced, and then its folder.
+        self.wait_for_sync().await;
+        self.wait_for_sync().await;
+        self.between_crash_points(write, |state, _| {
+            if state.snapshot.as_ref().and_then(Stored::last_index) <= stored.last_index() {
+                state.snapshot = Some(stored);
+            }
+        })
+        .await;
+        Ok(())
     }
 }
 
@@ -164,7 +252,7 @@ impl RaftLogStorage<TypeConfig> for Disk {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), StorageError> {
-        self.write(Change::Vote(*vote));
+        self.change(StoreWrite::Vote, Change::Vote(*vote)).await;
         self.sync().await;
         Ok(())
     }
@@ -177,7 +265,7 @@ impl RaftLogStorage<TypeConfig> for Disk {
         if let Some(committed) = committed {
             self.durability().reaches(committed.index).await.expect(NEVER_FAILS);
         }
-        self.write(Change::Committed(committed));
+        self.change(StoreWrite::Committed, Change::Committed(committed)).await;
         Ok(())
     }
 
@@ -193,20 +281,21 @@ impl RaftLogStorage<TypeConfig> for Disk {
         let entries: Vec<Entry> = entries.into_iter().collect();
         if let Some(first) = entries.first() {
             self.durability().begin_append(first.log_id.index).await.expect(NEVER_FAILS);
-            self.write(Change::Append(entries));
+            self.change(StoreWrite::Append, Change::Append(entries)).await;
         }
         callback.log_io_completed(Ok(()));
         Ok(())
     }
 
     async fn truncate(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        self.write(Change::Truncate(log_id.index));
+        self.change(StoreWrite::Truncate, Change::Truncate(log_id.index)).await;
         self.sync().await;
         Ok(())
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), StorageError> {
-        self.write(Change::Purge(log_id));
+        self.durability().snapshot_reaches(log_id.index).await.expect(NEVER_FAILS);
+        self.change(StoreWrite::Purge, Change::Purge(log_id)).await;
         self.sync().await;
         Ok(())
     }

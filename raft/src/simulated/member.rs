@@ -1,11 +1,11 @@
 //! A node that decides together with the others: openraft, elections, leases and memberships as in a real one, over a [`Disk`].
 //!
-//! Not here: how nodes find each other, snapshots, and the real loop over the leader's duties, which plans on a thread of its own; what
+//! Not here: how nodes find each other, and the real loop over the leader's duties, which plans on a thread of its own; what
 //! that thread does when does not follow from a seed.
 
-use std::{collections::BTreeMap, env, io::Cursor, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use openraft::{Config, OptionalSend, Snapshot, SnapshotPolicy, storage::RaftStateMachine};
+use openraft::{Config, SnapshotPolicy};
 use ringhold_model::{
     FeatureLevel,
     cluster::{ClusterState, Command, NodeState, Reply, Seed},
@@ -15,19 +15,20 @@ use tokio::{task::JoinSet, time::sleep};
 
 use super::disk::Disk;
 use crate::{
-    announce, borrow, election,
+    announce, borrow,
+    config::raft_config,
+    election,
     error::RunError,
     idle,
     leader::{self, Duties, Facts, Handovers},
     leasing::{self, Lead, now_ms},
     network::Network,
-    options::Founding,
+    options::{Compaction, Founding},
     propose::propose_as_leader,
     shared::{Me, Shared},
-    snapshot::Snapshots,
-    state_machine::{SnapshotBuilder, StateMachine},
+    state_machine::StateMachine,
     status,
-    types::{Applied, Entry, LogId, Peer, Raft, SnapshotMeta, StorageError, StoredMembership, TypeConfig},
+    types::{Peer, Raft},
 };
 
 /// Between looks at what is due.
@@ -46,11 +47,16 @@ pub struct Member {
     pub founders: Vec<Seed>,
     /// What the cluster starts with.
     pub founding: Founding,
+    /// When the log is compacted; `None`: never.
+    pub compaction: Option<Compaction>,
 }
 
 /// Everything that runs beside what all simulated nodes run.
 pub(super) async fn run(shared: Arc<Shared>, member: Member, leases: leasing::Inbox) {
-    let raft = begin(&shared, &member).await.expect("a log in memory is whole, and there is room for an empty folder");
+    let raft = match begin(&shared, &member).await {
+        Ok(raft) => raft,
+        Err(error) => return member.disk.note_start_failure(error.to_string()),
+    };
     let mut tasks = JoinSet::new();
     tasks.spawn(member.disk.clone().keep_syncing());
     tasks.spawn(status::watch(Arc::clone(&shared)));
@@ -78,18 +84,11 @@ pub(super) async fn run(shared: Arc<Shared>, member: Member, leases: leasing::In
 }
 
 async fn begin(shared: &Arc<Shared>, member: &Member) -> Result<Raft, RunError> {
-    member.disk.begin();
-    // Nothing is ever written there.
-    let snapshots = Snapshots::open(&env::temp_dir().join("ringhold-simulated"))?;
-    let machine = Machine(StateMachine::open(snapshots, None, Arc::clone(&shared.view))?);
-    let config = Config {
-        heartbeat_interval: shared.settings.timings.heartbeat.as_millis() as u64,
-        // As in the lifecycle of a real node.
-        enable_elect: false,
-        election_timeout_min: 1,
-        election_timeout_max: 2,
-        snapshot_policy: SnapshotPolicy::Never,
-        ..Config::default()
+    let disk = &member.disk;
+    let machine = StateMachine::open(disk.clone(), disk.purged(), disk.durability(), Arc::clone(&shared.view))?;
+    let config = match member.compaction {
+        Some(_) => raft_config(shared),
+        None => Config { snapshot_policy: SnapshotPolicy::Never, ..raft_config(shared) },
     };
     shared.leasing.raft_begins();
     let me = shared.me();
@@ -141,43 +140,4 @@ fn rise(state: &ClusterState) -> Option<Command> {
     let nodes = living.filter_map(|(id, node)| Some((*id, node.incarnation?))).collect();
     let level = FeatureLevel::CURRENT;
     (state.level < level).then_some(Command::RaiseLevel { level, nodes })
-}
-
-/// The real state machine, without the snapshots that it looks for on another thread.
-struct Machine(StateMachine);
-
-impl RaftStateMachine<TypeConfig> for Machine {
-    type SnapshotBuilder = SnapshotBuilder;
-
-    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
-        self.0.applied_state().await
-    }
-
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Applied>, StorageError>
-    where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
-    {
-        self.0.apply(entries).await
-    }
-
-    async fn get_snapshot_builder(&mut self) -> SnapshotBuilder {
-        self.0.get_snapshot_builder().await
-    }
-
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError> {
-        self.0.begin_receiving_snapshot().await
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        meta: &SnapshotMeta,
-        snapshot: Box<Cursor<Vec<u8>>>,
-    ) -> Result<(), StorageError> {
-        self.0.install_snapshot(meta, snapshot).await
-    }
-
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<TypeConfig>>, StorageError> {
-        Ok(None)
-    }
 }

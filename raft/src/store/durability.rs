@@ -9,6 +9,7 @@
 //! | a leader sends an entry | the store's log reader | a restarted leader keeps its term, and would reuse the id of an entry that it lost |
 //! | a follower acknowledges an entry | the control service | the leader counts the acknowledgement towards a majority |
 //! | a node applies an entry | the store's `save_committed` | a sole voter commits without anybody's acknowledgement |
+//! | a node purges entries | the store's `purge` | openraft purges without waiting until the leader's snapshot is on disk |
 //!
 //! A leader counts its own copy towards a majority at once. That is sound, because the rest of that majority only gets entries that the
 //! leader has synced. Votes and truncations are synced, with everything before them, before openraft goes on.
@@ -20,6 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ringhold_model::fail_point::FailPoint;
 use tokio::sync::watch;
 
 use super::StoreError;
@@ -41,6 +43,8 @@ struct Progress {
     syncing_since: Option<Instant>,
     /// Durations of the latest syncs.
     recent: VecDeque<Duration>,
+    /// The first index that no durable snapshot covers. `None`: no state machine uses this log.
+    snapshot_end: Option<u64>,
     /// Why the store failed. Nothing becomes durable after that.
     failure: Option<String>,
 }
@@ -65,6 +69,18 @@ impl Durability {
             Bound::Excluded(end) => self.reaches(end.saturating_sub(1)).await,
             Bound::Unbounded => self.reaches(u64::MAX).await,
         }
+    }
+
+    /// Notes that a snapshot up to and including the entry `last` is durable. `None`: there is no snapshot yet.
+    pub(crate) fn note_snapshot(&self, last: Option<u64>) {
+        let end = Some(last.map_or(0, |last| last + 1));
+        self.0.send_modify(|progress| progress.snapshot_end = progress.snapshot_end.max(end));
+    }
+
+    /// Waits until a durable snapshot covers the entry at `index`, so that the entry may be purged.
+    pub(crate) async fn snapshot_reaches(&self, index: u64) -> Result<(), StoreError> {
+        let is_skipped = FailPoint::PurgeBeforeSnapshot.is_set();
+        self.wait_for(|progress| is_skipped || progress.snapshot_end.is_none_or(|end| end > index)).await
     }
 
     /// The number of appends that are not durable yet.
@@ -106,7 +122,7 @@ impl Durability {
     }
 
     /// Fails every present and future wait. The first failure is the one that is reported.
-    pub(super) fn fail(&self, error: &StoreError) {
+    pub(crate) fn fail(&self, error: &StoreError) {
         self.0.send_modify(|progress| {
             progress.failure.get_or_insert_with(|| error.to_string());
         });

@@ -111,8 +111,9 @@ impl LogStore {
         Ok(LogState { last_purged_log_id: purged, last_log_id: last.max(purged) })
     }
 
-    /// `purged` is durable before the first entry goes, so that a crash between them leaves no unexplained gap.
+    /// The snapshot is durable first, then the purge marker, and then the entries go, so that a crash leaves no unexplained gap.
     async fn drop_up_to(&self, id: LogId) -> Result<(), StoreError> {
+        self.durability.snapshot_reaches(id.index).await?;
         self.put(Meta::Purged, id).await?;
         self.sync.write(Write::Purge(id.index)).await
     }

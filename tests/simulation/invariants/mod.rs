@@ -21,6 +21,7 @@ mod rule_book;
 mod served;
 mod shown;
 mod stale;
+mod starts;
 mod transactions;
 mod writes;
 
@@ -86,6 +87,7 @@ impl Watch {
         found.extend(self.resets.look(world));
         found.extend(self.rule_book.look(world));
         found.extend(self.leaders.look(world));
+        found.extend(starts::look(world));
         let room = VIOLATIONS_MAX.saturating_sub(self.violations.len());
         self.violations.extend(found.into_iter().take(room));
     }

@@ -9,7 +9,7 @@ use super::{StoreKind, opened};
 use crate::{
     snapshot::Snapshots,
     state_machine::StateMachine,
-    store::LogStore,
+    store::{Durability, LogStore},
     types::{StorageError, TypeConfig},
 };
 
@@ -20,7 +20,8 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Builder {
         let dir = tempfile::tempdir().unwrap();
         let log = opened(self.0, &dir.path().join("log")).unwrap();
         let snapshots = Snapshots::open(&dir.path().join("snapshots")).unwrap();
-        let machine = StateMachine::open(snapshots, None, Arc::default()).unwrap();
+        // The suite purges entries that no snapshot covers, so the log must not wait for this machine's snapshots.
+        let machine = StateMachine::open(snapshots, None, Durability::default(), Arc::default()).unwrap();
         Ok((dir, log, machine))
     }
 }

@@ -1,0 +1,27 @@
+//! openraft's settings.
+
+use openraft::{Config, SnapshotPolicy};
+
+use crate::{shared::Shared, store};
+
+pub(crate) fn raft_config(shared: &Shared) -> Config {
+    let (timings, compaction) = (&shared.settings.timings, &shared.settings.compaction);
+    Config {
+        cluster_name: "ringhold".to_owned(),
+        heartbeat_interval: timings.heartbeat.as_millis() as u64,
+        // Who becomes a candidate, and when, is decided in `election`, and so is whose votes are refused. openraft's own times have
+        // to be as short as they can be then, which `validate` would not let pass.
+        enable_elect: false,
+        election_timeout_min: 1,
+        election_timeout_max: 2,
+        // The default re-sends the first chunk for ever to a peer that takes longer to store it.
+        install_snapshot_timeout: 10_000,
+        snapshot_max_chunk_size: 1 << 20,
+        max_payload_entries: store::READ_ENTRIES_MAX as u64,
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(compaction.snapshot_after),
+        replication_lag_threshold: compaction.snapshot_after + compaction.keep + 1,
+        max_in_snapshot_log_to_keep: compaction.keep,
+        purge_batch_size: 256.min(compaction.keep.max(1)),
+        ..Config::default()
+    }
+}

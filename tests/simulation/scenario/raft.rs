@@ -1,0 +1,31 @@
+//! Scenarios that aim at the Raft store and the Raft membership.
+
+use std::collections::BTreeSet;
+
+use ringhold_raft::simulated::CrashPoint;
+
+use super::{Scenario, Trouble};
+
+impl Scenario {
+    /// Nodes are killed at the crash point with this number. The other troubles cause every kind of write: new weights fill the log, nodes
+    /// that were down need the leader's snapshot, and leaders that were cut off have entries to truncate.
+    pub(crate) fn crash_points(seed: u64, number: u64) -> Self {
+        let points = CrashPoint::all();
+        Self {
+            crash_point: Some(points[number as usize % points.len()]),
+            troubles: BTreeSet::from([Trouble::CrashAtWrite, Trouble::Crash, Trouble::Weights, Trouble::Depose]),
+            nodes: 3,
+            nodes_max: 3,
+            routers: 1,
+            clients: 2,
+            latency_ms: (1, 5),
+            pause_ms: (200, 700),
+            lasts_ms: Some((1_500, 3_000)),
+            chaos_ms: 12_000,
+            fill_rate: 0,
+            max_items: 0,
+            sync_ms: 5,
+            ..Self::drawn(seed, true)
+        }
+    }
+}
