@@ -22,11 +22,12 @@ use crate::{
     network::Network,
     options::Formation,
     propose::propose_through,
+    recovery::undo_interrupted_install,
     shared::{Me, Shared},
     snapshot::Snapshots,
     state_machine::StateMachine,
     store::{self, LogStore, OnFatal, StoreError, StoreKind},
-    types::{Peer, Raft},
+    types::{LogId, Peer, Raft},
 };
 
 /// Between attempts to get into a cluster.
@@ -49,6 +50,7 @@ pub(crate) struct Lifecycle {
     log: Option<LogStore>,
     raft: Option<Raft>,
     raft_run: u64,
+    vote_floor: Option<LogId>,
     waits: (Option<Wait>, u32),
 }
 
@@ -65,8 +67,18 @@ impl Lifecycle {
             Some(_) => Some(store::open(kind, &folder.log(identity.standing.cluster(), kind), Arc::clone(&on_fatal))?),
             None => None,
         };
-        let lifecycle =
-            Self { shared, folder, identity, kind, on_fatal, log, raft: None, raft_run: 0, waits: (None, 0) };
+        let lifecycle = Self {
+            shared,
+            folder,
+            identity,
+            kind,
+            on_fatal,
+            log,
+            raft: None,
+            raft_run: 0,
+            vote_floor: None,
+            waits: (None, 0),
+        };
         lifecycle.introduce();
         Ok(lifecycle)
     }
@@ -257,6 +269,8 @@ impl Lifecycle {
     async fn start_raft(&mut self) -> Result<(), RunError> {
         let (Some(node), Some(log)) = (self.identity.standing.node(), self.log.clone()) else { return Ok(()) };
         let snapshots = Snapshots::open(&self.folder.snapshots(self.identity.standing.cluster()))?;
+        undo_interrupted_install(&log, &snapshots, node)?;
+        self.vote_floor = log.vote_floor()?;
         let machine = StateMachine::open(snapshots, log.purged()?, log.durability(), Arc::clone(&self.shared.view))?;
         self.shared.learn_from(&self.shared.view.state());
         let config = raft_config(&self.shared);
@@ -293,6 +307,7 @@ impl Lifecycle {
             registered: matches!(standing, Standing::Registered { .. }) || has_log,
             raft: self.raft.clone(),
             raft_run: self.raft_run,
+            vote_floor: self.vote_floor,
             durability: self.log.as_ref().map(LogStore::durability).unwrap_or_default(),
         });
     }

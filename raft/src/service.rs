@@ -223,7 +223,7 @@ fn encode<T: Serialize>(reply: &T) -> Result<Vec<u8>, Fault> {
 
 async fn vote(shared: &Shared, raft: &Raft, request: VoteRequest<u64>) -> Result<VoteResponse<u64>, RaftError<u64>> {
     let LeaderId { term, node_id } = *request.vote.leader_id();
-    if let Some(refusal) = shared.refusal(raft, term) {
+    if let Some(refusal) = shared.refusal(raft, term, request.last_log_id) {
         return Ok(refusal);
     }
     let response = raft.vote(request).await?;

@@ -31,7 +31,7 @@ use crate::{
     options::{Compaction, Formation, Founding, Timings},
     propose::Appended,
     store::{Durability, ENTRY_BYTES_MAX},
-    types::Raft,
+    types::{LogId, Raft},
     view::View,
 };
 
@@ -69,6 +69,8 @@ pub(crate) struct Me {
     pub(crate) raft: Option<Raft>,
     /// How often this process has started Raft.
     pub(crate) raft_run: u64,
+    /// This node supports no candidate whose log ends before this. It is set only if the node's own log was rewound at a start.
+    pub(crate) vote_floor: Option<LogId>,
     /// Tells which entries of the log of `raft` are on disk.
     pub(crate) durability: Durability,
 }

@@ -89,6 +89,12 @@ impl Snapshots {
         self.files()?.iter().rev().skip(KEEP).try_for_each(|old| remove(old))
     }
 
+    /// The last log id in the newest file. Fails if that file is damaged.
+    pub(crate) fn last_written(&self) -> Result<Option<LogId>, StoreError> {
+        let stored = self.files()?.last().map(|path| read(path)).transpose()?;
+        Ok(stored.and_then(|stored| stored.meta.last_log_id))
+    }
+
     /// The complete snapshot files, oldest first.
     fn files(&self) -> Result<Vec<PathBuf>, StoreError> {
         self.files_ending_in(SUFFIX)

@@ -155,7 +155,8 @@ impl Campaign {
         let Some(raft) = self.shared.raft() else { return };
         // There may be a leader by now, or another election.
         let is_same_term = self.shared.seat().is_some_and(|now| now.term == seat.term);
-        if !is_same_term || !self.shared.is_open() || self.has_voted() {
+        let log_end = raft.data_metrics().borrow().last_log;
+        if !is_same_term || !self.shared.reaches_vote_floor(log_end) || !self.shared.is_open() || self.has_voted() {
             return;
         }
         tracing::info!(term = seat.term + 1, "{why}; this node becomes a candidate");

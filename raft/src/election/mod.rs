@@ -244,9 +244,10 @@ impl Shared {
 
     /// What a candidate for `term` is told while there is a leader, or when that term has had one. One of a release that does not ask
     /// before would make the leader step down.
-    pub(crate) fn refusal(&self, raft: &Raft, term: u64) -> Option<VoteResponse<u64>> {
+    pub(crate) fn refusal(&self, raft: &Raft, term: u64, log_end: Option<LogId>) -> Option<VoteResponse<u64>> {
         let vote = raft.metrics().borrow().vote;
-        let is_refused = was_led(term, &vote, self.election.heard.borrow().leader()) || !self.is_open();
+        let was_led = was_led(term, &vote, self.election.heard.borrow().leader());
+        let is_refused = was_led || !self.is_open() || !self.reaches_vote_floor(log_end);
         is_refused.then_some(VoteResponse { vote, vote_granted: false, last_log_id: None })
     }
 
@@ -264,7 +265,14 @@ impl Shared {
         if !self.is_open() && Lead::now(self).is_none() {
             tokio::time::sleep(self.hears_for()).await;
         }
-        self.is_open() && self.log_end().await.is_some_and(|own| candidates >= own)
+        self.is_open()
+            && self.log_end().await.is_some_and(|own| candidates >= own)
+            && self.reaches_vote_floor(candidates)
+    }
+
+    /// Whether a log that ends here has all entries that this node acknowledged before its own log was rewound, if it ever was.
+    pub(crate) fn reaches_vote_floor(&self, log_end: Option<LogId>) -> bool {
+        log_end >= self.me().vote_floor
     }
 
     /// Whether this node hears a leader that did not give up.

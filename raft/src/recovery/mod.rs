@@ -12,6 +12,7 @@
 
 mod alone;
 mod begin;
+mod interrupted_install;
 mod survivor;
 
 use std::path::PathBuf;
@@ -21,6 +22,7 @@ use thiserror::Error;
 
 pub use self::{begin::restore, survivor::Survivor};
 use crate::{identity::IdentityError, store::StoreError};
+pub(crate) use interrupted_install::undo_interrupted_install;
 
 /// The cluster that has begun; its only node is not running yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -28,6 +28,8 @@ pub enum Meta {
     Committed,
     /// The last purged log id.
     Purged,
+    /// The last log id that the log once had, if it was rewound.
+    VoteFloor,
 }
 
 impl Meta {
@@ -37,6 +39,7 @@ impl Meta {
             Self::Vote => "vote",
             Self::Committed => "committed",
             Self::Purged => "purged",
+            Self::VoteFloor => "vote-floor",
         }
     }
 }
@@ -56,6 +59,8 @@ pub trait LogDisk: Send + Sync + 'static {
     fn last(&self) -> Result<Option<Record>, StoreError>;
     /// Sets a value.
     fn put_meta(&self, meta: Meta, bytes: Vec<u8>) -> Result<(), StoreError>;
+    /// Removes a value.
+    fn remove_meta(&self, meta: Meta) -> Result<(), StoreError>;
     /// Reads a value.
     fn meta(&self, meta: Meta) -> Result<Option<Vec<u8>>, StoreError>;
     /// Makes everything written before durable, against loss of power too. Called by one thread.

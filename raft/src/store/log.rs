@@ -53,7 +53,8 @@ impl LogStore {
 
     /// True when there was never an entry; a vote may have been given.
     pub(crate) fn is_empty(&self) -> Result<bool, StoreError> {
-        Ok(self.durability.unsynced() == 0 && self.disk.last()?.is_none() && self.disk.meta(Meta::Purged)?.is_none())
+        let had_entries = self.disk.meta(Meta::Purged)?.is_some() || self.disk.meta(Meta::VoteFloor)?.is_some();
+        Ok(self.durability.unsynced() == 0 && self.disk.last()?.is_none() && !had_entries)
     }
 
     /// Index of the last purged entry.
@@ -75,6 +76,31 @@ impl LogStore {
     pub(crate) fn begin_behind(&self, last: LogId, vote: Vote) -> Result<(), StoreError> {
         self.disk.put_meta(Meta::Vote, seal_value(Meta::Vote, &vote)?)?;
         self.disk.put_meta(Meta::Purged, seal_value(Meta::Purged, &last)?)?;
+        self.disk.sync()
+    }
+
+    /// The last log id that the log had before it was [rewound](Self::rewind).
+    pub(crate) fn vote_floor(&self) -> Result<Option<LogId>, StoreError> {
+        self.value(Meta::VoteFloor)
+    }
+
+    /// The last purged log id, if the log ends there and this node has never committed it. Only installing a snapshot leaves a log so.
+    pub(crate) fn purged_by_install(&self) -> Result<Option<LogId>, StoreError> {
+        let committed = self.value::<Option<LogId>>(Meta::Committed)?.flatten();
+        let has_entries = self.disk.last()?.is_some();
+        Ok(self.value(Meta::Purged)?.filter(|purged| !has_entries && committed < Some(*purged)))
+    }
+
+    /// Makes a log without entries, which ends at `from`, end at the earlier `to`. Blocking; only for a store that no Raft uses.
+    pub(crate) fn rewind(&self, from: LogId, to: Option<LogId>) -> Result<(), StoreError> {
+        let floor = self.vote_floor()?.map_or(from, |floor| floor.max(from));
+        self.disk.put_meta(Meta::VoteFloor, seal_value(Meta::VoteFloor, &floor)?)?;
+        self.disk.put_meta(Meta::Committed, seal_value(Meta::Committed, &to)?)?;
+        self.disk.sync()?;
+        match to {
+            Some(to) => self.disk.put_meta(Meta::Purged, seal_value(Meta::Purged, &to)?)?,
+            None => self.disk.remove_meta(Meta::Purged)?,
+        }
         self.disk.sync()
     }
 

@@ -21,7 +21,12 @@ mod sync;
 #[cfg(test)]
 mod tests;
 
-use std::{path::Path, sync::Arc};
+use std::{
+    fs::{self, File},
+    io,
+    path::Path,
+    sync::Arc,
+};
 
 pub use disk::{ENTRY_BYTES_MAX, LogDisk, MEMBERSHIP_BYTES_MAX, Meta, Record};
 pub(crate) use durability::Durability;
@@ -30,6 +35,9 @@ pub(crate) use log::{LogStore, READ_ENTRIES_MAX};
 pub use redb::RedbDisk;
 pub use sled::SledDisk;
 pub(crate) use sync::OnFatal;
+
+/// The extension of the marker file that lies next to a store's folder while the store is being created.
+const CREATING_SUFFIX: &str = "creating";
 
 /// Which engine keeps the Raft log; see `docs/adr/0001-raft-log-store.md`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -58,9 +66,34 @@ impl StoreKind {
 
 /// Opens (or creates) the store in `folder` and checks its whole log. Blocking.
 pub(crate) fn open(kind: StoreKind, folder: &Path, on_fatal: OnFatal) -> Result<LogStore, StoreError> {
+    // Neither engine can open the files that a kill leaves while it creates them. The marker says that they were never used.
+    let marker = folder.with_extension(CREATING_SUFFIX);
+    let is_new = !exists(folder)? || exists(&marker)?;
+    if is_new {
+        begin_creation(folder, &marker).map_err(StoreError::io(folder))?;
+    }
     let disk: Arc<dyn LogDisk> = match kind {
         StoreKind::Sled => Arc::new(SledDisk::open(folder)?),
         StoreKind::Redb => Arc::new(RedbDisk::open(folder)?),
     };
+    if is_new {
+        end_creation(&marker).map_err(StoreError::io(&marker))?;
+    }
     LogStore::open(disk, on_fatal)
+}
+
+fn exists(path: &Path) -> Result<bool, StoreError> {
+    path.try_exists().map_err(StoreError::io(path))
+}
+
+fn begin_creation(folder: &Path, marker: &Path) -> io::Result<()> {
+    marker.parent().map_or(Ok(()), fs::create_dir_all)?;
+    File::create(marker)?;
+    if folder.exists() { fs::remove_dir_all(folder) } else { Ok(()) }
+}
+
+/// The removal is durable before the store is used, because a marker that came back would wipe it.
+fn end_creation(marker: &Path) -> io::Result<()> {
+    fs::remove_file(marker)?;
+    marker.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
 }

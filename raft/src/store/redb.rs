@@ -118,6 +118,15 @@ impl LogDisk for RedbDisk {
         write.commit().map_err(StoreError::engine("write a value"))
     }
 
+    fn remove_meta(&self, meta: Meta) -> Result<(), StoreError> {
+        let write = self.begin("remove a value")?;
+        {
+            let mut table = write.open_table(META).map_err(StoreError::engine("remove a value"))?;
+            table.remove(meta.key()).map_err(StoreError::engine("remove a value"))?;
+        }
+        write.commit().map_err(StoreError::engine("remove a value"))
+    }
+
     fn meta(&self, meta: Meta) -> Result<Option<Vec<u8>>, StoreError> {
         let read = self.db.begin_read().map_err(StoreError::engine("read a value"))?;
         let table = read.open_table(META).map_err(StoreError::engine("read a value"))?;

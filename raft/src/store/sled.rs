@@ -121,6 +121,10 @@ impl LogDisk for SledDisk {
         self.meta.insert(meta.key(), bytes).map(drop).map_err(StoreError::engine("write a value"))
     }
 
+    fn remove_meta(&self, meta: Meta) -> Result<(), StoreError> {
+        self.meta.remove(meta.key()).map(drop).map_err(StoreError::engine("remove a value"))
+    }
+
     fn meta(&self, meta: Meta) -> Result<Option<Vec<u8>>, StoreError> {
         let value = self.meta.get(meta.key()).map_err(StoreError::engine("read a value"))?;
         Ok(value.map(|bytes| bytes.to_vec()))

@@ -10,6 +10,7 @@ mod data;
 mod formation;
 mod handovers;
 mod idle;
+mod interrupted_install;
 mod leadership;
 mod leases;
 mod log;

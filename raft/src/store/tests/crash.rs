@@ -42,6 +42,43 @@ fn what_was_acknowledged_survives_the_kill_of_the_process() {
     }
 }
 
+#[test]
+fn a_store_whose_creation_was_interrupted_is_created_again() {
+    // sled writes its settings and their checksum separately, and redb writes its magic number last.
+    let settings = b"segment_size: 8388608\nuse_compression: false\nversion: 0.34\n";
+    for (kind, file, bytes) in [(StoreKind::Sled, "conf", &settings[..]), (StoreKind::Redb, "log.redb", &[0; 4_096])] {
+        let dir = tempfile::tempdir().unwrap();
+        let folder = dir.path().join("log");
+        std::fs::create_dir(&folder).unwrap();
+        std::fs::write(folder.join(file), bytes).unwrap();
+        assert!(opened(kind, &folder).is_err(), "{kind:?}: without the marker, this is damage");
+
+        std::fs::write(dir.path().join("log.creating"), b"").unwrap();
+        block_on(append(&mut opened(kind, &folder).unwrap(), [entry(0, 10)])).unwrap();
+        assert!(!opened(kind, &folder).unwrap().is_empty().unwrap(), "{kind:?}: it is created only once");
+    }
+}
+
+#[test]
+fn a_purge_waits_until_its_snapshot_is_durable() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = opened(StoreKind::Sled, &dir.path().join("log")).unwrap();
+    let (mut observer, durability) = (store.clone(), store.durability());
+    durability.note_snapshot(Some(8));
+    block_on(async {
+        let mut purge = std::pin::pin!(store.purge(log_id(9)));
+        tokio::select! {
+            biased;
+            _ = &mut purge => panic!("the purge did not wait"),
+            // It returns after all writes that were queued before it.
+            state = observer.get_log_state() => assert_eq!(state.unwrap().last_purged_log_id, None),
+        }
+        durability.note_snapshot(Some(9));
+        purge.await.unwrap();
+    });
+    assert_eq!(observer.purged().unwrap(), Some(9));
+}
+
 /// Not a test of its own: what the child process runs.
 #[test]
 fn child_that_appends_for_ever() {

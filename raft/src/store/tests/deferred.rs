@@ -39,6 +39,9 @@ impl LogDisk for Gated {
     fn put_meta(&self, meta: Meta, bytes: Vec<u8>) -> Result<(), StoreError> {
         self.0.put_meta(meta, bytes)
     }
+    fn remove_meta(&self, meta: Meta) -> Result<(), StoreError> {
+        self.0.remove_meta(meta)
+    }
     fn meta(&self, meta: Meta) -> Result<Option<Vec<u8>>, StoreError> {
         self.0.meta(meta)
     }
