@@ -70,6 +70,7 @@ fail_points! {
     "slow" LeadUnanswered "A leader that no majority answers leads on."
     "slow" StandUnasked "Who hears no leader stands for election without asking whether the others hear one."
     "raft" PurgeBeforeSnapshot "The Raft log is purged before the snapshot that replaces it is on disk."
+    "raft" DemoteBeforeCommit "A voter learns that it has lost its vote before that change is committed."
     "C1" SkipDigests "A copy that differs is not found out. It does no harm alone: digests are a net under other rules."
     "S6" HandOverOpenHolds "The leader hands a range over without waiting for its holds."
     "S6" KeepHoldsForever "A hold whose router is gone never ends."

@@ -54,6 +54,11 @@ pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
     if end.run_until_cancelled(relieved).await.is_none() {
         return;
     }
+    if end.run_until_cancelled(node.control.pass_vote_on()).await == Some(false) {
+        tracing::warn!(
+            "this node was removed but still has a vote; if the cluster has no leader without it, start it again with its data folder"
+        );
+    }
     let released = timeout(STALL_MAX, release_listeners(node));
     if let Some(Err(_)) = end.run_until_cancelled(released).await {
         tracing::warn!(

@@ -156,6 +156,11 @@ impl Handle {
         self.shared.leasing.set_stopping();
     }
 
+    /// If this node was removed from the cluster, waits a few seconds until it has lost its vote. Returns false if it still votes then.
+    pub async fn pass_vote_on(&self) -> bool {
+        self.shared.pass_vote_on().await
+    }
+
     /// Serves the leader's requests before planned handovers, for as long as it is polled. `close` must close the ranges to new holds and
     /// return whether they are free of open ones. It is called repeatedly, on the thread that polls this future.
     pub async fn serve_handovers(&self, close: impl FnMut(&[RangeId]) -> bool) {

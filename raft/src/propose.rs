@@ -17,6 +17,7 @@ use ringhold_rpc::Deadline;
 use tokio::{sync::mpsc, task::JoinSet, time::timeout_at};
 
 use crate::{
+    election::departure::DEPARTURE_MAX,
     handle::ProposeError,
     lease::taken_from,
     leasing::{Held, Hindrance, Lead, begin_removal},
@@ -125,6 +126,10 @@ pub(crate) async fn propose_as_leader(
 pub(crate) async fn propose(shared: &Shared, proposal: &Proposal, deadline: Deadline, hops: u8) -> Answer {
     loop {
         if let Some(answer) = attempt(shared, proposal, deadline, hops).await {
+            if let (Command::RemoveNode { node, .. }, Ok((_, Ok(_))), 0) = (proposal.command.plain(), &answer, hops) {
+                // The operator may stop the node as soon as this returns. The removal stands even if the wait times out.
+                shared.loses_vote(*node, deadline.earlier(Deadline::after(DEPARTURE_MAX))).await;
+            }
             return answer;
         }
         if deadline.has_passed() {
@@ -239,7 +244,7 @@ async fn append(
 }
 
 async fn forward(shared: &Shared, to: NodeId, proposal: &Proposal, deadline: Deadline, hops: u8) -> Option<Answer> {
-    let address = shared.book.rpc_address(to)?;
+    let address = shared.address_of(to)?;
     send(shared, &address, Some(to), proposal, deadline, hops).await
 }
 

@@ -173,6 +173,11 @@ impl Shared {
         self.me.load().raft.clone()
     }
 
+    /// The address of a node's internal port. The book drops removed nodes, but one of them may still vote or lead for a moment.
+    pub(crate) fn address_of(&self, node: NodeId) -> Option<String> {
+        self.book.rpc_address(node).or_else(|| Some(self.view.state().nodes.get(&node)?.addresses.rpc.clone()))
+    }
+
     /// Returns the control channel to a node, if its address is known.
     pub(crate) fn control_channel(&self, node: NodeId) -> Option<Caller> {
         Some(self.peers.to(&self.book.rpc_address(node)?, Channel::Control, Some(node)))

@@ -49,6 +49,7 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
                     tracing::error!(node.id = node.0, %rejection, "the cluster refuses this node's start");
                 }
                 if is_final {
+                    shared.cancel.run_until_cancelled(pass_vote_on(&shared)).await;
                     return Some(node);
                 }
                 told = Some(rejection);
@@ -70,6 +71,13 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         }
     }
     None
+}
+
+/// A node that was removed and then stopped may still have a vote that the others need. If it leads, it stays until it has passed that on.
+async fn pass_vote_on(shared: &Shared) {
+    while !shared.pass_vote_on().await && shared.has_leaders_seat() {
+        tokio::time::sleep(PAUSE).await;
+    }
 }
 
 /// Tells the cluster by which keys this process encrypts, if it has any. False: it has to be tried again.

@@ -90,6 +90,7 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
         _ if !has_trouble_of_its_own(point) => return scenario,
         // The first crash point is before the leader's snapshot is stored.
         _ if point == PurgeBeforeSnapshot => return Scenario::crash_points(seed, 0),
+        _ if point == DemoteBeforeCommit => return Scenario::removal(seed),
         "slow" => {
             scenario = Scenario::grey(seed);
             // The leader does not get through to one node, and a majority hears it.

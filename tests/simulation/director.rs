@@ -4,6 +4,7 @@ mod crash_points;
 mod isolated;
 mod operator;
 mod overlap;
+mod removal;
 mod slow;
 
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
@@ -75,6 +76,8 @@ pub(crate) struct Director {
     endings: Vec<(u64, Ending)>,
     /// The machine and the birth of a node that is to be registered and then switched on.
     joining: Option<(HostId, u64)>,
+    /// [`Trouble::RemoveLeader`] has happened.
+    has_removed: bool,
     /// Nodes that are leaving by their own will, and whether they are done.
     leaving: Vec<(usize, oneshot::Receiver<()>)>,
 }
@@ -93,6 +96,7 @@ impl Director {
             struck_until_ms: 0,
             endings: Vec::new(),
             joining: None,
+            has_removed: false,
             leaving: Vec::new(),
         }
     }
@@ -100,6 +104,7 @@ impl Director {
     /// Does what is due.
     pub(crate) fn act(&mut self, world: &mut World) {
         self.crash_frozen_nodes(world);
+        self.kill_removed_node(world);
         self.end(world, false);
         self.see_through(world, false);
         self.finish_leaving(world);
@@ -128,7 +133,7 @@ impl Director {
         }
         self.end(world, true);
         for at in 0..world.nodes.len() {
-            if world.nodes[at].process.is_none() {
+            if world.nodes[at].process.is_none() && !removal::is_removed(world, &world.nodes[at]) {
                 world.start_node(at);
             }
         }
@@ -217,6 +222,7 @@ impl Director {
             Trouble::Overlap => self.overlap(world),
             Trouble::CrashAtWrite => self.set_crash_points(world),
             Trouble::Depose => self.depose(world),
+            Trouble::RemoveLeader => self.remove_leader(world),
             Trouble::Strike => self.is_armed = true,
             Trouble::Starve => {
                 let pair = Step::Filling.find(world);

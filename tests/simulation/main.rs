@@ -119,6 +119,12 @@ fn a_node_that_is_killed_at_any_write_of_its_raft_store_starts_again() {
     all_serve(fleet::CRASH_POINTS);
 }
 
+/// The last voter becomes the leader, whichever node first gets the membership that the removed leader wrote.
+#[test]
+fn a_removed_leader_that_dies_while_the_voters_change_has_a_successor() {
+    all_serve(fleet::REMOVAL);
+}
+
 /// While ranges are handed over as planned, no client sees a part of a transaction, and none fails.
 #[test]
 fn transactions_are_serializable_through_drains_joins_and_restarts() {

@@ -62,6 +62,8 @@ pub(crate) enum Trouble {
     CrashAtWrite,
     /// The leader is cut off from the other nodes, and appends an entry that it cannot commit. Only where it is asked for.
     Depose,
+    /// The leader is removed by force, and killed while the voters change. Only in [`Scenario::removal`].
+    RemoveLeader,
 }
 
 impl Trouble {

@@ -183,7 +183,7 @@ impl Campaign {
         let mut welcomed_by = BTreeSet::from([seat.me]);
         let mut asked = JoinSet::new();
         for voter in seat.others() {
-            let Some(address) = self.shared.book.rpc_address(voter) else { continue };
+            let Some(address) = self.shared.address_of(voter) else { continue };
             let caller = self.shared.peers.to(&address, Channel::Control, Some(voter));
             asked.spawn(async move {
                 let reply = caller.call_typed::<_, PreVoteReply>(Method::PreVote, &log_end, Deadline::after(CALL_MAX));

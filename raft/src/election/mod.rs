@@ -13,6 +13,7 @@
 
 pub(crate) mod campaign;
 mod contacts;
+pub(crate) mod departure;
 mod heard;
 pub(crate) mod tenure;
 

@@ -144,7 +144,7 @@ impl Shared {
         }
         let request = StepDownRequest { term: seat.term, unless_within_ms };
         for voter in seat.others() {
-            let Some(address) = self.book.rpc_address(voter) else { continue };
+            let Some(address) = self.address_of(voter) else { continue };
             let caller = self.peers.to(&address, Channel::Control, Some(voter));
             words.spawn(async move {
                 // Whom it does not reach finds out by the silence.

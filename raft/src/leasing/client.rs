@@ -159,7 +159,7 @@ async fn ask(shared: &Shared, leader: NodeId, request: LeaseRequest) -> Option<R
     if shared.me().node == Some(leader) {
         return timeout_at(deadline.instant(), shared.renewal(request, FeatureLevel::CURRENT)).await.ok();
     }
-    let address = shared.book.rpc_address(leader)?;
+    let address = shared.address_of(leader)?;
     let caller = shared.peers.to(&address, Channel::Control, Some(leader));
     let reply = match shared.tells_of_leases() {
         true => caller.call_typed::<_, RenewReply>(Method::RenewLease, &request, deadline).await,

@@ -17,7 +17,7 @@ use openraft::{
     storage::RaftLogReader,
 };
 use ringhold_model::{NodeId, wire::Method};
-use ringhold_rpc::CallError;
+use ringhold_rpc::{CallError, Deadline};
 use tokio::{
     sync::oneshot,
     task::JoinSet,
@@ -25,7 +25,10 @@ use tokio::{
 };
 
 use super::{Failure, Link};
-use crate::types::{Entry, LogId, TypeConfig, Vote};
+use crate::{
+    runtime::CALL_MAX,
+    types::{Entry, LogId, TypeConfig, Vote},
+};
 
 /// Pause of openraft's replication after a peer could not be reached.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(150);
@@ -162,10 +165,14 @@ async fn newer(
     match log.limited_get_log_entries(end.index + 1, last.index + 1).await {
         // After a change of leaders they would be another's.
         Ok(entries) if entries.last().is_some_and(|entry| entry.log_id.leader_id == *vote.leader_id()) => {
-            (end, entries)
+            if may_send(link, &entries).await { (end, entries) } else { pending().await }
         }
         _ => pending().await,
     }
+}
+
+async fn may_send(link: &Link, entries: &[Entry]) -> bool {
+    link.shared.may_send(NodeId(link.target), entries, Deadline::after(CALL_MAX)).await
 }
 
 /// What openraft is told that asked for entries up to `last` when the peer has all up to `known`.
@@ -199,7 +206,8 @@ impl<L: RaftLogReader<TypeConfig>> RaftNetwork<TypeConfig> for Client<L> {
         }
         match self.known.filter(|known| known.index >= first) {
             Some(known) => Ok(reached(known, last)),
-            None => self.append(request, first, last).await,
+            None if may_send(&self.link, &request.entries).await => self.append(request, first, last).await,
+            None => Err(lost()),
         }
     }
 

@@ -15,5 +15,6 @@ mod leadership;
 mod leases;
 mod log;
 mod recovery;
+mod removals;
 mod restart;
 mod voters;

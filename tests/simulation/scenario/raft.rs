@@ -28,4 +28,15 @@ impl Scenario {
             ..Self::drawn(seed, true)
         }
     }
+
+    /// The leader of three nodes is removed, so that one voter remains, and is killed during that change.
+    pub(crate) fn removal(seed: u64) -> Self {
+        Self {
+            crash_point: None,
+            troubles: BTreeSet::from([Trouble::RemoveLeader]),
+            replication_factor: 2,
+            chaos_ms: 4_000,
+            ..Self::crash_points(seed, 0)
+        }
+    }
 }
