@@ -128,9 +128,14 @@ async fn a_node_and_a_router_that_are_told_to_stop_do_so_without_an_error_and_lo
     );
     assert_eq!(router.process.wait().code(), Some(0));
     for number in (0..3).filter(|number| *number != stopped) {
+        assert_eq!(fleet.errors(), [""; 0]);
         assert_eq!(fleet.terminate(number).code(), Some(0));
     }
-    assert_eq!(fleet.errors(), [""; 0]);
+    let errors = fleet.errors();
+    assert!(
+        matches!(&errors[..], [error] if error.contains("items are lost")),
+        "only the last node loses items: {errors:?}"
+    );
 }
 
 const FIRST_HALF: &str = r#"{"key": "slow", "val"#;

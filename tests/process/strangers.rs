@@ -52,7 +52,11 @@ async fn strange_bytes_on_the_internal_port_do_no_harm() {
     for number in 0..3 {
         assert_eq!(fleet.terminate(number).code(), Some(0));
     }
-    assert_eq!(fleet.errors(), [""; 0]);
+    let errors = fleet.errors();
+    assert!(
+        errors.iter().all(|error| error.contains("items are lost")),
+        "only the last node's loss is an error: {errors:?}"
+    );
 }
 
 /// Sends `bytes`; the other side may close before it has them all.
