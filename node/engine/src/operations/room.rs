@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use ringhold_model::wire::{Fault, PointOp};
+use ringhold_model::{
+    config::Backend,
+    wire::{Action, Fault, PointOp},
+};
 
 use super::context::RequestContext;
 use crate::{
@@ -39,7 +42,7 @@ impl Engine {
     ) -> Result<Outcome, Fault> {
         let now_ms = context.now.mono_ms;
         // A router repeats a busy write until its deadline, but soon gives up on an overloaded node.
-        let room_is_coming = if context.stub_write.is_some() { Fault::Overloaded } else { Fault::Busy };
+        let room_is_coming = || if is_in_backend(context, op) { Fault::Overloaded } else { Fault::Busy };
         let (mut margin, mut patience, mut is_last, mut left) = (Margin::Copies, PATIENCE, false, EVICTIONS_MAX);
         while left > 0 {
             left -= 1;
@@ -52,8 +55,7 @@ impl Engine {
                 Err(shortfall) => shortfall,
             };
             if let Err(fault) = self.check_growth(&pool, charge) {
-                // A backend has taken the write already, and its caller handles a lack of room in memory.
-                return Err(if context.stub_write.is_some() { Fault::Overloaded } else { fault });
+                return Err(if is_in_backend(context, op) { Fault::Overloaded } else { fault });
             }
             let evict = || self.make_room(&pool, short, Some(op.hash), context.now);
             let is_freed = evict();
@@ -75,10 +77,18 @@ impl Engine {
                         (items, bytes) => (items, bytes + headroom(budget)),
                     };
                     let has_asked = self.ask_for_room(&pool, short, lacking, context.now);
-                    return Err(if has_asked { room_is_coming } else { Fault::Overloaded });
+                    return Err(if has_asked { room_is_coming() } else { Fault::Overloaded });
                 }
             }
         }
-        Err(room_is_coming)
+        Err(room_is_coming())
     }
+}
+
+/// Whether a backend keeps the write's value. The tiering code then handles a lack of room in memory, which it knows as `Overloaded`. It
+/// takes any other fault for a write whose outcome is unknown, because the row has been written already.
+fn is_in_backend(context: &RequestContext<'_>, op: &PointOp<'_>) -> bool {
+    context.stub_write.is_some()
+        || context.info.backend != Backend::Memory
+        || matches!(&op.action, Action::Set { record, .. } if record.form.stub.is_some())
 }

@@ -1,6 +1,11 @@
 //! Limits where records have copies.
 
-use ringhold_model::{config::CacheConfig, wire::Fault};
+use ringhold_model::{
+    Version,
+    config::{CacheConfig, Strategy},
+    value::{Kind, Stub, Tier},
+    wire::{Action, Fault, NewRecord},
+};
 
 use super::{calm::settled, world::World};
 use crate::{Executed, GatherLimits, Outcome, tests::rig::unlimited};
@@ -126,6 +131,11 @@ fn a_node_full_of_copies_asks_for_room() {
     }
     assert_eq!(items(&world, 1), 10);
     let key = world.key_in(1, 0);
+    let form = Stub { stamp: Version::default(), size: 1, tier: Tier::Both }.into();
+    let record = NewRecord { form, strategy: Some(Strategy::WriteThrough), ..NewRecord::new(b"1", Kind::Number) };
+    let written_through = Action::Set { n: world.n(), record };
+    let uncached = settled(world.execute(1, &key, written_through, false));
+    assert!(matches!(uncached, Outcome::Failed(Fault::Overloaded)), "{uncached:?}");
     let refused = settled(world.set(1, &key, "1"));
     assert!(matches!(refused, Outcome::Failed(Fault::Busy)), "{refused:?}");
     world.flow();
