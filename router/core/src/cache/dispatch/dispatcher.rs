@@ -10,6 +10,7 @@ use super::{
     budget::Budget,
     claims::ClaimEnds,
     counters::Counters,
+    fence::Unawaited,
     key_wait::KeyWaits,
     latency::Latencies,
     nodes::{Avoidance, NodeConnection, Nodes},
@@ -36,6 +37,7 @@ pub(crate) struct Dispatcher {
     pub(in crate::cache) counters: Counters,
     pub(super) claim_ends: ClaimEnds,
     pub(super) key_waits: KeyWaits,
+    pub(super) fence_calls: Unawaited,
     pub(in crate::cache) key_locks: KeyLocks,
     /// How long calls with one read take, and those with more.
     latencies: [Latencies; 2],
@@ -68,6 +70,7 @@ impl Dispatcher {
             counters,
             claim_ends,
             key_waits: KeyWaits::default(),
+            fence_calls: Unawaited::default(),
             key_locks: KeyLocks::default(),
             latencies,
         }

@@ -1,15 +1,20 @@
 //! Runs a clear or an invalidation behind a fence, so that no transaction carries an item past it (rule O3).
 
-use std::{collections::BTreeSet, convert::Infallible, time::Duration};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    convert::Infallible,
+    time::Duration,
+};
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use ringhold_model::{
     FeatureLevel, NamespaceId, NodeId,
     fail_point::FailPoint,
     wire::{Fault, FenceRequest, HOLD_MS, Method, decode, encode_onto},
 };
 use ringhold_rpc::{CallError, Deadline, PendingCall};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::dispatcher::Dispatcher;
 
@@ -21,6 +26,28 @@ const RESPONSE_WAIT: Duration = Duration::from_secs(1);
 const POLL_PAUSE: Duration = Duration::from_millis(2);
 /// The pause between the requests that keep a fence up during a long removal.
 const RENEWAL_PAUSE: Duration = Duration::from_millis(500);
+/// The most calls that are kept although nobody waits for them. The oldest have long been sent by then.
+const UNAWAITED_MAX: usize = 4_096;
+
+/// Keeps the calls whose responses nobody waits for, because a call that is dropped before it was sent is not executed.
+#[derive(Default)]
+pub(super) struct Unawaited(Mutex<VecDeque<(Instant, PendingCall)>>);
+
+impl Unawaited {
+    fn keep(&self, calls: impl IntoIterator<Item = Result<PendingCall, CallError>>) {
+        let (now, mut kept) = (Instant::now(), self.0.lock());
+        kept.extend(calls.into_iter().flatten().map(|call| (now, call)));
+        while kept.len() > UNAWAITED_MAX || kept.front().is_some_and(|(since, _)| now - *since > RESPONSE_WAIT) {
+            kept.pop_front();
+        }
+    }
+}
+
+impl std::fmt::Debug for Unawaited {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_struct("Unawaited").finish_non_exhaustive()
+    }
+}
 
 /// A fence that may stand on some nodes. Dropping it lifts it.
 struct Fence<'a> {
@@ -75,12 +102,16 @@ impl Fence<'_> {
     async fn keep_up(&self) -> Infallible {
         loop {
             sleep(RENEWAL_PAUSE).await;
-            self.send(Deadline::after(RESPONSE_WAIT));
+            self.send_without_waiting();
         }
     }
 
+    fn send_without_waiting(&self) {
+        self.dispatcher.fence_calls.keep(self.send(Deadline::after(RESPONSE_WAIT)));
+    }
+
     /// Sends the request to every node, since any of them may become a primary meanwhile. Returns the calls to the
-    /// present primaries. A request is delivered even if its call is dropped.
+    /// present primaries.
     fn send(&self, deadline: Deadline) -> Vec<Result<PendingCall, CallError>> {
         let view = self.dispatcher.view.load();
         let start = |node| {
@@ -89,7 +120,7 @@ impl Fence<'_> {
         };
         let mut primaries = BTreeSet::<NodeId>::new();
         primaries.extend(view.state.ranges.iter().filter_map(|range| range.primary));
-        view.active_nodes().filter(|node| !primaries.contains(node)).for_each(|node| drop(start(node)));
+        self.dispatcher.fence_calls.keep(view.active_nodes().filter(|node| !primaries.contains(node)).map(start));
         primaries.into_iter().map(start).collect()
     }
 }
@@ -97,6 +128,33 @@ impl Fence<'_> {
 impl Drop for Fence<'_> {
     fn drop(&mut self) {
         (self.request.lifts, self.request.pattern, self.request.tags) = (true, None, Vec::new());
-        self.send(Deadline::after(RESPONSE_WAIT));
+        self.send_without_waiting();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ringhold_model::wire::encode;
+
+    use super::*;
+    use crate::cache::mock_cluster::{Answer, MockCluster, SPACE, alike};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_fence_is_raised_renewed_and_lifted_on_primaries_and_replicas() {
+        let mut state = alike(9, 3, &[1, 2]);
+        state.level = FeatureLevel::V4;
+        let mock = MockCluster::start(state);
+        for node in [1, 2] {
+            mock.script(node, |_| Answer::Now(encode(&true).unwrap()));
+        }
+        let (deadline, removal) = (Deadline::after(HOLDS_WAIT_MAX), sleep(RENEWAL_PAUSE * 3 / 2));
+        mock.dispatcher.behind_fence(vec![SPACE.0], (Some("*"), &[]), deadline, removal).await;
+        // Paused time advances only when the nodes have nothing left to do.
+        sleep(POLL_PAUSE).await;
+        for node in [1, 2] {
+            let asked = mock.asked(node, Method::Fence);
+            let lifts: Vec<bool> = asked.iter().map(|it| decode::<FenceRequest<'_>>(&it.body).unwrap().lifts).collect();
+            assert_eq!(lifts, [false, false, true], "node {node}");
+        }
     }
 }
