@@ -45,7 +45,7 @@ pub(crate) trait SnapshotStore: Clone + Send + Sync + 'static {
     /// The newest snapshot that is whole. Blocking.
     fn newest(&self) -> Result<Option<Stored>, StoreError>;
 
-    /// The same without blocking the Raft thread.
+    /// Reads the newest whole snapshot without blocking the Raft thread.
     fn read(&self) -> impl Future<Output = Result<Option<Stored>, StoreError>> + Send;
 
     /// Stores a snapshot durably, without blocking the Raft thread.

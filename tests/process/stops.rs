@@ -1,4 +1,4 @@
-//! What a node logs when it stops with replicas that no other node can take.
+//! A node logs an error when it stops with replicas that no other node can take.
 
 use serde_json::json;
 

@@ -1,4 +1,4 @@
-//! What a stopping node still has to wait for, and what would be lost if it exited now.
+//! The ranges that a stopping node still has to hand over, and those that would be lost if it exited now.
 
 use std::{collections::BTreeSet, fmt};
 

@@ -1,4 +1,4 @@
-//! What a stopping node knows about the other nodes: which of them stay, which are stopping too, and which are down.
+//! The status of the other nodes as a stopping node sees it: staying, stopping too, or down.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
