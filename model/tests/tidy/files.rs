@@ -1,4 +1,4 @@
-//! No file of Rust grows beyond what can be read in one go.
+//! Limits the length of Rust files. Only code counts, so that the limit does not reward terse comments.
 
 use std::{
     fs,
@@ -7,26 +7,31 @@ use std::{
 
 use super::root;
 
-/// Most lines of one file, tests included.
+/// The maximum number of code lines in one file, including its tests.
 const LINES_MAX: usize = 400;
 
-/// Folders that hold no code of ours.
+/// Folders with generated or third-party files.
 const SKIPPED: &[&str] = &["target", ".git", "ringhold-data", "node_modules", "snapshots"];
 
 #[test]
-fn no_file_is_longer_than_400_lines() {
+fn no_file_has_more_than_400_lines_of_code() {
     let files = files(&root(), &["rs"]);
     assert!(files.len() > 20, "the walk found only {files:?}");
     let too_long: Vec<String> = files
         .iter()
-        .map(|path| (path, lines(path)))
+        .map(|path| (path, code_lines(&fs::read_to_string(path).unwrap_or_default())))
         .filter(|(_, lines)| *lines > LINES_MAX)
-        .map(|(path, lines)| format!("{} has {lines} lines", path.strip_prefix(root()).unwrap_or(path).display()))
+        .map(|(path, lines)| format!("{} has {lines}", path.strip_prefix(root()).unwrap_or(path).display()))
         .collect();
-    assert!(too_long.is_empty(), "at most {LINES_MAX} lines a file; split by theme:\n{}", too_long.join("\n"));
+    assert!(too_long.is_empty(), "at most {LINES_MAX} lines of code per file; split by job:\n{}", too_long.join("\n"));
 }
 
-/// All files of a checkout whose names end so.
+#[test]
+fn comments_and_blank_lines_are_not_code() {
+    assert_eq!(code_lines("//! Module.\n\n/// Item.\nfn f() {\n    // Reason.\n    g(); // Note.\n}\n"), 3);
+}
+
+/// Lists the files below `tree` that have one of the extensions.
 pub(super) fn files(tree: &Path, extensions: &[&str]) -> Vec<PathBuf> {
     let mut files = Vec::new();
     collect(tree, extensions, &mut files);
@@ -34,7 +39,7 @@ pub(super) fn files(tree: &Path, extensions: &[&str]) -> Vec<PathBuf> {
 }
 
 fn collect(folder: &Path, extensions: &[&str], files: &mut Vec<PathBuf>) {
-    // Files may come and go while editors and other tests are at work.
+    // Editors and other tests may delete a folder during the walk.
     let Ok(entries) = fs::read_dir(folder) else { return };
     for entry in entries.flatten() {
         let path = entry.path();
@@ -50,6 +55,6 @@ fn collect(folder: &Path, extensions: &[&str], files: &mut Vec<PathBuf>) {
     }
 }
 
-fn lines(path: &Path) -> usize {
-    fs::read(path).map_or(0, |bytes| bytes.split(|byte| *byte == b'\n').count().saturating_sub(1))
+fn code_lines(text: &str) -> usize {
+    text.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("//")).count()
 }
