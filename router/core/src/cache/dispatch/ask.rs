@@ -1,4 +1,4 @@
-//! Calls to whole nodes instead of ranges: one node, each that should be running, or the leader.
+//! Calls that address nodes instead of ranges: one node, all active nodes, or the leader.
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -11,17 +11,17 @@ use serde::Serialize;
 
 use super::dispatcher::Dispatcher;
 
-/// What each node told that should be running, ascending by node. `None`: it could not be asked.
+/// The response of each active node, in ascending order of node id. `None` means that the call failed.
 pub(crate) type Told<T> = Vec<(NodeId, Option<T>)>;
 
 impl Dispatcher {
-    /// What a node holds and fills.
+    /// Returns a node's progress report: the ranges that it holds and the fills that it runs.
     pub(crate) async fn progress_of(&self, node: NodeId, deadline: Deadline) -> Result<ProgressReply, CallError> {
         Ok(decode(&self.call(node, Method::Progress, &(), deadline).await?)?)
     }
 
-    /// Who holds a lease, as the leader counts. Asks the node that is taken for the leader, then all others, because the
-    /// leader may have changed; `None`: no node that answered in time leads.
+    /// Returns the leader's list of leases, or `None` if no leader responds in time. Asks the last known leader first
+    /// and then all other nodes, because the leader may have changed.
     pub(crate) async fn leases(&self, deadline: Deadline) -> Option<LeasesReply> {
         let known = self.view.status().leader;
         if let Some(leader) = known
@@ -38,7 +38,7 @@ impl Dispatcher {
         self.nodes.control(&self.view.load_full(), node)?.call_typed(Method::Leases, &(), deadline).await
     }
 
-    /// Asks all nodes that should be running, at once.
+    /// Calls all active nodes concurrently.
     pub(crate) async fn ask_each<T, F>(&self, ask: impl Fn(NodeId) -> F) -> Told<T>
     where
         F: Future<Output = Result<T, CallError>>,

@@ -1,4 +1,4 @@
-//! One request's operations, and how they are written into frames: one after the other, from where the front has them.
+//! Encodes a request's operations into frames, directly from the front end's buffers.
 
 use ringhold_model::{
     config::Backend,
@@ -18,34 +18,35 @@ pub(super) struct Batch<'b> {
     pub(super) on: &'b Dispatcher,
     pub(super) scope: Scope,
     pub(super) ops: &'b dyn Operations,
-    /// The id of the operation at the first place; the others follow.
+    /// The operation ids. An operation's id is the first id plus its index in the batch.
     pub(super) ids: OpenIds<'b>,
 }
 
-/// An operation of a batch: its place, the hash of its key, and whether another node has it already.
+/// An operation to send: its index in the batch, the hash of its key, and whether it is already in flight to another
+/// node.
 pub(super) type Chosen = (usize, u64, bool);
 
 /// The properties that the operations of one frame share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct FrameKind {
     pub(super) backend: Backend,
-    /// Whether they may have reached a node before.
+    /// Whether an earlier attempt may have reached a node.
     pub(super) retry: bool,
-    /// Whether they are reads that the node answers as a replica.
+    /// Whether the operations are reads that are sent to a replica instead of the primary.
     pub(super) any_copy: bool,
-    /// Whether they wait at the node for keys that transactions hold.
+    /// Whether the operations wait at the node for keys that transactions hold.
     pub(super) waits: bool,
 }
 
 impl FrameKind {
-    /// A first attempt at the primary.
+    /// Returns the properties of a first attempt at the primary.
     pub(super) const fn first(backend: Backend) -> Self {
         Self { backend, retry: false, any_copy: false, waits: false }
     }
 }
 
 impl Batch<'_> {
-    /// Sends some of the operations to one node, so many.
+    /// Sends `ops` to one node in one frame. The call reports itself as slow at `slow_at`.
     pub(super) fn send(
         &self,
         (view, process): (&View, &NodeConnection),
@@ -72,7 +73,7 @@ impl Batch<'_> {
                 if let Some(n) = op.action.n_mut() {
                     *n = self.ids.first + at as u64;
                 } else if is_again {
-                    // A read counts once, however many nodes are asked.
+                    // A hedged read must count as one access, however many nodes receive it.
                     match &mut op.action {
                         Action::Get => op.action = Action::Peek,
                         Action::Query(program) => program.is_access = false,

@@ -1,28 +1,28 @@
-//! What a worker may send beyond one call a request: hedges, and calls that are sent again to a node that has work already.
+//! The retry budget, a token bucket that limits a worker's hedged reads and its retries at busy nodes.
 //!
-//! Without it, a cluster that slows down would get more work for being slow, and stay slow.
+//! Without a budget, a cluster that slows down would receive more calls and never recover.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
-/// An extra call costs as much as so many requests earn: 10 %.
+/// The tokens that one extra call costs. Each request earns one token, so extra calls are at most 10 % of requests.
 const EXTRA_COST: u32 = 10;
-/// Most extra calls that can be saved up.
+/// The maximum number of extra calls that can be saved up for a burst.
 const SAVED_MAX: u32 = 10;
 
-/// One worker's budget.
+/// One worker's retry budget.
 #[derive(Debug)]
 pub(super) struct Budget {
-    /// Atomic only because handlers are shared between threads as far as types go; one thread uses it.
+    /// The available tokens. Only one thread uses this counter; it is atomic because request handlers must be `Sync`.
     saved: AtomicU32,
 }
 
 impl Budget {
-    /// Full.
+    /// Returns a full budget.
     pub(super) const fn new() -> Self {
         Self { saved: AtomicU32::new(SAVED_MAX * EXTRA_COST) }
     }
 
-    /// A request begins.
+    /// Adds the token that a new request earns.
     #[inline]
     pub(super) fn earn(&self) {
         let saved = self.saved.load(Relaxed);
@@ -31,7 +31,7 @@ impl Budget {
         }
     }
 
-    /// Pays for an extra call; false: there is nothing to pay with.
+    /// Spends the tokens for one extra call. Returns `false` if there are too few.
     #[inline]
     pub(super) fn spend(&self) -> bool {
         self.saved.fetch_update(Relaxed, Relaxed, |saved| saved.checked_sub(EXTRA_COST)).is_ok()

@@ -1,4 +1,4 @@
-//! Asking the nodes how new the router's view is.
+//! Brings the router's view up to date with the views of the nodes.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -11,22 +11,23 @@ use ringhold_rpc::Deadline;
 use super::dispatcher::Dispatcher;
 use crate::cache::{Failure, Reason};
 
-/// How long somebody who holds a lease is waited for: the leader of a new cluster, or of one that was started anew, gives the
-/// first ones only after a while (rule L6).
+/// The longest wait for any node to hold a lease. The leader of a new or restarted cluster grants the first leases only
+/// after a delay (rule L6).
 const LEASE_PATIENCE: Duration = Duration::from_secs(3);
-/// Between looks for one, or for a leader.
+/// The poll interval while no node holds a lease or no leader is known.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 impl Dispatcher {
-    /// Waits until the view is at least what any node acts by that may have acknowledged a write.
+    /// Waits until the router's view is at least as new as that of every node that may have acknowledged a write.
     ///
-    /// For conclusions from what the view does *not* hold. A node acknowledges a write only under a lease, and when it acts by
-    /// a state that knows the write's namespace; so a namespace that is still unknown after this has no acknowledged write. A
-    /// node that became primary since then did so by the word of another one, which acts by that state too.
+    /// Call this before concluding that a namespace does not exist. A node acknowledges a write only while it holds a
+    /// lease and its view contains the write's namespace. So a namespace that is still unknown after this call has no
+    /// acknowledged write. A node that has become a primary in the meantime was promoted through another node, whose
+    /// view is at least as new.
     ///
     /// # Errors
-    /// When no node that answers holds a lease for too long, one that may hold one does not answer, or the newer state does not come in
-    /// time.
+    /// Fails if no responding node obtains a lease in time, if a node that may hold a lease does not respond, or if the
+    /// newer view does not arrive before the deadline.
     pub(crate) async fn catch_up(&self, deadline: Deadline) -> Result<(), Failure> {
         let patience = Deadline::after(LEASE_PATIENCE).earlier(deadline);
         let mut asked: BTreeSet<NodeId> = BTreeSet::new();
@@ -50,10 +51,10 @@ impl Dispatcher {
             }
             let mut newest = told.answers.iter().map(|acts| acts.view).max().unwrap_or_default();
             if told.answers.len() < nodes.len() {
-                // One without a lease that does not answer may have applied more than all others when it had one. The leader
-                // has applied all of that.
+                // A node that has no lease and does not respond may have had the newest view while it held its lease.
+                // The leader's view is at least as new as that one.
                 let Some(applied) = self.leader_applied(view.index(), deadline).await else {
-                    // It may be the one that is gone, and then there is another one soon.
+                    // The missing node may have been the leader, in which case a new leader is elected soon.
                     if deadline.remaining() < LOOK_EVERY {
                         return Err(Failure::not_applied(Reason::NoLeader));
                     }
@@ -69,7 +70,7 @@ impl Dispatcher {
         }
     }
 
-    /// Index of the last command that the leader applied, if it is above `known`; else that.
+    /// Returns the leader's applied index, or `known` if that is higher. Returns `None` if no leader responds.
     async fn leader_applied(&self, known: u64, deadline: Deadline) -> Option<u64> {
         let leader = self.view.status().leader?;
         let control = self.nodes.control(&self.view.load_full(), leader).ok()?;
@@ -78,7 +79,7 @@ impl Dispatcher {
         (reply.status.leader == Some(leader)).then(|| reply.state.map_or(known, |state| state.applied))
     }
 
-    /// By which state a node acts, and whether it holds a lease.
+    /// Returns a node's applied index and whether the node holds a lease.
     async fn acts_at(&self, node: NodeId, deadline: Deadline) -> Option<Acts> {
         let progress = self.progress_of(node, deadline).await.ok()?;
         Some(Acts { view: progress.view, has_lease: progress.has_lease })

@@ -1,4 +1,5 @@
-//! Waiting until somebody else has loaded what is missing. However many requests of a worker wait for a key, its node is asked once.
+//! Waits for the end of another client's claim on a missing key. All requests of a worker that wait for the same claim
+//! share one call.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -17,21 +18,22 @@ use ringhold_rpc::{CallError, Deadline};
 use super::dispatcher::Dispatcher;
 use crate::cache::view::View;
 
-/// Claims that one worker waits for at the same time. Who would wait for one more looks again after a pause.
+/// The maximum number of claims that one worker waits for at a time. Further requests poll instead.
 const WAITS_MAX: usize = 256;
-/// How soon somebody looks again who cannot wait.
+/// The poll interval of a request that cannot wait at the node.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Longest wait of a node; it ends with the claim.
+/// The timeout of the call. The node normally responds much earlier, when the claim ends.
 const WAIT_MAX: Duration = Duration::from_secs(3_600);
 
 type End = BoxFuture<'static, ()>;
 
-/// The waits of a worker, by the hash of the key and the claim's token. Only its own tasks lock them, and never across a wait.
+/// A worker's open waits, by key hash and claim token. Only the worker's own tasks take the lock, and never across an
+/// `await`.
 #[derive(Debug, Default)]
 pub(super) struct ClaimEnds(Mutex<HashMap<(u64, Version), WeakShared<End>>>);
 
 impl Dispatcher {
-    /// Waits until a claim of somebody else is over, or may be.
+    /// Waits until another client's claim has ended. May return early, so the caller must read the key again.
     pub(crate) async fn claim_end(&self, (namespace, backend): (NamespaceId, Backend), key: &str, token: Version) {
         let view = self.view.load_full();
         let hash = view.hash(namespace, key);
@@ -56,7 +58,8 @@ impl Dispatcher {
         Some(end)
     }
 
-    /// Asks the primary, which forgets all claims when the range gets another one.
+    /// Starts a wait at the key's primary. The wait also ends when the range gets a new primary, because claims do not
+    /// survive that.
     fn begin_wait(&self, view: &View, request: ClaimEndRequest) -> Result<End, CallError> {
         let route = view.route(request.hash);
         let primary = route.primary.ok_or(CallError::Lost)?;

@@ -1,8 +1,8 @@
-//! Clearing a whole (namespace, backend): one entry of the log, however many records there are (rule O1).
+//! Clears a space with a single Raft log entry, however many records it has (rule O1).
 //!
-//! Nodes act by the entry at different moments. So that nobody reads a record after somebody saw it gone, copies answer no reads of
-//! the space from before the first node acts by the entry until the last one does: meanwhile each key has one node that
-//! answers, its primary.
+//! Nodes apply the entry at different times. One client must not read a record after another has seen that it is gone,
+//! so the space is *silenced* first: its replicas serve no reads until the last node has applied the entry. In that
+//! period only a key's primary serves it.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -24,37 +24,38 @@ use super::{
 };
 use crate::cache::{Applied, Failure, Reason};
 
-/// How long the end of a silence is waited for. The leader ends one that stays behind.
+/// The timeout of the proposal that ends a silence. If the proposal fails, the leader ends the silence later.
 const END_WAIT: Duration = Duration::from_millis(500);
 
-/// What becomes of the silence of the copies once all nodes act by the clear.
+/// Whether replicas resume serving reads once all nodes have applied a clear.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Afterwards {
-    /// It ends.
+    /// Replicas serve reads again.
     Speak,
-    /// It goes with the namespace, which is removed next.
+    /// Replicas stay silenced, because the namespace is removed next.
     StaySilent,
 }
 
-/// A clear that was decided.
+/// The result of a clear that is committed in the Raft log.
 #[derive(Debug)]
 pub(crate) struct Cleared {
-    /// How much it was, and of which ranges that is known.
+    /// The number of removed records, and the ranges that this count covers.
     pub total: Total,
-    /// Which nodes act by it; none is missing when every node does that serves.
+    /// The nodes that have applied the clear. Nodes without a lease do not count as missing.
     pub reached: Coverage,
 }
 
 impl Cleared {
-    /// Whether nobody can read anything older any more.
+    /// Returns whether every serving node has applied the clear, so that no older record can be read.
     pub(crate) fn is_done(&self) -> bool {
         self.reached.missing.is_empty()
     }
 }
 
 impl Dispatcher {
-    /// Clears a (namespace, backend): a new generation makes everything older invisible at once; then every node that serves
-    /// says that it acts by it, and how much that was. Safe to repeat. With `caller` it is noted in the audit log.
+    /// Clears a space. A new generation hides all older records at once. Then every serving node confirms that it has
+    /// applied the clear and reports how many records it removed. Safe to retry. If `caller` is given, the clear is
+    /// recorded in the audit log.
     pub(crate) async fn remove_all(
         &self,
         filter: Filter<'_>,
@@ -76,7 +77,7 @@ impl Dispatcher {
         };
         let (index, generation) = match decided {
             Ok(decided) => decided,
-            // One that may still come needs the silence; the leader ends that.
+            // The clear may still be committed, so the silence must stay. The leader ends it later.
             Err(failure) if failure.applied == Applied::Unknown => return Err(failure),
             Err(failure) => {
                 self.end_silence(filter, silence).await;
@@ -85,7 +86,8 @@ impl Dispatcher {
         };
         let applied = async {
             let reached = self.barrier(index, deadline).await;
-            // While a node may still answer by what was before, its copies stay silent; the leader ends that.
+            // Replicas must stay silenced while any node may still serve the old generation. The leader ends the
+            // silence in that case.
             if reached.missing.is_empty() && afterwards == Afterwards::Speak {
                 self.end_silence(filter, silence).await;
             }
@@ -95,8 +97,8 @@ impl Dispatcher {
         Ok(Cleared { total: total?, reached })
     }
 
-    /// Keeps copies from answering reads of the space; the log index since when. Where this router sees no copies there may be some by the
-    /// time at which nodes act by the clear.
+    /// Stops replicas from serving reads of the space, and returns the log index at which the silence began. This is
+    /// needed even if the router's view shows no replicas, because some may be added before the nodes apply the clear.
     async fn silence(&self, filter: Filter<'_>, deadline: Deadline) -> Result<Option<u64>, Failure> {
         let Filter { namespace, backend, .. } = filter;
         if FailPoint::ReadCopiesDuringClear.is_set() {
@@ -120,9 +122,9 @@ impl Dispatcher {
         }
     }
 
-    /// Frees what a clear made invisible and counts it. The view must be at the clear already.
+    /// Frees and counts the records that a clear has hidden. The router's view must already include the clear.
     async fn purge(&self, filter: Filter<'_>, generation: Generation, deadline: Deadline) -> Result<Total, Failure> {
-        // The clear's own index, not that of a view which may have moved on since: nodes count by it.
+        // Nodes count removed records by the clear's log index, so send that index even if the view is newer by now.
         let ask = |selection| Selection { view: generation.0, ..selection };
         let read = |node, frame: &Bytes| {
             let reply: PurgeReply = decode(frame)?;
@@ -130,7 +132,7 @@ impl Dispatcher {
             Ok(Part { value: (node, reply.removed), done, view: reply.view })
         };
         let gathered = self.gather((Method::Purge, 0), filter, ask, read, deadline).await?;
-        // A node tells all that the clear removed there, so of a node that was asked twice only the last answer counts.
+        // Each response holds the node's total for this clear, so only the last response of each node is counted.
         let removed: HashMap<NodeId, u64> = gathered.parts.into_iter().collect();
         Ok(Total { count: removed.values().sum(), coverage: gathered.coverage })
     }

@@ -1,24 +1,24 @@
-//! What the dispatchers of all workers count, for Prometheus.
+//! The Prometheus counters that the dispatchers of all workers share.
 
 use prometheus_client::{metrics::counter::Counter, registry::Registry};
 
-/// Cheap to clone.
+/// The dispatch counters. Clones share the same values.
 #[derive(Clone, Debug, Default)]
 pub struct Counters {
-    /// Calls with reads that were sent to a second node because the first did not answer in time.
+    /// The number of calls that sent reads to a second node because the first node was slow.
     pub(crate) hedged_reads: Counter,
-    /// Reads that a copy answered in place of the primary.
+    /// The number of reads that a replica served instead of the primary.
     pub(crate) copy_reads: Counter,
-    /// Calls with operations that were sent before.
+    /// The number of calls that retried operations.
     pub retries: Counter,
-    /// Times when a hedge or a retry was put off or left out because the budget did not allow it.
+    /// The number of hedged reads and retries that were delayed or dropped because the retry budget was exhausted.
     pub(crate) exhausted: Counter,
-    /// Times when a worker's change feed of a namespace may have lost events.
+    /// The number of times that a worker reset a namespace's change feed because it may have lost events.
     pub(crate) feed_resets: Counter,
 }
 
 impl Counters {
-    /// Has a registry show them.
+    /// Adds the counters to `registry`.
     pub(crate) fn register(&self, registry: &mut Registry) {
         for (name, help, counter) in [
             (

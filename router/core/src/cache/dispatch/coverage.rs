@@ -1,4 +1,4 @@
-//! The account of who contributed to an answer.
+//! Records which nodes and ranges contributed to a response.
 
 use std::collections::BTreeSet;
 
@@ -6,28 +6,28 @@ use ringhold_model::{NodeId, RangeId};
 
 use crate::cache::view::View;
 
-/// Who contributed to an answer.
+/// The nodes and ranges that contributed to a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// Nodes that should have contributed.
+    /// The number of nodes that should have contributed.
     pub nodes_total: usize,
-    /// Ranges that should have.
+    /// The number of ranges that should have contributed.
     pub ranges_total: usize,
-    /// Ranges that did.
+    /// The number of ranges that contributed.
     pub ranges_done: usize,
-    /// Nodes with ranges that did not.
+    /// The nodes that failed to respond for at least one of their ranges.
     pub missing: BTreeSet<NodeId>,
 }
 
 impl Coverage {
-    /// Nothing is missing.
+    /// Returns the coverage of a response to which all ranges contributed.
     #[inline]
     pub fn whole(view: &View) -> Self {
         let (nodes_total, ranges) = (view.holders(), view.ranges());
         Self { nodes_total, ranges_total: ranges, ranges_done: ranges, missing: BTreeSet::new() }
     }
 
-    /// The owners of these hashes did not answer for them.
+    /// Returns the coverage of a response that lacks the ranges of the key hashes in `lost`.
     pub fn without(view: &View, lost: impl Iterator<Item = u64>) -> Self {
         let lost: BTreeSet<RangeId> = lost.map(|hash| view.state.range_of(hash)).collect();
         Self {
@@ -37,19 +37,20 @@ impl Coverage {
         }
     }
 
-    /// True when nothing is missing.
+    /// Returns whether all nodes and ranges contributed.
     #[inline]
     pub fn is_complete(&self) -> bool {
         self.missing.is_empty() && self.ranges_done == self.ranges_total
     }
 
-    /// Nodes that contributed all they hold.
+    /// Returns the number of nodes that responded for all their ranges.
     #[inline]
     pub fn nodes_done(&self) -> usize {
         self.nodes_total.saturating_sub(self.missing.len())
     }
 
-    /// The account of several calls that make up one answer: what was missing in any of them is missing.
+    /// Merges the coverage of another call for the same response. A node that is missing in either call is missing in
+    /// the result.
     pub fn join(&mut self, other: &Self) {
         self.nodes_total = self.nodes_total.max(other.nodes_total);
         self.ranges_done = match self.ranges_total {

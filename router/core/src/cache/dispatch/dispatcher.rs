@@ -1,4 +1,4 @@
-//! What one worker has to reach the nodes with.
+//! The dispatcher, which holds the state that one worker needs to call the nodes.
 
 use std::time::Duration;
 
@@ -20,12 +20,14 @@ use super::{
 };
 use crate::cache::{transaction::KeyLocks, view::ViewCell};
 
-/// After so long a call that only one node can answer looks whether its range has changed hands.
+/// The delay after which a call that cannot be hedged starts to check whether its range has a new primary.
 const LOOK_AFTER: Duration = Duration::from_millis(100);
-/// In a namespace with transactions, a replica is asked only when the primary has not answered for this long.
+/// The delay after which a primary counts as stalled. In a namespace with transactions, reads are hedged only after
+/// this delay.
 pub(super) const STALLED_AFTER: Duration = Duration::from_millis(250);
 
-/// Sends operations to the nodes that own their keys. One a worker thread, with its own connections and operation ids.
+/// Sends operations to the nodes that own their keys. Each worker thread has its own dispatcher, with its own
+/// connections and operation ids.
 #[derive(Debug)]
 pub(crate) struct Dispatcher {
     pub view: ViewCell,
@@ -39,23 +41,23 @@ pub(crate) struct Dispatcher {
     pub(super) key_waits: KeyWaits,
     pub(super) fence_calls: Unawaited,
     pub(in crate::cache) key_locks: KeyLocks,
-    /// How long calls with one read take, and those with more.
+    /// The recent latencies of calls with a single read, and of calls with several reads.
     latencies: [Latencies; 2],
 }
 
-/// What is the same for all operations of a request.
+/// The parameters that all operations of a request share.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Scope {
-    /// The namespace.
+    /// The namespace of the keys.
     pub namespace: NamespaceId,
-    /// Who may answer reads.
+    /// The replicas that may serve the reads.
     pub reads: Reads,
-    /// When nobody waits any more.
+    /// The request's deadline.
     pub deadline: Deadline,
 }
 
 impl Dispatcher {
-    /// A dispatcher with its own operation ids under `router`, a random number.
+    /// Creates a dispatcher. `router` is a random id that makes its operation ids unique in the cluster.
     pub(crate) fn new(view: ViewCell, nodes: Nodes, router: RouterId, counters: Counters) -> Self {
         let (window, proposals) = (OpWindow::new(), Proposals::new(router));
         let latencies = [Latencies::new(), Latencies::new()];
@@ -76,7 +78,7 @@ impl Dispatcher {
         }
     }
 
-    /// When the answer to a call with so many operations is late, from its start.
+    /// Returns the time after which a call with this number of operations counts as slow.
     #[inline]
     pub(super) fn late_after(&self, namespace: NamespaceId, operations: usize, is_hedged: bool) -> Duration {
         match is_hedged {
@@ -86,12 +88,14 @@ impl Dispatcher {
         }
     }
 
-    /// The nodes that the reads of a namespace avoid. With transactions, a primary must have stalled first.
+    /// Returns the nodes that the reads of a namespace avoid. In a namespace with transactions, only stalled nodes are
+    /// avoided.
     pub(super) fn avoidance(&self, namespace: NamespaceId, now: Instant) -> Avoidance {
         self.nodes.avoidance(now, self.view.recent_holds.has(namespace))
     }
 
-    /// Notes an answer to so many operations. `sent_at`: when they were sent, if all are reads.
+    /// Marks a node as healthy after a response, and records the call's latency if `sent_at` is given. Pass `sent_at`
+    /// only if all operations were reads.
     #[inline]
     pub(super) fn heard(&self, process: &NodeConnection, operations: usize, sent_at: Option<Instant>) {
         process.health.answered();

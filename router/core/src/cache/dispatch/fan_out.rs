@@ -1,4 +1,4 @@
-//! Calls to all owners at once, and the account of who contributed.
+//! Sends a request to the primaries of all ranges concurrently, and tracks which ranges contributed.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -19,20 +19,20 @@ use serde::Serialize;
 use super::{coverage::Coverage, dispatcher::Dispatcher};
 use crate::cache::{Failure, Reason, view::View};
 
-/// How long a fan-out asks again for ranges that are changing hands before it reports them as missing: a failover takes up
+/// How long a fan-out retries ranges whose primary is changing before it reports them as missing. A failover takes up
 /// to 3 seconds.
 const MOVING_PATIENCE: Duration = Duration::from_millis(3_500);
-/// How long a node that lost a range has to show that it is still there.
+/// The timeout of the ping that checks whether a former primary is still alive.
 const SIGN_WAIT: Duration = Duration::from_millis(250);
 
-/// Which records.
+/// Selects records by namespace, backend and key pattern.
 #[derive(Clone, Copy, Debug)]
 pub struct Filter<'a> {
-    /// The namespace.
+    /// The namespace of the records.
     pub namespace: NamespaceId,
-    /// The backend.
+    /// The backend of the records.
     pub backend: Backend,
-    /// A glob over the whole key; `None`: all.
+    /// A glob pattern that must match the whole key. `None` selects all keys.
     pub pattern: Option<&'a str>,
 }
 
@@ -48,28 +48,30 @@ impl<'a> Filter<'a> {
     }
 }
 
-/// A node's answer for some ranges.
+/// One node's response to a fan-out.
 pub(crate) struct Part<T> {
-    /// What it said.
+    /// The decoded result.
     pub value: T,
-    /// The ranges that this covers.
+    /// The ranges that the result covers.
     pub done: Vec<RangeId>,
-    /// The node's view index.
+    /// The applied index of the node's view.
     pub view: u64,
 }
 
-/// Answers for all ranges, or as many as could be had.
+/// The results of a fan-out, which may lack some ranges.
 pub(crate) struct Gathered<T> {
-    /// What the nodes said.
+    /// The result of each successful call.
     pub parts: Vec<T>,
-    /// Who contributed.
+    /// The nodes and ranges that contributed.
     pub coverage: Coverage,
 }
 
 impl Dispatcher {
-    /// Asks the primary of every range (of those that end above `from_hash`) about the filter's records in it. Ranges that a node no longer holds are asked
-    /// again where they went, and so are those of a node that cannot be reached, if another member can take them over; else
-    /// it is reported as missing.
+    /// Sends a request about the filter's records to the primary of every range, starting with the range that contains
+    /// `from_hash`.
+    ///
+    /// A range that has moved is retried at its new primary. So is the range of an unreachable node, if another replica
+    /// can take it over. Otherwise the range is reported as missing.
     pub(crate) async fn gather<'f, T, R: Serialize>(
         &self,
         (method, from_hash): (Method, u64),
@@ -107,11 +109,12 @@ impl Dispatcher {
                 if run.is_answered {
                     return Ok(Gathered { parts, coverage });
                 }
-                // What no node could begin is told with its reason.
+                // No range contributed, so report the backend's error as the cause.
                 if let Some(fault) = run.backend_fault {
                     return Err(Failure::from_fault(&fault));
                 }
-                // Silence does not say that there is nothing. Of a removal it is known how many records went all the same.
+                // An empty result would be mistaken for "no records". A removal still returns its count, together with
+                // the incomplete coverage.
                 return match method {
                     Method::Remove | Method::Purge => Ok(Gathered { parts, coverage }),
                     _ => Err(Failure::not_applied(Reason::NoAnswer)),
@@ -163,8 +166,8 @@ impl Dispatcher {
         parts
     }
 
-    /// Waits until others serve some of the ranges that a node was asked for, and the node does not answer any more: its word
-    /// is not waited for then.
+    /// Completes when one of `ranges` has a new primary and `node` no longer responds to a ping. The fan-out then stops
+    /// waiting for that node.
     async fn until_replaced(&self, view: &View, node: NodeId, ranges: &[RangeRef]) {
         let mut known = view.index();
         loop {
@@ -178,7 +181,7 @@ impl Dispatcher {
         }
     }
 
-    /// Whether a node answers the cheapest of all calls: single operations, none of them.
+    /// Pings a node with an empty batch, which is the cheapest call. Returns whether the node responded.
     async fn gives_a_sign(&self, view: &View, node: NodeId) -> bool {
         let request = PointRequest {
             view: 0,
@@ -195,26 +198,26 @@ impl Dispatcher {
     }
 }
 
-/// What a fan-out still has to do.
+/// The progress of a fan-out.
 struct Gather {
     open: BTreeSet<RangeId>,
-    /// Ranges given up, by the node that did not answer for them.
+    /// The ranges that are no longer retried, each with the node that failed to respond for it.
     lost: HashMap<RangeId, NodeId>,
     needed_view: u64,
-    /// The answer is a page, and its lack would be taken for the end.
+    /// Whether the request is for a page of a scan, where missing records would be mistaken for the end of the scan.
     is_walk: bool,
-    /// Some range contributed.
+    /// Whether at least one range has contributed.
     is_answered: bool,
-    /// What makes the call as a whole impossible.
+    /// An error that fails the whole fan-out.
     refused: Option<Fault>,
-    /// That a backend did not answer a node.
+    /// A backend error that a node reported. It is returned if no range contributes.
     backend_fault: Option<Fault>,
 }
 
 impl Gather {
-    /// A node did not contribute. Its ranges stay open where another attempt may help.
+    /// Handles a failed call to a node. The node's ranges stay open if a retry may succeed.
     fn take_error(&mut self, view: &View, node: NodeId, ranges: &[RangeRef], error: &CallError) {
-        // Who works at its limit would do so the longer for being asked again.
+        // An overloaded node is not retried, because that would prolong the overload.
         if matches!(error, CallError::Fault(fault) if fault.is_retryable() && *fault != Fault::Overloaded) {
             return;
         }

@@ -20,16 +20,18 @@ use super::dispatcher::Dispatcher;
 
 /// The longest wait for the holds on covered items. They cannot be renewed, so they have ended by then.
 const HOLDS_WAIT_MAX: Duration = Duration::from_millis(HOLD_MS + 200);
-/// A node that takes longer to respond has stalled. Its transactions are not isolated anyway, so the removal goes on without it.
+/// The timeout of a fence request. A slower node has stalled, and its transactions are not isolated anyway, so the
+/// removal proceeds without it.
 const RESPONSE_WAIT: Duration = Duration::from_secs(1);
 /// The pause between requests while covered items are held.
 const POLL_PAUSE: Duration = Duration::from_millis(2);
 /// The pause between the requests that keep a fence up during a long removal.
 const RENEWAL_PAUSE: Duration = Duration::from_millis(500);
-/// The most calls that are kept although nobody waits for them. The oldest have long been sent by then.
+/// The maximum number of unawaited calls that are kept. When the limit is reached, the oldest calls have long been
+/// sent.
 const UNAWAITED_MAX: usize = 4_096;
 
-/// Keeps the calls whose responses nobody waits for, because a call that is dropped before it was sent is not executed.
+/// Keeps fire-and-forget calls alive, because a call that is dropped before it was sent is not executed.
 #[derive(Default)]
 pub(super) struct Unawaited(Mutex<VecDeque<(Instant, PendingCall)>>);
 
@@ -49,7 +51,7 @@ impl std::fmt::Debug for Unawaited {
     }
 }
 
-/// A fence that may stand on some nodes. Dropping it lifts it.
+/// A guard for a fence that may be raised on some nodes. Dropping the guard lifts the fence.
 struct Fence<'a> {
     dispatcher: &'a Dispatcher,
     request: FenceRequest<'a>,

@@ -1,6 +1,8 @@
-//! The first way of a request's operations: each to the primary of its range, in one frame a node and backend, and their outcomes from
-//! the answers to the front. Nearly every request ends here, without any list of its operations. What does not, a key that moved or a
-//! node that does not answer in time, goes on as a [`RetryLoop`].
+//! The first attempt at a request: sends each operation to its range's primary, in one frame per node and backend, and
+//! passes the outcomes to the front end.
+//!
+//! Nearly every request completes here, without copying its operations. If a key has moved or a node is slow or fails,
+//! the remaining operations continue in a [`RetryLoop`].
 
 use std::{
     future::poll_fn,
@@ -28,22 +30,22 @@ use crate::cache::{
     view::View,
 };
 
-/// Where an operation goes.
+/// The destination of one operation.
 #[derive(Clone, Copy, Debug)]
 struct Way {
     hash: u64,
-    /// Place in the list of parts; there is none where there is nothing to do.
+    /// The index of the operation's sub-batch, or `usize::MAX` if the operation is skipped or its range has no primary.
     part: usize,
 }
 
-/// What one node gets for one backend.
+/// The operations that are sent to one node for one backend.
 struct Part {
     node: NodeId,
     backend: Backend,
     operations: usize,
     /// Whether all operations are reads.
     is_read: bool,
-    /// Whether another copy could answer.
+    /// Whether the reads may be hedged to another replica.
     is_hedged: bool,
     sent: Option<Sent>,
 }
@@ -57,7 +59,7 @@ struct Sent {
 
 /// The fast path: one frame per primary, no retries.
 ///
-/// Most requests have one operation, and nearly all go to few nodes: the first of each list needs no allocation.
+/// Most requests have a single operation, so each list stores its first element inline and needs no allocation.
 struct FirstAttempt {
     view: Arc<View>,
     ways: SmallVec<[Way; 1]>,
@@ -68,21 +70,22 @@ struct FirstAttempt {
     is_whole: bool,
 }
 
-/// The part that is late, or whose call failed.
+/// The index of a sub-batch that is slow or has failed, with the error if it has failed.
 type Trouble = (usize, Option<CallError>);
 
 impl Dispatcher {
-    /// Does operations and tells what became of each, in their order.
+    /// Executes `ops` and passes each outcome to `on_outcome`, in the order of the operations.
     pub(crate) async fn execute(&self, scope: Scope, ops: &dyn Operations, on_outcome: &mut Sink<'_>) {
         self.budget.earn();
         let mut view = self.view.load_full();
         if view.index() == 0 {
-            // No key has a place before.
+            // Keys cannot be routed until the first view has arrived.
             Box::pin(self.view.at_least(1, scope.deadline)).await;
             view = self.view.load_full();
         }
         let mut first = FirstAttempt::plan(view, scope, ops);
-        // Nodes remember nothing of reads, and would wait for the slowest.
+        // Reads need no operation ids. Open ids for a slow read would keep the nodes from discarding the results of
+        // later writes.
         let ids = self.window.open(if first.is_read { 0 } else { ops.places() });
         let batch = Batch { on: self, scope, ops, ids };
         let (mut told, mut trouble) = (0, None);
@@ -93,7 +96,7 @@ impl Dispatcher {
             }
         }
         if told < first.ways.len() {
-            // Apart, so that requests without trouble do not carry what it takes.
+            // The retry loop is boxed so that its state does not enlarge the future of every request.
             Box::pin(first.go_on(&batch, told, trouble).finish(on_outcome)).await;
         }
     }
@@ -135,7 +138,8 @@ impl FirstAttempt {
         Self { view, ways, parts, is_read, is_whole }
     }
 
-    /// Sends each part to its node. False: one could not be sent, or had better go elsewhere.
+    /// Sends each sub-batch to its node. Returns `false` at the first sub-batch that cannot be sent or whose node is
+    /// unhealthy.
     fn send(&mut self, batch: &Batch<'_>) -> bool {
         let (view, ways, now) = (&self.view, &self.ways, Instant::now());
         for (n, part) in self.parts.iter_mut().enumerate() {
@@ -153,7 +157,7 @@ impl FirstAttempt {
         true
     }
 
-    /// Ready when all have answered, or one does not as it should.
+    /// Polls the calls. Is ready when all nodes have responded, or as soon as one call is slow or has failed.
     fn poll(&mut self, batch: &Batch<'_>, cx: &mut Context<'_>) -> Poll<Option<Trouble>> {
         let mut is_over = true;
         for (n, part) in self.parts.iter_mut().enumerate() {
@@ -177,7 +181,8 @@ impl FirstAttempt {
         if is_over { Poll::Ready(None) } else { Poll::Pending }
     }
 
-    /// Tells the outcomes up to the first operation that has none yet; the place of that one.
+    /// Delivers outcomes in order, up to the first operation that has failed or has no response. Returns the index of
+    /// that operation, or the number of operations if all were delivered.
     fn deliver(&mut self, on_outcome: &mut Sink<'_>) -> usize {
         for (at, way) in self.ways.iter().enumerate() {
             let Some(part) = self.parts.get_mut(way.part) else { continue };
@@ -189,7 +194,8 @@ impl FirstAttempt {
         self.ways.len()
     }
 
-    /// What is left from a place on, with what the nodes have said and still owe.
+    /// Hands the operations from index `from` onwards to a retry loop, together with the responses received so far and
+    /// the calls in flight.
     fn go_on<'b>(self, batch: &'b Batch<'b>, from: usize, trouble: Option<Trouble>) -> RetryLoop<'b> {
         let Self { view, ways, parts, .. } = self;
         let mut run = RetryLoop::new(batch, view.clone(), from);
@@ -214,7 +220,7 @@ impl FirstAttempt {
     }
 }
 
-/// Whether any key is both read and written.
+/// Returns whether any key is both read and written.
 fn reads_a_written_key(ways: &[Way], ops: &dyn Operations) -> bool {
     let hashes = |are_reads: bool| {
         let is_wanted = move |at| ops.subject(at).is_some_and(|subject| (subject.access == Access::Read) == are_reads);

@@ -1,4 +1,4 @@
-//! Calls under way, and what a request waits for.
+//! The calls that a retry loop has in flight, and the events that it waits for.
 
 use std::{
     future::poll_fn,
@@ -13,35 +13,35 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use super::{batch::FrameKind, nodes::NodeConnection, plan::Group, reply::Reply};
 use crate::cache::view::ViewCell;
 
-/// A call under way with a group of operations.
+/// An in-flight call that carries a group of operations.
 #[derive(Debug)]
 pub(super) struct Flight {
-    /// Whom it went to.
+    /// The connection on which the call was sent.
     pub(super) process: Arc<NodeConnection>,
-    /// The call itself.
+    /// The pending response.
     pub(super) call: PendingCall,
-    /// When it was sent.
+    /// The time at which the call was sent.
     pub(super) sent_at: Instant,
-    /// Index of the view with which it was sent.
+    /// The applied index of the view with which the call was routed.
     pub(super) view: u64,
-    /// Whether the node was told that the operations may have been executed before.
+    /// Whether the frame is marked as a retry, because its operations may already have been executed.
     pub(super) is_retry: bool,
-    /// Whether the node was asked as a copy.
+    /// Whether the call was sent to a replica instead of the primary.
     pub(super) any_copy: bool,
-    /// Whether it waits at the node for held keys, so that a late response says nothing about the node.
+    /// Whether the call waits at the node for held keys. A late response then does not mean that the node is unhealthy.
     pub(super) waits: bool,
     /// Whether all operations are reads.
     pub(super) is_read: bool,
-    /// Positions of the operations.
+    /// The indexes of the operations in the batch, in ascending order.
     pub(super) at: Vec<usize>,
-    /// Whether the answer is late.
+    /// Whether the response is overdue.
     pub(super) is_slow: bool,
-    /// Whether another copy should be asked as well, as soon as the budget allows it.
+    /// Whether the reads should be hedged as soon as the retry budget allows it.
     pub(super) wants_hedge: bool,
 }
 
 impl Flight {
-    /// A call that has just begun: `call` to `process`.
+    /// Wraps a call that has just been sent.
     pub(super) fn new(
         group: Group,
         is_read: bool,
@@ -65,20 +65,21 @@ impl Flight {
     }
 }
 
-/// What happened.
+/// An event that wakes the retry loop.
 #[derive(Debug)]
 pub(super) enum Event {
-    /// The call at this position is over.
+    /// The call at this index has completed.
     Over(usize, Result<Reply, CallError>),
-    /// The call at this position should have been answered by now.
+    /// The response to the call at this index is overdue.
     Slow(usize),
-    /// There is a newer view.
+    /// A newer view has arrived.
     NewView,
-    /// The pause is over.
+    /// The backoff has ended.
     Resume,
 }
 
-/// The timer and the watch on the view that one request has once it needs them: nearly none does.
+/// A request's timer and its subscription to view changes. Both are allocated on first use, because few requests need
+/// them.
 #[derive(Default)]
 pub(super) struct Waiter {
     sleep: Option<Pin<Box<Sleep>>>,
@@ -86,7 +87,8 @@ pub(super) struct Waiter {
 }
 
 impl Waiter {
-    /// The next thing that happens. `known`: index of the view that is known; `None`: a newer one does not matter.
+    /// Waits for the next event. `known` is the applied index of the request's view, or `None` if a newer view need not
+    /// wake the request.
     pub(super) async fn next(
         &mut self,
         flights: &mut [Flight],

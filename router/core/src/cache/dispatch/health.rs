@@ -1,7 +1,8 @@
-//! Whether a node answers, as far as one worker has seen: reads that another copy can answer avoid one that does not.
+//! Tracks whether a node responds to this worker, so that reads can avoid an unhealthy node if another replica can
+//! serve them.
 //!
-//! It decides where reads go first and nothing else. Writes always go to the primary, and only the replicated state says who
-//! that is.
+//! Health only decides where a read is sent first. Writes always go to the primary, which the cluster state alone
+//! determines.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering::Relaxed},
@@ -11,33 +12,33 @@ use std::{
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// A node that has answered nothing for so long after an answer was late counts as failed.
+/// A node counts as failed if it sends no response for this long after a response became overdue.
 const SILENCE_MAX: Duration = Duration::from_millis(25);
-/// How long a node that failed is avoided at first; it doubles with every attempt that fails.
+/// How long a failed node is avoided at first. The time doubles with each failed probe.
 const PAUSE_MIN: Duration = Duration::from_millis(200);
-/// Longest such time.
+/// The longest time for which a failed node is avoided between two probes.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
-/// What is known of one run of a node.
+/// The health of one incarnation of a node.
 #[derive(Debug, Default)]
 pub(super) struct Health {
-    /// Whether `trouble` says anything; read on every call, so that a sound node costs no lock.
+    /// Whether `trouble` holds anything. Every call reads this flag, so that a healthy node needs no lock.
     is_troubled: AtomicBool,
     trouble: Mutex<Trouble>,
 }
 
 #[derive(Debug, Default)]
 struct Trouble {
-    /// When an answer was late; nothing was answered since.
+    /// The time at which a response became overdue, if the node has not responded since.
     silent_since: Option<Instant>,
-    /// Set when it failed: until when it is avoided.
+    /// The time until which the node is avoided. Set only after a failure.
     avoid_until: Option<Instant>,
     pause: Duration,
     has_stalled: bool,
 }
 
 impl Health {
-    /// It answered.
+    /// Marks the node as healthy, because it has responded.
     #[inline]
     pub(super) fn answered(&self) {
         if self.is_troubled.load(Relaxed) {
@@ -46,7 +47,7 @@ impl Health {
         }
     }
 
-    /// It cannot be reached, or it said that it does not serve.
+    /// Marks the node as failed, because it is unreachable or has reported that it does not serve.
     #[inline]
     pub(super) fn failed(&self, now: Instant) {
         self.is_troubled.store(true, Relaxed);
@@ -55,7 +56,7 @@ impl Health {
         trouble.fail(now);
     }
 
-    /// An answer is late.
+    /// Records that a response is overdue.
     pub(super) fn slow(&self, now: Instant) {
         self.is_troubled.store(true, Relaxed);
         let mut trouble = self.trouble.lock();
@@ -65,30 +66,30 @@ impl Health {
         }
     }
 
-    /// Whether it failed and nothing was heard of it since.
+    /// Returns whether the node has failed and has not responded since.
     #[inline]
     pub(super) fn has_failed(&self) -> bool {
         self.is_troubled.load(Relaxed) && self.trouble.lock().avoid_until.is_some()
     }
 
-    /// Whether anything is wrong with it.
+    /// Returns whether the node has been slow or has failed since its last response.
     #[inline]
     pub(super) fn is_troubled(&self) -> bool {
         self.is_troubled.load(Relaxed)
     }
 
-    /// A response is so late that the node counts as stalled. Call this after [`Self::slow`].
+    /// Marks the node as stalled, because a response is long overdue. Call this after [`Self::slow`].
     pub(super) fn stalled(&self) {
         self.trouble.lock().has_stalled = true;
     }
 
-    /// Whether it has stalled or refused to serve, as opposed to having been late by a few milliseconds.
+    /// Returns whether the node has stalled or failed, as opposed to being a few milliseconds late.
     pub(super) fn has_stalled(&self) -> bool {
         self.trouble.lock().has_stalled
     }
 
-    /// Whether a read should rather go elsewhere. One in a while is told that it need not, and finds out whether the node
-    /// answers again.
+    /// Returns whether a read should avoid the node. After each avoidance period, one read is let through to probe
+    /// whether the node has recovered.
     pub(super) fn is_avoided(&self, now: Instant) -> bool {
         if !self.is_troubled.load(Relaxed) {
             return false;
@@ -104,7 +105,8 @@ impl Health {
 }
 
 impl Trouble {
-    /// What fails while it is avoided anyway was sent before, and tells nothing new.
+    /// Starts the next avoidance period. A failure during the current period is ignored, because its call was sent
+    /// before the period began.
     fn fail(&mut self, now: Instant) {
         if self.avoid_until.is_none_or(|until| until <= now) {
             self.pause = (self.pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);

@@ -17,14 +17,14 @@ use tokio::{
 use super::dispatcher::Dispatcher;
 use crate::cache::{Cache, view::View};
 
-/// The most waits of one worker at one node. Together with the waits for holds and claims, they stay below the 1,024 calls that a connection
-/// may have open, so they cannot keep out the push that they wait for.
+/// The maximum number of key waits of one worker at one node. Together with the waits for holds and claims, this stays
+/// below a connection's limit of 1,024 open calls, so that the waits cannot block the write that would end them.
 const WAITS_MAX: usize = 192;
-/// The time after which a caller looks for itself if no node can wait for it.
+/// The interval at which a caller polls the key if it cannot wait at a node.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The pause after a failed call, unless the key gets another primary earlier.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// The deadline of a call. A healthy node responds earlier.
+/// The timeout of one call. A healthy node responds earlier.
 const CALL_TIME: Duration = Duration::from_millis(KEY_WAIT_MS + 5_000);
 
 /// Counts the open waits of a worker at each node.
@@ -47,8 +47,9 @@ enum Waited {
 }
 
 impl Cache {
-    /// Waits until a key may hold a structure of this kind. The caller must look: another client may have been faster, and where the nodes
-    /// cannot wait, this merely pauses. It has no deadline, and is cancelled by dropping it.
+    /// Waits until a key may hold a structure of this kind. The caller must then check the key: another client may have
+    /// been faster, and if the nodes cannot wait, this function merely sleeps. It has no deadline; drop the future to
+    /// cancel it.
     pub async fn await_key(&self, namespace: &str, key: &str, kind: Kind) {
         let dispatcher = &self.dispatcher;
         while self.runs_programs(namespace) {
@@ -89,7 +90,7 @@ impl Dispatcher {
         Ok(if is_there { Waited::Found } else { Waited::NotYet })
     }
 
-    /// Completes when the key's range has another epoch, or the name no longer stands for the same namespace.
+    /// Completes when the key's range has a new epoch, or when the name no longer refers to the same namespace.
     async fn rerouted(&self, namespace: &str, request: &KeyWaitRequest<'_>) {
         loop {
             let view = self.view.load_full();

@@ -1,4 +1,4 @@
-//! How long answers take, to tell when one is late.
+//! Tracks recent read latencies, which determine the delay before a read is hedged.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
@@ -7,20 +7,20 @@ use std::{
 
 use parking_lot::Mutex;
 
-/// Shortest wait for an answer before another copy is asked: below it lie pauses that every process makes.
+/// The minimum hedge delay. Shorter pauses occur in every healthy process.
 const DELAY_MIN: Duration = Duration::from_millis(5);
-/// Longest such wait: with more, too little of the request's time is left.
+/// The maximum hedge delay, which leaves the hedged read enough time before the request's deadline.
 const DELAY_MAX: Duration = Duration::from_millis(250);
-/// Such a wait while nothing is known.
+/// The hedge delay until enough latencies have been recorded.
 const DELAY_UNKNOWN: Duration = Duration::from_millis(20);
-/// After so many answers the delay is computed anew.
+/// The number of samples after which the hedge delay is recomputed.
 const STEP: u32 = 128;
-/// While more than so many answers count, each step halves the weight of the older ones.
+/// The number of samples above which each recomputation halves all counts, so that old samples fade.
 const COUNTED_MAX: u32 = 2_048;
-/// Quarters of a power of two, from 1 microsecond up to about 4 seconds.
+/// The number of histogram buckets: four for each power of two, from 1 microsecond to about 4 seconds.
 const BUCKETS: usize = 22 * 4;
 
-/// Recent latencies of one kind of call, as counts that fade.
+/// A decaying histogram of the latencies of one kind of call.
 #[derive(Debug)]
 pub(super) struct Latencies {
     delay_us: AtomicU64,
@@ -35,7 +35,7 @@ struct Counts {
 }
 
 impl Latencies {
-    /// Nothing known.
+    /// Returns an empty histogram.
     pub(super) const fn new() -> Self {
         Self {
             delay_us: AtomicU64::new(DELAY_UNKNOWN.as_micros() as u64),
@@ -43,7 +43,7 @@ impl Latencies {
         }
     }
 
-    /// An answer took so long.
+    /// Records the latency of one response.
     pub(super) fn record(&self, latency: Duration) {
         let mut counts = self.counts.lock();
         counts.buckets[bucket(latency)] += 1;
@@ -56,14 +56,14 @@ impl Latencies {
         }
     }
 
-    /// How long to wait for an answer before another copy is asked too: the 95th percentile, within bounds.
+    /// Returns the delay before a read is hedged: the 95th percentile, clamped to `DELAY_MIN..=DELAY_MAX`.
     pub(super) fn hedge_delay(&self) -> Duration {
         Duration::from_micros(self.delay_us.load(Relaxed))
     }
 }
 
 impl Counts {
-    /// Upper end of the bucket in which the 95th percentile lies.
+    /// Returns the upper bound of the bucket that contains the 95th percentile.
     fn p95(&self) -> Duration {
         let mut left = self.sum - self.sum / 20;
         for (at, count) in self.buckets.iter().enumerate() {
@@ -87,7 +87,7 @@ impl Counts {
 fn bucket(latency: Duration) -> usize {
     let micros = (latency.as_micros() as u64).max(1);
     let power = micros.ilog2() as usize;
-    // The two bits below the highest one.
+    // The two bits below the highest set bit select the quarter.
     let quarter = ((micros << 2 >> power) & 3) as usize;
     (power * 4 + quarter).min(BUCKETS - 1)
 }

@@ -1,8 +1,8 @@
-//! Asking all nodes that may serve.
+//! Collects a response from every node that may hold a lease.
 //!
-//! A node without a lease serves nothing and gets none before it acts by all that was decided until then (rule L5), so it
-//! need not be asked. One that holds a lease and does not answer is waited for: until it answers, or until its lease has surely
-//! ended, which the leader tells.
+//! A node without a lease serves nothing, and gets a new lease only after it has applied the log entries that concern
+//! it (rule L5), so its response is not needed. An unresponsive node is retried until it responds or the leader reports
+//! that its lease has ended.
 
 use std::{collections::BTreeSet, pin::Pin, time::Duration};
 
@@ -13,24 +13,24 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::dispatcher::Dispatcher;
 
-/// How long nodes have to answer before the leader is asked about them.
+/// How long the nodes have to respond before the leader is asked which of them hold a lease.
 const LEADER_AFTER: Duration = Duration::from_millis(100);
-/// How long after that, and after one that failed, the next attempt follows.
+/// The pause before a failed call to a node is retried, and between two requests to the leader.
 const AGAIN_AFTER: Duration = Duration::from_millis(50);
 
-/// What the lease holders said.
+/// The responses of the lease holders.
 #[derive(Debug)]
 pub(crate) struct Told<T> {
-    /// Of each that answered.
+    /// The response of each node that responded.
     pub answers: Vec<T>,
-    /// Those that may hold a lease and did not answer in time.
+    /// The nodes that may hold a lease and did not respond in time.
     pub missing: BTreeSet<NodeId>,
 }
 
 type Asking<'f> = Pin<Box<dyn Future<Output = Option<LeasesReply>> + Send + 'f>>;
 
 impl Dispatcher {
-    /// Asks `nodes` until each has answered, or holds no lease; `ask` answers `None` where another attempt is due.
+    /// Calls `nodes` until each has responded or is known to hold no lease. `ask` returns `None` to request a retry.
     pub(crate) async fn ask_lease_holders<T, F>(
         &self,
         nodes: impl IntoIterator<Item = NodeId>,
@@ -43,7 +43,7 @@ impl Dispatcher {
         let attempt = |node, is_retry: bool| {
             let answer = ask(node);
             async move {
-                // Even a timer that has already expired waits for the next millisecond, so the first attempt has none.
+                // The first attempt skips the sleep, because even an expired timer waits for the next millisecond tick.
                 if is_retry {
                     sleep(AGAIN_AFTER).await;
                 }
@@ -84,10 +84,10 @@ impl Dispatcher {
     }
 }
 
-/// Longest wait for the leader's word before it is asked for again, of whoever leads then.
+/// The timeout of a request for the leases. The next request goes to whichever node is the leader by then.
 const LEADER_WAIT: Duration = Duration::from_millis(500);
 
-/// Whether the node may hold a lease. One that the leader does not list is gone.
+/// Returns whether the node may hold a lease. A node that the leader does not list has been removed.
 fn may_serve(leases: &LeasesReply, node: NodeId) -> bool {
     leases.nodes.iter().any(|lease| lease.node == node && lease.is_held)
 }

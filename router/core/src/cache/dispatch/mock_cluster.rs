@@ -32,12 +32,12 @@ use crate::cache::{
 };
 
 const CLUSTER: ClusterId = ClusterId(1);
-/// The space of all operations.
+/// The namespace and backend that all mock operations use.
 pub(crate) const SPACE: (NamespaceId, Backend) = (NamespaceId(7), Backend::Memory);
-/// Nodes of every mock cluster: 1 to this.
+/// The number of nodes in a mock cluster. Node ids start at 1.
 pub(crate) const NODES: u64 = 4;
 
-/// A state in which each range has an epoch and members, the primary first.
+/// Builds a cluster state from the epoch and the members of each range. The first member is the primary.
 pub fn state(applied: u64, ranges: &[(u64, &[u64])]) -> ClusterState {
     let member = |node: &u64| Member { node: NodeId(*node), membership: MembershipId(1) };
     let record = |(epoch, members): &(u64, &[u64])| RangeRecord {
@@ -67,12 +67,12 @@ pub fn state(applied: u64, ranges: &[(u64, &[u64])]) -> ClusterState {
     state
 }
 
-/// A state in which all ranges have one epoch and the same members.
+/// Builds a cluster state of two ranges that have the same epoch and members.
 pub fn alike(applied: u64, epoch: u64, members: &[u64]) -> ClusterState {
     state(applied, &[(epoch, members), (epoch, members)])
 }
 
-/// Two ranges: node 1 with copies at 3 and 4, node 2 alone.
+/// Returns a view of two ranges: one on node 1 with replicas on nodes 3 and 4, and one on node 2 alone.
 pub fn view() -> View {
     View::new(state(9, &[(3, &[1, 3, 4]), (4, &[2])]))
 }
@@ -81,7 +81,7 @@ fn address(node: u64) -> String {
     format!("n{node}")
 }
 
-/// What a node says to one call.
+/// A mock node's response to one call.
 pub enum Answer {
     Now(Vec<u8>),
     After(Duration, Vec<u8>),
@@ -89,7 +89,7 @@ pub enum Answer {
     Never,
 }
 
-/// One call that a node got.
+/// A call that a mock node has received.
 #[derive(Clone, Debug)]
 pub struct Asked {
     pub method: Method,
@@ -97,7 +97,7 @@ pub struct Asked {
 }
 
 impl Asked {
-    /// The request of a point call.
+    /// Decodes the call as a point request.
     pub fn point(&self) -> PointRequest<'_> {
         decode(&self.body).expect("a point request")
     }
@@ -105,7 +105,7 @@ impl Asked {
 
 type Script = Box<dyn FnMut(&Asked) -> Answer + Send>;
 
-/// What one node does, and what it was asked.
+/// A mock node, with its script and the calls that it has received.
 struct Actor {
     node: NodeId,
     script: Mutex<Script>,
@@ -131,7 +131,7 @@ impl Service for Actor {
     }
 }
 
-/// The scripted cluster and the dispatcher in front of it.
+/// A cluster of mock nodes, and a dispatcher that is connected to them.
 pub struct MockCluster {
     pub(crate) network: MemoryNetwork,
     pub view: ViewCell,
@@ -142,7 +142,7 @@ pub struct MockCluster {
 }
 
 impl MockCluster {
-    /// All nodes run, and answer every point operation with what its success is.
+    /// Starts all nodes. Until a node is given a script, every point operation on it succeeds.
     pub fn start(state: ClusterState) -> Self {
         let (network, view, counters) = (MemoryNetwork::default(), ViewCell::new(), Counters::default());
         view.set_status(NodeStatus { leader: Some(NodeId(NODES)), ..NodeStatus::default() });
@@ -156,7 +156,7 @@ impl MockCluster {
         mock
     }
 
-    /// The cache over these nodes, open to all.
+    /// Returns a cache that uses these nodes and requires no authentication.
     pub fn cache(&self) -> Cache {
         Cache {
             dispatcher: self.dispatcher.clone(),
@@ -180,33 +180,33 @@ impl MockCluster {
         self.serving.lock().insert(node, task);
     }
 
-    /// The node crashes: its connections break, and new ones are refused.
+    /// Crashes the node: its connections break, and new connections are refused.
     pub fn kill(&self, node: u64) {
         self.serving.lock().remove(&node);
     }
 
-    /// From now on the node does this.
+    /// Replaces the function that computes the node's responses.
     pub fn script(&self, node: u64, script: impl FnMut(&Asked) -> Answer + Send + 'static) {
         *self.actors[&node].script.lock() = Box::new(script);
     }
 
-    /// From now on the node answers every point operation with this fault.
+    /// Makes the node fail every point operation with `fault`.
     pub fn refuse(&self, node: u64, fault: &Fault) {
         let fault = fault.clone();
         self.script(node, move |asked| Answer::Now(each(asked, |_| PointResult::Failed(fault.clone()))));
     }
 
-    /// The calls of a method that the node got.
+    /// Returns the calls of `method` that the node has received.
     pub fn asked(&self, node: u64, method: Method) -> Vec<Asked> {
         self.actors[&node].asked.lock().iter().filter(|asked| asked.method == method).cloned().collect()
     }
 
-    /// How many point calls the node got.
+    /// Returns the number of point calls that the node has received.
     pub fn points(&self, node: u64) -> usize {
         self.asked(node, Method::Point).len()
     }
 
-    /// Does operations; their outcomes in the same order.
+    /// Executes `ops` and returns their outcomes in order.
     pub async fn run(&self, ops: Vec<Op>, reads: Reads, deadline: Deadline) -> Vec<OwnedOutcome> {
         let (scope, mut outcomes) = (Scope { namespace: SPACE.0, reads, deadline }, Vec::new());
         let mut on_outcome = |at: usize, outcome: crate::cache::Outcome<'_>| {
@@ -223,13 +223,13 @@ impl MockCluster {
         self.run(vec![get(hash)], reads, soon()).await.remove(0)
     }
 
-    /// Removes one key.
+    /// Deletes one key.
     pub async fn delete(&self, hash: u64) -> OwnedOutcome {
         self.run(vec![delete(hash)], Reads::Fresh, soon()).await.remove(0)
     }
 }
 
-/// An operation that a front wants done.
+/// A test operation on one key.
 #[derive(Clone, Debug)]
 pub struct Op {
     key: String,
@@ -246,14 +246,15 @@ impl Operation for Op {
     }
 }
 
-/// A key whose hash is like `hash`: in the same half of the hash space, and its reads ask the copies in the same turn.
+/// Returns a key that is routed like `hash`: its hash is in the same half of the hash space, and its reads try the
+/// replicas in the same order.
 fn key_like(hash: u64) -> String {
     let is_like = |own: u64| (own >> 63, own % 12) == (hash >> 63, hash % 12);
     let mut keys = (0..).map(|n| format!("{hash}-{n}"));
     keys.find(|key| is_like(key_hash(0, SPACE.0, key))).expect("every 24th is one")
 }
 
-/// The deadline of a request that begins now.
+/// Returns the deadline for a request that starts now.
 pub fn soon() -> Deadline {
     Deadline::after(Duration::from_secs(5))
 }
@@ -266,14 +267,14 @@ pub fn delete(hash: u64) -> Op {
     Op { key: key_like(hash), action: Action::Delete { n: 0, when: Vec::new() } }
 }
 
-/// The answer to a point call, operation by operation.
+/// Encodes the response to a point call, using `result` to compute the result of each operation.
 pub fn each<'a>(asked: &'a Asked, result: impl Fn(&PointOp<'a>) -> PointResult<'static>) -> Vec<u8> {
     let request = asked.point();
     let results = request.ops.iter().map(result).collect();
     encode(&PointReply { view: request.view, results }).expect("plain data is written")
 }
 
-/// What the success of an operation is.
+/// Returns a successful result for the operation: a hit for a read, and a deletion for a write.
 pub fn success(op: &PointOp<'_>) -> PointResult<'static> {
     if op.action.is_read() { hit("1") } else { PointResult::Deleted { found: true } }
 }
@@ -285,7 +286,7 @@ pub(crate) fn succeed(asked: &Asked) -> Answer {
     }
 }
 
-/// A live record.
+/// Returns a hit with this value.
 pub fn hit(value: &'static str) -> PointResult<'static> {
     PointResult::Hit(ItemRef {
         value: value.as_bytes(),
@@ -301,7 +302,7 @@ pub fn hit(value: &'static str) -> PointResult<'static> {
     })
 }
 
-/// The value of a hit.
+/// Returns the value of a hit, and panics on any other outcome.
 #[track_caller]
 pub fn value(outcome: &OwnedOutcome) -> &str {
     let OwnedOutcome::Hit(item) = outcome else { panic!("no hit: {outcome:?}") };

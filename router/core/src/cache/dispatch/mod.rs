@@ -1,10 +1,27 @@
-//! From operations to nodes and back: plan by owner, fan out, plan again where the layout moved on, put in order.
+//! Sends operations to the nodes that own their keys, and returns the outcomes in the order of the request.
 //!
-//! Every wait is bounded by the request's deadline. Retries happen here and nowhere else. Only the cache sees a dispatcher, no front does.
+//! This module retries single calls when a node is slow, has failed or no longer holds a range. Larger units are
+//! retried by their callers: `transaction`, for example, restarts a whole transaction after a conflict. Front ends
+//! reach the dispatcher only through the `Cache`.
 //!
-//! Reading order: `dispatcher` -> `first` (nearly every request) with `batch` and `reply` -> `run` (everything else that can happen to an
-//! operation), with its decisions in `pending`, `plan` and `verdict` and its knowledge in `health`, `latency` and `budget` -> `fan_out`,
-//! `scan` -> `ask` -> `claims`, `key_wait` -> `propose`, `lease_holders`, `clear`, `fence`.
+//! Invariants:
+//! - A request never waits beyond its deadline. Only the waits in `claims` and `key_wait` are limited by their callers
+//!   instead.
+//! - A retried write keeps its operation id, so that it is applied only once. After a failover, only the new primary
+//!   can reject it (rule S4).
+//! - The operations of a request on one key take effect in their order, across retries, hedged reads and failovers.
+//! - A clear is acknowledged only after every serving node has applied it (rule O1), and it runs behind a fence (rule
+//!   O3).
+//!
+//! Reading order:
+//! 1. `dispatcher` and `nodes`: a worker's state and connections.
+//! 2. `first`, with `batch`, `reply` and `op_window`: the first attempt, which completes nearly every request.
+//! 3. `run` and `flight`: retries and hedged reads. `pending`, `plan` and `verdict` make the decisions, using `health`,
+//!    `latency` and `budget`.
+//! 4. `fan_out`, `scan` and `coverage`: calls to the primaries of all ranges. `ask`: calls to particular nodes.
+//! 5. `claims` and `key_wait`: long waits at a key's primary.
+//! 6. `propose`, `lease_holders`, `catch_up`, `clear` and `fence`: changes of the cluster state, and waiting for the
+//!    nodes to apply them.
 
 mod ask;
 mod batch;

@@ -15,11 +15,11 @@ use tokio::time::Instant;
 use super::health::Health;
 use crate::cache::view::View;
 
-/// Finds the connection to a node without building its key for each call.
+/// Caches the data connection to each node by node id, so that a call needs no lookup by address.
 #[derive(Debug)]
 pub(crate) struct Nodes {
     callers: Callers,
-    /// Only this worker's tasks lock it, and never across a wait.
+    /// The cached connections. Only this worker's tasks take the lock, and never across an `await`.
     known: Mutex<Known>,
 }
 
@@ -29,20 +29,20 @@ struct Known {
     data: BTreeMap<NodeId, Arc<NodeConnection>>,
 }
 
-/// One run of a node.
+/// The connection to one incarnation of a node.
 #[derive(Debug)]
 pub(super) struct NodeConnection {
-    /// Which node.
+    /// The node's id.
     pub(super) node: NodeId,
     /// The data connection.
     pub(super) data: Caller,
-    /// Whether it answers.
+    /// The node's health, as this worker has observed it.
     pub(super) health: Health,
     incarnation: Option<Incarnation>,
 }
 
 impl Nodes {
-    /// Opens connections on demand through `callers`.
+    /// Creates an empty cache that opens connections on demand through `callers`.
     pub(crate) fn new(callers: Callers) -> Self {
         Self { callers, known: Mutex::default() }
     }
@@ -59,25 +59,25 @@ impl Nodes {
         self.process(view, node)?.data.call_encoded(method, request, deadline).await
     }
 
-    /// The control connection to a node.
+    /// Returns the control connection to a node.
     pub(crate) fn control(&self, view: &View, node: NodeId) -> Result<Caller, CallError> {
         let address = address(view, node)?;
         self.identify(&mut self.known.lock(), view.state.cluster);
         Ok(self.callers.to(address, Channel::Control, Some(node)))
     }
 
-    /// The node's present run.
+    /// Returns the data connection to the node's current incarnation.
     pub(super) fn process(&self, view: &View, node: NodeId) -> Result<Arc<NodeConnection>, CallError> {
         let address = address(view, node)?;
         let incarnation = view.incarnation(node);
         let mut known = self.known.lock();
         self.identify(&mut known, view.state.cluster);
         match known.data.get(&node) {
-            // A request that began with an older view uses the newer process as well.
+            // A request that started with an older view also uses the newer incarnation.
             Some(process) if process.incarnation >= incarnation => Ok(Arc::clone(process)),
             former => {
-                // The state tells of the new process when it listens already, so what failed with the former one, the pause
-                // before the next attempt above all, says nothing about it.
+                // A new incarnation appears in the view only once it is listening. So discard the former connection and
+                // its reconnect backoff, which would only delay the first call.
                 former.into_iter().for_each(|former| self.callers.forget(former.data.address()));
                 let data = self.callers.to(address, Channel::Data, Some(node));
                 let process = Arc::new(NodeConnection { node, data, health: Health::default(), incarnation });
@@ -87,12 +87,13 @@ impl Nodes {
         }
     }
 
-    /// Whether the data connection to a node is open, and the node has not failed since its last response.
+    /// Returns whether the data connection to a node is open and the node has not failed since its last response.
     pub(crate) fn seems_alive(&self, view: &View, node: NodeId) -> bool {
         self.process(view, node).is_ok_and(|process| process.data.is_connected() && !process.health.has_failed())
     }
 
-    /// Which nodes reads should rather not go to now. With `only_stalled`, being late by a few milliseconds is no reason.
+    /// Returns the nodes that reads should currently avoid. With `only_stalled`, a node that is merely a few
+    /// milliseconds late is not avoided.
     pub(super) fn avoidance(&self, now: Instant, only_stalled: bool) -> Avoidance {
         let known = self.known.lock();
         let is_troubled = |health: &Health| health.is_troubled() && (!only_stalled || health.has_stalled());
@@ -108,7 +109,7 @@ impl Nodes {
     }
 }
 
-/// Which nodes one request's reads avoid, decided when it is first asked.
+/// The nodes that one request's reads avoid. The decision for a node is made on first use and then cached.
 #[derive(Debug)]
 pub(super) struct Avoidance {
     now: Instant,
@@ -116,7 +117,7 @@ pub(super) struct Avoidance {
 }
 
 impl Avoidance {
-    /// Whether the node is avoided.
+    /// Returns whether reads should avoid the node.
     pub(super) fn avoids(&mut self, node: NodeId) -> bool {
         let troubled = self.troubled.iter_mut().find(|(process, _)| process.node == node);
         troubled.is_some_and(|(process, avoids)| *avoids.get_or_insert_with(|| process.health.is_avoided(self.now)))

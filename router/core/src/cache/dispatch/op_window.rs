@@ -1,4 +1,4 @@
-//! Operation ids of one router worker, and which of them are still open.
+//! Allocates the operation ids of one router worker and tracks which are still open.
 
 use std::collections::VecDeque;
 
@@ -6,8 +6,8 @@ use parking_lot::Mutex;
 
 use super::own_writes::OwnWrites;
 
-/// Hands out ids counting up from 1 and tracks the lowest one that has no final answer. Nodes refuse ids below it and forget
-/// their results, so it must not pass an operation that may still be sent again.
+/// Allocates ids upwards from 1 and tracks the lowest id that has no final outcome. Nodes reject lower ids and discard
+/// their results, so this low-water mark must not pass an operation that may still be retried.
 #[derive(Debug)]
 pub(crate) struct OpWindow {
     inner: Mutex<Window>,
@@ -15,19 +15,19 @@ pub(crate) struct OpWindow {
 
 #[derive(Debug)]
 struct Window {
-    /// Id of the first entry of `closed`.
+    /// The id of the first entry of `closed`.
     base: u64,
-    /// Per id from `base` on: whether it has its final answer.
+    /// One flag per id from `base` upwards: whether the operation has its final outcome.
     closed: VecDeque<bool>,
 }
 
 impl OpWindow {
-    /// No id handed out yet.
+    /// Creates a window in which no id is open.
     pub(crate) fn new() -> Self {
         Self { inner: Mutex::new(Window { base: 1, closed: VecDeque::new() }) }
     }
 
-    /// Opens `count` consecutive ids; none for reads, which hold up nobody.
+    /// Opens `count` consecutive ids. Reads pass 0, so that they never hold back the low-water mark.
     pub(crate) fn open(&self, count: usize) -> OpenIds<'_> {
         if count == 0 {
             return OpenIds { window: self, first: 0, count };
@@ -40,17 +40,17 @@ impl OpWindow {
         OpenIds { window: self, first, count }
     }
 
-    /// The lowest open id, or the next one to be handed out.
+    /// Returns the lowest open id, or the next id to be allocated if none is open.
     pub(crate) fn lowest_open(&self) -> u64 {
         self.inner.lock().base
     }
 }
 
-/// Open ids; dropping them closes them, whatever became of the operations (an abandoned request included).
+/// A guard for consecutive open ids. Dropping it closes the ids, even if the request failed or was cancelled.
 #[derive(Debug)]
 pub(crate) struct OpenIds<'a> {
     window: &'a OpWindow,
-    /// The first of them.
+    /// The first id.
     pub first: u64,
     count: usize,
 }

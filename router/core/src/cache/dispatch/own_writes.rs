@@ -5,19 +5,20 @@ use std::{collections::VecDeque, ops::Range, sync::Arc};
 use parking_lot::Mutex;
 use ringhold_model::{OpId, RouterId};
 
-/// The most runs of ids that are remembered. A write that is forgotten before its event arrives counts as somebody else's.
+/// The maximum number of id ranges that are remembered. A write that is forgotten before its event arrives is treated
+/// as another client's write.
 const RUNS_MAX: usize = 1_024;
 
 tokio::task_local! {
-    /// The writes of the client whose request is being executed, if it wants them remembered.
+    /// The write history of the client whose request is being executed. Set only for clients that record their writes.
     static CURRENT: OwnWrites;
 }
 
-/// The recent writes of one client; cheap to clone.
+/// The operation ids of one client's recent writes. Clones share the same history.
 #[derive(Clone, Debug)]
 pub struct OwnWrites {
     router: RouterId,
-    /// Ascending.
+    /// Ranges of consecutive ids, in ascending order.
     runs: Arc<Mutex<VecDeque<Range<u64>>>>,
 }
 
@@ -31,14 +32,14 @@ impl OwnWrites {
         CURRENT.scope(self.clone(), request).await
     }
 
-    /// Whether the client has made this write.
+    /// Returns whether this client made the write with this id.
     pub fn contains(&self, id: OpId) -> bool {
         let runs = self.runs.lock();
         id.router == self.router
             && runs.get(runs.partition_point(|run| run.end <= id.n)).is_some_and(|run| run.contains(&id.n))
     }
 
-    /// Notes ids that have just been given to the current request.
+    /// Records ids that have just been allocated for the current request.
     #[inline]
     pub(super) fn note(ids: Range<u64>) {
         let _ = CURRENT.try_with(|own| {

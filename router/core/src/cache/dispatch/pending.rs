@@ -1,76 +1,77 @@
-//! An operation between its request and its outcome, and whom it is sent to next. Pure.
+//! The retry state of one operation, and the choice of the node for its next attempt. This module does no IO.
 
 use ringhold_model::{Epoch, NodeId, config::Backend};
 use tokio::time::Instant;
 
 use crate::cache::{Reason, view::Route};
 
-/// Who may answer reads.
+/// Selects the replicas that may serve a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reads {
-    /// The primary, or another in-sync copy when it does not answer.
+    /// The primary serves the read, or another in-sync replica if the primary does not respond.
     Fresh,
-    /// The primary only.
+    /// Only the primary serves the read.
     Strict,
 }
 
 impl Reads {
-    /// `Strict` if only the primary may answer, and otherwise `Fresh`.
+    /// Returns `Strict` if `needs_primary` is set, and otherwise `Fresh`.
     pub const fn strict_if(needs_primary: bool) -> Self {
         if needs_primary { Self::Strict } else { Self::Fresh }
     }
 }
 
-/// Where an operation that has no outcome yet is.
+/// The state of an operation in the retry loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// To be sent now.
+    /// The operation can be sent now.
     Ready,
-    /// With a node; it may be with more than one.
+    /// The operation is in flight to one or more nodes.
     Away,
-    /// To be sent after a pause, or when its range has changed hands.
+    /// The operation is retried after a backoff, or earlier if the route of its range changes.
     Resting,
-    /// To be sent when the view is at this index.
+    /// The operation is retried when the router's view has reached this applied index.
     Behind(u64),
-    /// To be sent with the earlier operations on its key, or once they are settled.
+    /// The operation is sent together with the earlier operations on its key, or after they have settled.
     Blocked,
-    /// It has its outcome.
+    /// The operation has its final outcome.
     Settled,
 }
 
-/// An operation on its way.
+/// The retry state of one operation.
 #[derive(Debug)]
 pub(super) struct Pending {
-    /// Of its key.
+    /// The hash of the key.
     pub(super) hash: u64,
-    /// Where its item is.
+    /// The backend that stores the item.
     pub(super) backend: Backend,
-    /// True for operations that may be sent again whatever became of the first attempt.
+    /// Whether the operation is a read, which is always safe to retry.
     pub(super) is_read: bool,
-    /// True when it is a write that a node may have executed: from then on it is sent as a retry.
+    /// Whether the operation is a write that a node may have executed. All further attempts are then marked as retries.
     pub(super) may_be_done: bool,
-    /// Whether a transaction holds its key. It then goes to the primary alone, and waits there.
+    /// Whether a transaction holds the key. The operation is then sent only to the primary, and waits there.
     pub(super) is_held: bool,
-    /// Whether it is a read that only the primary may answer.
+    /// Whether the operation is a read that only the primary may serve.
     pub(super) needs_primary: bool,
-    /// Where it is.
+    /// The operation's current state.
     pub(super) phase: Phase,
-    /// Index of the view with which it was last sent; zero: never yet.
+    /// The applied index of the view with which the operation was last sent, or 0 if it was never sent.
     pub(super) sent_view: u64,
-    /// Epoch of its range in that view.
+    /// The epoch of the key's range in the view of the last attempt.
     pub(super) sent_epoch: Epoch,
-    /// Calls under way that carry it.
+    /// The number of in-flight calls that carry the operation.
     pub(super) calls: u8,
-    /// Members of its range that did not do it since it last rested: bit 0 is the primary, the next ones the copies.
+    /// A bit set of the members that were tried without success since the last backoff. Bit 0 is the primary, and the
+    /// other replicas follow.
     tried: u8,
-    /// Since when its range has had no other member than one that does not serve.
+    /// The time since which the operation has been failing with no other replica to fall back on.
     pub(super) lonely_since: Option<Instant>,
-    /// Why the last node that was asked did not do it.
+    /// The reason for which the last attempt failed.
     pub(super) why: Option<Reason>,
 }
 
 impl Pending {
-    /// An operation that was never sent.
+    /// Creates the state of an operation that has not been sent yet.
     pub(super) fn new(hash: u64, backend: Backend, is_read: bool) -> Self {
         Self {
             hash,
@@ -89,34 +90,35 @@ impl Pending {
         }
     }
 
-    /// Notes that a node may have executed it.
+    /// Records that a node may have executed the operation. Has no effect on a read.
     pub(super) fn may_have_been_executed(&mut self) {
         self.may_be_done |= !self.is_read;
     }
 
-    /// Notes that `node` did not do it.
+    /// Records that the operation was tried at `node` without success.
     pub(super) fn was_tried_at(&mut self, node: NodeId, route: &Route) {
         if let Some((bit, _)) = members(route, self.hash).find(|(_, member)| *member == node) {
             self.tried |= 1 << bit;
         }
     }
 
-    /// Whether the primary was not asked since it last rested.
+    /// Returns whether the primary has not been tried since the last backoff.
     pub(super) fn is_new_to_primary(&self) -> bool {
         self.tried & 1 == 0
     }
 
-    /// All members may be tried again.
+    /// Allows all members to be tried again.
     pub(super) fn forget_tries(&mut self) {
         self.tried = 0;
     }
 
-    /// Whether a copy may answer it instead of the primary.
+    /// Returns whether a replica may serve the operation instead of the primary.
     pub(super) fn may_go_elsewhere(&self, route: &Route, reads: Reads) -> bool {
         reads == Reads::Fresh && self.is_read && !self.is_held && !self.needs_primary && !route.copies().is_empty()
     }
 
-    /// Where it goes next; `None`: every member that could do it was tried or has it already.
+    /// Returns the node for the next attempt, or `None` if every eligible member has been tried or already has the
+    /// operation in flight.
     pub(super) fn target(
         &self,
         route: &Route,
@@ -141,8 +143,8 @@ impl Pending {
     }
 }
 
-/// The members of a range in the order in which a read asks them, each with its bit. The copies take turns by key, so that
-/// a key's reads meet the same one.
+/// Returns the members of a range in the order in which a read tries them, each with its bit in `tried`. The key's hash
+/// rotates the order of the replicas, which spreads the load while all reads of one key use the same replica.
 fn members(route: &Route, hash: u64) -> impl Iterator<Item = (usize, NodeId)> {
     let copies = route.copies();
     let first = (hash as usize).checked_rem(copies.len()).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Operations + view → one frame a node and backend. Pure.
+//! Groups operations into one frame per node and backend. This module does no IO.
 
 use std::collections::HashMap;
 
@@ -10,38 +10,43 @@ use super::{
 };
 use crate::cache::view::{Route, View};
 
-/// Operations that go to one node in one frame, in the client's order.
+/// The operations that are sent to one node in one frame, in the client's order.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Group {
-    /// The node.
+    /// The destination node.
     pub(super) node: NodeId,
-    /// How they are sent.
+    /// The properties of the frame.
     pub(super) kind: FrameKind,
-    /// Positions in the list of operations.
+    /// The indexes of the operations in the batch.
     pub(super) at: Vec<usize>,
 }
 
-/// Groups the operations that can be sent now by the node they go to. Those without a target are left out and stay `Ready`.
+/// Groups the operations that can be sent now by destination node. Operations without a destination are left out and
+/// stay `Ready`.
 ///
-/// An operation never leaves without the unsettled operations before it on the same key: it joins their frame, in which the node keeps
-/// the order, or becomes `Blocked`. Reads and writes of one key never share a frame. A read may be repeated on any replica, where it
-/// would see the write behind it, and it sees only committed writes, so it would miss the write before it.
+/// An operation is never sent ahead of an unsettled earlier operation on the same key. It either joins that operation's
+/// frame, whose order the node preserves, or becomes `Blocked`.
 ///
-/// Writes that may have been executed travel as retries: the node then returns the remembered result, or executes them if it has none.
+/// Reads and writes of one key never share a frame. A read that is retried on a replica could see a later write of its
+/// frame. And since reads see only committed writes, a read would miss an earlier write of its frame.
+///
+/// Writes that may have been executed are marked as retries. The node then returns the stored result, or executes the
+/// write if it has none.
 pub(super) fn plan(
     ops: &mut [Pending],
     view: &View,
     mut target: impl FnMut(&Pending, usize, &Route) -> Option<NodeId>,
 ) -> Vec<Group> {
     let mut groups: Vec<Group> = Vec::new();
-    // By key hash: the group of the latest unsettled operation and whether it is a read, or `None` if it is not being sent.
+    // Maps each key hash to the group of its latest unsettled operation and whether that is a read, or to `None` if
+    // that operation is not being sent.
     let mut latest: HashMap<u64, Option<(usize, bool)>> = HashMap::new();
     for (at, pending) in ops.iter_mut().enumerate().filter(|(_, op)| op.phase != Phase::Settled) {
         let before = latest.insert(pending.hash, None);
         let joins = before.flatten().filter(|(_, is_read)| *is_read == pending.is_read).map(|(group, _)| group);
         match pending.phase {
             Phase::Ready | Phase::Blocked => {}
-            // The node has to see the later writes of a key to know whether it may repeat an earlier one.
+            // The node must see the later writes of a key to decide whether it may re-execute an earlier one.
             Phase::Resting | Phase::Behind(_) if joins.is_some() => {}
             _ => continue,
         }
@@ -52,7 +57,8 @@ pub(super) fn plan(
         }
         let Some(node) = target(pending, at, route) else { continue };
         if pending.calls > 0 {
-            // Whoever is primary now knows its result, or that it has none and never will.
+            // An earlier attempt is still in flight. The current primary either has its result, or knows that it will
+            // never take effect.
             pending.may_have_been_executed();
         }
         let any_copy = route.primary != Some(node);

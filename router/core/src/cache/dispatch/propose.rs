@@ -1,4 +1,4 @@
-//! Changes of the replicated state, asked of any node, and waiting until the nodes act by them.
+//! Proposes changes of the cluster state through any node, and waits until the nodes have applied them.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering},
@@ -16,13 +16,14 @@ use ringhold_rpc::{Backoff, CallError, Deadline};
 use super::{coverage::Coverage, dispatcher::Dispatcher};
 use crate::cache::{Failure, Reason};
 
-/// One attempt at one node; the next node is asked when it passes.
+/// The timeout of one attempt at one node.
 const ATTEMPT_WAIT: Duration = Duration::from_millis(1_500);
 
-/// How long the level of the cluster may take to rise when its last node was upgraded, or its first one has started.
+/// The longest wait for the cluster's feature level to rise. It rises shortly after the last node is upgraded, or after
+/// the first node of a new cluster starts.
 const LEVEL_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Names this worker's proposals.
+/// Allocates the ids of this worker's proposals.
 #[derive(Debug)]
 pub(crate) struct Proposals {
     proposer: u64,
@@ -30,7 +31,7 @@ pub(crate) struct Proposals {
 }
 
 impl Proposals {
-    /// Proposals under the worker's random number.
+    /// Creates an allocator whose ids start with the worker's random id.
     pub(crate) fn new(router: RouterId) -> Self {
         Self { proposer: router.0, next: AtomicU64::new(1) }
     }
@@ -41,8 +42,9 @@ impl Proposals {
 }
 
 impl Dispatcher {
-    /// Has a command applied, trying one node after the other until the deadline. Safe to repeat: it is named. Answers its
-    /// log index and the rule book's reply; the router's own view is at that index then.
+    /// Proposes a command, trying one node after another until the deadline. The attempts share one proposal id, so the
+    /// command is applied at most once. Returns the log index and the state machine's response, after waiting for the
+    /// router's view to reach that index.
     pub(crate) async fn propose(&self, command: Command, deadline: Deadline) -> Result<(u64, Reply), Failure> {
         let mut proposal = Proposal { request: self.proposals.name(), command };
         let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(250));
@@ -53,8 +55,8 @@ impl Dispatcher {
             if let Some(leader) = self.view.status().leader {
                 candidates.sort_by_key(|node| *node != leader);
             }
-            // Nodes of the first level know no audit log, and could not read who gave the command. Those of a new cluster are only
-            // about to say what they can do.
+            // Nodes below feature level 1 have no audit log and cannot decode an audited command. A new cluster is also
+            // briefly below that level, so wait before dropping the audit information.
             let is_mixed = !candidates.is_empty() && view.state.level < FeatureLevel::V1;
             if is_mixed
                 && patience.has_passed()
@@ -62,7 +64,8 @@ impl Dispatcher {
             {
                 proposal.command = command.into_inner();
             }
-            // A leader that cannot decode the command could not say that it needs an upgrade.
+            // Check the level here, because a leader that cannot decode the command could not report that it needs an
+            // upgrade.
             let level = proposal.command.level();
             let is_undecodable = is_mixed || (!candidates.is_empty() && level >= FeatureLevel::V3);
             if is_undecodable && level > view.state.level {
@@ -80,7 +83,7 @@ impl Dispatcher {
                         return Ok((index, reply));
                     }
                     Ok(ProposeReply { index, outcome: Err(Fault::Rejected(rejection)) }) => {
-                        // A refusal is a log entry too, which the caller's next look at the audit log must show.
+                        // A rejection is a log entry too, and the caller must see it when it next reads the audit log.
                         self.view.at_least(index, deadline).await;
                         return Err(Failure::not_applied(Reason::Refused(Fault::Rejected(rejection))));
                     }
@@ -109,8 +112,9 @@ impl Dispatcher {
         self.nodes.control(&self.view.load_full(), node)?.call_typed(Method::Propose, &request, deadline).await
     }
 
-    /// Waits until every node that serves acts by the change at `index`: those without a lease get none before they do. In
-    /// the coverage those are missing that may serve and did not say so in time.
+    /// Waits until every serving node has applied the log entry at `index`. A node without a lease gets none until it
+    /// has applied the entry. The coverage lists as missing the nodes that may hold a lease and did not confirm in
+    /// time.
     pub(crate) async fn barrier(&self, index: u64, deadline: Deadline) -> Coverage {
         let view = self.view.load_full();
         let acts = |node| self.acts_by(node, index, deadline);
@@ -121,7 +125,8 @@ impl Dispatcher {
         Coverage { nodes_total: view.active_nodes().count(), ranges_total: view.ranges(), ranges_done, missing }
     }
 
-    /// Waits a moment until a node acts by the change at `index`; `None`: it did not say so.
+    /// Makes one attempt to wait until a node has applied the log entry at `index`. Returns `None` if the node did not
+    /// confirm that.
     pub(crate) async fn acts_by(&self, node: NodeId, index: u64, deadline: Deadline) -> Option<()> {
         let deadline = Deadline::after(ATTEMPT_WAIT).earlier(deadline);
         let request = BarrierRequest { index, timeout_ms: deadline.timeout_ms() };

@@ -1,4 +1,4 @@
-//! A node's answer to operations, read where it lies.
+//! Decodes a node's response to a batch of operations without copying it.
 
 use bytes::Bytes;
 use ringhold_model::wire::{self, Fault, ItemRef, PointResult, decode_next};
@@ -6,16 +6,16 @@ use ringhold_rpc::CallError;
 
 use crate::cache::{Failure, Item, Outcome};
 
-/// The results that were not taken yet.
+/// A response frame, with a cursor over its results.
 #[derive(Debug)]
 pub(super) struct Reply {
     frame: Bytes,
-    /// Where the next one begins.
+    /// The byte offset of the next result.
     at: usize,
 }
 
 impl Reply {
-    /// An answer to so many operations.
+    /// Decodes the frame's header, and checks that the frame has one result for each operation.
     #[inline]
     pub(super) fn open(frame: Bytes, operations: usize) -> Result<Self, CallError> {
         let ((_view, results), rest) = decode_next::<(u64, usize)>(&frame)?;
@@ -23,7 +23,8 @@ impl Reply {
         if results == operations { Ok(Self { frame, at }) } else { Err(CallError::Lost) }
     }
 
-    /// Tells the next result. False: the node did not do it, or cannot be understood; it stays the next one.
+    /// Passes the next result to `on_outcome`. Returns `false` without advancing if the operation failed or its result
+    /// cannot be decoded.
     pub(super) fn deliver(&mut self, on_outcome: impl FnOnce(Outcome<'_>)) -> bool {
         let Ok((result, rest)) = PointResult::read(&self.frame[self.at..]) else { return false };
         let outcome = match result {
@@ -36,7 +37,7 @@ impl Reply {
         true
     }
 
-    /// Takes the next result, which shares the answer.
+    /// Returns the next result. Its values share the frame's buffer.
     #[inline]
     pub(super) fn take(&mut self) -> Result<wire::Outcome<Item>, CallError> {
         let (result, rest) = PointResult::read(&self.frame[self.at..])?;

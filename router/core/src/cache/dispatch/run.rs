@@ -1,17 +1,17 @@
-//! One request's operations on their way: sent, asked of another copy when the answer is late, sent again where that is safe,
-//! until each has its outcome.
+//! The retry loop of one request. It hedges slow reads and retries failed operations, where that is safe, until each
+//! operation has an outcome.
 //!
 //! ```text
-//!             ┌── another copy, or a newer view ──┐
-//!             ▼                                   │
-//!  Ready ──► Away ──► answered ──► Settled        │
-//!             │                                   │
-//!             └── not done ──► Resting / Behind ──┘
+//!    ┌─── another replica, end of backoff, or newer view ───┐
+//!    ▼                                                      │
+//!  Ready ──► InFlight ──► response ──► Settled              │
+//!               │                                           │
+//!               └── failure ──► BackingOff / AwaitingView ──┘
 //! ```
 //!
-//! `verdict` interprets refusals, `pending` chooses the node for each operation, and `plan` keeps the operations on one key in order.
-//! While the owner of a range changes, operations wait for the view and send nothing; that costs nobody anything and needs
-//! no budget.
+//! `verdict` classifies failures, `pending` chooses the node for each operation, and `plan` keeps the operations on one
+//! key in order. During a failover, operations wait for the new view and send nothing, so they use none of the retry
+//! budget.
 
 mod responses;
 
@@ -36,36 +36,37 @@ use crate::cache::{
     view::View,
 };
 
-/// First and last pause before operations are sent again.
+/// The minimum and maximum backoff before a retry.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(2), Duration::from_millis(100));
-/// How soon a late read asks again for a hedge that the budget did not allow.
+/// The pause before a slow read asks the retry budget for a hedge again.
 const PAUSE_HEDGE: Duration = Duration::from_millis(20);
 
-/// The state of one request's operations.
+/// The state of one request's operations while they are retried.
 pub(super) struct RetryLoop<'b> {
     batch: &'b Batch<'b>,
-    /// One a place. Where there is nothing to do, or the outcome was told already, it is settled and has no outcome here.
+    /// One entry per index of the batch. Skipped operations, and those whose outcome was already delivered, are
+    /// `Settled` and have no entry in `outcomes`.
     ops: Vec<Pending>,
     outcomes: Vec<Option<OwnedOutcome>>,
     unsettled: usize,
     has_ready: bool,
     /// Whether any operation waits for an earlier one on its key.
     has_blocked: bool,
-    /// The view that everything is planned with.
+    /// The view with which operations are currently routed.
     view: Arc<View>,
     pub(super) flights: Vec<Flight>,
     waiter: Waiter,
     backoff: Backoff,
-    /// Set while anything rests.
+    /// The time at which the loop must wake up. Set while any operation is backing off or waiting for a view.
     resume_at: Option<Instant>,
-    /// Whether the budget pays for what the present event makes necessary, once it was asked.
+    /// The retry budget's decision for the current event, so that each event is charged only once.
     is_paid: Option<bool>,
-    /// When what rests by the present event goes on.
+    /// The end of the backoff that is shared by all operations that the current event delays.
     pause_end: Option<Instant>,
 }
 
 impl<'b> RetryLoop<'b> {
-    /// The operations from a place on, of which none was sent yet.
+    /// Creates a retry loop for the operations from index `from` onwards, all in the state `Ready`.
     pub(super) fn new(batch: &'b Batch<'b>, view: Arc<View>, from: usize) -> Self {
         let pending = |at| {
             let subject = batch.ops.subject(at).filter(|_| at >= from);
@@ -98,7 +99,8 @@ impl<'b> RetryLoop<'b> {
         }
     }
 
-    /// Goes on after calls that were sent before it began: some have answered, and something may have happened to another one.
+    /// Takes over from the first attempt: processes the responses that it has received, and the event that interrupted
+    /// it.
     pub(super) fn resume_after(&mut self, answered: Vec<(Flight, Reply)>, event: Option<Event>) {
         answered.iter().for_each(|(flight, _)| self.mark_away(flight));
         self.look_at_view();
@@ -106,7 +108,7 @@ impl<'b> RetryLoop<'b> {
         event.into_iter().for_each(|event| self.take(event));
     }
 
-    /// Tells the outcomes in the order of the operations.
+    /// Runs until all operations have settled, then delivers their outcomes in order.
     pub(super) async fn finish(mut self, on_outcome: &mut Sink<'_>) {
         loop {
             while mem::take(&mut self.has_ready) {
@@ -155,7 +157,7 @@ impl<'b> RetryLoop<'b> {
         }
     }
 
-    /// Plans all that is ready and sends one frame a node.
+    /// Sends all operations that are ready, in one frame per node and backend.
     fn send_ready(&mut self) {
         if self.has_blocked && self.batch.scope.deadline.has_passed() {
             self.give_up_blocked();
@@ -221,7 +223,7 @@ impl<'b> RetryLoop<'b> {
         self.take_off(Flight::new(group, is_read, (process, call), (now, self.view.index())));
     }
 
-    /// A call is under way.
+    /// Adds a call to the in-flight calls.
     pub(super) fn take_off(&mut self, flight: Flight) {
         self.mark_away(&flight);
         self.flights.push(flight);
@@ -235,14 +237,15 @@ impl<'b> RetryLoop<'b> {
         }
     }
 
-    /// What is to be done again, and the late reads that still want another copy.
+    /// Handles the timer: retries the operations whose backoff has ended, fails those that are past the deadline, and
+    /// hedges the slow reads that waited for the budget.
     fn resume(&mut self) {
         self.resume_at = None;
         let is_late = self.batch.scope.deadline.has_passed();
         for at in 0..self.ops.len() {
             let op = &mut self.ops[at];
             match op.phase {
-                // What is under way ends with its call, whose deadline is the same.
+                // An in-flight operation settles when its call ends, and the call has the same deadline.
                 Phase::Resting | Phase::Behind(_) if is_late && op.calls > 0 => op.phase = Phase::Away,
                 Phase::Resting | Phase::Behind(_) if is_late => self.give_up(at),
                 Phase::Resting => self.make_ready(at),
@@ -257,7 +260,7 @@ impl<'b> RetryLoop<'b> {
         }
     }
 
-    /// Has the operations of a late call asked of another copy, where there is one and it is allowed.
+    /// Hedges the reads of a slow call to another replica, if there is one and the retry budget allows it.
     fn hedge(&mut self, at: usize) {
         let flight = &self.flights[at];
         let (process, was_wanted) = (Arc::clone(&flight.process), flight.wants_hedge);
@@ -280,14 +283,15 @@ impl<'b> RetryLoop<'b> {
                 open.push(*op);
                 continue;
             }
-            // All others were asked. Those that could not tell may do so soon.
+            // All other replicas have been tried. A replica that could not serve the read may be able to after a
+            // backoff.
             pending.forget_tries();
             if pending.target(route, reads, has_it, |_| false).is_some() {
                 again.push(*op);
             }
         }
         again.into_iter().for_each(|at| self.rest(at, Next::Soon));
-        // A node that is known to answer nothing is a route to be left, which costs no more than the call it replaces.
+        // Failing over from a node that is known to be down adds no load, so it costs no budget.
         let is_allowed = open.is_empty() || process.health.has_failed() || self.pays();
         self.flights[at].wants_hedge = !is_allowed;
         if is_allowed {
@@ -300,7 +304,7 @@ impl<'b> RetryLoop<'b> {
         self.wake_at(Instant::now() + PAUSE_HEDGE);
     }
 
-    /// Takes a newer view, if there is one: what waits for it, or for a change of its range, goes on.
+    /// Switches to the newest view, and wakes the operations that waited for it or whose route has changed.
     fn look_at_view(&mut self) {
         if self.batch.on.view.load().index() <= self.view.index() {
             return;
@@ -321,7 +325,7 @@ impl<'b> RetryLoop<'b> {
         self.follow();
     }
 
-    /// Sends after ranges that changed hands the operations that their former primary does not answer.
+    /// Retries the operations of slow calls at the new primary if their range has moved.
     fn follow(&mut self) {
         let late = self.flights.iter().filter(|flight| flight.is_slow).flat_map(|flight| &flight.at);
         let has_moved = |op: &Pending| self.view.route(op.hash).epoch != op.sent_epoch;
@@ -335,19 +339,20 @@ impl<'b> RetryLoop<'b> {
         self.has_ready = true;
     }
 
-    /// Sees to it that the run goes on at `at`, or before.
+    /// Schedules the loop to wake up no later than `at`.
     fn wake_at(&mut self, at: Instant) {
         let at = at.min(self.batch.scope.deadline.instant());
         self.resume_at = Some(self.resume_at.map_or(at, |known| known.min(at)));
     }
 
-    /// Whether the budget pays for what the present event makes necessary: all of it is one more call, or a few.
+    /// Returns whether the retry budget allows the extra calls that the current event causes. An event is charged once,
+    /// because it causes only one call or a few.
     fn pays(&mut self) -> bool {
         *self.is_paid.get_or_insert_with(|| self.batch.on.budget.spend())
     }
 }
 
-/// Whether a call to `node` with the operation at this position is under way.
+/// Returns whether the operation at index `at` is in flight to `node`.
 fn is_away_at(flights: &[Flight], at: usize, node: NodeId) -> bool {
     flights.iter().any(|flight| flight.process.node == node && flight.at.binary_search(&at).is_ok())
 }

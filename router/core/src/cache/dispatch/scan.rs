@@ -1,4 +1,4 @@
-//! Calls over many keys: pages in hash order, first keys in key order, counts, removals.
+//! Requests over many keys: scans in hash order, key listings in key order, counts and removals.
 
 use bytes::Bytes;
 use ringhold_model::{
@@ -17,83 +17,84 @@ use super::{
 };
 use crate::cache::{Failure, Item};
 
-/// Most bytes of records that one node returns for one page.
+/// The maximum number of bytes of records that one node returns for one page.
 const PAGE_BYTES_MAX: u32 = 4 * 1024 * 1024;
 
-/// A page of the walk in hash order.
+/// A request for one page of a scan in hash order.
 #[derive(Clone, Copy, Debug)]
 pub struct PageRequest<'a> {
-    /// Which records.
+    /// The records to scan.
     pub filter: Filter<'a>,
-    /// Where to go on; zero: at the start.
+    /// The key hash at which the page starts. The first page starts at 0.
     pub from_hash: u64,
-    /// Most records.
+    /// The maximum number of records in the page.
     pub records_max: usize,
-    /// What to return of each.
+    /// The parts of each record to return.
     pub content: ScanContent,
 }
 
-/// A record of a page.
+/// One record in a page.
 #[derive(Clone, Debug)]
 pub struct Entry {
     hash: u64,
     key: Bytes,
-    /// The record.
+    /// The item's value and metadata.
     pub item: Item,
-    /// How many milliseconds it is kept as a stale item after its TTL. Known only with [`ScanContent::Exported`], and otherwise 0.
+    /// How long the item is kept as stale after its TTL, in milliseconds. Set only with [`ScanContent::Exported`], and
+    /// otherwise 0.
     pub stale_ms: u64,
 }
 
 impl Entry {
-    /// The key.
+    /// Returns the key.
     pub fn key(&self) -> &str {
         std::str::from_utf8(&self.key).unwrap_or_default()
     }
 }
 
-/// Records in hash order.
+/// One page of a scan.
 #[derive(Debug)]
 pub struct Page {
-    /// The records.
+    /// The records, in hash order.
     pub entries: Vec<Entry>,
-    /// Where the next page begins; `None`: this was the last.
+    /// The key hash at which the next page starts, or `None` if this is the last page.
     pub next_hash: Option<u64>,
-    /// Who contributed.
+    /// The nodes and ranges that contributed.
     pub coverage: Coverage,
 }
 
-/// Keys in key order.
+/// The first matching keys in key order.
 #[derive(Debug)]
 pub struct FirstKeys {
-    /// Ascending.
+    /// The keys, in ascending order.
     pub keys: Vec<String>,
-    /// How many match in all.
+    /// The total number of matching keys.
     pub total: u64,
-    /// Who contributed.
+    /// The nodes and ranges that contributed.
     pub coverage: Coverage,
 }
 
-/// What carries any of some tags.
+/// Selects the items that carry at least one of the tags.
 #[derive(Clone, Copy, Debug)]
 pub struct Tagged<'a> {
-    /// The tags.
+    /// The tags to match.
     pub tags: &'a [&'a str],
-    /// Whether what matches the pattern is meant without a tag too; else both must hold.
+    /// Whether an item matches if it has a tag *or* matches the pattern. Otherwise it must do both.
     pub is_union: bool,
 }
 
-/// A count over all ranges.
+/// A count of records over all ranges.
 #[derive(Debug)]
 pub struct Total {
-    /// Records counted or removed.
+    /// The number of records that were counted or removed.
     pub count: u64,
-    /// Who contributed.
+    /// The nodes and ranges that contributed.
     pub coverage: Coverage,
 }
 
 impl Dispatcher {
-    /// One page of the walk in hash order. A key that stays is met exactly once however the layout moves, because the
-    /// position is a place in the hash space and not on a node.
+    /// Returns one page of a scan in hash order. A key that exists throughout the scan is returned exactly once, even
+    /// if ranges move, because the cursor is a position in the hash space and not on a node.
     pub(crate) async fn page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
         let share = self.page_share(request.records_max);
         let PageRequest { filter, from_hash, content, .. } = request;
@@ -107,13 +108,13 @@ impl Dispatcher {
         Ok(Page { entries, next_hash, coverage: gathered.coverage })
     }
 
-    /// How many records to ask of each node that holds ranges for a page: its even share and some slack.
+    /// Returns the number of records to request from each node for a page: an even share plus some slack.
     fn page_share(&self, records_max: usize) -> u32 {
         let nodes = self.view.load().holders().max(1);
         (records_max.div_ceil(nodes) * 5 / 4 + 8).min(records_max.max(1)) as u32
     }
 
-    /// The first keys in key order.
+    /// Returns the first `keys_max` matching keys in key order.
     pub(crate) async fn first_keys(
         &self,
         filter: Filter<'_>,
@@ -125,7 +126,7 @@ impl Dispatcher {
         Ok(FirstKeys::of(gathered, keys_max))
     }
 
-    /// The same of records with tags.
+    /// Returns the first `keys_max` keys that match the tags and the filter, in key order.
     pub(crate) async fn tagged_keys(
         &self,
         filter: Filter<'_>,
@@ -138,7 +139,7 @@ impl Dispatcher {
         Ok(FirstKeys::of(gathered, keys_max))
     }
 
-    /// How many records match.
+    /// Counts the matching records.
     pub(crate) async fn count(&self, filter: Filter<'_>, deadline: Deadline) -> Result<Total, Failure> {
         let read = |_, frame: &Bytes| {
             let CountReply { view, total, done } = decode(frame)?;
@@ -147,7 +148,7 @@ impl Dispatcher {
         self.gather((Method::Count, 0), filter, |selection| selection, read, deadline).await.map(Total::of)
     }
 
-    /// Removes what matches the filter's pattern or carries one of `tags`. Safe to repeat.
+    /// Removes the records that match the filter's pattern or carry one of `tags`. Safe to retry.
     pub(crate) async fn remove(&self, filter: Filter<'_>, tags: &[&str], deadline: Deadline) -> Result<Total, Failure> {
         let read = |_, frame: &Bytes| {
             let RemoveReply { view, removed, done } = decode(frame)?;
@@ -174,7 +175,7 @@ impl Total {
     }
 }
 
-/// The first keys of a node, and how many there are in all.
+/// One node's first keys, and its total number of matching keys.
 type KeysPart = (Vec<String>, u64);
 
 fn read_keys(_: NodeId, frame: &Bytes) -> Result<Part<KeysPart>, CallError> {
@@ -197,8 +198,9 @@ fn read_page(_: NodeId, frame: &Bytes) -> Result<Part<PagePart>, CallError> {
     Ok(Part { value: (entries.collect(), reply.next_hash), done: reply.done, view: reply.view })
 }
 
-/// Drops what lies at or beyond `next` (where some node stopped) or `records_max`; answers where to go on. Records of one
-/// hash stay together, even if that passes `records_max`.
+/// Truncates a merged page to `records_max` records and to the hashes below `next`, the lowest hash at which a node
+/// stopped. Returns the start of the next page. Records with the same hash stay in one page, even if that exceeds
+/// `records_max`.
 fn cut(entries: &mut Vec<Entry>, records_max: usize, next: Option<u64>) -> Option<u64> {
     let mut next = next;
     if entries.len() > records_max {

@@ -1,4 +1,4 @@
-//! The dispatcher in front of scripted nodes.
+//! Tests of the dispatcher against scripted mock nodes.
 
 mod changes;
 mod fan_outs;

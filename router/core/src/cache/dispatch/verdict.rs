@@ -1,43 +1,46 @@
-//! What follows for an operation that a node did not do. Pure.
+//! Classifies the failure of an operation: whether, when and where it is retried. This module does no IO.
 
 use ringhold_model::wire::Fault;
 use ringhold_rpc::CallError;
 
 use crate::cache::{Applied, Failure, Reason};
 
-/// What is done next.
+/// The reaction to a failed attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Next {
-    /// Nothing: this is the outcome.
+    /// The failure is final and is not retried.
     Settle,
-    /// It is sent again with a view of at least this index, which the node acts by.
+    /// The node has a newer view. Retry when the router's view has reached this applied index.
     WithView(u64),
-    /// The node cannot be reached: reads go to another copy at once, everything else tries again. That costs no node anything.
+    /// The node is unreachable. Reads fail over to another replica at once, and other operations are retried after a
+    /// backoff. These retries put no load on any node.
     Unreachable,
-    /// The node does not serve at the moment: reads go to another copy at once, everything else waits.
+    /// The node is not serving at the moment. Reads fail over to another replica at once, and other operations are
+    /// retried after a backoff.
     Elsewhere,
-    /// The node serves, but not this operation yet.
+    /// The node is serving but cannot execute this operation yet. Retry after a backoff.
     Soon,
     /// A transaction holds the key.
     Held,
-    /// The range has fewer copies than its writes need.
+    /// The range has too few replicas to accept writes.
     WithCopies,
-    /// The node works at its bound: it is asked again only where the budget allows it.
+    /// The node is overloaded. Retry only if the retry budget allows it.
     Spared,
 }
 
-/// A node's or a connection's no.
+/// The classification of a failed attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Verdict {
     pub(super) next: Next,
-    /// What the client is told if nothing better comes.
+    /// The error that the client receives if no retry succeeds.
     pub(super) reason: Reason,
-    /// Whether a write may have been executed all the same.
+    /// Whether a write may have been executed despite the failure.
     pub(super) may_be_done: bool,
 }
 
 impl Verdict {
-    /// On one operation that the node answered. `is_retry`: it was told that the operation may have reached a node before.
+    /// Classifies a fault that a node returned for one operation. `is_retry` is whether the frame was marked as a
+    /// retry.
     pub(super) fn of_fault(fault: &Fault, is_retry: bool) -> Self {
         let unavailable = |next| Self { next, reason: Reason::Unavailable, may_be_done: false };
         match fault {
@@ -50,10 +53,10 @@ impl Verdict {
                 Self { next: Next::WithCopies, reason: Reason::Refused(fault.clone()), may_be_done: false }
             }
             Fault::Overloaded => Self { next: Next::Spared, reason: Reason::Overloaded, may_be_done: false },
-            // It lost the range while the operation was under way. Whoever has the range now can tell, if told that it may
-            // be done already.
+            // The node lost the range while the operation was in flight. The new primary can report the result if the
+            // next attempt is marked as a retry.
             Fault::Unknown if !is_retry => Self { may_be_done: true, ..unavailable(Next::Soon) },
-            // Nothing was changed by this attempt, but maybe by the one before.
+            // This attempt changed nothing, but the previous attempt may have.
             Fault::BackendDown { backend, reason } if is_retry => {
                 Self::of_fault(&Fault::BackendSilent { backend: *backend, reason: reason.clone() }, is_retry)
             }
@@ -64,17 +67,17 @@ impl Verdict {
         }
     }
 
-    /// On operations of ranges without a primary.
+    /// Returns the verdict for an operation that cannot be sent to any node, as when its range has no primary.
     pub(super) fn of_nobody() -> Self {
         Self { next: Next::Unreachable, reason: Reason::Unavailable, may_be_done: false }
     }
 
-    /// On a write that a former primary did not do, when its next one did not tell.
+    /// Returns the verdict for a write that a former primary rejected, when the new primary has given no result.
     pub(super) fn of_former() -> Self {
         Self { next: Next::Soon, reason: Reason::Unavailable, may_be_done: true }
     }
 
-    /// On all operations of a call without an answer.
+    /// Classifies the failure of a whole call. The verdict applies to all its operations.
     pub(super) fn of_error(error: &CallError, is_retry: bool) -> Self {
         let may_be_done = !error.is_surely_not_executed();
         match error {
@@ -87,7 +90,7 @@ impl Verdict {
         }
     }
 
-    /// Whether the node is one to avoid for a while.
+    /// Returns whether reads should avoid the node for a while.
     pub(super) fn is_failure(&self) -> bool {
         matches!(self.next, Next::Unreachable | Next::Elsewhere)
     }

@@ -1,4 +1,5 @@
-//! What comes back from a node, and what follows for the operations that it did not do.
+//! Handles the nodes' responses in the retry loop: settles the operations that succeeded, and schedules retries for the
+//! others.
 
 use std::{collections::HashMap, time::Duration};
 
@@ -21,14 +22,14 @@ use crate::cache::{
     },
 };
 
-/// How long an operation keeps trying when no other member can take the range over: a restart in place is bridged, a dead
-/// machine is reported soon enough for the client to go to its source.
+/// How long an operation is retried when no other replica can take over its range. This is long enough to bridge a
+/// node's restart, and short enough for the client to fall back to its data source if the machine is dead.
 const LONELY_PATIENCE: Duration = Duration::from_millis(1_000);
-/// The pause where the budget does not allow a shorter one.
+/// The backoff while the retry budget is exhausted.
 const PAUSE_UNPAID: Duration = Duration::from_millis(100);
 
 impl RetryLoop<'_> {
-    /// Takes a node's answer, or the lack of one, for the operations of a call.
+    /// Handles the response or the error of a completed call.
     pub(super) fn land(&mut self, flight: Flight, outcome: Result<Reply, CallError>) {
         flight.at.iter().for_each(|at| self.ops[*at].calls -= 1);
         let refused = outcome.and_then(|reply| self.take_results(&flight, reply));
@@ -43,14 +44,15 @@ impl RetryLoop<'_> {
         }
     }
 
-    /// Whether the flight carried a write that was sent to the range's next primary since. What was done travels with the range, so
-    /// both know of it. A refusal does not: the next primary may do what the former one refused, so only its word counts (rule S4).
+    /// Returns whether the operation is a write that has been retried at the range's new primary since this call was
+    /// sent. A successful write is replicated, so either primary may report it. A rejection is not replicated, and the
+    /// new primary may still execute the write, so only the new primary's rejection is valid (rule S4).
     fn is_overtaken(&self, at: usize, flight: &Flight) -> bool {
         let op = &self.ops[at];
         !op.is_read && op.sent_view > flight.view
     }
 
-    /// Nothing follows from a former primary's refusal, unless nobody else is left who could tell.
+    /// Ignores a superseded response. If no other call is in flight for the operation, schedules a retry.
     fn pass_over(&mut self, at: usize) {
         let op = &self.ops[at];
         if op.phase == Phase::Away && op.calls == 0 {
@@ -58,20 +60,21 @@ impl RetryLoop<'_> {
         }
     }
 
-    /// Settles what the node did; answers what it did not do.
+    /// Settles the operations that the node executed, and returns the others with their faults.
     fn take_results(&mut self, flight: &Flight, mut reply: Reply) -> Result<Vec<(usize, Fault)>, CallError> {
         let mut results = flight.at.iter().map(|_| reply.take()).collect::<Result<Vec<_>, _>>()?;
         self.refuse_reads_together(flight, &mut results);
         let mut refused = Vec::new();
         for (place, (at, result)) in flight.at.iter().zip(&results).enumerate() {
-            // A later write of the key was committed, so the next primary must not execute this one any more.
+            // If a later write of the same key was committed, the new primary must not re-execute this write.
             let is_final = || {
                 let mut later = flight.at.iter().zip(&results).skip(place + 1);
                 !matches!(result, Outcome::Failed(_))
                     && later.any(|(other, result)| self.ops[*other].hash == self.ops[*at].hash && !is_refusal(result))
             };
             match result {
-                // The replica does not know the transaction that the primary has reported meanwhile.
+                // Ignore the replica's result: the primary has since reported a hold on the key, which replicas do not
+                // know about.
                 _ if flight.any_copy && self.ops[*at].is_held => self.pass_over(*at),
                 result if is_refusal(result) && self.is_overtaken(*at, flight) && !is_final() => self.pass_over(*at),
                 Outcome::Failed(fault) => refused.push((*at, fault.clone())),
@@ -86,11 +89,13 @@ impl RetryLoop<'_> {
         Ok(refused)
     }
 
-    /// Repeats all reads of a key when one of them has to be repeated, or an earlier read could return a newer value than a later one.
+    /// Fails all reads of a key in this frame if one of them must be retried. Otherwise an earlier read could return a
+    /// newer value than a later one.
     fn refuse_reads_together(&self, flight: &Flight, results: &mut [Outcome<Item>]) {
         let mut faults = HashMap::new();
         for (at, result) in flight.at.iter().zip(&mut *results).filter(|(at, _)| self.ops[**at].is_read) {
-            // The router repeats a declined read by itself, and the reads behind it after that.
+            // The router executes a declined read itself, so the later reads of the key must be declined too in order
+            // to run after it.
             match (faults.get(&self.ops[*at].hash), &*result) {
                 (Some(fault), _) => *result = Outcome::Failed(Fault::clone(fault)),
                 (None, Outcome::Failed(fault)) if fault.is_declined() => {
@@ -126,7 +131,7 @@ impl RetryLoop<'_> {
         }
     }
 
-    /// A call that failed as a whole.
+    /// Handles a call that failed as a whole.
     pub(super) fn fail(&mut self, process: &NodeConnection, ops: &[usize], error: &CallError, is_retry: bool) {
         let verdict = Verdict::of_error(error, is_retry);
         if matches!(error, CallError::Fault(_)) {
@@ -140,7 +145,7 @@ impl RetryLoop<'_> {
         }
     }
 
-    /// Decides what is done next for an operation that `node` did not do.
+    /// Applies a verdict to an operation that failed at `node`: settles the operation or schedules its retry.
     pub(super) fn put_off(&mut self, at: usize, verdict: &Verdict, node: Option<NodeId>) {
         let is_late = self.batch.scope.deadline.has_passed();
         let op = &mut self.ops[at];
@@ -150,7 +155,7 @@ impl RetryLoop<'_> {
         let is_last = op.calls == 0;
         let is_final = verdict.next == Next::Held && self.batch.ops.when_held() == WhenHeld::Fail;
         if verdict.next == Next::Settle || is_final {
-            // Another node may know more.
+            // An unknown outcome is not final while another call is in flight, because that call may return the result.
             if is_last || !verdict.may_be_done {
                 self.settle_failed(at, verdict.reason.clone(), verdict.may_be_done);
             }
@@ -188,7 +193,7 @@ impl RetryLoop<'_> {
         }
     }
 
-    /// Whether a read goes to another member at once.
+    /// Retries a read at another member without a backoff, if possible. Returns whether it did so.
     fn goes_elsewhere(&mut self, at: usize, next: Next, node: Option<NodeId>) -> bool {
         let op = &mut self.ops[at];
         let (route, reads) = (self.view.route(op.hash), self.batch.scope.reads);
@@ -200,8 +205,8 @@ impl RetryLoop<'_> {
         }
         let has_it = |node| is_away_at(&self.flights, at, node);
         let is_left = op.target(route, reads, has_it, |_| false).is_some();
-        // In place of a node that does not serve it is a route, and so it is to the primary, which would have been the first; all
-        // else is a further call.
+        // Failing over from a node that does not serve is free, and so is a first attempt at the primary. Any other
+        // attempt is an extra call and costs budget.
         let is_route = matches!(next, Next::Unreachable | Next::Elsewhere) || op.is_new_to_primary();
         let goes = is_left && (is_route || self.pays());
         if goes {
@@ -242,8 +247,8 @@ impl RetryLoop<'_> {
         self.pause(next);
     }
 
-    /// One pause for all that rests by the present event. Nothing is sent to a node that cannot be reached, so trying it again
-    /// soon costs nothing.
+    /// Starts one backoff for all operations that the current event delays. A retry at an unreachable node sends
+    /// nothing, so it gets the short backoff without using the budget.
     fn pause(&mut self, next: Next) {
         if self.pause_end.is_none() {
             let is_short = next == Next::Unreachable || self.pays();
@@ -255,7 +260,7 @@ impl RetryLoop<'_> {
         }
     }
 
-    /// Gives up on an operation: time is up, or waiting longer does not help.
+    /// Fails an operation with its last error, because the deadline has passed or further retries would not help.
     pub(super) fn give_up(&mut self, at: usize) {
         let op = &self.ops[at];
         let (reason, may_be_done) = (op.why.clone().unwrap_or(Reason::DeadlinePassed), op.may_be_done);
@@ -266,7 +271,8 @@ impl RetryLoop<'_> {
         let applied = if may_be_done { Applied::Unknown } else { Applied::No };
         let failure = Failure { reason, applied };
         if failure.is_declined() {
-            // The router runs a declined operation by itself. Later ones on its key that have not been sent must not overtake it.
+            // The router executes a declined operation itself. Unsent later operations on the same key are declined
+            // too, so that they cannot overtake it.
             let hash = self.ops[at].hash;
             for later in at + 1..self.ops.len() {
                 let op = &self.ops[later];
@@ -289,7 +295,7 @@ impl RetryLoop<'_> {
     }
 }
 
-/// Whether a write had no effect.
+/// Returns whether a write had no effect.
 fn is_refusal(result: &Outcome<Item>) -> bool {
     matches!(
         result,

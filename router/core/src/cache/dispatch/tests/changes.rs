@@ -1,4 +1,4 @@
-//! Changes that all nodes must act by before they are answered.
+//! Tests of cluster state changes that all serving nodes must apply before they are acknowledged.
 
 use std::{
     collections::BTreeSet,
@@ -30,7 +30,7 @@ use crate::cache::{
     },
 };
 
-/// What happened, in order.
+/// The proposals and barriers that the mock nodes have received, in order.
 type Story = Arc<Mutex<Vec<String>>>;
 
 fn now<T: serde::Serialize>(message: &T) -> Answer {
@@ -42,10 +42,11 @@ fn leases(held: &[u64]) -> Answer {
     now(&LeasesReply { nodes: (1..=NODES).map(lease).collect() })
 }
 
-/// In a story that begins with this nobody hears what became of the clear.
+/// If the call log starts with this marker, the nodes never respond to the proposal of a clear.
 const IS_LOST: &str = "the answer is lost";
 
-/// Every node does what it is told; the last one leads and says that `held` hold leases.
+/// Scripts all nodes to accept every request. The last node is the leader, and reports that the nodes in `held` hold
+/// leases.
 fn obedient(mock: &MockCluster, held: &'static [u64], state: fn(u64) -> ClusterState) -> Story {
     let story = Story::default();
     for node in 1..=NODES {
@@ -178,13 +179,13 @@ async fn a_node_that_keeps_its_lease_and_does_not_answer_is_missing() {
     mock.script(3, |_| Answer::Never);
     let coverage = mock.dispatcher.barrier(20, soon()).await;
     assert_eq!(coverage.missing, BTreeSet::from([NodeId(3)]));
-    // Without a leader nobody can say that its lease has ended.
+    // Without a leader, the router cannot learn that the lease of node 3 has ended.
     mock.kill(NODES);
     let coverage = mock.dispatcher.barrier(20, soon()).await;
     assert_eq!(coverage.missing, BTreeSet::from([NodeId(3), NodeId(NODES)]));
 }
 
-/// Index of the view when the router has caught up; a newer view comes after a while.
+/// Returns the view's applied index after `catch_up` has finished. A view with index 12 arrives after one second.
 async fn caught_up_at(mock: &MockCluster) -> u64 {
     let caught_up = async {
         mock.dispatcher.catch_up(soon()).await.unwrap();
@@ -214,7 +215,7 @@ async fn a_router_that_meets_no_lease_holder_concludes_nothing() {
     let no_lease = |_: &Asked| now(&ProgressReply { view: 9, has_lease: false, ..ProgressReply::default() });
     (1..=NODES).for_each(|node| mock.script(node, no_lease));
     assert_eq!(mock.dispatcher.catch_up(soon()).await.unwrap_err().reason, Reason::NoLease);
-    // One that it cannot reach may hold a lease, and know more.
+    // An unreachable node that holds a lease may have a newer view.
     obedient(&mock, &[2], without_copies);
     mock.kill(2);
     let deadline = Deadline::after(Duration::from_secs(1));

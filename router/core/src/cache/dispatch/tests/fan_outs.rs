@@ -1,4 +1,4 @@
-//! Calls to all owners while owners change.
+//! Tests of fan-outs while primaries fail or change.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -19,7 +19,7 @@ use crate::cache::{
 
 const FILTER: Filter<'static> = Filter { namespace: SPACE.0, backend: SPACE.1, pattern: None };
 
-/// Counts ten records a range.
+/// Responds to a count request with ten records per range.
 fn counts(asked: &Asked) -> Answer {
     if asked.method != Method::Count {
         return Answer::Fault(Fault::Malformed);
@@ -30,7 +30,7 @@ fn counts(asked: &Asked) -> Answer {
     Answer::Now(encode(&reply).unwrap())
 }
 
-/// Two ranges at node 1, one of them with a copy at 3; two at node 2.
+/// Starts a cluster of four ranges: two on node 1 with replicas on node 3, and two on node 2 alone.
 fn four() -> MockCluster {
     let mock = MockCluster::start(state(9, &[(3, &[1, 3]), (3, &[1, 3]), (4, &[2]), (4, &[2])]));
     (1..=4).for_each(|node| mock.script(node, counts));
@@ -131,7 +131,7 @@ async fn a_node_at_its_limit_is_not_asked_again() {
     assert_eq!(mock.asked(1, Method::Count).len(), 2);
 }
 
-/// Nothing matches, and a node looks at a 256th of the hash space at a time.
+/// No key matches, and each call scans only 1/256 of the hash space, so the scan cannot finish before the deadline.
 #[tokio::test(start_paused = true)]
 async fn a_page_that_is_looked_for_too_long_goes_out_as_it_is() {
     let mock = four();

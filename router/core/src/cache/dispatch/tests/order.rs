@@ -22,7 +22,7 @@ use crate::cache::{
 
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// The operation id of a removal. Ids start at 1 and follow the order of the batch.
+/// Returns the operation id of a delete. Ids start at 1 and follow the order of the batch.
 fn id(op: &PointOp<'_>) -> u64 {
     let Action::Delete { n, .. } = op.action else { panic!("not a removal") };
     n

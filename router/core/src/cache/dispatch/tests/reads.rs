@@ -1,4 +1,4 @@
-//! Reads: who is asked, and when.
+//! Tests of which replica a read is sent to, and when it is hedged.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::cache::{
 
 const MILLI: Duration = Duration::from_millis(1);
 
-/// The primary is node 1, with copies at 2 and 3. Hash 0 meets node 2 first.
+/// Starts a cluster with the primary on node 1 and replicas on nodes 2 and 3. Reads of hash 0 try node 2 before node 3.
 fn three() -> MockCluster {
     MockCluster::start(alike(9, 3, &[1, 2, 3]))
 }
@@ -153,7 +153,7 @@ async fn a_silent_primary_is_tried_by_few_reads_only() {
 async fn reads_beside_transactions_avoid_a_primary_only_once_it_has_stalled() {
     let mock = three();
     silent(&mock, 1);
-    // Reads without transactions give the primary up after a few milliseconds, however far apart they are.
+    // Without transactions, reads are hedged after a few milliseconds, even if there are long gaps between them.
     for _ in 0..2 {
         advance(300 * MILLI).await;
         assert_eq!(value(&mock.get(0, Reads::Fresh).await), "1");
@@ -170,7 +170,7 @@ async fn reads_beside_transactions_avoid_a_primary_only_once_it_has_stalled() {
 #[tokio::test(start_paused = true)]
 async fn hedges_are_at_most_a_tenth_of_the_requests_and_some_that_were_saved() {
     let mock = three();
-    // Late for a hedge, but not silent for so long that the node counts as failed.
+    // The response is late enough to trigger a hedge, but not so late that the node counts as failed.
     mock.script(1, |asked| Answer::After(23 * MILLI, each(asked, success)));
     let outcomes = join_all((0..300).map(|_| mock.get(0, Reads::Fresh))).await;
     assert!(outcomes.iter().all(|outcome| value(outcome) == "1"));

@@ -1,4 +1,4 @@
-//! Writes: how they get over failovers, and when they are given up.
+//! Tests of how writes are retried across failovers, and when they fail.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,7 +20,7 @@ use crate::cache::{
 
 const MILLI: Duration = Duration::from_millis(1);
 
-/// The primary is node 1, with a copy at 2.
+/// Starts a cluster with the primary on node 1 and a replica on node 2.
 fn two() -> MockCluster {
     MockCluster::start(alike(9, 3, &[1, 2]))
 }
@@ -34,7 +34,7 @@ fn is_done(outcome: &OwnedOutcome) -> bool {
     matches!(outcome, OwnedOutcome::Deleted { found: true })
 }
 
-/// Operation id of the only operation.
+/// Returns the operation id of a call's only operation.
 fn id(asked: &Asked) -> u64 {
     match &asked.point().ops[..] {
         [op] => match op.action {
@@ -45,7 +45,7 @@ fn id(asked: &Asked) -> u64 {
     }
 }
 
-/// After two seconds node 2 is the primary.
+/// Makes node 2 the primary after two seconds.
 async fn take_over(mock: &MockCluster) {
     sleep(Duration::from_secs(2)).await;
     mock.view.offer(alike(12, 12, &[2]));
@@ -61,11 +61,11 @@ async fn a_write_whose_primary_is_dead_is_done_by_the_next_one() {
     assert!(asked.len() == 1 && !asked[0].point().retry, "it never reached the first one");
 }
 
-/// Sent as a new write it would be counted twice.
+/// If the second attempt were not marked as a retry, the write could be applied twice.
 #[tokio::test(start_paused = true)]
 async fn a_write_that_the_former_primary_may_have_done_is_a_retry_in_the_present_epoch() {
     let mock = two();
-    // The connection is there, and the call under way, when the network goes.
+    // The connection is reset while the call is in flight.
     let network = mock.network.clone();
     mock.script(1, move |_| {
         network.reset("router", "n1");
@@ -115,7 +115,7 @@ async fn a_former_primary_that_answers_after_all_settles_the_write() {
     assert!(is_done(&outcome));
 }
 
-/// The next primary does it, and answers after the former one.
+/// The new primary executes the write, but responds later than the former primary.
 #[tokio::test(start_paused = true)]
 async fn a_refusal_of_a_former_primary_does_not_count_once_the_next_one_was_asked() {
     let refusals = [PointResult::Deleted { found: false }, PointResult::Failed(Fault::DeadlinePassed)];
@@ -129,7 +129,7 @@ async fn a_refusal_of_a_former_primary_does_not_count_once_the_next_one_was_aske
     }
 }
 
-/// The next one may have done it.
+/// The outcome is unknown because the new primary may have executed the write.
 #[tokio::test(start_paused = true)]
 async fn a_write_that_a_former_primary_refused_is_unknown_when_the_next_one_falls_silent() {
     let mock = two();
@@ -281,7 +281,7 @@ async fn a_write_that_nobody_answers_is_unknown_and_one_that_was_never_sent_is_n
     assert_eq!(*failure(&mock.delete(0).await), Failure::not_applied(Reason::Unavailable));
 }
 
-/// The second attempt may have been done, so `not_applied` would be wrong.
+/// The second attempt may have been executed, so `not_applied` would be wrong.
 #[tokio::test(start_paused = true)]
 async fn a_write_that_was_refused_first_and_not_answered_then_is_unknown() {
     let (mock, mut is_first) = (two(), true);
