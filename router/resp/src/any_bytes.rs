@@ -1,10 +1,11 @@
-//! The RESP parser, for tests with arbitrary bytes.
+//! Exposes the RESP parser to fuzz targets and property tests.
 
 use bytes::BytesMut;
 
 use crate::request::{Bounds, Parser};
 
-/// The arguments of each command that a client of Redis sends with these bytes, `step` at a time; and what is said when the rest is none.
+/// Parses `bytes`, feeding the parser `step` bytes at a time. Returns the arguments of each complete command, and the
+/// protocol error that stopped the parser, if any.
 pub fn commands(bytes: &[u8], step: usize) -> (Vec<Vec<Vec<u8>>>, Option<String>) {
     let bounds = Bounds { argument_bytes: 100, is_stranger: false };
     let (mut parser, mut inbox, mut found) = (Parser::default(), BytesMut::new(), Vec::new());

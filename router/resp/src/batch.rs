@@ -1,10 +1,12 @@
-//! Pipelined data commands that travel to the nodes together.
+//! Groups pipelined data commands into batches, which are sent to the nodes together.
 //!
-//! Those that are one operation on one key share one frame for each node, and the dispatcher keeps their order on each key. A few others, such
-//! as `MGET` or `RENAME`, run at the same time, provided that they share no key with any other command of the batch.
+//! Commands that are a single operation on one key share one frame per node, and the dispatcher keeps their order for
+//! each key. A few *compound* commands, such as `MGET` or `RENAME`, run concurrently with them, provided that they
+//! share no key with any other command of the batch.
 //!
-//! A script may use keys that it does not declare. Its owner then declines it, and it runs in the router after the batch. So only commands
-//! on its declared key may follow a script in a batch, because the owner holds those back too.
+//! A script may use keys that it does not declare. The primary then declines the script, and the router runs it after
+//! the batch. So only commands on its declared key may follow a script in a batch, because the primary declines those
+//! along with the script.
 
 use std::{borrow::Cow, collections::HashMap};
 
@@ -23,16 +25,17 @@ use crate::{
     session::Backlog,
 };
 
-/// The most commands in a batch.
+/// The maximum number of commands in a batch.
 const COMMANDS_MAX: usize = 1_000;
-/// A batch takes no more commands once they have this many bytes.
+/// The maximum total size of a batch's arguments and scripts, in bytes. A single command may exceed it.
 const BYTES_MAX: usize = 8 * 1024 * 1024;
-/// The most commands of a batch that are more than one operation.
+/// The maximum number of compound commands in a batch.
 const COMPOUNDS_MAX: usize = 16;
-/// The largest reply of such a command. One that needs more has written nothing, and runs again alone.
+/// The maximum reply size of a compound command in a batch, in bytes. A command that exceeds it has written nothing,
+/// and is retried alone.
 const COMPOUND_REPLY_BYTES_MAX: usize = 8 * 1024 * 1024;
 
-/// A command of a batch.
+/// One command of a batch.
 pub(super) struct Part<'r> {
     pub(super) known: &'static Known,
     pub(super) request: &'r Request,
@@ -40,11 +43,11 @@ pub(super) struct Part<'r> {
 }
 
 enum Way<'r> {
-    /// One of the nodes' own actions on a key.
+    /// A built-in action on one key, with the function that writes its reply.
     Direct(Cow<'r, str>, Action<'r>, Answer),
-    /// A program for the owner of a key.
+    /// A program that the key's primary runs.
     Program(Cow<'r, str>, CommandProgram),
-    /// A script for the owner of its key.
+    /// A script that the key's primary runs.
     Script(Cow<'r, str>, ScriptProgram),
     /// A command that needs its own round trips.
     Compound(&'static CommandSpec),
@@ -122,11 +125,13 @@ impl<'r> Part<'r> {
     }
 }
 
-/// The leading requests that can go together. A lone compound command is not worth a batch.
+/// Returns the longest prefix of `requests` that can run as one batch. It is empty if that would be a single compound
+/// command.
 pub(super) fn plan<'r>(cx: &Context<'_>, requests: &'r [Request]) -> Vec<Part<'r>> {
     let mut parts: Vec<Part<'r>> = Vec::with_capacity(requests.len().min(COMMANDS_MAX));
     let (mut bytes, mut compounds, mut strongest, mut runs_programs) = (0, 0, Use::Read, None);
-    // The strongest use of each key. Most batches are all reads or all writes, and never need it.
+    // Maps each key's hash to its strongest use. Built lazily, because most batches are all reads or all writes and
+    // never need it.
     let mut uses: Option<HashMap<u64, Use>> = None;
     let mut has_script = false;
     for request in requests.iter().take(COMMANDS_MAX) {
@@ -141,7 +146,8 @@ pub(super) fn plan<'r>(cx: &Context<'_>, requests: &'r [Request]) -> Vec<Part<'r
             has_script = true;
         }
         compounds += usize::from(own == Use::Compound);
-        // A read behind a write of its key would take another round trip within the same deadline, so it starts the next batch.
+        // A read that follows a write of its key would need another round trip within the same deadline, so it starts
+        // the next batch.
         let conflicts = |earlier: Use| own == Use::Compound || earlier > own;
         if !parts.is_empty() && (bytes > BYTES_MAX || compounds > COMPOUNDS_MAX) {
             break;
@@ -173,20 +179,21 @@ fn note_uses(uses: &mut HashMap<u64, Use>, part: &Part<'_>) {
     }
 }
 
-/// Runs a batch, and appends the replies up to the first command that has to be repeated. Returns the state of the commands from there on.
+/// Runs a batch and appends its replies, up to the first compound command or command that must be retried. Returns the
+/// states of that command and all later ones.
 pub(super) async fn run(cx: &Context<'_>, parts: &[Part<'_>], reply: &mut Reply, start: Instant) -> Vec<Backlog> {
     let compounds = parts.iter().enumerate().filter_map(|(at, part)| match part.way {
         Way::Compound(spec) => Some((at, spec)),
         _ => None,
     });
     let compounds: Vec<_> = compounds.collect();
-    // Replies go straight to the client as long as they come in order.
+    // Replies are appended directly as long as the outcomes arrive in order. The others wait in the backlog.
     let mut backlog: Vec<Option<Backlog>> = Vec::new();
     let (mut answered, mut is_namespace_missing, protocol) = (0, false, reply.protocol);
     let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
         let part = &parts[at];
         let again = match (&part.way, &outcome) {
-            // Nothing was executed, and an earlier command may be about to create the namespace.
+            // The command was not executed, and an earlier command may be about to create the namespace.
             _ if is_namespace_missing && !matches!(outcome, Outcome::Failed(_)) => Some(Backlog::Together),
             (Way::Direct(..), Outcome::Failed(failure)) if failure.is_declined() && at > 0 => Some(Backlog::Together),
             (_, Outcome::Failed(failure)) if failure.is_declined() => Some(Backlog::Alone),
@@ -252,7 +259,8 @@ async fn run_compound(cx: &Context<'_>, part: &Part<'_>, spec: &'static CommandS
     }
 }
 
-/// Replaces the reply from `mark` on by the error, if there is one, and records the command.
+/// Records a finished command in the metrics and the access log. If it failed, the error first replaces the reply from
+/// offset `mark` on.
 pub(super) fn finish(
     cx: &Context<'_>,
     part: &Part<'_>,

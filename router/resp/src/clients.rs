@@ -1,4 +1,4 @@
-//! The connections of a router, as `CLIENT LIST` tells of them.
+//! The registry of a router's Redis connections, for `CLIENT LIST` and `CLIENT TRACKING … REDIRECT`.
 
 use std::{collections::BTreeMap, fmt::Write, sync::Arc};
 
@@ -8,21 +8,22 @@ use tokio::time::Instant;
 
 use super::{changes::Mailbox, session::Session};
 
-/// Ids start below this, so that they fit into 31 bits for a billion connections.
+/// The upper bound of the first connection id, chosen so that ids fit into 31 bits for a billion connections.
 const FIRST_ID_MAX: u64 = 1 << 30;
 
-/// All that are open, of all workers.
+/// The open connections of all workers.
 #[derive(Debug, Default)]
 pub(crate) struct Clients {
-    /// Taken when a connection begins, ends, or says something of itself.
+    /// Locked when a connection opens, closes or changes its details, but not for data commands.
     places: Mutex<Places>,
 }
 
 #[derive(Debug, Default)]
 struct Places {
-    /// How many there have been.
+    /// The number of connections accepted so far.
     count: u64,
-    /// A random number from which ids count up, so that the id of another router's connection is not taken for one of this router.
+    /// The random base from which ids count up, so that a connection id from another router is not mistaken for a local
+    /// one.
     first_id: Option<u64>,
     open: BTreeMap<u64, Client>,
 }
@@ -30,16 +31,16 @@ struct Places {
 #[derive(Debug)]
 struct Client {
     since: Instant,
-    /// Whose it is.
+    /// The name of the credential that the connection uses.
     holder: String,
     text: String,
     mailbox: Option<Arc<Mailbox>>,
 }
 
-/// A connection that counts until this is dropped.
+/// A connection's entry in the registry. Dropping it removes the entry.
 pub(super) struct Place<'c> {
     clients: &'c Clients,
-    /// Its number.
+    /// The connection id.
     pub(super) id: u64,
 }
 
@@ -51,7 +52,7 @@ impl Drop for Place<'_> {
 }
 
 impl Clients {
-    /// Notes a connection.
+    /// Registers a new connection and assigns its id.
     pub(super) fn enter(&self) -> Place<'_> {
         let mut places = self.places.lock();
         places.count += 1;
@@ -62,7 +63,7 @@ impl Clients {
         Place { clients: self, id }
     }
 
-    /// Notes what a connection says of itself.
+    /// Updates a connection's entry with its current name, database, protocol, credential and mailbox.
     pub(super) fn note(&self, session: &Session) {
         let lossy = String::from_utf8_lossy;
         let [library, version] = &session.library;
@@ -85,19 +86,19 @@ impl Clients {
         }
     }
 
-    /// The mailbox of a connection, if it is open and, where callers are told apart, belongs to `holder`.
+    /// Returns the mailbox of an open connection. If `holder` is given, the connection must belong to that credential.
     pub(super) fn mailbox(&self, id: u64, holder: Option<&str>) -> Option<Arc<Mailbox>> {
         let places = self.places.lock();
         places.open.get(&id).filter(|client| holder.is_none_or(|holder| holder == client.holder))?.mailbox.clone()
     }
 
-    /// How many are open, and how many there have been.
+    /// Returns the number of open connections and the number accepted so far.
     pub(super) fn counts(&self) -> (usize, u64) {
         let places = self.places.lock();
         (places.open.len(), places.count)
     }
 
-    /// A line for each that `is_wanted`, by number and holder.
+    /// Returns the `CLIENT LIST` lines of the connections for which `is_wanted(id, credential)` is true.
     pub(super) fn lines(&self, is_wanted: impl Fn(u64, &str) -> bool) -> String {
         let mut lines = String::new();
         for (id, client) in self.places.lock().open.iter().filter(|(id, client)| is_wanted(**id, &client.holder)) {

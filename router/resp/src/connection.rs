@@ -1,7 +1,8 @@
-//! One connection: requests in, replies out, each in the order of the others.
+//! Serves one connection: reads requests and writes their replies in the same order.
 //!
-//! Clients send many commands before they read the first reply. So replies leave when all that came has been answered, and while they leave,
-//! more is read: a client that sends and one that waits for it to read would else wait for each other.
+//! Clients pipeline many commands before they read the first reply, so replies are buffered until all received requests
+//! have run. The connection keeps reading while it writes. Otherwise it would deadlock with a client that reads only
+//! after it has sent its whole pipeline.
 
 mod send;
 
@@ -25,17 +26,17 @@ use super::{
     session::Session,
 };
 
-/// Replies that wait to leave are sent when they are so many bytes, whatever else has come.
+/// The size in bytes at which buffered replies are flushed, even if more requests are waiting.
 const OUT_BYTES: usize = 256 * 1024;
-/// Most requests that are taken from what has come before they are done, and bytes of them after which no more are.
+/// The maximum number of requests, and of request bytes, that are parsed ahead of their execution.
 const REQUESTS_MAX: usize = 1_000;
 const REQUESTS_BYTES: usize = 8 * 1024 * 1024;
 /// The factor by which the inbox grows for a large argument.
 const INBOX_GROWTH: usize = 64;
-/// Room for those that most clients send at once.
+/// The initial capacity of the list of parsed requests, which fits most pipelines.
 const REQUESTS_EXPECTED: usize = 16;
-/// A client that is logged in may pause in the middle of a request for this many head timeouts. Bulk loaders send blocks of bytes, not
-/// whole commands, and wait for their source in between.
+/// The longest pause of an authenticated client in the middle of a request, as a multiple of the head timeout. Bulk
+/// loaders send blocks of bytes, not whole commands, and wait for their source in between.
 const PAUSE_HEAD_TIMEOUTS: u32 = 9;
 
 impl Front for Redis {
@@ -64,11 +65,12 @@ struct Connection<'f, S> {
     parser: Parser,
     reply: Reply,
     session: Session,
-    /// When the first part of a request came that is not complete, and how much has come since, in bytes.
+    /// The time at which the current incomplete request began, and the number of bytes received since then.
     begun: Option<(Instant, u64)>,
-    /// The client sends nothing more.
+    /// Whether the client has closed its sending side.
     is_closed: bool,
-    /// The requests that were discarded because the pipeline was too long, and have no error reply yet. `None`: it is not too long.
+    /// The number of requests that were discarded because the pipeline was too long and that still need an error reply.
+    /// `None` while the pipeline is within its limit.
     refused: Option<usize>,
 }
 
@@ -83,7 +85,8 @@ impl<S: Stream> Connection<'_, S> {
             if self.send().await? {
                 continue;
             }
-            // Right after its replies, a client is least likely to have sent more.
+            // A connection that must close does so right after its replies, when the client is least likely to have
+            // sent another request.
             let is_left = self.io.activity.is_leaving() && self.is_between();
             if self.session.is_over || self.is_closed || is_left {
                 return Ok(());
@@ -95,19 +98,20 @@ impl<S: Stream> Connection<'_, S> {
         }
     }
 
-    /// Answers every request that has come, and sends the replies.
+    /// Runs all received requests and sends their replies.
     async fn answer_all(&mut self) -> io::Result<()> {
         loop {
             self.answer_some().await?;
             self.put_invalidations();
-            // The last replies may have left slowly, and requests come meanwhile: nothing else may follow on those.
+            // More requests may have arrived while the replies were being sent. They must run before the connection
+            // waits for input again.
             if !self.send().await? || self.session.is_over {
                 return Ok(());
             }
         }
     }
 
-    /// Answers the requests that are here; the last replies wait to leave.
+    /// Runs the requests in the inbox. The last replies stay in the output buffer.
     async fn answer_some(&mut self) -> io::Result<()> {
         let mut is_done = false;
         while !is_done && !self.session.is_over {
@@ -115,7 +119,8 @@ impl<S: Stream> Connection<'_, S> {
                 return Box::pin(self.refuse_rest()).await;
             }
             let (requests, fault) = self.take();
-            // A request that is not complete may be the first of the next ones.
+            // Parsing stops at a limit, so the inbox may hold more requests. Only an empty result or a protocol error
+            // ends the loop.
             is_done = requests.is_empty() || fault.is_some();
             let mut rest = &requests[..];
             while !rest.is_empty() && !self.session.is_over {
@@ -146,13 +151,15 @@ impl<S: Stream> Connection<'_, S> {
         Ok(())
     }
 
-    /// Takes the requests that have come, as many as are done in one go, and what is wrong behind them.
+    /// Parses as many requests from the inbox as the limits allow. Also returns the protocol error that follows them,
+    /// if any.
     fn take(&mut self) -> (Vec<Request>, Option<Error>) {
         if self.io.inbox.is_empty() {
             return (Vec::new(), None);
         }
         let bounds = self.bounds();
-        // What a stranger says next may be more once it has said who it is.
+        // An unauthenticated client's requests are parsed one at a time, because `AUTH` raises the size limits for the
+        // next one.
         let (count_max, before) = (if bounds.is_stranger { 1 } else { REQUESTS_MAX }, self.io.inbox.len());
         let mut requests = Vec::with_capacity(count_max.min(REQUESTS_EXPECTED));
         while requests.len() < count_max && before - self.io.inbox.len() < REQUESTS_BYTES {
@@ -175,7 +182,7 @@ impl<S: Stream> Connection<'_, S> {
         }
     }
 
-    /// Adds the invalidations that wait. They follow the replies of all reads that they may concern.
+    /// Appends the pending invalidations. They follow the replies of all reads that they may affect.
     fn put_invalidations(&mut self) {
         let session = &self.session;
         if session.mailbox.has_mail() && !session.is_over {
@@ -186,7 +193,8 @@ impl<S: Stream> Connection<'_, S> {
         }
     }
 
-    /// Adds the messages that wait for a subscriber. False: it may have missed some, and is to look again, or its key holds no longer.
+    /// Appends the pending pub/sub messages. Returns false if the connection must close, because the subscriber may
+    /// have missed messages or its credential is no longer valid.
     fn put_news(&mut self) -> bool {
         if !self.session.is_listening() {
             return true;
@@ -203,14 +211,14 @@ impl<S: Stream> Connection<'_, S> {
                 Err(Closed) => return false,
             }
         }
-        // The rest leaves with the next ones.
+        // The output buffer is full, so schedule another wake-up for the remaining messages.
         own.outbox.remind();
         true
     }
 
-    /// Waits until more has come, or there are messages for a subscriber. False: nothing more will come.
+    /// Waits for more input, or for messages to push to the client. Returns false if the connection must close.
     ///
-    /// A request that has begun has to get on at the rate at which REST takes bodies, apart from one long pause.
+    /// A partial request must arrive at the same minimum rate as a REST body, apart from one long pause.
     async fn fill(&mut self) -> io::Result<bool> {
         let (now, head_timeout) = (Instant::now(), self.front.shared.options.patience.head);
         let mut pause_max = head_timeout;
@@ -222,14 +230,15 @@ impl<S: Stream> Connection<'_, S> {
             if !self.bounds().is_stranger {
                 pause_max *= PAUSE_HEAD_TIMEOUTS;
             }
-            // The socket times out one head timeout after this moment.
+            // The socket times out one head timeout after the instant that is passed here.
             self.io.activity.enter(Phase::Head((since + earned).min(now) + (pause_max - head_timeout)));
         }
-        // The room grows with what has arrived and not with what was announced, but in few steps, because each copies the inbox.
+        // The inbox grows with the bytes received, not with the announced length. It grows in large steps, because each
+        // step copies it.
         let room = self.parser.wanted().min(BUFFER_BYTES.max(self.io.inbox.len() * INBOX_GROWTH));
         let (cache, session) = (&self.front.cache, &self.session);
         let news = async {
-            // Only a subscriber or a RESP3 connection can get anything unasked.
+            // Only a subscriber or a RESP3 connection can receive push messages.
             if !session.is_listening() && session.protocol == Protocol::Resp2 {
                 return std::future::pending().await;
             }
@@ -264,7 +273,7 @@ impl<S: Stream> Connection<'_, S> {
         Ok(read > 0)
     }
 
-    /// Whether no part of a request is here.
+    /// Returns whether the connection is between requests, with no partial request buffered.
     fn is_between(&self) -> bool {
         self.io.inbox.is_empty() && self.parser.is_between()
     }

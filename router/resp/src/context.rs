@@ -17,37 +17,38 @@ use tokio::time::Instant;
 
 use crate::{commands::Known, front::Redis, request::Request, session::Session};
 
-/// The connection of a command, and the way to the data.
+/// The execution context of one command.
 pub(super) struct Context<'a> {
-    /// The way to the data.
+    /// The cache layer, through which the command reaches the nodes.
     pub(super) cache: &'a Cache,
-    /// The connection that it came on.
+    /// The state of the connection that sent the command.
     pub(super) session: &'a mut Session,
-    /// When nobody waits for the reply any more.
+    /// The instant at which the command times out.
     pub(super) deadline: Deadline,
-    /// The router.
+    /// The front end of this worker.
     pub(super) front: &'a Redis,
 }
 
 impl Context<'_> {
-    /// Who calls, in which namespace, until when. `reads`: who may answer reads.
+    /// Returns the caller, namespace and deadline for a call to the cache layer. `reads` selects which replicas may
+    /// serve reads.
     pub(super) fn call(&self, reads: Reads) -> Call<'_> {
         let Session { caller, .. } = &*self.session;
         Call { caller, namespace: self.session.namespace(), reads, deadline: self.deadline }
     }
 
-    /// The caller and the limits for a transaction.
+    /// Returns the caller, deadline and limits for a transaction.
     pub(super) fn terms(&self) -> Terms<'_> {
         let (timeout, value_bytes_max) = (self.front.shared.options.request_timeout, self.limits().value_bytes);
         Terms { caller: &self.session.caller, deadline: self.deadline, timeout, value_bytes_max }
     }
 
-    /// Begins the next step of long work, which has the time of a command.
+    /// Resets the deadline, so that the next step of a long-running command gets a full request timeout.
     pub(super) fn begin_step(&mut self) {
         self.deadline = Deadline::after(self.front.shared.options.request_timeout);
     }
 
-    /// Does one operation on a key, and makes a result of its outcome.
+    /// Runs one operation on a key and converts its outcome into a result.
     pub(super) async fn point<T: Send>(
         &self,
         key: &[u8],
@@ -57,7 +58,7 @@ impl Context<'_> {
         self.cache.one(self.call(reads), &One { key: &cache_key(key)?, backend: None, action }, answer).await?
     }
 
-    /// Counts a command that has got this reply, and writes it to the access log.
+    /// Records a finished command in the metrics and the access log.
     pub(super) fn record(&self, known: Option<&Known>, request: &Request, reply: &[u8], start: Instant) {
         let shared = &self.front.shared;
         let error = reply.strip_prefix(b"-");
@@ -79,16 +80,17 @@ impl Context<'_> {
         }
     }
 
-    /// What the settings allow.
+    /// Returns the configured request limits.
     pub(super) fn limits(&self) -> &Limits {
         &self.front.shared.options.limits
     }
 }
 
-/// The text that the cache has for a key of any bytes. It may be longer than REST takes one: frameworks put much into keys, and all bytes that
-/// are no text become three.
+/// Converts a binary Redis key into the cache's text form. The length limit is higher than that of REST, because
+/// frameworks build long keys and each byte that is not text is escaped to three.
 pub(super) fn cache_key(key: &[u8]) -> Result<Cow<'_, str>, Error> {
-    // Nearly all keys, looked at many bytes at once.
+    // Fast path for printable ASCII, which covers nearly all keys. The fold has no early exit, so that it can be
+    // vectorised.
     let is_plain = key.iter().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(byte));
     if is_plain
         && (1..=KEY_BYTES_LIMIT).contains(&key.len())

@@ -1,4 +1,4 @@
-//! The error replies that only the front end makes.
+//! The error replies that the front end produces itself.
 
 use ringhold_commands::Error;
 use ringhold_model::wire::Conflict;
@@ -8,7 +8,7 @@ pub(super) use ringhold_router_core::cache::{NO_AUTH, REPLY_TOO_LARGE};
 pub(super) const WRONG_PASS: Error = Error::of("WRONGPASS invalid username-password pair or user is disabled.");
 pub(super) const NO_CLUSTER: Error = Error::of("ERR This instance has cluster support disabled");
 
-/// The error for an operation that did not have the outcome of a success.
+/// Converts a failure, a conflict or any other unexpected outcome into an error reply.
 pub(super) fn unexpected(outcome: &Outcome<'_>) -> Error {
     match outcome {
         Outcome::Failed(failure) => failure.into(),

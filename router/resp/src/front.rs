@@ -1,4 +1,4 @@
-//! What the connections of one worker have in common.
+//! The state that Redis connections share, per worker and per router.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -16,13 +16,13 @@ use super::{
     settable::Settable,
 };
 
-/// The Redis front of one worker.
+/// The Redis front end of one worker.
 #[derive(Debug)]
 pub struct Redis {
     pub(super) cache: Cache,
     pub(super) shared: Arc<Shared>,
     pub(super) common: Arc<Common>,
-    /// Who has subscribed to what.
+    /// The pub/sub subscriptions of this worker's connections.
     pub(super) hub: Arc<Hub>,
     /// Listens to the change feed for tracking clients and for subscribers of keyspace notifications.
     pub(super) watches: Watches,
@@ -30,7 +30,7 @@ pub struct Redis {
     pub(super) throttle: Throttle,
 }
 
-/// What the workers of a router have in common.
+/// The state that all workers of a router share.
 #[derive(Debug, Default)]
 pub struct Common {
     pub(super) clients: Clients,
@@ -42,13 +42,14 @@ pub struct Common {
     pub(super) memory_peaks: Mutex<BTreeMap<NamespaceId, u64>>,
 }
 
-/// Longest time for which `PING` waits for a leader. An election is shorter, and must not fail the health checks of clients.
+/// The longest time that `PING` waits for a leader. It outlasts an election, which must not fail clients' health
+/// checks.
 const LEADER_WAIT: Duration = Duration::from_secs(3);
-/// How often it looks for one meanwhile.
+/// The interval at which `PING` checks for a leader while it waits.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 impl Redis {
-    /// Whether the router sees a formed cluster with a leader, now or after a short wait.
+    /// Returns whether the cluster is formed and has a leader, waiting up to [`LEADER_WAIT`] for that.
     pub(super) async fn has_cluster(&self, deadline: Deadline) -> bool {
         let (view, end) = (&self.shared.view, Deadline::after(LEADER_WAIT).earlier(deadline));
         while !view.load().state.is_formed() || view.status().leader.is_none() {
@@ -60,13 +61,14 @@ impl Redis {
         true
     }
 
-    /// Lets a new connection wait for a cluster that is still forming, whose nodes would refuse binary values.
+    /// Delays a new connection while the cluster is still forming, because the nodes would reject binary values until
+    /// then.
     pub(super) async fn await_level(&self) {
-        // If there is no cluster by then, each command says so.
+        // A timeout is ignored here, because each command then reports that the cluster is unavailable.
         drop(self.cache.supports(FeatureLevel::V2, Deadline::after(self.shared.options.request_timeout)).await);
     }
 
-    /// The front of the worker that has `cache`.
+    /// Creates the front end for the worker that owns `cache`.
     pub fn new(shared: Arc<Shared>, cache: Cache, common: Arc<Common>) -> Self {
         let hub = Arc::<Hub>::default();
         let watches = Watches::new(cache.clone(), shared.view.clone(), hub.clone());

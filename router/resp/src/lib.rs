@@ -1,14 +1,16 @@
-//! The Redis front: RESP2 and RESP3 over the same cache that REST has. The whole cluster looks like one Redis 7.2 without slots.
+//! The Redis front end: RESP2 and RESP3 on top of the same cache layer that REST uses. To a client, the whole cluster
+//! looks like one standalone Redis 7.2 server.
 //!
 //! ```text
 //! connection ─▶ request ─▶ pipeline ─┬─ batch ── data commands ──▶ cache ══▶ nodes
-//!                                    └─ commands of the router: connection, server, pub/sub, keyspace, MULTI
+//!                                    └─ router commands: connection, server, pub/sub, keyspace, MULTI
 //! ```
 //!
-//! The commands of one connection run in order, and each has exactly one reply whatever happens, because clients count the replies.
+//! The commands of one connection run in order. Each gets exactly one reply, even if it fails, because clients match
+//! replies to commands by counting.
 //!
-//! Reading order: `front` with `clients` and `settable` → `connection` → `request` → `session` → `pipeline` → `batch` → `context` → `commands`
-//! → `blocking` → `pubsub` → `changes`.
+//! Reading order: `front` with `clients` and `settable` → `connection` → `request` → `session` → `pipeline` → `batch` →
+//! `context` → `commands` → `blocking` → `pubsub` → `changes`.
 
 #[doc(hidden)]
 pub mod any_bytes;

@@ -1,4 +1,4 @@
-//! Runs the requests of a connection in order, with exactly one reply each. Data commands that follow each other go as a batch.
+//! Runs the requests of a connection in order, with exactly one reply each. Consecutive data commands run as a batch.
 
 use std::panic::AssertUnwindSafe;
 
@@ -18,8 +18,8 @@ use crate::{
     session::{Backlog, Session},
 };
 
-/// Runs requests and appends their replies, until one ends the connection or blocks, or there are more than `out_max` bytes of replies. Returns the
-/// requests that are left, which must be the first ones of the next call.
+/// Runs requests and appends their replies, until a request ends the connection or blocks, or the replies exceed
+/// `out_max` bytes. Returns the remaining requests, which must be the first ones of the next call.
 pub(super) async fn run<'r>(
     cx: &mut Context<'_>,
     requests: &'r [Request],
@@ -81,7 +81,7 @@ pub(super) async fn run<'r>(
     rest
 }
 
-/// `CLIENT CACHING` applies to the next command, or to all of the next transaction.
+/// Clears the flag set by `CLIENT CACHING`, which applies only to the next command or the whole next transaction.
 fn end_caching_flag(session: &mut Session, known: &Known) {
     if let Some(tracking) = &mut session.tracking {
         tracking.is_flagged &= known.name == "client" || session.queue.is_some();
@@ -108,7 +108,7 @@ async fn together(cx: &Context<'_>, parts: &[Part<'_>], is_paid: bool, reply: &m
     later
 }
 
-/// Runs one command by itself. `is_paid`: it has been counted against the rate limit already.
+/// Runs one command outside a batch. `is_paid` means that it has already been counted against the rate limit.
 pub(super) async fn one(cx: &mut Context<'_>, request: &Request, is_paid: bool, reply: &mut Reply) {
     let (start, mark) = (Instant::now(), reply.out.len());
     let result = match commands::check(cx, request) {
@@ -118,9 +118,10 @@ pub(super) async fn one(cx: &mut Context<'_>, request: &Request, is_paid: bool, 
                 queue.is_broken = true;
             }
             commands::end_refused(cx.session, request);
-            // A browser that was sent here by somebody else's page.
+            // These words begin an HTTP request, which a malicious web page can make a browser send. Close the
+            // connection, as Redis does.
             cx.session.is_over = matches!(&request.args[0].to_ascii_lowercase()[..], b"post" | b"host:");
-            // As over REST, a refused request counts too.
+            // As over REST, a rejected request counts against the rate limit too.
             charge(cx, request, is_paid).await.and(Err(error))
         }
     };
@@ -143,7 +144,8 @@ async fn run_checked(
     if cx.session.queue.is_some() && !commands::stays_outside(known.name) {
         return commands::queue(cx.session, request, reply);
     }
-    // EXEC pays for MULTI. If MULTI were refused, the commands behind it would run outside of their transaction.
+    // MULTI is not rate-limited, only EXEC is. If MULTI were rejected, the following commands would run outside their
+    // transaction.
     if known.name != "multi" || cx.session.queue.is_some() {
         charge(cx, request, is_paid).await?;
     }

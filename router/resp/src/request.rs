@@ -1,7 +1,8 @@
-//! From bytes to the arguments of a command: arrays of bulk strings as clients send them, and lines as people type them.
+//! Parses RESP requests: arrays of bulk strings, which client libraries send, and inline commands, which people type.
 //!
-//! What a client announces is only a number here: memory is taken for bytes that came. An argument that is larger than any may be is dropped
-//! as it comes, and its command refused, so that the connection goes on. What is no request ends it, in the words of Redis.
+//! Memory is allocated only for bytes that have arrived, never for an announced length. An oversized argument is
+//! discarded as it arrives and its command is rejected, so the connection stays usable. Malformed input closes the
+//! connection, with the same error text as in Redis.
 
 use std::borrow::Cow;
 
@@ -10,29 +11,30 @@ use memchr::memchr;
 use ringhold_commands::{Error, number};
 use smallvec::SmallVec;
 
-/// Longest line, in bytes: a command that is typed, or a count.
+/// The maximum length of an inline command or a length header, in bytes.
 const LINE_BYTES_MAX: usize = 64 * 1024;
-/// Longest argument that a client may announce, in bytes. It is dropped if it is longer than [`Bounds::argument_bytes`].
+/// The maximum argument length that a client may announce, in bytes. A longer one is a protocol error, whereas an
+/// argument that only exceeds [`Bounds::argument_bytes`] is discarded.
 const ANNOUNCED_BYTES_MAX: i64 = 512 * 1024 * 1024;
-/// Most arguments: a million keys with their values, and some options.
+/// The maximum number of arguments: enough for a million keys with their values, plus some options.
 const ARGUMENTS_MAX: i64 = 2 * 1_000_000 + 64;
-/// Most bytes of one request that are kept.
+/// The maximum size of one request, in bytes. Arguments beyond it are discarded.
 const REQUEST_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// Most arguments, and longest argument in bytes, of who has not said yet who it is.
+/// The maximum number of arguments and the maximum argument length in bytes for an unauthenticated client.
 const STRANGER_MAX: (i64, i64) = (10, 16 * 1024);
 
-/// Most commands have few, which need no allocation.
+/// The arguments of a command. Most commands have at most four, which need no allocation.
 pub(crate) type Args = SmallVec<[Bytes; 4]>;
 
-/// A command as it came, its name first. Never empty.
+/// A parsed command. `args` starts with the command name and is never empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Request {
     pub(crate) args: Args,
-    /// The reason why an argument was not kept; the command must not run.
+    /// Set if an argument was discarded, in which case the command must not run.
     pub(super) dropped: Option<Dropped>,
 }
 
-/// The limit that a request has passed.
+/// The size limit that a request has exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dropped {
     /// One argument has this many bytes, which is more than [`Bounds::argument_bytes`].
@@ -42,7 +44,7 @@ pub(super) enum Dropped {
 }
 
 impl Dropped {
-    /// The error reply, given the longest argument that is allowed.
+    /// Returns the error reply. `argument_bytes` is the configured maximum argument length.
     pub(super) fn error(self, argument_bytes: usize) -> Error {
         Error::new(match self {
             Self::Argument(bytes) => {
@@ -59,36 +61,36 @@ impl Dropped {
     }
 }
 
-/// What a client may send.
+/// The limits on a client's requests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
-    /// Longest argument that is kept, in bytes.
+    /// The maximum argument length in bytes. Longer arguments are discarded.
     pub(crate) argument_bytes: usize,
-    /// It has not said yet who it is, and would have to.
+    /// Whether the client must authenticate and has not done so yet.
     pub(crate) is_stranger: bool,
 }
 
-/// Remembers what it has seen of a request that is not complete, so that no byte is looked at twice.
+/// An incremental request parser. It keeps its position in an incomplete request, so that no argument is parsed twice.
 #[derive(Debug, Default)]
 pub(crate) struct Parser {
-    /// Where it goes on in the inbox.
+    /// The offset in the inbox at which parsing resumes.
     at: usize,
-    /// Begins and ends of the arguments so far.
+    /// The start and end offsets of the arguments parsed so far.
     found: Vec<(u32, u32)>,
-    /// Arguments to come; 0: between two requests.
+    /// The number of arguments still expected. It is 0 between requests.
     missing: usize,
-    /// Length of the argument that has begun.
+    /// The announced length of the current argument, once its header has been parsed.
     length: Option<usize>,
-    /// Bytes to come that nobody wants.
+    /// The number of bytes of an oversized argument that are still to be discarded.
     unwanted: usize,
     dropped: Option<Dropped>,
 }
 
 impl Parser {
-    /// Takes the next request out of the inbox. `None`: a part of it is still to come.
+    /// Removes the next request from the inbox. Returns `None` if it is still incomplete.
     ///
     /// # Errors
-    /// It is none, and nobody knows where the next one would begin.
+    /// The input is not valid RESP. The connection must close, because the start of the next request is unknown.
     pub(crate) fn next(&mut self, inbox: &mut BytesMut, bounds: Bounds) -> Result<Option<Request>, Error> {
         while self.missing == 0 {
             match inbox.first() {
@@ -122,23 +124,23 @@ impl Parser {
         Ok(Some(Request { args, dropped: self.dropped.take() }))
     }
 
-    /// Whether no part of a request has been seen.
+    /// Returns whether the parser is between requests.
     pub(super) const fn is_between(&self) -> bool {
         self.missing == 0
     }
 
-    /// Bytes that the inbox should have room for, so that what is to come is read in few pieces.
+    /// Returns the inbox capacity needed for the current argument, so that it can be received in few reads.
     pub(super) fn wanted(&self) -> usize {
         self.length.map_or(0, |length| self.at + length + 2)
     }
 
-    /// Looks at the next argument. False: a part of it is still to come.
+    /// Parses the next argument. Returns false if it is still incomplete.
     fn argument(&mut self, inbox: &mut BytesMut, bounds: Bounds) -> Result<bool, Error> {
         if self.unwanted > 0 {
             let gone = self.unwanted.min(inbox.len() - self.at);
             self.unwanted -= gone;
             let rest = inbox.len() - gone;
-            // Moves the shorter side, because a long pipeline may follow.
+            // Close the gap by moving the shorter side, because a long pipeline may follow.
             if self.at < rest - self.at {
                 inbox.copy_within(..self.at, gone);
                 inbox.advance(gone);
@@ -194,10 +196,11 @@ impl Parser {
         (self.length, self.missing) = (None, self.missing - 1);
     }
 
-    /// Reads the number behind a sign and goes on after its line. `None`: its end is still to come; `Some(None)`: it is no number.
+    /// Parses the number after a `*` or `$` and advances past its line. Returns `None` if the line is incomplete, and
+    /// `Some(None)` if it is not a number.
     fn count(&mut self, inbox: &[u8], what: &str) -> Result<Option<Option<i64>>, Error> {
         let line = &inbox[self.at + 1..];
-        // The end of a line has two bytes, and both must be there.
+        // Both bytes of the CRLF must have arrived.
         let end = memchr(b'\r', line).filter(|end| end + 1 < line.len());
         match end {
             Some(end) if end <= LINE_BYTES_MAX => {
@@ -210,7 +213,7 @@ impl Parser {
     }
 }
 
-/// Takes a line that was typed. `None`: its end is still to come.
+/// Removes an inline command from the inbox. Returns `None` if its line is incomplete.
 fn typed(inbox: &mut BytesMut) -> Result<Option<Args>, Error> {
     let Some(end) = memchr(b'\n', inbox) else {
         return if inbox.len() > LINE_BYTES_MAX { Err(protocol("too big inline request")) } else { Ok(None) };
@@ -220,7 +223,8 @@ fn typed(inbox: &mut BytesMut) -> Result<Option<Args>, Error> {
     words(line).map(Some).ok_or_else(|| protocol("unbalanced quotes in request"))
 }
 
-/// The words of a line; those in quotes may hold blanks, and escapes between double ones. `None`: a quote has no other end.
+/// Splits an inline command into words. Quoted words may contain spaces, and double-quoted ones also escape sequences.
+/// Returns `None` if the quotes are unbalanced.
 fn words(mut line: &[u8]) -> Option<Args> {
     let mut words = Args::new();
     loop {
@@ -234,7 +238,7 @@ fn words(mut line: &[u8]) -> Option<Args> {
             match first {
                 b'"' | b'\'' => {
                     line = quoted(*first, line, &mut word)?;
-                    // Nothing may follow on it.
+                    // A closing quote must be followed by whitespace or the end of the line.
                     if line.first().is_some_and(|next| !next.is_ascii_whitespace()) {
                         return None;
                     }
@@ -246,7 +250,7 @@ fn words(mut line: &[u8]) -> Option<Args> {
     }
 }
 
-/// Reads up to the closing quote, and answers what follows.
+/// Appends the text up to the closing quote to `word`, and returns the rest of the line.
 fn quoted<'l>(quote: u8, mut line: &'l [u8], word: &mut Vec<u8>) -> Option<&'l [u8]> {
     loop {
         let (first, rest) = line.split_first()?;

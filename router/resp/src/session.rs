@@ -1,4 +1,4 @@
-//! What a connection remembers from one command to the next.
+//! The state that a connection keeps between commands.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -22,7 +22,7 @@ use crate::{
     errors,
 };
 
-/// The namespaces of the databases, by number.
+/// The namespace of each Redis database, indexed by database number.
 const NAMESPACES: [&str; 16] = [
     DEFAULT_NAMESPACE,
     "db1",
@@ -42,65 +42,66 @@ const NAMESPACES: [&str; 16] = [
     "db15",
 ];
 
-/// One connection.
+/// The state of one connection.
 #[derive(Debug)]
 pub(super) struct Session {
-    /// Its number; no other connection to this router has had it.
+    /// The connection id, which this router never reuses.
     pub(super) id: u64,
-    /// Where it comes from.
+    /// The client's address.
     pub(super) peer: SocketAddr,
-    /// Who it is.
+    /// The client's identity and permissions.
     pub(super) caller: Caller,
-    /// The state of the next requests, as far as they have been in a batch.
+    /// The states of the next requests, if they have already been part of a batch.
     pub(super) backlog: VecDeque<Backlog>,
-    /// The last command, if it is a blocking one that has yet to wait for its reply.
+    /// The blocking command that the connection must wait for next, if any.
     pub(super) blocked: Option<Box<Blocked>>,
-    /// Of the databases, the one that is selected.
+    /// The number of the selected database.
     database: usize,
-    /// How replies are written.
+    /// The protocol version for replies: RESP2 or RESP3.
     pub(super) protocol: Protocol,
-    /// What it calls itself.
+    /// The name set with `CLIENT SETNAME`.
     pub(super) name: Bytes,
-    /// The name of the client's library, and its version.
+    /// The name and version of the client library.
     pub(super) library: [Bytes; 2],
-    /// Commands that wait for EXEC; `None`: there was no MULTI.
+    /// The commands queued since `MULTI`, or `None` outside a transaction.
     pub(super) queue: Option<Queue>,
-    /// The watched keys by namespace and text, with the versions that they must still have then.
+    /// The watched keys by namespace and key, with the version that each must still have at `EXEC`.
     pub(super) watched: BTreeMap<(String, String), Option<Version>>,
-    /// What it has subscribed to; `None`: nothing.
+    /// The pub/sub subscriptions, or `None` if there are none.
     pub(super) subscriptions: Option<Subscriptions>,
-    /// Its `CLIENT TRACKING`; `None`: that is off.
+    /// The `CLIENT TRACKING` state, or `None` if tracking is off.
     pub(super) tracking: Option<Box<Tracking>>,
-    /// The invalidations for it, its own or those that other connections redirect to it.
+    /// The pending invalidations for this connection, including those that other connections redirect to it.
     pub(super) mailbox: Arc<Mailbox>,
-    /// It is to be closed after the replies so far.
+    /// Whether the connection must be closed once the buffered replies are sent.
     pub(super) is_over: bool,
 }
 
-/// A command that has been sent in a batch and counted against the rate limit, but whose reply has not been appended yet.
+/// The state of a command that has been part of a batch and counted against the rate limit, but whose reply has not
+/// been appended yet.
 #[derive(Debug)]
 pub(super) enum Backlog {
-    /// It has this reply, which waits for those of earlier commands.
+    /// The command has finished with this reply, which waits for the replies of earlier commands.
     Answered(Vec<u8>),
-    /// It was not executed, and can go with the next batch.
+    /// The command was not executed, and can be retried in the next batch.
     Together,
-    /// It was not executed, and has to run by itself.
+    /// The command was not executed, and must be retried outside a batch.
     Alone,
 }
 
-/// A transaction before its EXEC.
+/// The commands of a transaction between `MULTI` and `EXEC`.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
-    /// In their order.
+    /// The queued commands, in order.
     pub(super) requests: Vec<Request>,
-    /// What they take.
+    /// The total size of the queued commands, in bytes.
     pub(super) bytes: usize,
-    /// One of them could not be taken, so none will be done.
+    /// Whether a command was rejected while being queued, so that `EXEC` will abort.
     pub(super) is_broken: bool,
 }
 
 impl Session {
-    /// A client that has said nothing yet.
+    /// Creates the session of a new connection, which has no credential yet.
     pub(super) async fn begin(id: u64, peer: SocketAddr, cache: &Cache) -> Self {
         Self {
             id,
@@ -121,10 +122,11 @@ impl Session {
         }
     }
 
-    /// Takes a key or a token as the client's. Subscriptions end, unless it is the same key or a renewed token that still allows them.
+    /// Authenticates the client with an API key or a token. Its subscriptions end, unless the credential is the same
+    /// key or a renewed token that still allows them.
     ///
     /// # Errors
-    /// It is not good; the client stays who it was.
+    /// The credential is invalid, or the switch would end `CLIENT TRACKING`. The client keeps its previous identity.
     pub(super) async fn log_in(&mut self, credential: &[u8], cache: &Cache) -> Result<(), Error> {
         let credential = std::str::from_utf8(credential).map_err(|_| errors::WRONG_PASS)?;
         let caller = cache.identify(Some(credential), self.peer.ip()).await;
@@ -134,7 +136,7 @@ impl Session {
         })?;
         let is_same = caller.payer() == self.caller.payer();
         if let Some(tracking) = &mut self.tracking {
-            // If tracking simply ended, the client would go on keeping copies.
+            // If tracking ended silently, the client would keep serving stale values from its cache.
             if !is_same || !tracking.is_allowed_for(&caller) {
                 return Err(Error::of("ERR turn CLIENT TRACKING off before logging in with another credential"));
             }
@@ -145,7 +147,8 @@ impl Session {
             self.subscriptions = None;
         }
         if !is_same {
-            // Other connections may redirect the keys of the former caller to it.
+            // Other connections of the former caller may still redirect their invalidations here, and the new caller
+            // must not see those keys.
             std::mem::take(&mut self.mailbox).close();
         }
         if self.database >= self.databases() {
@@ -168,17 +171,19 @@ impl Session {
             .all(|own| own.topics.iter().all(is_allowed) && own.notifications.renew(former, &self.caller))
     }
 
-    /// Whether the client waits for messages or invalidations, so that the connection is in use however long it is silent.
+    /// Returns whether the client waits for messages or invalidations. Such a connection is never idle, however long it
+    /// is silent.
     pub(super) const fn is_listening(&self) -> bool {
         self.subscriptions.is_some() || self.tracking.is_some()
     }
 
-    /// The namespace of the selected database. Who logs in with a key that is bound to namespaces has those, in their order.
+    /// Returns the namespace of the selected database. If the credential is restricted to a list of namespaces, the
+    /// database number is an index into that list.
     pub(super) fn namespace(&self) -> &str {
         self.namespace_of(self.database).unwrap_or(NAMESPACES[0])
     }
 
-    /// The namespace of a database.
+    /// Returns the namespace of a database, or `None` if the number is out of range.
     pub(super) fn namespace_of(&self, database: usize) -> Option<&str> {
         match self.own() {
             Some(own) => own.get(database).map(String::as_str),
@@ -186,12 +191,12 @@ impl Session {
         }
     }
 
-    /// How many databases the client has.
+    /// Returns the number of databases that the client can select.
     pub(super) fn databases(&self) -> usize {
         self.own().map_or(NAMESPACES.len(), <[String]>::len)
     }
 
-    /// The number of the selected database.
+    /// Returns the number of the selected database.
     pub(super) const fn database(&self) -> usize {
         self.database
     }

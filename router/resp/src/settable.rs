@@ -1,18 +1,21 @@
-//! What `CONFIG SET` takes: settings that tell Redis how to keep data in its memory, or what to measure. They have no effect here, and are
-//! remembered, because programs that set them read them back. Each credential has its own values, so that no tenant changes what
-//! another one reads.
+//! The settings that `CONFIG SET` accepts but that have no effect, such as Redis' memory encodings and latency
+//! monitoring.
+//!
+//! They are stored because programs that set them also read them back. Each credential has its own values, so that no
+//! tenant changes what another one reads.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use parking_lot::Mutex;
 use ringhold_router_core::cache::Caller;
 
-/// Longest value, in bytes.
+/// The maximum length of a value, in bytes.
 const BYTES_MAX: usize = 64;
-/// Most credentials whose values are remembered. Beyond that, those that were set longest ago return to their defaults.
+/// The maximum number of credentials whose values are stored. Beyond that, the least recently set values return to
+/// their defaults.
 const OWNERS_MAX: usize = 1_024;
 
-/// Each with its value in Redis 7.2.
+/// The accepted settings, with their defaults in Redis 7.2.
 const DEFAULTS: &[(&str, &str)] = &[
     ("active-expire-effort", "1"),
     ("hash-max-listpack-entries", "128"),
@@ -48,13 +51,13 @@ type Values = BTreeMap<&'static str, String>;
 #[derive(Debug, Default)]
 pub(super) struct Settable(Mutex<VecDeque<(Option<String>, Values)>>);
 
-/// The name of the caller's credential. Without authentication all callers share their values.
+/// Returns the name of the caller's credential, or `None` without authentication, when all callers share their values.
 fn owner(caller: &Caller) -> Option<String> {
     caller.grant().map(|_| caller.payer().to_string())
 }
 
 impl Settable {
-    /// All settings as a caller sees them.
+    /// Returns all settings with the values that this caller sees.
     pub(super) fn all(&self, caller: &Caller) -> Vec<(&'static str, String)> {
         let owner = owner(caller);
         let set =
@@ -65,7 +68,7 @@ impl Settable {
             .collect()
     }
 
-    /// Sets one. False: there is none of this name, or it cannot have this value.
+    /// Stores a setting for this caller. Returns false if the name is unknown or the value is invalid.
     pub(super) fn set(&self, caller: &Caller, name: &str, value: &[u8]) -> bool {
         let Some((name, _)) = DEFAULTS.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)) else { return false };
         let is_plain =

@@ -13,19 +13,20 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{Common, Redis};
 
-/// The front for clients of Redis as a router has it.
+/// Creates a Redis front end with default options on top of `cache`.
 pub fn redis_front(view: &ViewCell, cache: &Cache) -> Redis {
     let shared =
         Shared::new(Options::default(), view.clone(), Metrics::new(Vec::new(), &[]), None, CancellationToken::new());
     Redis::new(Arc::new(shared), cache.clone(), Arc::new(Common::default()))
 }
 
-/// Has a client say something, all at once, and hears all that comes back.
+/// Sends the raw requests over a new in-memory connection, half-closes it, and returns all replies.
 pub async fn exchange(front: &Redis, said: &str) -> String {
     converse(front, said, true).await
 }
 
-/// Like [`exchange`], but the client may leave its side of the connection open, as one must that sends a blocking command.
+/// Like [`exchange`], but half-closes the connection only if `half_closes` is set. A blocking command needs it to stay
+/// open.
 pub(crate) async fn converse(front: &Redis, said: &str, half_closes: bool) -> String {
     const MINUTE: Duration = Duration::from_secs(60);
     let (mut client, server) = duplex(1 << 20);

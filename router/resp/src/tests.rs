@@ -1,4 +1,4 @@
-//! The front before scripted nodes: what clients hear, and what nodes are asked.
+//! Tests the front end against mock nodes: the replies that clients get, and the requests that nodes receive.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -13,12 +13,12 @@ mod programs;
 
 use crate::simulated::{converse, exchange, redis_front};
 
-/// Has a client say something, all at once, and hears all that comes back.
+/// Sends the raw requests over a new connection and returns all replies.
 async fn told(mock: &MockCluster, said: &str) -> String {
     exchange(&redis_front(&mock.view, &mock.cache()), said).await
 }
 
-/// What a value of Redis' clients comes to.
+/// Returns a successful mock result for an operation, which is `Stored` for a `SET`.
 fn stored(op: &PointOp<'_>) -> PointResult<'static> {
     use ringhold_model::config::Strategy;
     match op.action {

@@ -1,9 +1,11 @@
 //! The fallback for python-redis-lock, which waits for the lock `lock:NAME` with `BLPOP lock-signal:NAME`.
 //!
-//! Its unlock script pushes an element onto that list. Where lists are refused, or a router of an older release handles the unlock, no element
-//! ever comes. So such a `BLPOP` also watches the lock itself, and makes up the element once the lock is free.
+//! Its unlock script pushes an element onto that list. If lists are disabled, or a router of an older release handles
+//! the unlock, that element never arrives. So such a `BLPOP` also polls the lock itself, and replies with a made-up
+//! element once the lock is free.
 //!
-//! A credential that opens the lock but not the list, such as one limited to `lock:*`, only watches the lock. It never reads or changes the list.
+//! A credential that may access the lock but not the list, such as one limited to `lock:*`, only polls the lock. It
+//! never reads or changes the list.
 
 use std::time::Duration;
 
@@ -15,10 +17,10 @@ use ringhold_rpc::Deadline;
 
 use crate::context::cache_key;
 
-/// The first and the longest pause between two looks at a lock.
+/// The initial and the maximum interval between two polls of a lock.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(200));
 
-/// The key of the lock that a command waits for, if it is python-redis-lock's `BLPOP`.
+/// Returns the key of the lock that a command waits for, if the command is python-redis-lock's `BLPOP`.
 pub(super) fn lock_of(name: &str, args: &[Bytes]) -> Option<String> {
     let ("blpop", [signal, _]) = (name, args) else { return None };
     lock_of_signal(signal)
@@ -29,19 +31,19 @@ fn lock_of_signal(signal: &[u8]) -> Option<String> {
     Some(cache_key(&lock).ok()?.into_owned())
 }
 
-/// Whether `key` is the signal list of a lock, and the caller's key patterns open the lock but not the list.
+/// Returns whether `key` is the signal list of a lock, and the caller's key patterns allow the lock but not the list.
 pub(crate) fn opens_only_lock(caller: &Caller, key: &[u8]) -> bool {
     caller.is_bound_to_keys()
         && lock_of_signal(key).is_some_and(|lock| caller.check_key(&lock).is_ok())
         && cache_key(key).is_ok_and(|key| caller.check_key(&key).is_err())
 }
 
-/// Whether a command is python-redis-lock's `BLPOP` from a caller that may only watch the lock.
+/// Returns whether a command is python-redis-lock's `BLPOP` from a caller that may access only the lock.
 pub(crate) fn only_watches_lock(caller: &Caller, name: &str, args: &[Bytes]) -> bool {
     matches!((name, args), ("blpop", [signal, _]) if opens_only_lock(caller, signal))
 }
 
-/// Completes when the lock does not exist.
+/// Polls the lock until its key no longer exists.
 pub(super) async fn freed(cache: &Cache, caller: &Caller, namespace: &str, lock: &str, timeout: Duration) {
     let (look, mut pause) = (One { key: lock, backend: None, action: Action::Pick(Pick::Nothing) }, PAUSES.0);
     loop {

@@ -1,8 +1,11 @@
 //! The blocking commands outside transactions and scripts: `BLPOP`, `BLMOVE`, `BZPOPMIN` and their relatives.
 //!
-//! An attempt is an ordinary write, which is applied at most once. If the first one finds nothing, the connection sends the earlier replies
-//! and waits. The nodes only report that a key exists and never hand out elements, so a wait can be dropped at any time. An attempt cannot: it
-//! always runs to its end, and starts only while the client is still connected.
+//! Each attempt to pop is an ordinary write, which is applied at most once. If the first attempt finds nothing, the
+//! connection sends the earlier replies and waits. During a wait the nodes only report that a key exists and never hand
+//! out elements, so a wait can be cancelled at any time. An attempt cannot: it always runs to its end, and starts only
+//! while the client is still connected.
+//!
+//! Reading order: this file → `queues` → `lock_signal`.
 
 mod lock_signal;
 mod queues;
@@ -32,9 +35,10 @@ use crate::{
     request::Request,
 };
 
-/// The most bytes that a blocked client may send behind its command. Beyond that, the router could not see it disconnect.
+/// The maximum number of bytes that a blocked client may pipeline after its command. A client that sends more is
+/// treated as disconnected, because the router would have to stop reading and could no longer detect a disconnect.
 const BACKLOG_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// The pause after an attempt that the cluster could not take.
+/// The pause before retrying an attempt that failed with a transient error.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// A blocking command that has no reply yet.
@@ -44,11 +48,11 @@ pub(crate) struct Blocked {
     spec: &'static CommandSpec,
     request: Request,
     keys: Vec<Awaited>,
-    /// The end of its timeout, if it has one.
+    /// The instant at which the command times out, or `None` if it waits forever.
     end: Option<Instant>,
-    /// The lock that it also watches; see [`lock_signal`].
+    /// The key of the lock that the command also polls; see [`lock_signal`].
     lock: Option<String>,
-    /// It has made no attempt yet, because other clients were waiting before it.
+    /// Whether the first attempt was skipped, because other clients were already waiting for one of the keys.
     is_untried: bool,
 }
 
@@ -74,7 +78,7 @@ pub(crate) async fn start(
         known.spec().and_then(|spec| Some((spec, spec.blocking?))).expect("the command is a blocking one");
     let args = &request.args[1..];
     let words: Vec<&[u8]> = args.iter().map(AsRef::as_ref).collect();
-    // On an empty keyspace the command can fail only because of its arguments.
+    // Validate the arguments by running the command on an empty keyspace, where nothing else can make it fail.
     let (mut nothing, mark) = (MemoryKeyspace::new(wall_ms()), reply.out.len());
     let environment = nothing.environment();
     spec.run(&mut nothing, environment, &words, reply)?;
@@ -97,7 +101,7 @@ pub(crate) async fn start(
     Ok(())
 }
 
-/// The distinct keys of a command.
+/// Returns the distinct keys that a command waits for, or an error if there are too many.
 fn awaited(namespace: &str, mut keys: Vec<&[u8]>, kind: Kind) -> Result<Vec<Awaited>, Error> {
     keys.sort_unstable();
     keys.dedup();
@@ -108,7 +112,7 @@ fn awaited(namespace: &str, mut keys: Vec<&[u8]>, kind: Kind) -> Result<Vec<Awai
     keys.into_iter().map(one).collect()
 }
 
-/// Removes the reply from `mark` on if it says that there was nothing to take. Returns whether it did.
+/// Removes the reply from offset `mark` on if it is the null reply of an empty pop. Returns whether it did.
 fn take_back_empty(reply: &mut Reply, mark: usize) -> bool {
     let is_empty = Blocking::is_empty_reply(&reply.out[mark..]);
     if is_empty {
@@ -117,7 +121,7 @@ fn take_back_empty(reply: &mut Reply, mark: usize) -> bool {
     is_empty
 }
 
-/// Whether a waiting client need not hear of a failed attempt, because it took nothing and a later one may succeed.
+/// Returns whether a failed attempt can be retried silently, because it popped nothing and a later attempt may succeed.
 fn is_transient(failure: &Failure) -> bool {
     failure.applied == Applied::No
         && (matches!(failure.reason, Reason::TooManyOperations(_))
@@ -135,7 +139,7 @@ impl Blocked {
         cx.record(Some(self.known), &self.request, &reply.out[mark..], Instant::now());
     }
 
-    /// Returns false if the client has gone.
+    /// Waits and retries until the command has a reply. Returns false if the client has disconnected.
     async fn wait<S: Stream>(&self, cx: &Context<'_>, io: &mut TimedIo<S>, reply: &mut Reply) -> Result<bool, Failure> {
         let (cache, caller) = (cx.cache, &cx.session.caller);
         let (_places, turns) = cx.front.common.blocked.join(&self.keys);
@@ -177,9 +181,9 @@ impl Blocked {
                     Err(failure) => return Err(failure),
                 },
                 Event::LockFreed => lock_signal::signal(&self.request.args[1], reply),
-                // A null would make the client give up on the lock before its timeout.
+                // A null reply would make the client give up on the lock before its timeout.
                 Event::Leaving if self.lock.is_some() => lock_signal::signal(&self.request.args[1], reply),
-                // A short timeout must not hide elements that have been there all the time.
+                // Make one last attempt, so that a short timeout does not hide elements that were there all along.
                 Event::TimedOut if is_untried && self.attempt(cx, reply).await? => {}
                 Event::TimedOut | Event::Leaving => reply.null_array(),
                 Event::Lapsed(failure) => return Err(failure),
@@ -214,7 +218,8 @@ impl Blocked {
     }
 }
 
-/// Keeps the requests that arrive behind the blocked one, and completes when the client sends nothing more.
+/// Completes when the client disconnects or sends too much. Meanwhile it buffers the requests that follow the blocked
+/// command.
 async fn disconnected<S: Stream>(io: &mut TimedIo<S>) {
     poll_fn(|context| {
         while io.inbox.len() < BACKLOG_BYTES_MAX && matches!(ready!(io.poll_fill(0, context)), Ok(1..)) {}

@@ -27,19 +27,19 @@ pub(super) struct Awaited {
 /// The queues of a router.
 #[derive(Debug, Default)]
 pub(crate) struct Queues {
-    /// No queue is empty.
+    /// The queue of each awaited key. Empty queues are removed.
     by_key: Mutex<HashMap<Awaited, Queue>>,
     clients: AtomicUsize,
 }
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// Locked by the client at the head. Tokio's mutex is granted in the order of the requests.
+    /// Locked by the client at the head of the queue. Tokio's mutex is fair, so clients get it in FIFO order.
     head: Arc<FairMutex<()>>,
     length: usize,
 }
 
-/// The places of one client in the queues of its keys. Dropping it gives them up.
+/// One client's entries in the queues of its keys. Dropping it leaves the queues.
 pub(super) struct Places<'a> {
     queues: &'a Queues,
     keys: &'a [Awaited],
@@ -51,7 +51,7 @@ impl Queues {
         self.clients.load(Relaxed)
     }
 
-    /// Whether a client waits for one of these keys.
+    /// Returns whether any client is waiting for one of these keys.
     pub(super) fn has_any(&self, keys: &[Awaited]) -> bool {
         let by_key = self.by_key.lock();
         keys.iter().any(|key| by_key.contains_key(key))
@@ -68,7 +68,7 @@ impl Queues {
             let queue = by_key.entry(key.clone()).or_default();
             queue.length += 1;
             let mut turn = Box::pin(tokio::task::unconstrained(queue.head.clone().lock_owned()));
-            // The first poll takes the place in the queue.
+            // Poll the lock once now, because that fixes the client's position in the queue.
             let granted = (&mut turn).now_or_never();
             async move {
                 match granted {

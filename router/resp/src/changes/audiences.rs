@@ -1,4 +1,4 @@
-//! The subscribers of one worker to the keyspace notifications of one namespace.
+//! One worker's subscribers to the keyspace notifications of one namespace.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,8 @@ use ringhold_router_core::cache::Caller;
 
 use crate::pubsub::Hub;
 
-/// How a subscriber sees a namespace: the namespace that its channels belong to, and its number for the database.
+/// A subscriber's view of the changed namespace: the namespace that its channels belong to, and the database number
+/// that appears in channel names. Both depend on its credential.
 pub(super) type Viewpoint = (String, usize);
 
 /// The subscribers by viewpoint and connection id.

@@ -13,15 +13,17 @@ use ringhold_commands::{Protocol, Reply};
 use ringhold_model::key::key_bytes;
 use tokio::sync::Notify;
 
-/// The most bytes of waiting keys. Beyond that the client is told to drop all its copies instead.
+/// The maximum size of the pending keys, in bytes. Beyond that, the client is told to drop its whole cache instead.
 const BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The channel on which RESP2 connections get invalidations.
 const CHANNEL: &[u8] = b"__redis__:invalidate";
 
-/// Any worker may put invalidations into it, because `REDIRECT` may name a connection of another worker.
+/// The pending invalidations of one connection. Any worker may add to it, because `REDIRECT` may name a connection of
+/// another worker.
 #[derive(Debug, Default)]
 pub(crate) struct Mailbox {
-    /// Whether `waiting` has anything. Relaxed: `news` wakes a connection that has missed it.
+    /// Whether any message is pending. Relaxed ordering is enough, because a connection that misses the flag is woken
+    /// by the `Notify`.
     has_mail: AtomicBool,
     is_closed: AtomicBool,
     waiting: Mutex<Waiting>,
@@ -33,12 +35,12 @@ struct Waiting {
     drops_all: bool,
     keys: VecDeque<Arc<str>>,
     bytes: usize,
-    /// The id of the connection to which this one redirects its invalidations, if that has gone.
+    /// The id of this connection's `REDIRECT` target, if that target has closed.
     broken_redirect: Option<u64>,
 }
 
 impl Mailbox {
-    /// Tells the client to drop its copy of a key.
+    /// Queues an invalidation of one key.
     pub(super) fn invalidate(&self, key: &Arc<str>) {
         self.post(|waiting| {
             waiting.bytes += size_of::<Arc<str>>() + key.len();
@@ -49,12 +51,12 @@ impl Mailbox {
         });
     }
 
-    /// Tells the client to drop all its copies.
+    /// Queues an invalidation of the client's whole cache.
     pub(crate) fn invalidate_all(&self) {
         self.post(Waiting::drop_all);
     }
 
-    /// Tells the client that the connection which gets its invalidations has gone.
+    /// Queues a `tracking-redir-broken` message, which reports that the `REDIRECT` target has closed.
     pub(super) fn report_broken_redirect(&self, id: u64) {
         self.post(|waiting| waiting.broken_redirect = Some(id));
     }
@@ -65,7 +67,7 @@ impl Mailbox {
         self.news.notify_one();
     }
 
-    /// Marks the connection as gone, or as belonging to another caller.
+    /// Marks the mailbox as closed, because its connection has ended or switched to another credential.
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Relaxed);
     }
@@ -79,7 +81,7 @@ impl Mailbox {
         self.has_mail.load(Relaxed)
     }
 
-    /// Waits until there may be mail.
+    /// Waits until a message may be pending.
     pub(crate) async fn news(&self) {
         self.news.notified().await;
     }

@@ -1,11 +1,15 @@
 //! Turns the change feed into the invalidations of `CLIENT TRACKING` and into keyspace notifications.
 //!
 //! ```text
-//! change feed ──▶ watch ─┬─ tracked keys ──▶ mailbox ─────────▶ connection
-//!                        └─ audiences ─────▶ pub/sub hub ─────▶ connection
+//! change feed ──▶ listener ─┬─ tracked keys ──▶ mailbox ─────────▶ connection
+//!                           └─ audiences ─────▶ pub/sub hub ─────▶ connection
 //! ```
 //!
-//! A worker has one watch for each namespace in which its connections track keys or have subscribed to notifications.
+//! A worker has one listener for each namespace in which its connections track keys or have subscribed to
+//! notifications. If it may have missed an event (rule F3), tracking clients are told to drop their whole cache and
+//! subscribers are disconnected.
+//!
+//! Reading order: `watch` → `tracking` → `tracked` → `mailbox` → `notifications` → `audiences`.
 
 mod audiences;
 mod mailbox;

@@ -10,10 +10,11 @@ use ringhold_router_core::cache::{Caller, Failure, Permission, Reach, Scope};
 use super::{audiences::Viewpoint, watch::Watch};
 use crate::context::Context;
 
-/// The two kinds of channels, up to the database's number.
+/// The prefixes of the two kinds of notification channels. The database number follows them.
 const CHANNEL_PREFIXES: [&[u8]; 2] = [b"__keyspace@", b"__keyevent@"];
 
-/// The databases whose notifications the connection may get. It stays in their audiences until its last subscription ends.
+/// The databases whose notifications a connection may receive. The connection stays in their audiences until its last
+/// subscription ends.
 #[derive(Debug)]
 pub(crate) struct Notifications {
     id: u64,
@@ -25,7 +26,7 @@ impl Notifications {
         Self { id, watches: BTreeMap::new() }
     }
 
-    /// Joins the audiences of the databases that the topics may be about, and waits until their changes are heard.
+    /// Joins the audiences of the databases that the topics may match, and waits until their change feeds have started.
     ///
     /// # Errors
     /// Notifications are on, but the change feed has not started by the deadline.
@@ -34,7 +35,7 @@ impl Notifications {
         for database in 0..session.databases() {
             let namespace = session.namespace_of(database).unwrap_or_default();
             let Some(is_named) = topics.iter().filter_map(|topic| concerns(topic, database)).max() else { continue };
-            // A pattern such as `__key*__:*` is meant for the selected database at least.
+            // A pattern such as `__key*__:*` is treated as naming the selected database.
             let is_meant =
                 database == session.database() && topics.iter().any(|topic| topic.name.starts_with(b"__key"));
             if session.caller.check(Permission::Granted(Scope::Read, Reach::Keys), Some(namespace)).is_ok() {
@@ -45,7 +46,8 @@ impl Notifications {
                 ));
             }
         }
-        // Where the client has named the database, notifications that are switched on later arrive from the first change on.
+        // If the client has named the database, start its change feed even while notifications are off, so that no
+        // change is missed when they are switched on later.
         let has_feed = cx.front.shared.view.load().state.level >= FeatureLevel::V3;
         let awaited =
             joined.iter().filter(|(_, watch, is_named)| (*is_named && has_feed) || watch.state.flags().is_on());
@@ -66,7 +68,8 @@ impl Notifications {
         Ok(())
     }
 
-    /// Applies the rights of a renewed credential. Returns false if it does not have the same databases.
+    /// Applies the permissions of a renewed credential. Returns false if its databases differ from those of the former
+    /// credential.
     pub(crate) fn renew(&self, former: &Caller, caller: &Caller) -> bool {
         for (viewpoint, watch) in &self.watches {
             watch.state.audiences.lock().add(viewpoint.clone(), self.id, caller);
@@ -82,7 +85,8 @@ impl Drop for Notifications {
     }
 }
 
-/// Whether a topic may match the notifications of a database, and if so, whether it names the database.
+/// Returns `None` if a topic cannot match the notifications of a database, and otherwise whether it names that database
+/// explicitly.
 fn concerns(topic: &Topic, database: usize) -> Option<bool> {
     let literal = if topic.pattern.is_some() { prefix_of(&topic.name) } else { &topic.name };
     if !literal.starts_with(b"_") && !literal.is_empty() {
@@ -93,8 +97,8 @@ fn concerns(topic: &Topic, database: usize) -> Option<bool> {
     (is_named || (topic.pattern.is_some() && starts.iter().any(|start| start.starts_with(literal)))).then_some(is_named)
 }
 
-/// Checks a subscription to a channel of notifications or invalidations against the caller's key patterns, which apply to the keys in it
-/// and not to its name. `None`: it is an ordinary channel.
+/// Checks a subscription to a notification or invalidation channel. The caller's key patterns apply to the key that the
+/// channel is about, not to the channel's name. Returns `None` for an ordinary channel.
 pub(crate) fn check_notification_channel(caller: &Caller, channel: &[u8]) -> Option<Result<(), Failure>> {
     if channel == b"__redis__:invalidate" {
         return Some(Ok(()));

@@ -1,4 +1,4 @@
-//! The keys of one namespace that the connections of one worker keep copies of.
+//! The tracking table: the keys of one namespace that one worker's clients have cached.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -11,18 +11,19 @@ use ringhold_router_core::cache::{Caller, OwnWrites};
 
 use super::Mailbox;
 
-/// The most bytes of tracked keys. Beyond that, the connection with the most keys is told to drop all its copies.
+/// The maximum size of the table, in bytes. Beyond that, the connection with the most keys is told to drop its whole
+/// cache.
 const BYTES_MAX: usize = if cfg!(test) { 4_096 } else { 128 * 1024 * 1024 };
 
 /// The tracking mode, which selects the keys whose invalidations a connection receives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// Those that it has read.
+    /// The keys that the connection has read.
     #[default]
     Reads,
-    /// Those that it has read right after `CLIENT CACHING YES`.
+    /// The keys that the connection has read right after `CLIENT CACHING YES`.
     OptIn,
-    /// Those that it has read, except right after `CLIENT CACHING NO`.
+    /// The keys that the connection has read, except right after `CLIENT CACHING NO`.
     OptOut,
     /// All keys that begin with one of the connection's prefixes.
     Broadcast,
@@ -32,9 +33,9 @@ pub(crate) enum Mode {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TrackingOptions {
     pub mode: Mode,
-    /// With `BCAST` there is at least one, which may be empty.
+    /// The key prefixes of `BCAST` mode. That mode has at least one prefix, which may be empty.
     pub prefixes: Vec<Bytes>,
-    /// With `NOLOOP`: the connection's writes, of which it does not hear.
+    /// With `NOLOOP`, the connection's own writes, for which it gets no invalidations.
     pub own_writes: Option<OwnWrites>,
     /// The id and the mailbox of the connection that gets the invalidations instead.
     pub redirect: Option<(u64, Arc<Mailbox>)>,
@@ -49,7 +50,8 @@ pub(super) struct Tracker {
 }
 
 impl Tracker {
-    /// The mailbox for an invalidation. If the connection that it redirects to has gone, the tracker is told that instead.
+    /// Returns the mailbox that receives this tracker's invalidations. If its `REDIRECT` target has closed, notifies
+    /// the tracker of that and returns `None`.
     pub(super) fn recipient(&self) -> Option<&Mailbox> {
         match &self.options.redirect {
             None => Some(&self.mailbox),
@@ -80,7 +82,7 @@ pub(super) struct Tracked {
     bytes: usize,
 }
 
-/// The approximate memory for one connection's interest in one key.
+/// Returns the approximate number of bytes needed to track one key for one connection.
 fn cost(key: &str) -> usize {
     128 + key.len()
 }
@@ -100,7 +102,7 @@ impl Tracked {
         self.broadcast.remove(&id);
     }
 
-    /// Notes that a connection is about to read a key.
+    /// Records that a connection is about to read a key.
     pub(super) fn track(&mut self, id: u64, key: &str) {
         let Some((_, keys)) = self.trackers.get_mut(&id).filter(|(_, keys)| !keys.contains(key)) else { return };
         let key: Arc<str> = self.readers.get_key_value(key).map_or_else(|| key.into(), |(known, _)| known.clone());
@@ -114,9 +116,11 @@ impl Tracked {
         }
     }
 
-    /// Tells everybody who keeps a copy that a key has changed. They hear of it again only after another read.
+    /// Sends an invalidation to every connection that tracks the key. Except in broadcast mode, each gets the next one
+    /// only after it has read the key again.
     ///
-    /// With `NOLOOP` the writer stays a reader, because it may have read the key again before the event arrived.
+    /// With `NOLOOP` the writer keeps tracking the key, because it may have read the key again before the event
+    /// arrived.
     pub(super) fn invalidate(&mut self, key: &str, origin: Option<OpId>) {
         if !self.broadcast.is_empty() {
             let (bytes, mut shared) = (key_bytes(key), None);
@@ -135,7 +139,7 @@ impl Tracked {
         self.invalidate_readers(key, |_, tracker| !tracker.has_written(origin));
     }
 
-    /// Tells one connection to drop its copy of a key, if it has read the key.
+    /// Sends an invalidation to one connection, if it tracks the key.
     pub(super) fn invalidate_for(&mut self, id: u64, key: &str) {
         self.invalidate_readers(key, |reader, _| reader == id);
     }
@@ -156,7 +160,7 @@ impl Tracked {
         }
     }
 
-    /// Tells everybody to drop all copies.
+    /// Tells all connections to drop their whole cache.
     pub(super) fn invalidate_all(&mut self) {
         (self.readers, self.bytes) = Default::default();
         for (tracker, keys) in self.trackers.values_mut() {
@@ -165,7 +169,8 @@ impl Tracked {
         }
     }
 
-    /// Tells the connections in broadcast mode to drop all copies. They may have read them through other connections during an outage.
+    /// Tells the connections in broadcast mode to drop their whole cache. They may have cached values through other
+    /// connections while the change feed was interrupted.
     pub(super) fn invalidate_broadcasts(&mut self) {
         self.broadcast.clone().into_iter().for_each(|id| self.invalidate_all_of(id));
     }

@@ -20,7 +20,7 @@ const START_WAIT: Duration = Duration::from_secs(1);
 pub(crate) struct Tracking {
     id: u64,
     tracker: Arc<Tracker>,
-    /// The watches of the namespaces that it has used.
+    /// The listeners of the namespaces that the connection has used.
     watches: BTreeMap<String, Arc<Watch>>,
     /// Whether `CLIENT CACHING` applies to the current command, or to the current transaction or script.
     pub is_flagged: bool,
@@ -36,30 +36,30 @@ impl Tracking {
         &self.tracker.options
     }
 
-    /// Whether the connection that it redirects to has gone.
+    /// Returns whether the connection's `REDIRECT` target has closed.
     pub(crate) fn has_broken_redirect(&self) -> bool {
         self.options().redirect.as_ref().is_some_and(|(_, target)| target.is_closed())
     }
 
-    /// Tells the client to drop all its copies.
+    /// Tells the client to drop its whole cache.
     pub(crate) fn invalidate_all(&self) {
         self.tracker.recipient().into_iter().for_each(Mailbox::invalidate_all);
     }
 
-    /// Replaces the options and the caller's rights. The tracked keys stay.
+    /// Replaces the options and the caller's permissions, and keeps the tracked keys.
     pub(crate) fn update(&mut self, caller: &Caller, options: TrackingOptions) {
         self.tracker = Arc::new(Tracker { options, caller: caller.clone(), mailbox: self.tracker.mailbox.clone() });
         self.watches.values().for_each(|watch| watch.state.tracked.lock().add(self.id, &self.tracker));
     }
 
-    /// Whether a caller may hear of the changes in all the namespaces that are watched.
+    /// Returns whether a caller may read all namespaces in which this connection tracks keys.
     pub(crate) fn is_allowed_for(&self, caller: &Caller) -> bool {
         let may_read =
             |namespace: &String| caller.check(Permission::Granted(Scope::Read, Reach::Keys), Some(namespace)).is_ok();
         self.watches.keys().all(may_read)
     }
 
-    /// Joins the watch of a namespace. Returns whether it is ready by the deadline.
+    /// Registers the connection with a namespace's listener. Returns whether the listener is ready by the deadline.
     pub(crate) async fn watch(&mut self, watches: &Watches, namespace: &str, deadline: Deadline) -> bool {
         let watch = self.watches.entry(namespace.into()).or_insert_with(|| watches.of(namespace));
         watch.state.tracked.lock().add(self.id, &self.tracker);
@@ -79,7 +79,7 @@ impl Tracking {
         for key in keys.filter(|key| mode != Mode::Broadcast || self.tracker.has_prefix_of(key)) {
             let key = key_text(key);
             if !state.is_ready() {
-                // Its next change might go unnoticed, so the client must not keep it.
+                // The key's next change might go unnoticed, so the client must not cache it.
                 self.tracker.recipient().into_iter().for_each(|to| to.invalidate(&Arc::from(&*key)));
             } else if mode != Mode::Broadcast {
                 state.tracked.lock().track(self.id, &key);
@@ -87,7 +87,8 @@ impl Tracking {
         }
     }
 
-    /// Invalidates the connection's own copies together with the reply of its write, as Redis does. The event would come a moment later.
+    /// Invalidates the written keys for the writing connection together with its reply, as Redis does. The change event
+    /// would arrive a moment later.
     fn note_writes<'k>(&self, namespace: &str, keys: impl Iterator<Item = &'k Bytes>) {
         if let Some(watch) = self.watches.get(namespace).filter(|_| self.options().own_writes.is_none()) {
             let mut tracked = watch.state.tracked.lock();
@@ -102,7 +103,8 @@ impl Drop for Tracking {
     }
 }
 
-/// Notes the keys of a checked command that a tracking connection is about to run in a database. A script counts as a read of its keys.
+/// Updates the tracking table for a checked command that a tracking connection is about to run. A script counts as a
+/// read of its keys.
 pub(crate) async fn note_request(cx: &mut Context<'_>, database: usize, known: &Known, args: &[Bytes]) {
     let Some(namespace) = cx.session.namespace_of(database).map(str::to_owned) else { return };
     let (caller, Some(tracking)) = (&cx.session.caller, &mut cx.session.tracking) else { return };

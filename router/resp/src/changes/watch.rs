@@ -17,7 +17,7 @@ use tokio::{
 use super::{audiences::Audiences, tracked::Tracked};
 use crate::pubsub::Hub;
 
-/// The watches of one worker, by namespace.
+/// The change feed listeners of one worker, by namespace.
 #[derive(Debug)]
 pub(crate) struct Watches {
     cache: Cache,
@@ -26,7 +26,7 @@ pub(crate) struct Watches {
     running: Mutex<BTreeMap<String, Weak<Watch>>>,
 }
 
-/// It ends when the last connection drops it.
+/// The change feed listener of one namespace. Its task ends when the last connection drops it.
 #[derive(Debug)]
 pub(super) struct Watch {
     pub state: Arc<State>,
@@ -40,7 +40,7 @@ pub(super) struct State {
     hub: Arc<Hub>,
     pub tracked: Mutex<Tracked>,
     pub audiences: Mutex<Audiences>,
-    /// Makes the watch listen although notifications are off.
+    /// Starts the listener even though keyspace notifications are off.
     wanted: Notify,
     is_ready: watch::Sender<bool>,
 }
@@ -50,7 +50,8 @@ impl Watches {
         Self { cache, view, hub, running: Mutex::default() }
     }
 
-    /// The watch of a namespace. It listens once notifications are on, or [`State::ready`] has been called.
+    /// Returns the listener of a namespace, creating it if needed. It starts once notifications are on, or
+    /// [`State::ready`] has been called.
     pub(super) fn of(&self, namespace: &str) -> Arc<Watch> {
         let mut running = self.running.lock();
         if let Some(watch) = running.get(namespace).and_then(Weak::upgrade) {
@@ -68,17 +69,17 @@ impl Watches {
 }
 
 impl State {
-    /// The namespace's `notify-keyspace-events`.
+    /// Returns the namespace's `notify-keyspace-events` flags.
     pub(super) fn flags(&self) -> NotifyFlags {
         self.view.load().notify_flags(&self.namespace)
     }
 
-    /// Whether every later change will be heard of, or else a reset.
+    /// Returns whether the change feed is running, so that every later change causes an event or a reset.
     pub(super) fn is_ready(&self) -> bool {
         *self.is_ready.borrow()
     }
 
-    /// Starts listening, and waits until that is so. False: the deadline came first.
+    /// Starts the listener and waits until it is ready. Returns false if the deadline passes first.
     pub(super) async fn ready(&self, deadline: Deadline) -> bool {
         self.wanted.notify_one();
         let mut is_ready = self.is_ready.subscribe();
@@ -100,7 +101,7 @@ impl State {
         let (mut backend, mut was_ready) = (self.view.load().default_backend(), false);
         loop {
             let changed = self.view.newer_than(self.view.load().index());
-            // With another default backend, the same keys name other items.
+            // If the default backend has changed, the same keys now refer to other items.
             let former = std::mem::replace(&mut backend, self.view.load().default_backend());
             if former != backend {
                 self.tracked.lock().invalidate_all();
@@ -118,7 +119,7 @@ impl State {
                     }
                 }
                 Notice::Events(batch) => self.deliver(&batch),
-                // Nobody relies on a watch that is not ready.
+                // The listener was not ready, so no client relies on it and there is nothing to reset.
                 Notice::Reset(_) if !self.is_ready.send_replace(false) => {}
                 Notice::Reset(_) => {
                     self.tracked.lock().invalidate_all();

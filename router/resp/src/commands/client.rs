@@ -1,4 +1,4 @@
-//! `CLIENT`: what a connection says of itself, and what is said of connections.
+//! The `CLIENT` command, which sets and lists the details of connections.
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Reply, number};
@@ -11,7 +11,7 @@ use super::{
 };
 use crate::context::Context;
 
-/// The command of this file.
+/// The command table row of `CLIENT`.
 pub(super) const COMMANDS: &[Command] = &[command("client", -2, Permission::Known, NO_KEYS)];
 
 /// Runs a subcommand of `CLIENT`.
@@ -31,7 +31,7 @@ pub(super) async fn run(cx: &mut Context<'_>, args: &[Bytes], reply: &mut Reply)
         ("setinfo", [option, given]) => set_info(cx, option, given, reply)?,
         ("info", []) => reply.verbatim(&cx.front.common.clients.lines(|id, _| id == cx.session.id)),
         ("list", args) => list(cx, args, reply)?,
-        // Connections do not go when memory is short, and reads that tell of accesses do so in any case.
+        // Both are accepted and ignored: connections are never evicted for memory, and reads always count as accesses.
         ("no-evict" | "no-touch", [given]) if is_switch(given) => reply.ok(),
         ("reply", [given]) if given.eq_ignore_ascii_case(b"on") => reply.ok(),
         ("tracking", [state, options @ ..]) => {
@@ -71,7 +71,8 @@ fn set_info(cx: &mut Context<'_>, option: &Bytes, given: &Bytes, reply: &mut Rep
     Ok(())
 }
 
-/// Callers see their own connections; where nobody is told apart, all of them.
+/// Implements `CLIENT LIST`. Callers see only the connections of their own credential, or all connections if
+/// authentication is off.
 fn list(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     let ids: Option<Vec<i64>> = match args {
         [] => None,

@@ -10,7 +10,7 @@ use ringhold_rpc::Deadline;
 
 use crate::context::Context;
 
-/// The only setting that has an effect.
+/// The only setting for which `CONFIG SET` has an effect.
 const NOTIFY: &str = "notify-keyspace-events";
 /// How long `CONFIG GET` waits for the newest cluster state.
 const CATCH_UP_WAIT: Duration = Duration::from_millis(300);
@@ -28,7 +28,8 @@ pub(super) async fn run(
                 .filter_map(|name| Pattern::parse(&String::from_utf8_lossy(name).to_lowercase()).ok())
                 .collect();
             if patterns.iter().any(|pattern| pattern.matches(NOTIFY)) {
-                // It may have been set through another router a moment ago. Without the nodes, the last known value will do.
+                // The flags may just have been set through another router. If the nodes cannot be reached, the last
+                // known value is good enough.
                 let _ = cx.cache.catch_up(Deadline::after(CATCH_UP_WAIT).earlier(cx.deadline)).await;
             }
             let mut all = settings(cx);
@@ -73,7 +74,7 @@ async fn set_notifications(cx: &Context<'_>, value: &[u8]) -> Result<(), Error> 
     let (name, caller) = (cx.session.namespace(), &cx.session.caller);
     caller.check(Permission::Granted(Scope::Write, Reach::Namespace), Some(name))?;
     cx.cache.catch_up(cx.deadline).await?;
-    // Frameworks set it at every start.
+    // Frameworks set the flags at every start, so skip the Raft proposal if nothing changes.
     if cx.front.shared.view.load().notify_flags(name) == flags {
         return Ok(());
     }
@@ -86,7 +87,7 @@ async fn set_notifications(cx: &Context<'_>, value: &[u8]) -> Result<(), Error> 
     Ok(())
 }
 
-/// The names and values of the settings that `CONFIG GET` reports.
+/// Returns the names and values of the settings that `CONFIG GET` reports.
 fn settings(cx: &Context<'_>) -> Vec<(&'static str, String)> {
     let options = &cx.front.shared.options;
     let fixed = [
@@ -109,7 +110,7 @@ fn settings(cx: &Context<'_>) -> Vec<(&'static str, String)> {
     all
 }
 
-/// Bytes that all nodes together may hold; 0: there is no limit.
+/// Returns the combined memory limit of all nodes in bytes, or 0 if there is no limit.
 pub(super) fn memory_max(cx: &Context<'_>) -> u64 {
     let view = cx.front.shared.view.load();
     let namespace = view.namespace(cx.session.namespace()).unwrap_or_default();
@@ -117,8 +118,8 @@ pub(super) fn memory_max(cx: &Context<'_>) -> u64 {
     config.max_memory.saturating_mul(view.active_nodes().count() as u64)
 }
 
-/// The policy of Redis that is nearest to the one in force. Every strategy can evict keys without a TTL, so it is never one of the
-/// `volatile` policies, which promise to keep them.
+/// Returns the Redis eviction policy that is closest to the configured one. It is never a `volatile` policy, because
+/// those promise to keep keys without a TTL, and every Ringhold policy can evict them.
 pub(super) fn policy(cx: &Context<'_>) -> &'static str {
     let view = cx.front.shared.view.load();
     let namespace = view.namespace(cx.session.namespace()).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Commands about the connection itself: who the client is, how it is spoken to, and which database it uses.
+//! The commands about the connection itself: authentication, protocol version, database selection and `PING`.
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Protocol, Reply, number};
@@ -8,7 +8,7 @@ use super::table::{Command, NO_KEYS, command};
 use crate::errors;
 use crate::{context::Context, session::Session};
 
-/// The commands of this file.
+/// The command table rows of this module.
 pub(super) const COMMANDS: &[Command] = &[
     command("auth", -2, Permission::Public, NO_KEYS),
     command("echo", 2, Permission::Known, NO_KEYS),
@@ -19,7 +19,7 @@ pub(super) const COMMANDS: &[Command] = &[
     command("select", 2, Permission::Known, NO_KEYS),
 ];
 
-/// See the module.
+/// Runs one of this module's [`COMMANDS`].
 pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     match (name, args) {
         ("auth", [password]) => log_in(cx, None, password).await?,
@@ -63,8 +63,8 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
     Ok(())
 }
 
-/// The password is an API key or a token, and the name of the user does not matter. A router that asks nobody answers as Redis does without a
-/// password.
+/// Implements `AUTH`. The password is an API key or a token, and the user name is ignored. With authentication off, the
+/// router replies like a Redis server without a password.
 async fn log_in(cx: &mut Context<'_>, user: Option<&[u8]>, password: &[u8]) -> Result<(), Error> {
     if cx.front.shared.admission.is_on {
         return cx.session.log_in(password, cx.cache).await;
@@ -133,7 +133,7 @@ async fn hello(cx: &mut Context<'_>, args: &[Bytes], reply: &mut Reply) -> Resul
     Ok(())
 }
 
-/// A name that a client may give itself.
+/// Validates a client name, which must be printable ASCII without spaces.
 pub(super) fn client_name(name: &Bytes) -> Result<Bytes, Error> {
     if name.iter().all(|byte| (b'!'..=b'~').contains(byte)) {
         return Ok(Bytes::copy_from_slice(name));

@@ -1,4 +1,4 @@
-//! Checks data commands and hands them to the cache.
+//! Checks data commands and passes them to the cache layer.
 
 use bytes::Bytes;
 use ringhold_commands::{CommandSpec, Error, Permission, Reply, copy_database};
@@ -15,7 +15,7 @@ use crate::{
     session::Session,
 };
 
-/// The command with these arguments in a database of the session.
+/// Builds the cache layer's form of a command, resolving the session's database numbers to namespaces.
 pub(crate) fn command<'a>(
     session: &'a Session,
     database: usize,
@@ -28,17 +28,18 @@ pub(crate) fn command<'a>(
     Command { spec, args, namespace: session.namespace_of(database).unwrap_or(session.namespace()), copy_namespace }
 }
 
-/// Refuses a command that the caller may not run in this namespace, or that has a key which is too long or not the caller's.
+/// Rejects a command if the caller may not run it in this namespace, or if one of its keys is too long or outside the
+/// caller's key patterns.
 pub(crate) fn check(session: &Session, namespace: &str, spec: &CommandSpec, args: &[Bytes]) -> Result<(), Error> {
     let caller = &session.caller;
     let permission = match caller.grant() {
         Some(_) => permission(spec, args),
-        // Without a grant, the caller may do everything or nothing.
+        // A caller without a grant may do everything or nothing, so any permission gives the same result.
         None => READ,
     };
     caller.check(permission, Some(namespace))?;
     for key in spec.keys.of(args) {
-        // Escaping makes at most three bytes of one, and adds one.
+        // Escaping turns n bytes into at most 3n + 1, so shorter keys need no length check.
         if caller.is_bound_to_keys() || 3 * key.len() >= KEY_BYTES_LIMIT {
             caller.check_key(&cache_key(key)?)?;
         }

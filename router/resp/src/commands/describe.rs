@@ -1,4 +1,4 @@
-//! `COMMAND`: what there is, for clients that look up where keys are, and for people who type.
+//! `COMMAND` and its subcommands. Clients use them to find key positions, and `redis-cli` to show hints.
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Keys, Reply};
@@ -7,7 +7,7 @@ use ringhold_router_core::cache::Permission;
 
 use super::table::{ALL_COMMANDS, Command, Family, Handler, Known, NO_KEYS, command, find};
 
-/// The command of this file.
+/// The command table row of `COMMAND`.
 pub(super) const COMMANDS: &[Command] = &[command("command", -1, Permission::Known, NO_KEYS)];
 
 /// Runs `COMMAND` or one of its subcommands.
@@ -46,7 +46,7 @@ pub(super) fn run(args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     Ok(())
 }
 
-/// The keys among the arguments of a command, or the error of `COMMAND GETKEYS`.
+/// Returns the keys among a command's arguments, or the error reply of `COMMAND GETKEYS`.
 fn keys_of<'a>(command: &Known, args: &'a [Bytes]) -> Result<Vec<&'a Bytes>, Error> {
     let positions = command.keys();
     if positions.first == 0 && positions.count_at == 0 {
@@ -66,7 +66,7 @@ fn keys_of<'a>(command: &Known, args: &'a [Bytes]) -> Result<Vec<&'a Bytes>, Err
     }
 }
 
-/// `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN glob]`.
+/// Implements `COMMAND LIST [FILTERBY MODULE name | ACLCAT category | PATTERN glob]`.
 fn list(filter: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     let mut commands: Vec<&Known> = ALL_COMMANDS.iter().collect();
     match filter {
@@ -90,7 +90,8 @@ fn list(filter: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     Ok(())
 }
 
-/// Whether a command is in one of Redis' ACL categories for data types and groups, or in `read` or `write`.
+/// Returns whether a command is in a Redis ACL category. Only `read`, `write` and the categories of data types and
+/// command groups are supported.
 fn is_in_category(known: &Known, category: &str) -> bool {
     let is_data = known.spec().is_some() || group(known) == "generic";
     match category {
@@ -123,7 +124,7 @@ fn tell_each(commands: impl ExactSizeIterator<Item = Option<&'static Known>>, re
         [first, last, if first == 0 { 0 } else { step }].into_iter().for_each(|place| reply.integer(place.into()));
         reply.set(1);
         reply.status(&format!("@{}", group(command)));
-        // Hints, places of keys in the longer form, and parts of commands.
+        // The tips, key specifications and subcommands are left empty.
         (0..3).for_each(|_| reply.array(0));
     }
 }

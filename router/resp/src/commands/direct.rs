@@ -1,7 +1,18 @@
-//! The fast path: the most common commands map onto one action that nodes of every release and all backends have.
+//! The fast path: maps the most common commands onto single built-in actions, which all backends and the nodes of every
+//! release support.
 //!
-//! Each means exactly what its function in the commands crate means. That function runs instead for any other option, and for invalid
-//! arguments.
+//! Outside `MULTI` and scripts, this file takes the following commands before the `commands` crate sees them:
+//!
+//! | group | commands |
+//! | --- | --- |
+//! | strings | `GET`, `SETNX`, `SETEX`, `PSETEX`, and `SET` with no options other than `NX`, `XX` and a TTL |
+//! | counters | `INCR`, `DECR`, `INCRBY`, `DECRBY` |
+//! | keys | `DEL`, `UNLINK` and `EXISTS` with one key; `EXPIRE` and `PEXPIRE` without options |
+//! | hashes and sets | `HSET`, `HMSET`, `HDEL`, `SADD`, `SREM` |
+//!
+//! **A change to one of these commands must be made in both places**: here, and in its function in the `commands`
+//! crate. The two must behave identically, because that function still runs in transactions and scripts, for other
+//! options, for invalid arguments, and when a node declines the action.
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Expiry, Reply, SetCondition, SetOptions, TimeUnit, Value, number};
@@ -18,7 +29,8 @@ use crate::errors::unexpected;
 /// Writes the reply for the outcome of an action.
 pub(crate) type Answer = fn(Outcome<'_>, &mut Reply) -> Result<(), Error>;
 
-/// The action for the key `args[0]` and its reply, if the command is one action.
+/// Returns the action on the key `args[0]` and the function that writes its reply, or `None` if the command is not on
+/// the fast path.
 pub(crate) fn direct<'r>(name: &str, args: &'r [Bytes]) -> Option<(Action<'r>, Answer)> {
     let expiry = |unit: TimeUnit, time: &[u8]| unit.expiry(time, wall_ms(), name).ok().and_then(Expiry::ttl);
     Some(match (name, args) {
@@ -45,7 +57,7 @@ pub(crate) fn direct<'r>(name: &str, args: &'r [Bytes]) -> Option<(Action<'r>, A
     })
 }
 
-/// Stores a new item that is only its value.
+/// Returns the action that stores a plain value, replacing any existing item.
 pub(super) fn set(value: &[u8], ttl: Ttl, when: Option<Condition>) -> Action<'_> {
     let (kind, value) = Kind::of(value);
     Action::Set { n: 0, record: NewRecord { ttl, when: when.into_iter().collect(), ..NewRecord::new(value, kind) } }
@@ -68,7 +80,8 @@ const fn touch(ttl: Ttl) -> Action<'static> {
 }
 
 fn increment(by: i64) -> Action<'static> {
-    // This kind asks the node to count a JSON string of digits, too. Older nodes ignore it; a new counter is a number on all of them.
+    // `Kind::String` asks the node to also increment a JSON string of digits. Older nodes ignore it, and all nodes
+    // store a new counter as a number.
     let record = NewRecord { ttl: Ttl::Never, ..NewRecord::new(b"0", Kind::String) };
     Action::Increment { n: 0, by, initial: 0, record }
 }
@@ -96,7 +109,7 @@ pub(super) fn value_or_nil(outcome: Outcome<'_>, reply: &mut Reply) -> Result<()
     Ok(())
 }
 
-/// Whether an action found its key and its conditions held.
+/// Returns whether an action found its key and met its conditions.
 pub(super) fn is_done(outcome: &Outcome<'_>) -> Result<bool, Error> {
     match outcome {
         Outcome::Hit(_) | Outcome::Stored { .. } | Outcome::Touched { .. } | Outcome::Deleted { found: true } => {
@@ -121,7 +134,7 @@ fn sum(outcome: Outcome<'_>, reply: &mut Reply) -> Result<(), Error> {
     Ok(())
 }
 
-/// The numbers of members that an edit has added and removed.
+/// Returns the numbers of members that an edit has added and removed.
 fn edited(outcome: &Outcome<'_>) -> Result<(u32, u32), Error> {
     match *outcome {
         Outcome::Edited { added, removed, .. } => Ok((added, removed)),

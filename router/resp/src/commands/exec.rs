@@ -1,7 +1,8 @@
 //! `EXEC`: runs the queued commands of a connection.
 //!
-//! The data commands and scripts are one transaction of the cache. Commands without keys, such as `PING` or `PUBLISH`, run after its commit. A command that
-//! cannot be isolated and whose order matters, such as `FLUSHDB` or `SCAN`, divides the queue into transactions that run one after the other.
+//! The data commands and scripts run as one transaction. Commands without keys, such as `PING` or `PUBLISH`, run after
+//! its commit. A command that cannot be isolated and whose order matters, such as `FLUSHDB` or `SCAN`, is a *barrier*:
+//! it divides the queue into *sections*, which run as separate transactions, one after the other.
 
 use std::collections::BTreeMap;
 
@@ -35,19 +36,20 @@ struct Queued<'q> {
 }
 
 impl Queued<'_> {
-    /// Whether the data commands before it must be committed before it runs, and those behind it must wait for it.
+    /// Returns whether the earlier data commands must be committed before this command runs, and the later ones must
+    /// wait for it.
     fn is_barrier(&self, isolates_scripts: bool) -> bool {
         let is_about_keys =
             matches!(self.known.handler, Handler::Router(Family::Keyspace | Family::Loads | Family::Scripts, _));
         (is_about_keys && !self.is_isolated(isolates_scripts)) || matches!(self.known.name, "auth" | "hello" | "memory")
     }
 
-    /// Whether it runs inside the transaction of its section.
+    /// Returns whether the command runs inside the transaction of its section.
     fn is_isolated(&self, isolates_scripts: bool) -> bool {
         self.known.spec().is_some() || (isolates_scripts && scripts::is_eval(self.known.name))
     }
 
-    /// The selected database after this command.
+    /// Returns the database that is selected after this command.
     fn database_after(&self, session: &Session, before: usize) -> usize {
         let ("select", [_, database]) = (self.known.name, &self.request.args[..]) else { return before };
         let database = number::whole(database).and_then(|database| usize::try_from(database).ok());
@@ -66,9 +68,9 @@ pub(super) async fn exec(
     }
     let queued = queue.requests.iter().filter_map(|request| Some(Queued { known: find(&request.args[0])?, request }));
     let queued: Vec<Queued<'_>> = queued.collect();
-    // The connection may have logged in with another key since WATCH.
+    // Check permissions again, because the connection may have switched to another credential since WATCH.
     watched.iter().try_for_each(|watched| cx.session.caller.check(READ, Some(&watched.namespace)))?;
-    // One request more for MULTI, which was not charged.
+    // The extra request is for MULTI, which was not counted against the rate limit.
     let (requests, demands) = (queued.len() as u64 + 1, demands(cx.session, &queued));
     let _prepaid = match cx.cache.charge_transaction(&mut cx.session.caller, requests, demands).await {
         Ok(prepaid) => prepaid,
@@ -95,7 +97,8 @@ pub(super) async fn exec(
             .await
         {
             Ok(Ending::Committed) => None,
-            // Such a script cannot be isolated. From here on, each script divides the queue.
+            // A script that scans the keyspace cannot be isolated. Retry the section, with every script as a barrier
+            // from here on.
             Ok(Ending::Walks) => {
                 isolates_scripts = false;
                 continue;
@@ -130,12 +133,12 @@ pub(super) async fn exec(
         cx.begin_step();
         (rest, is_first) = (&rest[length..], false);
     }
-    // The transaction has turned tracking on, too late for its own reads.
+    // If the transaction itself turned tracking on, its reads were not tracked, so the client must drop them.
     cx.session.tracking.iter().filter(|_| !was_tracking).for_each(|tracking| tracking.invalidate_all());
     Ok(())
 }
 
-/// Notes the keys of all commands for a connection that tracks its reads.
+/// Updates the tracking table with the keys of all queued commands.
 async fn track(cx: &mut Context<'_>, queued: &[Queued<'_>]) {
     let mut database = cx.session.database();
     for one in queued {
@@ -143,7 +146,7 @@ async fn track(cx: &mut Context<'_>, queued: &[Queued<'_>]) {
         if let ("client", [_, subcommand, choice]) = (one.known.name, &one.request.args[..])
             && subcommand.eq_ignore_ascii_case(b"caching")
         {
-            // An error is reported when the command runs.
+            // An error is ignored here, because it is reported when the command runs.
             let _ = tracking::caching(cx, choice);
         }
         note_request(cx, database, one.known, &one.request.args[1..]).await;
@@ -179,7 +182,7 @@ async fn transact(
     Ok(if is_committed { Ending::Committed } else { Ending::WatchLost })
 }
 
-/// Checks the data commands of a section, and finds its scripts.
+/// Checks the data commands and scripts of a section, and looks up the scripts' source.
 async fn items<'q>(cx: &Context<'_>, section: &[Queued<'q>]) -> Result<Vec<Item<'q>>, Error> {
     let (mut items, mut database) = (Vec::new(), cx.session.database());
     for queued @ Queued { known, request } in section {

@@ -1,7 +1,7 @@
-//! `INFO`: the figures of the whole cluster under the names that Redis has for them.
+//! `INFO`: reports the statistics of the whole cluster under Redis' field names.
 //!
-//! Figures of nodes that do not answer are missing in the sums. A caller sees the figures of the namespaces in which it may call `DBSIZE`;
-//! without any, they are left out.
+//! Nodes that do not respond are missing from the sums. A caller sees statistics only for the namespaces in which it
+//! may call `DBSIZE`. If it may not in the selected database, they are omitted.
 
 use std::{collections::BTreeMap, fmt::Write, sync::LazyLock, time::Duration};
 
@@ -17,30 +17,32 @@ use super::{
 };
 use crate::context::Context;
 
-/// Longest wait for the figures: clients wait for the reply before they begin.
+/// The timeout for the nodes' statistics. It is short because many clients wait for `INFO` before their first command.
 const FIGURES_WAIT: Duration = Duration::from_secs(1);
 
-/// The keys per node and database from which `expires` is estimated. It is small because many clients send `INFO` when they connect.
+/// The number of keys sampled per node and database to estimate `expires`. It is small because many clients send `INFO`
+/// when they connect.
 const SAMPLE_RECORDS: u64 = 2_000;
 
-/// The memory of the router's machine in bytes; 0 where it is unknown.
+/// The total memory of the router's machine in bytes, or 0 if it is unknown.
 static SYSTEM_MEMORY: LazyLock<u64> = LazyLock::new(|| {
     let text = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let kib = text.lines().find_map(|line| line.strip_prefix("MemTotal:")?.split_whitespace().next()?.parse().ok());
     kib.unwrap_or(0_u64) * 1024
 });
 
-/// Symfony's `RedisTagAwareAdapter` sends `INFO Memory`, in this spelling, and refuses to store anything under an `allkeys` policy. It needs
-/// its tag sets, which have no TTL, to be evicted after the items, and they are. So this one request is answered with `volatile`.
+/// The spelling by which Symfony's `RedisTagAwareAdapter` is recognised: it sends `INFO Memory`, and refuses to store
+/// anything under an `allkeys` policy. It needs its tag sets, which have no TTL, to be evicted after the items, and
+/// Ringhold does that. So the reply to this one request reports a `volatile` policy.
 const SYMFONY_SECTION: &str = "Memory";
 
-/// Sections that need what nodes tell.
+/// The sections that need statistics from the nodes.
 const OF_NODES: [&str; 3] = ["memory", "stats", "keyspace"];
-/// All, in their order.
+/// All sections, in output order.
 const SECTIONS: [&str; 8] =
     ["server", "clients", "memory", "persistence", "stats", "replication", "cluster", "keyspace"];
 
-/// What nodes told, put together.
+/// The merged statistics of all nodes.
 #[derive(Default)]
 struct Figures {
     rss_bytes: u64,
@@ -50,7 +52,7 @@ struct Figures {
     expiring: BTreeMap<NamespaceId, f64>,
 }
 
-/// The text of the sections that are named; of none: all.
+/// Returns the text of the named sections, or of all sections if none is named.
 pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
     let is_symfony = matches!(names, [name] if name == SYMFONY_SECTION);
     let names: Vec<String> = names.iter().map(|name| String::from_utf8_lossy(name).to_lowercase()).collect();
@@ -82,7 +84,8 @@ pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
     if is_symfony { text.replace("maxmemory_policy:allkeys", "maxmemory_policy:volatile") } else { text }
 }
 
-/// Samples a database for the share of its keys that have a TTL. `None`: it is empty, or no node answered.
+/// Estimates the share of a database's keys that have a TTL, from a sample. Returns `None` if the database is empty or
+/// no node responded.
 async fn expiring_share(cx: &Context<'_>, database: usize, deadline: Deadline) -> Option<(NamespaceId, f64)> {
     let view = cx.front.shared.view.load_full();
     let namespace = view.namespace(cx.session.namespace_of(database)?)?;
@@ -117,7 +120,7 @@ fn line(name: &str, value: &dyn ToString) -> Line {
     (name.to_owned(), value.to_string())
 }
 
-/// A number of bytes, and the same as Redis writes it for people.
+/// Returns a line with a number of bytes, and its `_human` counterpart in Redis' format.
 fn byte_lines(name: &str, bytes: u64) -> [Line; 2] {
     let units = [(50, 'P'), (40, 'T'), (30, 'G'), (20, 'M'), (10, 'K')];
     let human = match units.into_iter().find(|(bits, _)| bytes >> bits > 0) {
@@ -127,7 +130,7 @@ fn byte_lines(name: &str, bytes: u64) -> [Line; 2] {
     [line(name, &bytes), (format!("{name}_human"), human)]
 }
 
-/// The lines that every caller with a login sees.
+/// Returns the lines of a section that every authenticated caller may see.
 fn lines(cx: &Context<'_>, section: &str) -> Vec<Line> {
     let shared = &cx.front.shared;
     let (clients, connections) = cx.front.common.clients.counts();
@@ -138,7 +141,7 @@ fn lines(cx: &Context<'_>, section: &str) -> Vec<Line> {
             line("os", &std::env::consts::OS),
             line("arch_bits", &64),
             line("process_id", &std::process::id()),
-            // The same through every router.
+            // The run id is the cluster id, so that all routers report the same one.
             line("run_id", &format!("{:040x}", shared.view.load().state.cluster.0)),
             line("tcp_port", &shared.options.redis.map_or(0, |address| address.port())),
             line("uptime_in_seconds", &shared.uptime().as_secs()),
@@ -161,7 +164,7 @@ fn lines(cx: &Context<'_>, section: &str) -> Vec<Line> {
                 ])
                 .collect()
         }
-        // Clients wait until it is 0.
+        // Clients wait until `loading` is 0 before they send commands.
         "persistence" => vec![line("loading", &u8::from(!shared.view.load().state.is_formed()))],
         "stats" => vec![line("total_connections_received", &connections)],
         "replication" => vec![line("role", &"master"), line("connected_slaves", &0)],
@@ -170,7 +173,7 @@ fn lines(cx: &Context<'_>, section: &str) -> Vec<Line> {
     }
 }
 
-/// The lines with statistics of the stored data.
+/// Returns the lines of a section that contain statistics of the stored data.
 fn figure_lines(cx: &Context<'_>, section: &str, figures: &Figures) -> Vec<Line> {
     let sum = |of: fn(&SpaceStats) -> u64| figures.spaces.values().map(of).sum::<u64>();
     match section {

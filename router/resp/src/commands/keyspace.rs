@@ -1,7 +1,8 @@
-//! All keys of a database: walks through the whole cluster, and what empties it.
+//! The commands on a whole database: `SCAN`, `KEYS`, `RANDOMKEY`, `DBSIZE`, `FLUSHDB` and `FLUSHALL`.
 //!
-//! A cursor is a place in the hash space, in which all keys of all nodes lie, so routers remember nothing and a walk goes on whatever moves.
-//! It has the highest 52 bits of that place, because clients keep cursors in doubles.
+//! A `SCAN` cursor is a position in the cluster-wide hash space, so routers keep no state and a scan continues
+//! correctly when ranges move. The cursor holds only the top 52 bits of that position, because some clients store
+//! cursors in doubles.
 
 use bytes::Bytes;
 use ringhold_commands::glob::{pattern, prefix_of};
@@ -16,7 +17,7 @@ use crate::context::Context;
 pub(super) const LOOKS: Permission = Permission::Granted(Scope::Read, Reach::Namespace);
 const EMPTIES: Permission = Permission::Granted(Scope::Write, Reach::Namespace);
 
-/// The commands of this file.
+/// The command table rows of this module.
 pub(super) const COMMANDS: &[Command] = &[
     command("dbsize", 1, LOOKS, NO_KEYS),
     command("flushall", -1, EMPTIES, NO_KEYS),
@@ -26,14 +27,14 @@ pub(super) const COMMANDS: &[Command] = &[
     command("scan", -2, LOOKS, NO_KEYS),
 ];
 
-/// Bits of a place in the hash space that a cursor has not.
+/// The number of low bits of a hash that a cursor omits.
 const CURSOR_SHIFT: u32 = 12;
-/// Keys that KEYS asks for at once.
+/// The number of keys that `KEYS` fetches per page.
 const PAGE_KEYS: usize = 10_000;
-/// Most bytes of keys in one answer.
+/// The maximum total size of the keys in a `KEYS` reply, in bytes.
 const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// See the module.
+/// Runs one of this module's [`COMMANDS`].
 pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     match name {
         "scan" => scan(cx, args, reply).await?,
@@ -98,7 +99,7 @@ async fn empty(cx: &Context<'_>, database: usize) -> Result<(), Error> {
     }
 }
 
-/// All keys that match a glob.
+/// Returns all keys that match a glob.
 async fn all(cx: &Context<'_>, glob: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
     let (mut keys, mut bytes, mut from_hash) = (Vec::new(), 0, Some(0));
     let pattern = pattern(glob)?;
@@ -106,7 +107,7 @@ async fn all(cx: &Context<'_>, glob: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
     let pattern = pattern.as_ref().map(Pattern::as_str);
     let filter = cx.cache.records(cx.session.namespace(), pattern, deadline()).await?;
     while let (Some(filter), Some(from)) = (filter, from_hash) {
-        // Each page has the time of a command.
+        // Each page gets a full request timeout.
         let request = PageRequest { filter, from_hash: from, records_max: PAGE_KEYS, content: ScanContent::Info };
         let page = cx.cache.complete_page(request, deadline()).await?;
         cx.cache.confirm(&cx.session.caller)?;
@@ -120,13 +121,14 @@ async fn all(cx: &Context<'_>, glob: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
     Ok(keys)
 }
 
-/// The key of a record, if it begins as the glob does: patterns know no bytes that are no text.
+/// Returns an entry's key if it starts with the glob's literal prefix. The check is needed because the nodes' patterns
+/// cannot tell non-text bytes apart.
 fn matching(entry: &Entry, glob: &[u8]) -> Option<Vec<u8>> {
     let key = key_bytes(entry.key());
     key.starts_with(prefix_of(glob)).then(|| key.into_owned())
 }
 
-/// Any key that is there.
+/// Returns a random key, or `None` if the database is empty.
 async fn random(cx: &Context<'_>) -> Result<Option<Vec<u8>>, Error> {
     let Some(filter) = cx.cache.records(cx.session.namespace(), None, cx.deadline).await? else { return Ok(None) };
     for start in [rand::random(), 0] {
@@ -149,7 +151,7 @@ async fn scan(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(),
     let pattern = wanted.pattern.as_ref().map(Pattern::as_str);
     let filter = cx.cache.records(cx.session.namespace(), pattern, cx.deadline).await?;
     let (entries, next) = match filter {
-        // No cursor lies so far.
+        // The cursor is beyond the hash space, so the scan is finished.
         _ if wanted.cursor >> (u64::BITS - CURSOR_SHIFT) > 0 => (Vec::new(), 0),
         Some(filter) => page(cx.cache, filter, (wanted.cursor, wanted.count), cx.deadline).await?,
         None => (Vec::new(), 0),
@@ -164,7 +166,7 @@ async fn scan(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(),
     Ok(())
 }
 
-/// Records from a cursor on, and the next cursor; 0: there are no more.
+/// Returns the records from a cursor on, and the next cursor, which is 0 at the end of the scan.
 async fn page(
     cache: &Cache,
     filter: Filter<'_>,
@@ -178,7 +180,7 @@ async fn page(
         entries.extend(page.entries);
         match page.next_hash {
             None => return Ok((entries, 0)),
-            // What lies behind it in the same place comes again with the next page, which SCAN allows.
+            // Rounding the hash down to a cursor may repeat some keys on the next page, which SCAN allows.
             Some(next) if next >> CURSOR_SHIFT > cursor => return Ok((entries, next >> CURSOR_SHIFT)),
             Some(next) => from_hash = next,
         }

@@ -1,4 +1,5 @@
-//! Ringhold's own commands: one client loads what many miss.
+//! `RINGHOLD.GET` and `RINGHOLD.SET`, for stampede protection: when many clients miss a key, only one of them gets the
+//! claim to load it.
 
 use std::time::Duration;
 
@@ -17,18 +18,18 @@ use super::{
 };
 use crate::context::{Context, cache_key};
 
-/// The commands of this file.
+/// The command table rows of this module.
 pub(super) const COMMANDS: &[Command] =
     &[command("ringhold.get", -2, READ_WRITE, Keys::FIRST), command("ringhold.set", -3, WRITE, Keys::FIRST)];
 
-/// `RINGHOLD.SET key value [EX seconds | PX milliseconds] [TOKEN token]`
+/// Parses `RINGHOLD.SET key value [EX seconds | PX milliseconds] [TOKEN token]` into an action.
 pub(super) fn set(args: &[Bytes]) -> Result<Action<'_>, Error> {
     let [_, value, options @ ..] = args else { return Err(Error::arity("ringhold.set")) };
     let (mut ttl, mut when) = (None, None);
     for option in pairs(options)? {
         match option {
             (name, text) if name.eq_ignore_ascii_case(b"token") && when.is_none() => {
-                // What is none was never given out.
+                // A malformed token was never issued, so it becomes a condition that always fails.
                 let token = std::str::from_utf8(text).ok().and_then(|text| text.parse::<Version>().ok());
                 when = Some(Condition::OneOf(token.into_iter().collect()));
             }
@@ -41,7 +42,8 @@ pub(super) fn set(args: &[Bytes]) -> Result<Action<'_>, Error> {
     Ok(direct::set(value, ttl.unwrap_or(Ttl::Never), when))
 }
 
-/// `RINGHOLD.GET key [LEASE seconds] [WAIT milliseconds]`: the value, and the token of who is to load it.
+/// Runs `RINGHOLD.SET` or `RINGHOLD.GET key [LEASE seconds] [WAIT milliseconds]`. The latter replies with the value,
+/// and with a token if this client got the claim to load it.
 pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     if name == "ringhold.set" {
         return cx.point(&args[0], (Reads::Strict, set(args)?), |outcome| ok_or_nil(outcome, reply)).await;
@@ -79,7 +81,7 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
     told
 }
 
-/// Options with a value each.
+/// Splits options into name-value pairs.
 fn pairs(options: &[Bytes]) -> Result<impl Iterator<Item = (&[u8], &[u8])>, Error> {
     let (pairs, rest) = options.as_chunks::<2>();
     rest.is_empty().then(|| pairs.iter().map(|[name, value]| (&**name, &**value))).ok_or(Error::SYNTAX)

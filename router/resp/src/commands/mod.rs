@@ -1,7 +1,11 @@
 //! Looks commands up, checks them and runs them.
 //!
-//! Data commands are functions of the commands crate; `data`, `direct` and `multi_key` bring them to the nodes. The other files have the
-//! commands about the connection, the server, pub/sub and the whole keyspace, each with its rows of the table.
+//! Data commands are implemented in the `commands` crate, and `data`, `direct` and `multi_key` send them to the nodes.
+//! The other files implement the commands for the connection, the server, pub/sub and the whole keyspace, and each
+//! declares its rows of the command table.
+//!
+//! Reading order: `table` → this file → `data` → `direct` → `multi_key` → `transactions` → `exec` → the other files, in
+//! any order.
 
 mod client;
 mod config;
@@ -36,12 +40,13 @@ use crate::{blocking::only_watches_lock, context::Context, request::Request};
 /// The largest reply of a data command or a transaction, in bytes.
 pub(super) const REPLY_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// The names of all commands, in the order of their numbers.
+/// Returns the names of all commands, indexed by their number in the metrics.
 pub fn command_names() -> Vec<&'static str> {
     table::ALL_COMMANDS.iter().map(|known| known.name).collect()
 }
 
-/// Whether the Redis port has this command. A subcommand is named as in `INFO commandstats`, such as `client|list`.
+/// Returns whether the Redis port supports this command. A subcommand is named as in `INFO commandstats`, such as
+/// `client|list`.
 pub fn has_command(name: &str) -> bool {
     match name.split_once('|') {
         Some((container, subcommand)) => subcommands::exists(container, subcommand),
@@ -49,7 +54,7 @@ pub fn has_command(name: &str) -> bool {
     }
 }
 
-/// Finds the command of a request, and refuses it if it is malformed or not the caller's to run.
+/// Looks up the command of a request. Returns an error if the request is malformed or the caller may not run it.
 pub(super) fn check(cx: &Context<'_>, request: &Request) -> Result<&'static Known, Error> {
     let known = find(&request.args[0]).ok_or_else(|| Error::unknown_command(&request.args))?;
     if !known.takes(request.args.len()) {
@@ -66,7 +71,8 @@ pub(super) fn check(cx: &Context<'_>, request: &Request) -> Result<&'static Know
         )));
     }
     match known.handler {
-        // In a transaction, `BLPOP` does not wait and would pop from the list.
+        // The exception applies only outside a transaction, because inside one `BLPOP` does not wait and would pop from
+        // the list.
         Handler::Data(spec)
             if cx.session.queue.is_none() && only_watches_lock(&cx.session.caller, spec.name, &request.args[1..]) =>
         {
@@ -75,7 +81,8 @@ pub(super) fn check(cx: &Context<'_>, request: &Request) -> Result<&'static Know
         Handler::Data(spec) => data::check(cx.session, cx.session.namespace(), spec, &request.args[1..])?,
         Handler::Router(_, command) => cx.session.caller.check(command.permission, Some(cx.session.namespace()))?,
     }
-    // Outside a transaction the command itself refuses these. Inside, the refusal must come now, so that it aborts the transaction.
+    // Outside a transaction the command itself rejects unknown subcommands. Inside one, they must be rejected now, so
+    // that `EXEC` aborts.
     if cx.session.queue.is_some() {
         subcommands::check(known.name, &request.args[1..])?;
     }
@@ -86,7 +93,8 @@ fn argument_too_long(cx: &Context<'_>, bytes: usize) -> Error {
     crate::request::Dropped::Argument(bytes).error(cx.limits().value_bytes)
 }
 
-/// The action for the key `args[0]` and its reply, if the command is one action of the nodes.
+/// Returns the action on the key `args[0]` and the function that writes its reply, if the command maps to a single
+/// built-in action.
 pub(super) fn direct<'r>(known: &Known, args: &'r [Bytes]) -> Option<(Action<'r>, Answer)> {
     match known.handler {
         Handler::Data(spec) => direct::direct(spec.name, args),

@@ -1,5 +1,5 @@
-//! `MGET`, `MSET`, `DEL` and their relatives outside a transaction. Their keys go to all owners at once and take no holds, so they are fast,
-//! and atomic for each key only.
+//! `MGET`, `MSET`, `DEL`, `UNLINK`, `EXISTS` and `TOUCH` outside a transaction. Their keys are sent to all primaries at
+//! once and take no holds, so the commands are fast, but atomic only per key.
 
 use std::mem;
 
@@ -15,10 +15,10 @@ use crate::{
     errors::{REPLY_TOO_LARGE, unexpected},
 };
 
-/// A round trip takes no more keys once it has this many, or this many bytes of values.
+/// The maximum number of keys, and of value bytes, that are sent in one round trip.
 const CHUNK: (usize, usize) = (4_096, 4 * 1024 * 1024);
 
-/// Whether [`run`] implements this command.
+/// Returns whether [`run`] implements this command.
 pub(super) fn is_atomic_per_key(name: &str) -> bool {
     matches!(name, "mget" | "mset" | "del" | "unlink" | "exists" | "touch")
 }
@@ -40,7 +40,7 @@ pub(super) async fn run(cx: &Context<'_>, name: &str, args: &[Bytes], reply: &mu
     Ok(())
 }
 
-/// Every `step`th argument.
+/// Returns every `step`th argument.
 fn keys(args: &[Bytes], step: usize) -> Vec<&[u8]> {
     args.iter().step_by(step).map(AsRef::as_ref).collect()
 }
@@ -78,10 +78,12 @@ async fn mget(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(),
     if reply.is_full() { Err(REPLY_TOO_LARGE) } else { Ok(()) }
 }
 
-/// Applies an action to each key, in chunks that each have the time of a command. `on_outcome` is called once for each key.
+/// Applies an action to each key, in chunks that each get a full request timeout. `on_outcome` is called once for each
+/// key.
 ///
 /// # Errors
-/// The first error of a key or of `on_outcome`. Earlier chunks have been applied, and the error says so where that matters.
+/// Returns the first error of a key or of `on_outcome`. Earlier chunks have been applied, and the error of a multi-key
+/// write says so.
 pub(super) async fn each<'k>(
     cx: &Context<'_>,
     keys: Vec<&'k [u8]>,
@@ -91,7 +93,8 @@ pub(super) async fn each<'k>(
     let texts = keys.iter().map(|key| cache_key(key)).collect::<Result<Vec<_>, _>>()?;
     let (mut next, mut again) = (0, Vec::new());
     while next < keys.len() || !again.is_empty() {
-        // Of the values that did not fit into a response, at least the first fits into the next.
+        // Keys whose values did not fit into the last response are retried first. At least one of them will fit, so the
+        // loop makes progress.
         let mut chunk = mem::take(&mut again);
         if chunk.is_empty() {
             let mut bytes = 0;
@@ -123,7 +126,8 @@ pub(super) async fn each<'k>(
     Ok(())
 }
 
-/// Drops the code of an error, because clients retry by themselves only if nothing was applied.
+/// Rewords an error for a partly applied command. It drops the error code, because clients retry some codes
+/// automatically, which is safe only if nothing was applied.
 fn partly(error: &Error) -> Error {
     let text = error.text();
     let (_, why) = text.split_once(' ').unwrap_or(("", text));

@@ -1,4 +1,4 @@
-//! Publish and subscribe, across all routers. Messages are given at most once, and nobody keeps them.
+//! The pub/sub commands, which work across all routers. Messages are delivered at most once and are not stored.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::{
     pubsub::Subscriptions,
 };
 
-/// The commands of this file.
+/// The command table rows of this module.
 pub(super) const COMMANDS: &[Command] = &[
     command("psubscribe", -2, Permission::Granted(Scope::Read, Reach::Namespace), NO_KEYS),
     command("publish", 3, WRITE, NO_KEYS),
@@ -28,15 +28,15 @@ pub(super) const COMMANDS: &[Command] = &[
     command("unsubscribe", -1, Permission::Known, NO_KEYS),
 ];
 
-/// Whether a client that has subscribed may send a command, in the older protocol.
+/// Returns whether a RESP2 client may send this command while it is subscribed.
 pub(crate) fn may_follow_subscribe(name: &str) -> bool {
     matches!(name, "subscribe" | "psubscribe" | "unsubscribe" | "punsubscribe" | "ping" | "quit" | "reset")
 }
 
-/// Most topics of one connection.
+/// The maximum number of channels and patterns that one connection may subscribe to.
 const TOPICS_MAX: usize = 100_000;
 
-/// See the module.
+/// Runs one of this module's [`COMMANDS`].
 pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     match (name, args) {
         ("subscribe" | "psubscribe", _) => {
@@ -64,12 +64,13 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
     }
 }
 
-/// The namespace that channels belong to: databases have them in common.
+/// Returns the namespace of the caller's channels. As in Redis, all databases share their channels, so it is that of
+/// database 0.
 fn space(cx: &Context<'_>) -> String {
     cx.session.namespace_of(0).unwrap_or_default().to_owned()
 }
 
-/// Refuses a channel name that is too long, or outside the caller's key patterns.
+/// Rejects a channel name that is too long or outside the caller's key patterns.
 pub(super) fn check_channel(cx: &Context<'_>, name: &[u8]) -> Result<(), Error> {
     if name.len() > KEY_BYTES_LIMIT {
         let text = format!("the channel name is {} bytes long; at most {KEY_BYTES_LIMIT} are allowed", name.len());
@@ -116,7 +117,8 @@ async fn subscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &mu
     Ok(())
 }
 
-/// Without names: from all. Who waits in vain for the nodes may still count as a receiver for a moment.
+/// Unsubscribes from the named channels or patterns, or from all if none is named. If the nodes do not confirm this by
+/// the deadline, `PUBLISH` may briefly still count the client as a receiver.
 async fn unsubscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &mut Reply) {
     let is_pattern = name == "punsubscribe";
     let deadline = cx.deadline;

@@ -1,4 +1,5 @@
-//! Commands about the server, answered as one that stands alone: for clients that look before they begin, and for programs that watch it.
+//! The server commands that clients send when they connect and that monitoring tools poll. The replies are those of a
+//! standalone Redis server.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -18,7 +19,7 @@ use crate::context::Context;
 use crate::errors;
 use crate::errors::unexpected;
 
-/// The commands of this file.
+/// The command table rows of this module.
 pub(super) const COMMANDS: &[Command] = &[
     command("acl", -2, Permission::Known, NO_KEYS),
     command("cluster", -2, Permission::Known, NO_KEYS),
@@ -34,15 +35,15 @@ pub(super) const COMMANDS: &[Command] = &[
     command("wait", 3, Permission::Known, NO_KEYS),
 ];
 
-/// What an item takes in memory beside its key and value, about, in bytes.
+/// The approximate memory overhead of an item in addition to its key and value, in bytes.
 const ITEM_BYTES: u64 = 100;
 
-/// See the module.
+/// Runs one of this module's [`COMMANDS`].
 pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     let part = args.first().map(|part| String::from_utf8_lossy(part).to_lowercase()).unwrap_or_default();
     let after = args.get(1..).unwrap_or_default();
     match (name, &part[..], after) {
-        // Redis calls the user `default` where nobody logs in.
+        // Without authentication, Redis calls the user `default`.
         ("acl", "whoami", []) => match cx.session.caller.grant() {
             Some(_) => reply.bulk(cx.session.caller.payer().to_string().as_bytes()),
             None => reply.bulk(b"default"),
@@ -52,7 +53,8 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
         ("cluster" | "readonly" | "readwrite", ..) => return Err(errors::NO_CLUSTER),
         ("config", ..) => return Box::pin(config::run(cx, (&part, after), &args[0], reply)).await,
         ("info", ..) => reply.verbatim(&info::text(cx, args).await),
-        // Nothing of the kind is kept: latencies are in `/metrics` and traces.
+        // Ringhold keeps no latency history or slow log, so these replies are empty. Latencies are in `/metrics` and in
+        // traces.
         ("latency", "latest" | "history", _) | ("slowlog", "get", _) => reply.array(0),
         ("latency", "histogram", _) => reply.map(0),
         ("latency", "reset", _) | ("slowlog", "len", []) => reply.integer(0),
@@ -77,8 +79,9 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
     Ok(())
 }
 
-/// `WAIT replicas timeout`. Every in-sync replica had the connection's writes before they were acknowledged, so there is nothing to wait
-/// for. The reply is the smallest number of in-sync replicas that any range has, not counting its primary.
+/// Implements `WAIT replicas timeout`. Every in-sync replica had the connection's writes before they were acknowledged,
+/// so there is nothing to wait for. The reply is the smallest number of in-sync replicas that any range has, not
+/// counting its primary.
 fn wait(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     number::whole(&args[0]).ok_or(Error::NOT_INTEGER)?;
     let timeout = number::whole(&args[1]).ok_or_else(|| Error::new("timeout is not an integer or out of range"))?;

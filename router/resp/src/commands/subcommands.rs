@@ -33,13 +33,13 @@ fn subcommands(command: &str) -> Option<impl Iterator<Item = &'static Subcommand
     CONTAINERS.iter().find(|(name, _)| *name == command).map(|(_, own)| own.iter().chain(&[HELP]))
 }
 
-/// Whether a container command has a subcommand of this name.
+/// Returns whether a container command has a subcommand of this name.
 pub(super) fn exists(command: &str, name: &str) -> bool {
     let is_named = |(usage, _): &Subcommand| usage.split(' ').next().is_some_and(|own| own.eq_ignore_ascii_case(name));
     subcommands(command).is_some_and(|mut known| known.any(is_named))
 }
 
-/// Refuses an unknown subcommand, and one with a wrong number of arguments. `args` follow the command's name.
+/// Rejects an unknown subcommand or a wrong number of arguments. `args` excludes the container's name.
 pub(super) fn check(command: &str, args: &[Bytes]) -> Result<(), Error> {
     let (Some(known), Some(given)) = (subcommands(command), args.first()) else { return Ok(()) };
     let mut named = known.map(|(usage, arity)| (usage.split(' ').next().unwrap_or_default(), *arity));
@@ -52,7 +52,7 @@ pub(super) fn check(command: &str, args: &[Bytes]) -> Result<(), Error> {
     }
 }
 
-/// Answers `HELP` of a container command. Returns false, and appends nothing, for any other request.
+/// Replies to the `HELP` subcommand of a container command. Returns false, and appends nothing, for any other request.
 pub(super) fn help(command: &str, args: &[Bytes], reply: &mut Reply) -> bool {
     let is_help = matches!(args, [only] if only.eq_ignore_ascii_case(b"help"));
     let Some(known) = is_help.then(|| subcommands(command)).flatten() else { return false };

@@ -1,4 +1,4 @@
-//! The table of all commands: the data commands of the commands crate, and those that the router answers itself.
+//! The table of all commands: the data commands of the `commands` crate, and those that the router implements itself.
 
 use std::{collections::HashMap, sync::LazyLock};
 
@@ -7,7 +7,7 @@ use ringhold_router_core::cache::{Permission, Reach, Scope};
 
 use super::{client, connection, describe, keyspace, loads, pubsub, scripts, server, transactions};
 
-/// A command that the router answers itself.
+/// A command that the router implements itself.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Command {
     /// The name in lower case.
@@ -18,7 +18,7 @@ pub(crate) struct Command {
     keys: Keys,
 }
 
-/// The file that implements such a command.
+/// The module that implements a router command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Family {
     Client,
@@ -44,11 +44,11 @@ const FAMILIES: [(Family, &[Command]); 9] = [
     (Family::Transactions, transactions::COMMANDS),
 ];
 
-/// Reads keys.
+/// The permission for commands that read keys.
 pub(super) const READ: Permission = Permission::Granted(Scope::Read, Reach::Keys);
-/// Changes keys, and returns no stored content.
+/// The permission for commands that change keys and return no stored data.
 pub(super) const WRITE: Permission = Permission::Granted(Scope::Write, Reach::Keys);
-/// Changes keys, and returns stored content.
+/// The permission for commands that change keys and also return stored data.
 pub(super) const READ_WRITE: Permission = Permission::Granted(Scope::ReadWrite, Reach::Keys);
 
 pub(super) const NO_KEYS: Keys = Keys::NONE;
@@ -65,14 +65,14 @@ pub(crate) enum Handler {
     Router(Family, &'static Command),
 }
 
-/// Any command that the Redis port has.
+/// An entry of the command table: either a data command or a router command.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Known {
     /// The name in lower case.
     pub(crate) name: &'static str,
     /// The number of arguments including the name; a negative number is a minimum.
     pub(crate) arity: i16,
-    /// Its position in the order of names, by which metrics count it.
+    /// The index in [`ALL_COMMANDS`], which identifies the command in the metrics.
     pub(crate) number: usize,
     pub(crate) handler: Handler,
 }
@@ -93,7 +93,7 @@ static BY_NAME: LazyLock<HashMap<&str, &Known>> =
 
 /// Looks a command up by its name, in any letter case.
 pub(crate) fn find(name: &[u8]) -> Option<&'static Known> {
-    /// Longer than every name.
+    /// An upper bound on the length of command names.
     const BYTES_MAX: usize = 32;
     let mut lower = [0; BYTES_MAX];
     let lower = lower.get_mut(..name.len())?;
@@ -103,17 +103,17 @@ pub(crate) fn find(name: &[u8]) -> Option<&'static Known> {
 }
 
 impl Known {
-    /// Its row in the commands crate, if it is a data command.
+    /// Returns the command's row in the `commands` crate, if it is a data command.
     pub(crate) const fn spec(&self) -> Option<&'static CommandSpec> {
         if let Handler::Data(spec) = self.handler { Some(spec) } else { None }
     }
 
-    /// Whether it may wait for a key outside a transaction.
+    /// Returns whether the command may block when it runs outside a transaction.
     pub(crate) const fn is_blocking(&self) -> bool {
         matches!(self.handler, Handler::Data(spec) if spec.blocking.is_some())
     }
 
-    /// The positions of its keys.
+    /// Returns the positions of the command's keys.
     pub(crate) const fn keys(&self) -> Keys {
         match self.handler {
             Handler::Data(spec) => spec.keys,
@@ -121,7 +121,7 @@ impl Known {
         }
     }
 
-    /// Whether it may change data.
+    /// Returns whether the command may change data.
     pub(crate) const fn is_write(&self) -> bool {
         match self.handler {
             Handler::Data(spec) => spec.is_write(),
@@ -131,7 +131,7 @@ impl Known {
         }
     }
 
-    /// Whether it takes this many arguments, its name included.
+    /// Returns whether the command accepts this many arguments, including its name.
     pub(crate) const fn takes(&self, args: usize) -> bool {
         if self.arity < 0 { args >= self.arity.unsigned_abs() as usize } else { args == self.arity as usize }
     }

@@ -1,4 +1,4 @@
-//! `CLIENT TRACKING` and the subcommands that belong to it.
+//! `CLIENT TRACKING` and its related subcommands `CACHING`, `GETREDIR` and `TRACKINGINFO`.
 
 use bytes::Bytes;
 use ringhold_commands::{Error, Reply, number};
@@ -10,11 +10,12 @@ use crate::{
     context::Context,
 };
 
-/// The most prefixes of one connection, and the longest. Every change in the namespace is compared with each.
+/// The maximum number of `BCAST` prefixes per connection, and their maximum length. Every change in the namespace is
+/// compared with each prefix.
 const PREFIXES_MAX: usize = 64;
 const PREFIX_BYTES_MAX: usize = 4_096;
 
-/// `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
+/// Implements `CLIENT TRACKING ON|OFF [REDIRECT id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]`.
 pub(super) async fn switch(cx: &mut Context<'_>, state: &[u8], args: &[Bytes]) -> Result<(), Error> {
     let arguments = Arguments::parse(cx, args)?;
     if state.eq_ignore_ascii_case(b"off") {
@@ -82,7 +83,8 @@ impl Arguments {
         Ok(parsed)
     }
 
-    /// The options in force afterwards. `current` are those of an earlier `CLIENT TRACKING ON`, whose prefixes stay.
+    /// Validates the arguments and returns the resulting options. `current` holds those of an earlier `CLIENT TRACKING
+    /// ON`, whose prefixes are kept.
     fn combined_with(self, current: Option<&TrackingOptions>) -> Result<TrackingOptions, Error> {
         let Self { mut options, is_broadcast, is_opt_in, is_opt_out } = self;
         let was = |mode| current.is_some_and(|current| current.mode == mode);
@@ -137,7 +139,7 @@ impl Arguments {
     }
 }
 
-/// `CLIENT CACHING YES|NO`.
+/// Implements `CLIENT CACHING YES|NO`.
 pub(super) fn caching(cx: &mut Context<'_>, choice: &[u8]) -> Result<(), Error> {
     let is_optional = |tracking: &&mut Box<Tracking>| matches!(tracking.options().mode, Mode::OptIn | Mode::OptOut);
     let tracking = cx.session.tracking.as_mut().filter(is_optional).ok_or(Error::of(
@@ -156,7 +158,7 @@ pub(super) fn caching(cx: &mut Context<'_>, choice: &[u8]) -> Result<(), Error> 
     Ok(())
 }
 
-/// The reply of `CLIENT GETREDIR`: -1 without tracking, and 0 without a redirection.
+/// Returns the reply of `CLIENT GETREDIR`: the target's id, 0 without a redirection, or -1 without tracking.
 pub(super) fn redirect_id(cx: &Context<'_>) -> i64 {
     cx.session
         .tracking
@@ -164,7 +166,7 @@ pub(super) fn redirect_id(cx: &Context<'_>) -> i64 {
         .map_or(-1, |tracking| tracking.options().redirect.as_ref().map_or(0, |(id, _)| *id as i64))
 }
 
-/// `CLIENT TRACKINGINFO`.
+/// Implements `CLIENT TRACKINGINFO`.
 pub(super) fn info(cx: &Context<'_>, reply: &mut Reply) {
     let tracking = cx.session.tracking.as_deref();
     let flags = tracking.map_or(vec!["off"], |tracking| {

@@ -1,4 +1,4 @@
-//! `MULTI`, `DISCARD` and `WATCH`: the state of a connection that `EXEC` acts on.
+//! `MULTI`, `DISCARD`, `WATCH` and `UNWATCH`, which maintain the connection state that `EXEC` acts on.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::{
     session::{Queue, Session},
 };
 
-/// The commands of this file.
+/// The command table rows of this module.
 pub(super) const COMMANDS: &[Command] = &[
     command("discard", 1, Permission::Known, NO_KEYS),
     command("exec", 1, Permission::Known, NO_KEYS),
@@ -28,9 +28,9 @@ pub(super) const COMMANDS: &[Command] = &[
     command("watch", -2, READ, Keys::ALL),
 ];
 
-/// Most keys that a connection watches.
+/// The maximum number of keys that one connection may watch.
 const WATCHED_MAX: usize = 10_000;
-/// Most bytes of commands that wait for EXEC, with what it takes to keep each.
+/// The maximum memory used by a transaction's queued commands in bytes, including their overhead.
 const QUEUE_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
@@ -56,12 +56,13 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
     Ok(())
 }
 
-/// Whether a command is done at once though others are queued.
+/// Returns whether a command runs immediately after `MULTI` instead of being queued.
 pub(crate) fn stays_outside(name: &str) -> bool {
     matches!(name, "multi" | "exec" | "discard" | "watch" | "quit" | "reset")
 }
 
-/// Discards the transaction when its `EXEC` or `DISCARD` is refused: the client takes it for ended, so later commands must not be queued.
+/// Discards the transaction when its `EXEC` or `DISCARD` is rejected. The client considers it ended, so later commands
+/// must not be queued.
 pub(crate) fn end_refused(session: &mut Session, request: &Request) {
     let is_end = find(&request.args[0]).is_some_and(|known| matches!(known.name, "exec" | "discard"));
     if is_end && session.queue.take().is_some() {
@@ -69,7 +70,7 @@ pub(crate) fn end_refused(session: &mut Session, request: &Request) {
     }
 }
 
-/// Keeps a command for EXEC.
+/// Queues a command for `EXEC`.
 pub(crate) fn queue(session: &mut Session, request: &Request, reply: &mut Reply) -> Result<(), Error> {
     let Some(queue) = &mut session.queue else { return Ok(()) };
     queue.bytes += request.args.iter().map(|arg| arg.len() + size_of::<Bytes>()).sum::<usize>() + size_of::<Request>();

@@ -1,8 +1,8 @@
-//! Sends replies, and reads ahead while the client does not take them.
+//! Sends replies, and keeps reading requests while the client is not reading.
 //!
-//! Most clients write a whole pipeline before they read. Its requests are buffered up to a limit. If the client still does not read then,
-//! both sides would wait for each other. So the rest of the pipeline is discarded, each of its commands gets an error, and the connection
-//! is closed.
+//! Most clients write a whole pipeline before they read. Its requests are buffered up to a limit. If the client still
+//! does not read then, the two sides would deadlock. So the rest of the pipeline is discarded, each of its commands
+//! gets an error, and the connection is closed.
 
 use std::{
     future::poll_fn,
@@ -21,19 +21,19 @@ use tokio::{
 
 use super::{Connection, OUT_BYTES, REQUESTS_MAX};
 
-/// The most bytes that are read while replies wait for the client to take them.
+/// The maximum number of request bytes that are buffered while the client is not reading its replies.
 const INBOX_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// That limit for a client that has not logged in.
+/// The lower inbox limit for an unauthenticated client, in bytes.
 const STRANGER_INBOX_BYTES_MAX: usize = 1024 * 1024;
 /// A client that has sent this many more bytes is still writing its pipeline, and has not stalled.
 const PROGRESS_BYTES: usize = 512 * 1024;
 /// A client with a full inbox must read within this fraction of the write-stall timeout.
 const FULL_INBOX_STALL_DIVISOR: u32 = 6;
-/// How long the last requests of a refused pipeline may take to arrive.
+/// How long the remaining requests of a rejected pipeline may take to arrive.
 const LAST_REQUESTS_WAIT: Duration = Duration::from_secs(1);
 
 impl<S: Stream> Connection<'_, S> {
-    /// Sends all replies. Returns whether there are new requests to answer.
+    /// Sends all buffered replies. Returns whether new requests have arrived meanwhile.
     pub(super) async fn send(&mut self) -> io::Result<bool> {
         if self.reply.out.is_empty() {
             return Ok(false);
@@ -44,7 +44,7 @@ impl<S: Stream> Connection<'_, S> {
         }
         self.reply.out.clear();
         if self.reply.out.capacity() > OUT_BYTES {
-            // Shrinking it instead would copy it, and so would growing it again.
+            // Free the oversized buffer. Shrinking it would copy it, and so would growing it again.
             self.reply.out = Vec::new();
         }
         self.io.flush().await?;
@@ -93,7 +93,8 @@ impl<S: Stream> Connection<'_, S> {
         }
     }
 
-    /// A client that reads is only slowed down. One that does not has sent too long a pipeline.
+    /// Handles a full inbox. If the client reads replies, it only gets backpressure. Otherwise its pipeline is too
+    /// long, and the buffered requests are discarded.
     async fn handle_full_inbox(&mut self, sent: &mut usize) -> io::Result<()> {
         if self.refused.is_none() {
             let (before, stall) = (*sent, self.front.shared.options.patience.write_stall / FULL_INBOX_STALL_DIVISOR);
@@ -111,7 +112,7 @@ impl<S: Stream> Connection<'_, S> {
         }
     }
 
-    /// Counts the complete requests in the inbox as refused, and drops them.
+    /// Drops the complete requests in the inbox, and counts them so that each gets an error reply.
     async fn discard_requests(&mut self) -> io::Result<()> {
         let (bounds, refused) = (self.bounds(), self.refused.get_or_insert(0));
         while self.parser.next(&mut self.io.inbox, bounds).map_err(|_| io::ErrorKind::InvalidData)?.is_some() {
@@ -123,8 +124,8 @@ impl<S: Stream> Connection<'_, S> {
         Ok(())
     }
 
-    /// Answers every discarded request with an error, and ends the connection. It cannot go on, because a discarded command may have been
-    /// a `SELECT` or an `EXEC`.
+    /// Replies to every discarded request with an error, and closes the connection. It cannot continue, because a
+    /// discarded command may have been a `SELECT` or an `EXEC`.
     pub(super) async fn refuse_rest(&mut self) -> io::Result<()> {
         let error = Error::new(format!(
             "not executed: more than {} bytes of commands were sent without reading any reply; use shorter pipelines",

@@ -1,4 +1,4 @@
-//! Keeps a feed open at a node for as long as somebody has subscribed.
+//! Keeps this worker's pub/sub mailbox open at a node while it has subscribers, and long-polls it for messages.
 
 use std::time::Duration;
 
@@ -9,23 +9,25 @@ use ringhold_rpc::{Backoff, Deadline};
 use super::recent::Recent;
 use crate::front::Redis;
 
-/// Longest time for a feed to open or to change.
+/// The timeout for opening a mailbox or changing its subscriptions.
 const CHANGE_WAIT: Duration = Duration::from_secs(2);
-/// Bytes of topics after which a call is sent, so that any number of subscriptions can change without a call timing out.
+/// The size in bytes at which subscription changes are split into another call, so that no call times out however many
+/// change.
 const CHANGE_BYTES_MAX: usize = 128 * 1024;
-/// How long a node holds a wait for messages.
+/// How long a node keeps a long poll open when it has no messages.
 const LISTEN_WAIT: Duration = Duration::from_millis(500);
-/// How long a feed and its successor both collect messages: as long as one attempt to publish may take.
+/// How long the old and the new mailbox both collect messages during a move. It matches the timeout of one publish
+/// attempt.
 const OVERLAP: Duration = Duration::from_millis(500);
-/// Enough calls to fetch everything that a node keeps for one feed.
+/// The maximum number of calls to drain a mailbox, which is enough for everything that a node buffers for it.
 const DRAIN_CALLS_MAX: usize = 16;
-/// Longest time for a former feed to close. Its node stops anyway.
+/// The timeout for closing the old mailbox after a move. It is short because that node is stopping anyway.
 const CLOSE_WAIT: Duration = Duration::from_millis(200);
-/// Between attempts to open one.
+/// The initial and the maximum backoff between attempts to open a mailbox.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
 
 impl Redis {
-    /// Brings messages to the subscribers of this worker, for as long as it is polled.
+    /// Delivers pub/sub messages to this worker's subscribers. It never returns, and runs until the future is dropped.
     pub async fn listen(&self) {
         let mut backoff = Backoff::new(PAUSES.0, PAUSES.1);
         loop {
@@ -35,7 +37,7 @@ impl Redis {
             let feed = match self.cache.open_feed(Deadline::after(CHANGE_WAIT)).await {
                 Ok(feed) => feed,
                 Err(failure) => {
-                    // Who subscribes waits for as long as it likes.
+                    // Retry indefinitely, because each `SUBSCRIBE` has its own deadline.
                     tracing::debug!(?failure, "no feed of messages can be opened");
                     tokio::time::sleep(backoff.pause()).await;
                     continue;
@@ -52,7 +54,8 @@ impl Redis {
         }
     }
 
-    /// Delivers messages until nobody wants any, and moves the feed whenever its node is about to stop.
+    /// Delivers messages until no subscribers are left. Moves the mailbox to another node whenever its node is about to
+    /// stop.
     async fn follow(&self, mut feed: Feed) -> Result<(), Failure> {
         let (mut recent, mut next) = (Recent::default(), 0);
         loop {
@@ -62,7 +65,8 @@ impl Redis {
                 failed = self.change(&feed) => failed?,
             }
             if self.hub.is_idle() {
-                // The node would count the last subscribers, and keep messages for them, until the feed times out.
+                // Unsubscribe explicitly. Otherwise the node would count the last subscribers and buffer their messages
+                // until the mailbox times out.
                 let _ = self.send_topics(&feed, self.hub.changes().0).await;
                 return Ok(());
             }
@@ -72,7 +76,7 @@ impl Redis {
                 successor = self.open_successor() => successor,
             };
             if let Some(successor) = successor {
-                // The messages that only the former feed has come first.
+                // Deliver the messages that only the old mailbox has first, to keep their order.
                 self.drain(&feed, (&mut next, &mut recent)).await?;
                 let _ = self.cache.close_feed(&feed, Deadline::after(CLOSE_WAIT)).await;
                 recent.finish_move();
@@ -81,7 +85,8 @@ impl Redis {
         }
     }
 
-    /// Hears messages until nobody wants any or, with `stops_for_move`, until the node is about to stop.
+    /// Polls for messages until no subscribers are left or, if `stops_for_move` is set, until the node is about to
+    /// stop.
     async fn hear(
         &self,
         feed: &Feed,
@@ -98,7 +103,7 @@ impl Redis {
         Ok(())
     }
 
-    /// Hears the messages that wait in a feed now.
+    /// Delivers the messages that are in a mailbox now, without waiting for more.
     async fn drain(&self, feed: &Feed, (next, recent): (&mut u64, &mut Recent)) -> Result<(), Failure> {
         for _ in 0..DRAIN_CALLS_MAX {
             let before = *next;
@@ -116,7 +121,8 @@ impl Redis {
         }
     }
 
-    /// Opens a feed with the same topics at a node that stays. Returns once the messages that were on their way before have arrived.
+    /// Opens a mailbox with the same topics at a node that is not stopping. Returns once the publishes that were
+    /// already in flight have finished.
     async fn open_successor(&self) -> Option<Feed> {
         let feed = self.cache.open_feed(Deadline::after(CHANGE_WAIT)).await.ok()?;
         self.send_topics(&feed, self.hub.all_topics()).await.ok()?;
@@ -124,7 +130,7 @@ impl Redis {
         Some(feed)
     }
 
-    /// Tells the feed what is wanted.
+    /// Sends each subscription change to the mailbox. Returns only on failure.
     async fn change(&self, feed: &Feed) -> Result<(), Failure> {
         loop {
             self.hub.changed.notified().await;

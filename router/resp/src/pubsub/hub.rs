@@ -1,4 +1,4 @@
-//! Who has subscribed to what, on the connections of one worker.
+//! The pub/sub subscriptions of one worker's connections, and the delivery of messages to them.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -19,32 +19,33 @@ use tokio::sync::{Notify, watch};
 
 use super::outbox::{Backlog, Delivery, Outbox, Published};
 
-/// Most memory for the subscriptions of one namespace on one worker, in bytes as [`cost`] estimates them.
+/// The maximum memory for the subscriptions of one namespace on one worker, in bytes as estimated by [`cost`].
 const SUBSCRIPTION_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Most total [`weight`] of the patterns of one namespace on one worker. It bounds the time for which a publish holds up the worker and
-/// the node's pub/sub lock, which all namespaces share.
+/// The maximum total [`weight`] of one namespace's patterns on one worker. It bounds how long a publish blocks the
+/// worker and the node's pub/sub lock, which all namespaces share.
 const PATTERN_WEIGHT_MAX: usize = 1_024;
-/// Most bytes of messages that wait for the subscribers of one namespace on one worker. Beyond that, the slowest are disconnected.
+/// The maximum size of the undelivered messages of one namespace on one worker, in bytes. Beyond that, the slowest
+/// subscribers are disconnected.
 const BACKLOG_BYTES_MAX: usize = 128 * 1024 * 1024;
 
-/// See the module.
+/// The subscription table of one worker.
 #[derive(Debug, Default)]
 pub(crate) struct Hub {
-    /// Never locked across a wait.
+    /// Never locked across an `.await`.
     state: Mutex<State>,
-    /// Rung with each change.
+    /// Notified at each subscription change.
     pub(super) changed: Notify,
-    /// The number of the last change that the feed acts by.
+    /// The sequence number of the last subscription change that the node's mailbox has applied.
     confirmed: watch::Sender<u64>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// How often somebody subscribed or unsubscribed.
+    /// The sequence number of the last subscription change.
     changes: u64,
-    /// The numbers of the connections that have subscribed to each topic.
+    /// The ids of the connections that are subscribed to each topic.
     topics: HashMap<Topic, BTreeSet<u64>>,
-    /// Topics whose number of subscribers the feed does not know.
+    /// The topics whose subscriber count has not been sent to the node yet.
     unknown: BTreeSet<Topic>,
     /// The namespaces that have subscribers.
     namespaces: HashMap<String, Namespace>,
@@ -52,9 +53,9 @@ struct State {
 
 #[derive(Debug, Default)]
 struct Namespace {
-    /// By the numbers of their connections.
+    /// The subscribers' outboxes, by connection id.
     outboxes: BTreeMap<u64, Outbox>,
-    /// Its topics that are patterns.
+    /// The namespace's pattern subscriptions.
     patterns: PatternMap<Topic, ()>,
     pattern_weight: usize,
     subscription_bytes: usize,
@@ -62,7 +63,7 @@ struct Namespace {
 }
 
 impl Hub {
-    /// Refuses subscriptions that a namespace has no room for beside its present ones.
+    /// Returns an error if the new subscriptions would exceed the namespace's memory or pattern limit.
     pub(crate) fn check_room<'t>(&self, namespace: &str, topics: impl Iterator<Item = &'t Topic>) -> Result<(), Error> {
         let state = self.state.lock();
         let own = state.namespaces.get(namespace);
@@ -85,7 +86,7 @@ impl Hub {
         Ok(())
     }
 
-    /// Notes a new subscription of a connection. Answers the number of the change.
+    /// Adds a subscription of a connection. Returns the sequence number of the change.
     pub(super) fn subscribe(&self, id: u64, outbox: &Outbox, topic: &Topic) -> u64 {
         let state = &mut *self.state.lock();
         let own = state.namespaces.entry(topic.namespace.clone()).or_default();
@@ -102,7 +103,8 @@ impl Hub {
         self.note(state, topic)
     }
 
-    /// Notes the end of a subscription, which may be the connection's last one. Answers the number of the change.
+    /// Removes a subscription, and the connection's outbox if it was its last one. Returns the sequence number of the
+    /// change.
     pub(super) fn unsubscribe(&self, id: u64, topic: &Topic, is_last: bool) -> u64 {
         let state = &mut *self.state.lock();
         if let (Some(subscribers), Some(own)) =
@@ -131,19 +133,21 @@ impl Hub {
         state.changes
     }
 
-    /// Waits until publishes through any router know of a change. False: the deadline came first.
+    /// Waits until a subscription change is in effect for publishes through any router. Returns false if the deadline
+    /// passes first.
     pub(super) async fn confirmed(&self, change: u64, deadline: Deadline) -> bool {
         let mut confirmed = self.confirmed.subscribe();
         let waited = tokio::time::timeout(deadline.remaining(), confirmed.wait_for(|known| *known >= change)).await;
         waited.is_ok_and(|known| known.is_ok())
     }
 
-    /// Whether nobody wants anything.
+    /// Returns whether the worker has no subscriptions.
     pub(super) fn is_idle(&self) -> bool {
         self.state.lock().topics.is_empty()
     }
 
-    /// Confirms all changes if nobody wants anything any more: there is nothing to wait for. False: somebody does.
+    /// Confirms all changes if the worker has no subscriptions, because no mailbox needs to be updated then. Returns
+    /// whether it has none.
     pub(super) fn rest(&self) -> bool {
         let mut state = self.state.lock();
         let is_idle = state.topics.is_empty();
@@ -154,7 +158,7 @@ impl Hub {
         is_idle
     }
 
-    /// Marks every topic as changed, for a new feed.
+    /// Marks every topic as changed, so that all are sent to a new mailbox.
     pub(super) fn announce_all(&self) {
         let mut state = self.state.lock();
         let State { unknown, topics, .. } = &mut *state;
@@ -162,12 +166,12 @@ impl Hub {
         self.changed.notify_one();
     }
 
-    /// All topics, with their numbers of subscribers.
+    /// Returns all topics with their subscriber counts.
     pub(super) fn all_topics(&self) -> Vec<(Topic, u64)> {
         self.state.lock().topics.iter().map(|(topic, subscribers)| (topic.clone(), subscribers.len() as u64)).collect()
     }
 
-    /// Takes the topics that changed, with their numbers of subscribers, and returns the number of the last change with them.
+    /// Removes and returns the changed topics with their subscriber counts, and the sequence number of the last change.
     pub(super) fn changes(&self) -> (Vec<(Topic, u64)>, u64) {
         let mut state = self.state.lock();
         let unknown = std::mem::take(&mut state.unknown);
@@ -179,17 +183,17 @@ impl Hub {
         (changes.collect(), state.changes)
     }
 
-    /// The feed acts by a change.
+    /// Records that the mailbox has applied all changes up to this sequence number.
     pub(super) fn confirm(&self, change: u64) {
         self.confirmed.send_modify(|known| *known = change.max(*known));
     }
 
-    /// Gives a message to who wants it.
+    /// Delivers a message to all matching subscribers.
     pub(super) fn deliver(&self, message: &Message<'_>) {
         self.deliver_to(message, |_| true);
     }
 
-    /// The same, but only to the connections whose ids `is_allowed`.
+    /// Delivers a message to the matching subscribers whose connection id passes `is_allowed`.
     pub(crate) fn deliver_to(&self, message: &Message<'_>, is_allowed: impl Fn(u64) -> bool) {
         let state = self.state.lock();
         let Some(own) = state.namespaces.get(&*message.namespace) else { return };
@@ -217,7 +221,7 @@ impl Hub {
         }
     }
 
-    /// Messages for one subscriber may have been missed: it loses its connection.
+    /// Disconnects one subscriber, because it may have missed messages.
     pub(crate) fn disconnect(&self, namespace: &str, id: u64) {
         self.state
             .lock()
@@ -228,14 +232,14 @@ impl Hub {
             .for_each(Outbox::close);
     }
 
-    /// Messages may have been missed: all subscribers lose their connections.
+    /// Disconnects all subscribers, because they may have missed messages.
     pub(super) fn break_off(&self) {
         let state = self.state.lock();
         state.namespaces.values().flat_map(|own| own.outboxes.values()).for_each(Outbox::close);
     }
 }
 
-/// The approximate memory use of one subscription, in bytes. A pattern costs more because it is compiled.
+/// Returns the approximate memory use of one subscription, in bytes. A pattern costs more because it is compiled.
 fn cost(topic: &Topic) -> usize {
     128 + 2 * topic.name.len() + topic.pattern.as_ref().map_or(0, |text| 1_024 + 8 * text.len())
 }
@@ -244,12 +248,13 @@ fn compiled(topic: &Topic) -> Option<Pattern> {
     Pattern::parse(topic.pattern.as_deref()?).ok()
 }
 
-/// The work that a topic can add to every publish in its namespace: one unit for each 64 bytes of a pattern. Channels and patterns of the
-/// form `prefix*` add none, because they are looked up.
+/// Returns the matching work that a topic can add to every publish in its namespace: one unit per 64 bytes of a
+/// pattern. Channels and patterns of the form `prefix*` add none, because they are found by lookup.
 fn weight(topic: &Topic) -> usize {
     let Some(text) = &topic.pattern else { return 0 };
     let prefix = prefix_of(&topic.name);
-    // Bytes that are not text match each other, so any number of such prefixes can match one channel.
+    // All non-text bytes match each other in a pattern, so any number of prefixes with such bytes can match one
+    // channel.
     let is_looked_up = matches!(&topic.name[prefix.len()..], b"" | b"*") && std::str::from_utf8(prefix).is_ok();
     if is_looked_up { 0 } else { text.len().div_ceil(64) }
 }

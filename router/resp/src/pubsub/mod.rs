@@ -1,11 +1,14 @@
-//! Subscribers of one worker: who wants what, and how messages reach them.
+//! Delivers pub/sub messages to the subscribers of one worker.
 //!
 //! ```text
-//! nodes ══ feed ══▶ hub ── by channel and pattern ──▶ outbox ──▶ connection
+//! node's mailbox ══▶ hub ── by channel and pattern ──▶ outbox ──▶ connection
 //! ```
 //!
-//! Whoever might have missed a message loses the connection, and so looks again: when the feed ended, or when a client does not take its
-//! messages. Subscriptions, waiting messages and messages in flight are bounded for each namespace, so that only the cause of a flood pays.
+//! A subscriber that may have missed a message is disconnected, so that it notices and can resynchronise. That happens
+//! when the mailbox is lost, or when the client reads too slowly. Subscriptions, buffered messages and messages in
+//! flight are limited per namespace, so that a flood affects only the namespace that causes it.
+//!
+//! Reading order: `subscriptions` → `hub` → `outbox` → `feed` → `recent` → `throttle`.
 
 mod feed;
 mod hub;

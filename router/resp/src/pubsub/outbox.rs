@@ -1,4 +1,4 @@
-//! Messages that wait for one client.
+//! The queue of undelivered pub/sub messages of one client.
 
 use std::{
     collections::VecDeque,
@@ -15,10 +15,11 @@ use ringhold_model::wire::Message;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-/// Most bytes that wait for a client. Then it loses the connection: nobody waits for who does not read.
+/// The maximum size of one client's queue, in bytes. Beyond that the client is disconnected, so that a slow reader
+/// never blocks others.
 const BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// The bytes of all messages that wait for the subscribers of one namespace; cheap to clone.
+/// A shared counter of the bytes of all undelivered messages in one namespace.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Backlog(Arc<AtomicUsize>);
 
@@ -28,7 +29,8 @@ impl Backlog {
     }
 }
 
-/// A message that its receivers share. It counts towards a backlog until the last of them has taken it.
+/// A message that its receivers share. It counts towards the namespace's backlog until the last receiver has consumed
+/// it.
 #[derive(Debug)]
 pub(super) struct Published {
     channel: Box<[u8]>,
@@ -53,16 +55,16 @@ impl Drop for Published {
     }
 }
 
-/// A message for a client.
+/// A message queued for one client.
 #[derive(Clone, Debug)]
 pub(crate) struct Delivery {
-    /// The pattern that it came by.
+    /// The pattern that matched, or `None` for a channel subscription.
     pub(super) pattern: Option<Bytes>,
     pub(super) message: Arc<Published>,
 }
 
 impl Delivery {
-    /// Writes it as clients read it.
+    /// Appends the message as a `message` or `pmessage` push.
     pub(crate) fn write(&self, reply: &mut Reply) {
         match &self.pattern {
             None => {
@@ -84,7 +86,7 @@ impl Delivery {
     }
 }
 
-/// See the module; cheap to clone.
+/// A shared handle to one client's message queue.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outbox(Arc<Inner>);
 
@@ -102,7 +104,7 @@ struct Waiting {
 }
 
 impl Outbox {
-    /// Adds a message. One that does not fit ends the connection.
+    /// Queues a message, or closes the outbox if that exceeds its limit.
     pub(super) fn push(&self, delivery: Delivery) {
         if self.0.closed.is_cancelled() {
             return;
@@ -115,37 +117,37 @@ impl Outbox {
         if is_full { self.close() } else { self.0.news.notify_one() }
     }
 
-    /// Frees the messages, and has the connection ended.
+    /// Drops the queued messages and wakes the connection, which then closes.
     pub(super) fn close(&self) {
         self.0.closed.cancel();
         *self.0.waiting.lock() = Waiting::default();
         self.0.news.notify_one();
     }
 
-    /// Waits until it is closed.
+    /// Waits until the outbox is closed.
     pub(crate) async fn closed(&self) {
         self.0.closed.cancelled().await;
     }
 
-    /// The bytes of the messages that wait.
+    /// Returns the size of the queued messages, in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.0.waiting.lock().bytes
     }
 
-    /// Has the next wait end at once.
+    /// Makes the connection's next wait for messages return immediately.
     pub(crate) fn remind(&self) {
         self.0.news.notify_one();
     }
 
-    /// Waits until there is something to look for.
+    /// Waits until a message may be queued or the outbox has been closed.
     pub(crate) async fn news(&self) {
         self.0.news.notified().await;
     }
 
-    /// Takes the next message. `None`: there is none now.
+    /// Removes the next message, or returns `None` if the queue is empty.
     ///
     /// # Errors
-    /// Some may have been missed: the connection is to be closed.
+    /// The outbox is closed because messages may have been missed, and the connection must close too.
     pub(crate) fn next(&self) -> Result<Option<Delivery>, Closed> {
         let mut waiting = self.0.waiting.lock();
         if self.0.closed.is_cancelled() {
@@ -157,6 +159,6 @@ impl Outbox {
     }
 }
 
-/// Messages may have been missed.
+/// The error of a closed outbox, whose subscriber may have missed messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Closed;

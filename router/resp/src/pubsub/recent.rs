@@ -1,25 +1,26 @@
-//! The ids of the messages that a worker has delivered last. While a feed moves to another node, a message may arrive from both.
+//! Deduplicates messages by their ids. While a mailbox moves to another node, a message may arrive from both nodes.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use ringhold_router_core::cache::MessageId;
 
-/// The ids that are always kept: more than can be on their way to the nodes when a move begins.
+/// The number of ids that are kept between moves. It exceeds the number of publishes that can be in flight when a move
+/// begins.
 const USUAL_MAX: usize = 1_024;
-/// The most ids that are kept during a move.
+/// The maximum number of ids that are kept during a move.
 const MOVING_MAX: usize = 1 << 18;
 
 #[derive(Debug, Default)]
 pub(super) struct Recent {
-    /// The oldest first.
+    /// The ids of the recently delivered messages, oldest first.
     delivered: VecDeque<MessageId>,
     is_moving: bool,
-    /// The messages that the former feed has delivered.
+    /// The ids that the old mailbox has delivered, which the new one may deliver again.
     duplicates: BTreeSet<MessageId>,
 }
 
 impl Recent {
-    /// Notes a message, and returns whether it has not been delivered yet.
+    /// Records a message id, and returns whether the message has not been delivered before.
     pub(super) fn is_new(&mut self, id: Option<MessageId>) -> bool {
         let Some(id) = id else { return true };
         if self.delivered.len() >= if self.is_moving { MOVING_MAX } else { USUAL_MAX } {

@@ -1,4 +1,4 @@
-//! What one connection has subscribed to, until it unsubscribes or is over.
+//! The pub/sub subscriptions of one connection.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -8,24 +8,24 @@ use ringhold_rpc::Deadline;
 use super::{hub::Hub, outbox::Outbox};
 use crate::changes::Notifications;
 
-/// See the module.
+/// One connection's subscriptions. Dropping it unsubscribes from all of them.
 #[derive(Debug)]
 pub(crate) struct Subscriptions {
     hub: Arc<Hub>,
-    /// Number of the connection.
+    /// The connection id.
     id: u64,
-    /// Where the messages are.
+    /// The messages that wait to be sent to the client.
     pub(crate) outbox: Outbox,
-    /// Each once.
+    /// The subscribed channels and patterns.
     pub(crate) topics: BTreeSet<Topic>,
-    /// The databases whose keyspace notifications it may get.
+    /// The connection's subscriptions to keyspace notifications.
     pub(crate) notifications: Notifications,
-    /// The last change.
+    /// The hub's sequence number for this connection's last subscription change.
     change: u64,
 }
 
 impl Subscriptions {
-    /// None yet.
+    /// Creates an empty set of subscriptions.
     pub(crate) fn new(hub: Arc<Hub>, id: u64) -> Self {
         Self {
             hub,
@@ -37,7 +37,7 @@ impl Subscriptions {
         }
     }
 
-    /// Adds a topic. False: it was there.
+    /// Subscribes to a topic. Returns false if the connection was already subscribed.
     pub(crate) fn add(&mut self, topic: &Topic) -> bool {
         let is_new = self.topics.insert(topic.clone());
         if is_new {
@@ -46,7 +46,7 @@ impl Subscriptions {
         is_new
     }
 
-    /// Removes one. False: it was not there.
+    /// Unsubscribes from a topic. Returns false if the connection was not subscribed.
     pub(crate) fn remove(&mut self, topic: &Topic) -> bool {
         let was_there = self.topics.remove(topic);
         if was_there {
@@ -55,7 +55,8 @@ impl Subscriptions {
         was_there
     }
 
-    /// Waits until publishes through any router act by the changes so far. False: the deadline came first.
+    /// Waits until all changes so far are in effect for publishes through any router. Returns false if the deadline
+    /// passes first.
     pub(crate) async fn confirmed(&self, deadline: Deadline) -> bool {
         self.hub.confirmed(self.change, deadline).await
     }

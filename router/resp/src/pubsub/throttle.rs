@@ -1,5 +1,7 @@
-//! Limits how many bytes of large messages a namespace has on their way to the nodes. All namespaces of a worker share its connections to
-//! the nodes, and a feed whose calls queue up behind a flood times out, which disconnects every subscriber.
+//! Limits the bytes of large messages that a namespace has in flight to the nodes.
+//!
+//! All namespaces of a worker share its connections to the nodes. If the mailbox's calls queued up behind a flood of
+//! publishes, they would time out, and every subscriber would be disconnected.
 
 use std::{
     collections::HashMap,
@@ -9,9 +11,10 @@ use std::{
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Most bytes of large messages in flight for one namespace; a message that is larger travels alone.
+/// The maximum bytes of large messages in flight for one namespace. A message that exceeds it is sent alone.
 const IN_FLIGHT_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Smaller messages are not counted: each connection publishes one at a time, which bounds them well enough.
+/// The size in bytes from which a message counts as large. Smaller ones need no limit, because each connection
+/// publishes one at a time.
 const LARGE_BYTES_MIN: usize = 4 * 1024;
 
 /// The budgets of the namespaces that are publishing large messages on one worker.

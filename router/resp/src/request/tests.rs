@@ -1,4 +1,4 @@
-//! The parser against what clients send, whole and in all its pieces.
+//! Tests the parser with whole requests and with requests that arrive in pieces.
 
 use bytes::{BufMut, BytesMut};
 use proptest::prelude::*;
@@ -8,7 +8,7 @@ use super::{Bounds, Dropped, Error, Parser, REQUEST_BYTES_MAX, Request};
 
 const BOUNDS: Bounds = Bounds { argument_bytes: 1_000, is_stranger: false };
 
-/// All requests in `bytes`, which come in pieces of these lengths, again and again.
+/// Parses all requests in `bytes`, feeding the parser pieces whose lengths cycle through `pieces`.
 fn parsed(bytes: &[u8], pieces: &[usize], bounds: Bounds) -> Result<Vec<Request>, Error> {
     let (mut parser, mut inbox, mut found) = (Parser::default(), BytesMut::new(), Vec::new());
     let mut rest = bytes;

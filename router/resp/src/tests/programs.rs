@@ -1,4 +1,4 @@
-//! Programs, holds and conditional writes before scripted nodes: the round trips that commands take.
+//! Tests the round trips that programs, holds and conditional writes take, against mock nodes.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ fn cluster(level: FeatureLevel, members: &[u64]) -> MockCluster {
     MockCluster::start(state)
 }
 
-/// Every program has the reply 7, and everything else succeeds.
+/// Returns a mock result: the reply 7 for every program, and success for everything else.
 fn ran(op: &PointOp<'_>) -> PointResult<'static> {
     let ran = PointResult::Ran { replies: b":7\r\n"[..].into(), has_written: true };
     match &op.action {
@@ -36,7 +36,7 @@ fn ran(op: &PointOp<'_>) -> PointResult<'static> {
     }
 }
 
-/// The keys of each request to node 1, with a word for what is done to them.
+/// Describes each request to node 1 by its operations, each written as the action's name followed by the key.
 fn requests(mock: &MockCluster) -> Vec<String> {
     let word = |op: &PointOp<'_>| match &op.action {
         Action::Transact { step, .. } => {
