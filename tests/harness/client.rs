@@ -1,4 +1,4 @@
-//! A REST client with readable verbs.
+//! A REST client for tests, with assertion helpers on its responses.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::wait;
 
-/// Talks to one router.
+/// A REST client for one router.
 #[derive(Clone, Debug)]
 pub struct Api {
     base: String,
@@ -19,14 +19,14 @@ pub struct Api {
     key: Option<String>,
 }
 
-/// Without authorities: it speaks plain HTTP.
+/// Returns a builder for a plain HTTP client, which trusts no certificate authority.
 pub fn builder() -> ClientBuilder {
-    // The second call of a process finds it done.
+    // Installing the provider fails harmlessly if this process has already installed one.
     let _ = ringhold_rpc::tls::crypto_provider().install_default();
     Client::builder().tls_certs_only([])
 }
 
-/// What came back.
+/// An HTTP response whose body has been read completely.
 #[derive(Debug)]
 pub struct Answer {
     pub status: u16,
@@ -35,19 +35,19 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// The body as JSON.
+    /// Parses the body as JSON.
     pub fn json(&self) -> Value {
         serde_json::from_str(&self.text).unwrap_or_else(|error| panic!("not JSON ({error}): {}", self.text))
     }
 
-    /// The body of a call that must have succeeded.
+    /// Asserts that the status is 200 and returns the body as JSON.
     #[track_caller]
     pub fn ok(&self) -> Value {
         assert_eq!(self.status, 200, "{}", self.text);
         self.json()
     }
 
-    /// The text of a member of the body, as it was sent: `["cache_item", "value"]`.
+    /// Returns the unparsed text of the JSON member at `path`, such as `["cache_item", "value"]`.
     #[track_caller]
     pub fn raw(&self, path: &[&str]) -> String {
         let mut text = self.text.as_str();
@@ -59,7 +59,7 @@ impl Answer {
         text.to_owned()
     }
 
-    /// The body of a call that must have been refused with `status`; its `code` must be `code`.
+    /// Asserts that this is an error response with the given HTTP status and error code, and returns its body.
     #[track_caller]
     pub fn refused(&self, status: u16, code: &str) -> Value {
         assert_eq!(self.status, status, "{}", self.text);
@@ -69,20 +69,20 @@ impl Answer {
         body
     }
 
-    /// The faults of a call that was answered 422, each as `type loc.loc`.
+    /// Asserts that the status is 422 and returns the validation errors, formatted as by [`faults_in`].
     #[track_caller]
     pub fn faults(&self) -> Vec<String> {
         let body = self.refused(422, "validation_error");
         faults_in(&body["detail"])
     }
 
-    /// A header as text.
+    /// Returns the value of a header, if it is present and valid text.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).and_then(|value| value.to_str().ok())
     }
 }
 
-/// The faults of a `detail`, each as `type loc.loc`.
+/// Formats each validation error in a `detail` array as its type and dotted location, such as `missing body.key`.
 #[track_caller]
 pub fn faults_in(detail: &Value) -> Vec<String> {
     let fault = |fault: &Value| {
@@ -98,32 +98,32 @@ fn step(step: &Value) -> String {
 }
 
 impl Api {
-    /// The router at `base`, such as `http://127.0.0.1:8000`.
+    /// Creates a client for the router at `base`, such as `http://127.0.0.1:8000`.
     pub fn new(base: impl Into<String>) -> Self {
         Self { base: base.into(), http: builder().build().expect("a client"), namespace: None, key: None }
     }
 
-    /// The same through a client of the test's own.
+    /// Like [`Self::new`], but sends requests through the given HTTP client.
     pub fn through(base: impl Into<String>, http: Client) -> Self {
         Self { base: base.into(), http, namespace: None, key: None }
     }
 
-    /// Where the router is.
+    /// Returns the router's base URL.
     pub fn base(&self) -> &str {
         &self.base
     }
 
-    /// The same router, in another namespace.
+    /// Returns a client for the same router that uses the given namespace.
     pub fn in_namespace(&self, name: &str) -> Self {
         Self { namespace: Some(name.into()), ..self.clone() }
     }
 
-    /// The same router, with an API key.
+    /// Returns a client for the same router that sends the given API key.
     pub fn with_key(&self, key: impl Into<String>) -> Self {
         Self { key: Some(key.into()), ..self.clone() }
     }
 
-    /// A request to be refined.
+    /// Starts building a request, with this client's API key and namespace headers already set.
     pub fn request(&self, method: Method, path: &str) -> RequestBuilder {
         let mut request = self.http.request(method, format!("{}{path}", self.base));
         if let Some(key) = &self.key {
@@ -135,12 +135,12 @@ impl Api {
         }
     }
 
-    /// Sends a refined request; fails the test when the router cannot be reached.
+    /// Sends a request. Panics if the router cannot be reached.
     pub async fn send(&self, request: RequestBuilder) -> Answer {
         self.try_send(request).await.expect("the router answers")
     }
 
-    /// Sends a refined request.
+    /// Sends a request. Returns an error if the router cannot be reached.
     pub async fn try_send(&self, request: RequestBuilder) -> reqwest::Result<Answer> {
         let response = request.send().await?;
         let (status, headers) = (response.status().as_u16(), response.headers().clone());
@@ -163,13 +163,14 @@ impl Api {
         self.send(self.request(Method::PATCH, path).json(body)).await
     }
 
-    /// Posts a body as it is, declared as JSON.
+    /// Posts a body unchanged, with the content type `application/json`.
     pub async fn post_raw(&self, path: &str, body: impl Into<reqwest::Body>) -> Answer {
         let request = self.request(Method::POST, path).header("Content-Type", "application/json");
         self.send(request.body(body)).await
     }
 
-    /// Stores values that are no JSON and begin with any byte, under keys that are no text. Gives what is shown of each, by its path.
+    /// Imports raw values with various first bytes under binary keys. Returns each percent-encoded key with the JSON
+    /// value that a GET should return for it.
     pub async fn import_bytes(&self, backend: &str) -> BTreeMap<String, Value> {
         let (mut data, mut shown) = (Map::new(), BTreeMap::new());
         for first in [0, 1, 2, 3, 0x0e, b'"', b'7', b'{', 0x80, 0xff] {
@@ -195,19 +196,19 @@ impl Api {
         shown
     }
 
-    /// Stores a value; must succeed.
+    /// Stores a value and asserts that the request succeeds.
     pub async fn set(&self, key: &str, value: Value) -> Value {
         self.post("/api/cache/set", &json!({"key": key, "value": value})).await.ok()
     }
 
-    /// The value of a key, `None` on a miss; must be answered.
+    /// Returns the value of a key, or `None` on a miss. Asserts that the request succeeds.
     pub async fn value(&self, key: &str) -> Option<Value> {
         let answer = self.get(&format!("/api/cache/get/{key}")).await.ok();
         found_value(&answer)
     }
 
-    /// Like [`Self::value`], but only the primary is asked. Use it where a test counts reads: a replica may answer an ordinary read
-    /// before the primary has received and counted it.
+    /// Like [`Self::value`], but reads from the primary only. Use it where a test counts reads: a replica may respond
+    /// to an ordinary read before the primary has received and counted it.
     pub async fn strict_value(&self, key: &str) -> Option<Value> {
         found_value(&self.get(&format!("/api/cache/get/{key}?consistency=strict")).await.ok())
     }

@@ -1,4 +1,4 @@
-//! A cluster in this process, as a value: build, start, act, assert, drop.
+//! A cluster whose nodes and routers run on threads of the test process. Dropping the cluster stops them.
 
 use std::{
     collections::BTreeSet,
@@ -28,22 +28,22 @@ use super::{
     wait,
 };
 
-/// How the cluster is made.
+/// The options for building a [`Cluster`].
 #[derive(Clone, Debug)]
 pub struct Options {
     pub nodes: usize,
     pub range_bits: u8,
     pub config: CacheConfig,
     pub store: StoreKind,
-    /// The cluster stays at this feature level.
+    /// The highest feature level that the cluster may reach.
     pub level: FeatureLevel,
-    /// Changed before the cluster counts as started.
+    /// Cluster settings that [`Cluster::start_with`] applies before it returns.
     pub settings: SettingsPatch,
-    /// The folder of the files is in each node's own.
+    /// The nodes' backend settings. File paths are resolved inside each node's data folder.
     pub backends: ringhold_node::backend::Settings,
-    /// Changes each node's options before it is built.
+    /// A hook that adjusts each node's options before the node is built.
     pub node: fn(&mut ringhold_node::Options),
-    /// Changes the router's options before it is built.
+    /// A hook that adjusts each router's options before the router is built.
     pub router: fn(&mut ringhold_router::Options),
 }
 
@@ -63,7 +63,7 @@ impl Default for Options {
     }
 }
 
-/// Nodes and a router on loopback, with data in a temporary folder.
+/// In-process nodes and routers that listen on loopback and keep their data in a temporary folder.
 #[derive(Debug)]
 pub struct Cluster {
     options: Options,
@@ -71,24 +71,24 @@ pub struct Cluster {
     pub nodes: Vec<TestNode>,
     router: Running,
     router_address: SocketAddr,
-    /// Where each router serves clients of Redis.
+    /// The address of each router's Redis port.
     redis_addresses: Vec<SocketAddr>,
-    /// Routers that were started later.
+    /// The routers that [`Self::start_router`] has added.
     more_routers: Vec<Running>,
 }
 
-/// A node that runs, or has been stopped and may run again.
+/// A node of a [`Cluster`], either running or stopped. A stopped node can be restarted.
 #[derive(Debug)]
 pub struct TestNode {
     folder: PathBuf,
     pub rpc: SocketAddr,
     pub health: SocketAddr,
-    /// Folder of the backend `file`.
+    /// The folder of the node's `file` backend.
     files: Option<PathBuf>,
     running: Option<Running>,
     formation: Formation,
     handle: Option<DebugHandle>,
-    /// Holding it keeps the running node's engine from applying new cluster states.
+    /// While a test holds this lock, the node's engine does not apply new cluster states.
     pub apply_gate: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -101,19 +101,20 @@ impl std::fmt::Debug for DebugHandle {
     }
 }
 
-/// Whether somebody holds the lock of a folder.
+/// Returns whether the folder's file lock is held.
 fn is_locked(folder: &Path) -> bool {
     let Ok(folder) = File::open(folder) else { return false };
     folder.try_lock().map(|()| folder.unlock().expect("it was locked here")).is_err()
 }
 
 impl TestNode {
-    /// The node's view of the cluster.
+    /// Returns the handle through which a test inspects the node and sends it proposals.
     pub fn handle(&self) -> Handle {
         self.handle.as_ref().expect("the node was started").0.clone()
     }
 
-    /// Waits until nothing of the node that ended writes to its files any more: what is under way on a disk is not interrupted.
+    /// Waits until the stopped node has released its `file` backend. Disk operations that are in flight outlive the
+    /// node.
     fn wait_unlocked(&self) {
         let begin = Instant::now();
         while self.files.as_deref().is_some_and(is_locked) {
@@ -154,37 +155,37 @@ impl TestNode {
         self.running = Some(Running::new(cancel, end, thread));
     }
 
-    /// Stops the node as SIGTERM does: it hands over what it holds. Its data folder stays.
+    /// Stops the node gracefully, as SIGTERM does, so that it hands over its ranges. Its data folder is kept.
     pub fn stop(&mut self) {
         self.running.take().expect("the node runs").stop();
     }
 
-    /// Stops the node without handing anything over, as if it had crashed. Its data folder stays.
+    /// Stops the node without a handover, as if it had crashed. Its data folder is kept.
     pub fn kill(&mut self) {
         self.running.take().expect("the node runs").kill();
         self.wait_unlocked();
     }
 
-    /// The same as [`TestNode::stop`]; other tasks go on meanwhile.
+    /// Like [`TestNode::stop`], but returns a future instead of blocking the runtime.
     pub fn stopping(&mut self) -> impl Future<Output = ()> + use<> {
         let mut running = self.running.take().expect("the node runs");
         let stopped = tokio::task::spawn_blocking(move || running.stop());
         async move { stopped.await.expect("the node stops without a panic") }
     }
 
-    /// Whether it was started and not stopped since.
+    /// Returns whether the node is running.
     pub fn is_running(&self) -> bool {
         self.running.is_some()
     }
 }
 
 impl Cluster {
-    /// Three nodes and a router, healthy.
+    /// Starts three nodes and a router, and waits until the cluster is healthy.
     pub async fn start() -> Self {
         Self::start_with(Options::default()).await
     }
 
-    /// As told, healthy.
+    /// Starts a cluster with the given options and waits until it is healthy.
     pub async fn start_with(options: Options) -> Self {
         let cluster = Self::build(options);
         cluster.wait_healthy().await;
@@ -195,7 +196,7 @@ impl Cluster {
         cluster
     }
 
-    /// As told, on its way.
+    /// Starts a cluster with the given options, without waiting for it to form.
     pub fn build(options: Options) -> Self {
         let folder = TempDir::new().expect("a temporary folder");
         let addresses: Vec<(SocketAddr, SocketAddr)> = (0..options.nodes).map(|_| (any(), any())).collect();
@@ -220,52 +221,52 @@ impl Cluster {
         Self { options, folder, nodes, router, router_address, redis_addresses, more_routers: Vec::new() }
     }
 
-    /// Where the router serves.
+    /// Returns the address of the first router's REST port.
     pub fn router_address(&self) -> SocketAddr {
         self.router_address
     }
 
-    /// Where each router serves clients of Redis, the first one first.
+    /// Returns the address of each router's Redis port, in the order in which the routers were started.
     pub fn redis_addresses(&self) -> &[SocketAddr] {
         &self.redis_addresses
     }
 
-    /// Where the nodes keep their data.
+    /// Returns the folder that contains the nodes' data folders.
     pub fn folder(&self) -> &std::path::Path {
         self.folder.path()
     }
 
-    /// A client of the router.
+    /// Returns a REST client for the first router.
     pub fn api(&self) -> Api {
         Api::new(format!("http://{}", self.router_address))
     }
 
-    /// The newest state that a running node has applied.
+    /// Returns the newest cluster state that a running node has applied.
     pub fn state(&self) -> Arc<ClusterState> {
         let running = self.nodes.iter().filter(|node| node.is_running());
         running.map(|node| node.handle().state()).max_by_key(|state| state.applied).expect("a node runs")
     }
 
-    /// The id of a node that was started.
+    /// Returns the id of a node that has been started.
     pub fn id(&self, number: usize) -> NodeId {
         self.nodes[number].handle().node_id().expect("it has an id")
     }
 
-    /// A running node that does not lead.
+    /// Returns the index of a running node that is not the Raft leader.
     pub async fn follower(&self) -> usize {
         let leader = self.leader().await;
         let mut others = (0..self.nodes.len()).filter(|number| *number != leader);
         others.find(|number| self.nodes[*number].is_running()).expect("another node runs")
     }
 
-    /// Changes the settings of the data plane.
+    /// Proposes a change of the cluster settings and waits until it is accepted.
     pub async fn patch(&self, patch: SettingsPatch) {
         let node = self.nodes.iter().find(|node| node.is_running()).expect("a node runs");
         let (command, deadline) = (Command::PatchSettings { patch }, Deadline::after(wait::PATIENCE));
         node.handle().propose(command, deadline).await.expect("the settings are legal");
     }
 
-    /// Waits until every range is where a plan that knows of all nodes wants it, and nothing moves.
+    /// Waits until the plan covers the current nodes and every range is placed as planned. Returns that state.
     pub async fn settled(&self) -> Arc<ClusterState> {
         wait::until("every range to be where the plan wants it", async || {
             let state = self.state();
@@ -276,7 +277,7 @@ impl Cluster {
         .await
     }
 
-    /// Waits until the router says that the cluster is healthy, and every running node may serve.
+    /// Waits until the router reports a healthy cluster and every running node holds a lease.
     pub async fn wait_healthy(&self) {
         wait_healthy(&self.api()).await;
         wait::until("leases", async || {
@@ -286,13 +287,13 @@ impl Cluster {
         .await;
     }
 
-    /// Starts a stopped node on its data folder, at its former addresses.
+    /// Restarts a stopped node with its data folder and its former addresses.
     pub fn restart(&mut self, number: usize) {
         let options = self.options.clone();
         self.nodes[number].start(&options);
     }
 
-    /// Starts a stopped node on its data folder, at new addresses.
+    /// Restarts a stopped node with its data folder and new addresses.
     pub fn restart_elsewhere(&mut self, number: usize) {
         let options = self.options.clone();
         self.nodes[number].start_on(&options, any(), any());
@@ -304,7 +305,7 @@ impl Cluster {
         std::fs::remove_dir_all(&self.nodes[number].folder).expect("the folder can be removed");
     }
 
-    /// Starts one more node, which joins through the first one. Returns its number.
+    /// Starts another node, which joins through the first node. Returns its index.
     pub fn add_node(&mut self) -> usize {
         let number = self.nodes.len();
         let mut node = TestNode {
@@ -322,7 +323,7 @@ impl Cluster {
         number
     }
 
-    /// Number of the node that leads, once the running nodes agree on one of them.
+    /// Waits until all running nodes agree on a running Raft leader, and returns the leader's index.
     pub async fn leader(&self) -> usize {
         wait::until("a leader that all running nodes know", async || {
             let running = || self.nodes.iter().filter(|node| node.is_running());
@@ -335,8 +336,8 @@ impl Cluster {
         .await
     }
 
-    /// Starts one more router with the same options, waits until it is healthy, and gives a client of it.
-    /// It is stopped when the cluster is dropped.
+    /// Starts another router with the same options, waits until it is healthy, and returns a client for it. The router
+    /// stops when the cluster is dropped.
     pub async fn start_router(&mut self) -> Api {
         let nodes = self.nodes.iter().map(|node| node.rpc.to_string()).collect();
         let (router, address, redis_address) = start_router(&self.options, nodes);
@@ -347,7 +348,7 @@ impl Cluster {
         api
     }
 
-    /// Stops the router as SIGTERM does.
+    /// Stops the first router gracefully, as SIGTERM does.
     pub fn stop_router(&mut self) {
         self.router.stop();
     }
@@ -389,7 +390,7 @@ fn start_router(options: &Options, nodes: Vec<String>) -> (Running, SocketAddr, 
     (Running::new(cancel, CancellationToken::new(), thread), address, redis_address)
 }
 
-/// Not port 0: while a node is stopped, its port must not go to somebody else by chance.
+/// Returns a free address. Port 0 would not do, because the OS could give a stopped node's port to another socket.
 fn any() -> SocketAddr {
     free_address()
 }

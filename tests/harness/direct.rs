@@ -1,4 +1,5 @@
-//! Talks to one node itself, in the protocol of nodes and routers: what it would answer to a router that knows no better.
+//! An RPC client that talks to one node directly. Tests use it to see how a node responds to a router with an outdated
+//! view.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -18,23 +19,23 @@ use ringhold_rpc::{CallError, Caller, CallerOptions, Deadline, Hello, TcpConnect
 
 use super::oracle::options::Placement;
 
-/// Longest wait for an answer, also of a node that stands still.
+/// The timeout of each call. It is long enough to outlast a pause of the node.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// A node, spoken to directly and not through its proxy. Keeps one data connection.
+/// An RPC client for one node that bypasses the node's proxy. It keeps a single data connection.
 #[derive(Debug)]
 pub struct Direct {
     data: Caller,
     control: Caller,
 }
 
-/// What a node answered to a read.
+/// A node's response to a read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Read {
     /// The value, as JSON text.
     Hit(String),
     Miss,
-    /// It does not serve the key.
+    /// The node refused to serve the key.
     Refused(Fault),
 }
 
@@ -48,7 +49,7 @@ impl Direct {
         let caller = |channel| {
             let hello = Hello { channel, cluster: Default::default(), from: None, target: None, level };
             let options = CallerOptions {
-                // A node that is stopped for long is still the one that was connected to.
+                // The connection must stay open while the node is paused for a long time.
                 silence_max: PATIENCE,
                 idle_probe: PATIENCE,
                 ..CallerOptions::new(address.to_string(), hello)
@@ -58,7 +59,7 @@ impl Direct {
         Self { data: caller(Channel::Data), control: caller(Channel::Control) }
     }
 
-    /// The replicated state as the node has it.
+    /// Returns the node's view of the cluster state.
     pub async fn state(&self) -> ClusterState {
         let request = WatchRequest { since: 0, timeout_ms: 1_000 };
         let reply: WatchReply = self
@@ -69,11 +70,11 @@ impl Direct {
         *reply.state.expect("there is a state")
     }
 
-    /// Reads a key of the default namespace by the state that is given, however old that is. `any_copy`: not only as the
-    /// primary.
+    /// Reads a key of the default namespace, routed by `state`, which may be outdated. With `any_copy`, the node may
+    /// respond even if it is not the primary.
     ///
     /// # Errors
-    /// There was no answer.
+    /// Fails if no response arrives.
     pub async fn read(&self, state: &ClusterState, key: &str, any_copy: bool) -> Result<Read, CallError> {
         let (hash, epoch, _) = route(state, key);
         let request = PointRequest {
@@ -99,10 +100,10 @@ impl Direct {
         })
     }
 
-    /// Sends an operation on a key of the default namespace again, as the router with this run would.
+    /// Sends `action` on a key of the default namespace as a retry from `router`, and passes the result to the closure.
     ///
     /// # Errors
-    /// There was no answer.
+    /// Fails if no response arrives.
     pub async fn again<T>(
         &self,
         state: &ClusterState,
@@ -128,10 +129,10 @@ impl Direct {
         Ok(answer(&reply.results[0]))
     }
 
-    /// Makes any call of the data channel.
+    /// Calls any method on the data channel.
     ///
     /// # Errors
-    /// There was no answer.
+    /// Fails if no response arrives or the node rejects the call.
     pub async fn call(&self, method: Method, request: &impl serde::Serialize) -> Result<Bytes, CallError> {
         self.data.call_encoded(method, request, Deadline::after(PATIENCE)).await
     }
@@ -141,7 +142,7 @@ impl Direct {
     }
 }
 
-/// Hash of a key of the default namespace, and epoch and primary of its range.
+/// Returns the hash of a key in the default namespace, and the epoch and primary of its range.
 pub fn route(state: &ClusterState, key: &str) -> (u64, Epoch, Option<NodeId>) {
     let namespace = state.namespace_id(DEFAULT_NAMESPACE).expect("the default namespace is there");
     let hash = ringhold_model::key::key_hash(state.hash_seed, namespace, key);
@@ -149,7 +150,7 @@ pub fn route(state: &ClusterState, key: &str) -> (u64, Epoch, Option<NodeId>) {
     (hash, record.epoch, record.primary)
 }
 
-/// Where the keys of the default namespace lie.
+/// Returns the mapping from the default namespace's keys to ranges.
 pub fn placement(state: &ClusterState) -> Placement {
     Placement {
         hash_seed: state.hash_seed,

@@ -1,11 +1,13 @@
-//! Disks that fail: of a process whose writes do not become durable, or have no room, as long as a file exists.
+//! Disk fault injection. A preloaded library stalls a process's `fsync` calls, or fails its writes with `ENOSPC`, while
+//! a marker file exists.
 
 use std::{
     path::{Path, PathBuf},
     process::Command,
 };
 
-/// Stands before the C library's functions of the same names; everything else of the process goes on.
+/// The C source of the `LD_PRELOAD` library. It overrides only these three libc functions, so the rest of the process
+/// keeps running.
 const SHIM: &str = r#"
 #define _GNU_SOURCE
 #include <errno.h>
@@ -34,7 +36,7 @@ ssize_t pwrite64(int fd, const void *bytes, size_t count, off64_t at) {
 }
 "#;
 
-/// The disk of one process.
+/// The fault switches for one process's disk.
 pub struct Disk {
     library: PathBuf,
     stalled: PathBuf,
@@ -42,7 +44,7 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Disks for so many processes, with the C compiler that Rust links with.
+    /// Compiles the library with `cc`, which Rust needs as its linker anyway, and returns disks for `count` processes.
     pub fn several(folder: &Path, count: usize) -> Vec<Self> {
         let (source, library) = (folder.join("disk.c"), folder.join("disk.so"));
         std::fs::write(&source, SHIM).expect("the folder can be written");
@@ -54,7 +56,7 @@ impl Disk {
         (0..count).map(disk).collect()
     }
 
-    /// What the process needs in its environment.
+    /// Returns the environment variables that make a process use this disk.
     pub fn environment(&self) -> Vec<(String, String)> {
         let text = |path: &Path| path.to_str().expect("temporary folders have plain names").to_owned();
         let variables =
@@ -62,17 +64,17 @@ impl Disk {
         variables.map(|(name, path)| (name.to_owned(), text(path))).into()
     }
 
-    /// The environment of a process whose every fsync takes this many milliseconds more.
+    /// Like [`Self::environment`], but also delays every `fsync` by `sync_ms` milliseconds.
     pub fn throttled_environment(&self, sync_ms: u64) -> Vec<(String, String)> {
         [self.environment(), vec![("SYNC_MS".to_owned(), sync_ms.to_string())]].concat()
     }
 
-    /// Nothing becomes durable from now on; or it does again.
+    /// Blocks or unblocks the process's `fsync` and `fdatasync` calls.
     pub fn set_stalled(&self, is_stalled: bool) {
         set(&self.stalled, is_stalled);
     }
 
-    /// Nothing can be written from now on; or it can again.
+    /// Makes the process's `pwrite` calls fail with `ENOSPC`, or succeed again.
     pub fn set_full(&self, is_full: bool) {
         set(&self.full, is_full);
     }

@@ -19,7 +19,7 @@ impl Event {
         self.data["key"].as_str().unwrap_or_default()
     }
 
-    /// Its name and its key, such as `set user:1`.
+    /// Returns the event's name and key, such as `set user:1`.
     pub fn summary(&self) -> String {
         format!("{} {}", self.name, self.key()).trim_end().to_owned()
     }
@@ -31,14 +31,15 @@ pub struct Events {
 }
 
 impl Events {
-    /// Opens a stream and reads its `ready`.
+    /// Opens a stream and consumes its initial `ready` event.
     pub async fn ready(api: &Api, query: &str) -> Self {
         let mut events = Self::open(api, query, "").await.expect("the stream opens");
         assert_eq!(events.next().await.expect("an event").name, "ready");
         events
     }
 
-    /// Opens a stream after the event with this id, or from now on. `None`: the router refuses or is not there.
+    /// Opens a stream that resumes after the event `last_id`, or starts now if that is empty. Returns `None` if the
+    /// router rejects the request or cannot be reached.
     pub async fn open(api: &Api, query: &str, last_id: &str) -> Option<Self> {
         let request = api.request(Method::GET, &format!("/api/cache/events{query}")).header("Last-Event-ID", last_id);
         let response = request.timeout(10 * PATIENCE).send().await.ok()?.error_for_status().ok()?;
@@ -46,7 +47,7 @@ impl Events {
         Some(Self { response, pending: Vec::new() })
     }
 
-    /// The next event, which may be a heartbeat. `None`: the stream has ended.
+    /// Returns the next event, which may be a heartbeat, or `None` when the stream has ended.
     pub async fn next(&mut self) -> Option<Event> {
         loop {
             if let Some(end) = self.pending.windows(2).position(|pair| pair == b"\n\n") {
@@ -61,7 +62,7 @@ impl Events {
         }
     }
 
-    /// The next events other than heartbeats.
+    /// Returns the next `count` events, skipping heartbeats.
     pub async fn take(&mut self, count: usize) -> Vec<Event> {
         let mut events = Vec::new();
         let taking = async {
@@ -80,7 +81,7 @@ impl Events {
         events
     }
 
-    /// The summaries of the next events other than heartbeats.
+    /// Returns the summaries of the next `count` events, skipping heartbeats.
     pub async fn summaries(&mut self, count: usize) -> Vec<String> {
         self.take(count).await.iter().map(Event::summary).collect()
     }

@@ -1,6 +1,6 @@
-//! A cluster of real processes as a value: prepare, start, act, assert, drop.
+//! A cluster of real `ringhold` processes. Dropping the fleet kills them.
 //!
-//! Nodes may stand behind proxies, so that the network between all parties can be broken; see [`super::proxy`].
+//! Nodes can run behind proxies, so that a test can break the network between any two processes; see [`super::proxy`].
 
 use std::{net::SocketAddr, path::PathBuf, process::ExitStatus};
 
@@ -14,40 +14,41 @@ use super::{
     status, wait,
 };
 
-/// Nodes and routers, each a process of its own, with data in a temporary folder.
+/// Nodes and routers that each run as a process and keep their data in a temporary folder.
 #[derive(Debug)]
 pub struct Fleet {
     pub members: Vec<Member>,
-    /// What processes are started from; those that run stay what they are.
+    /// The binary that new processes are started from. Changing it does not affect running processes.
     pub binary: PathBuf,
     /// Flags that every node is started with.
     flags: Vec<String>,
     routers: Vec<Router>,
-    /// How many were started; each has a log of its own.
+    /// The number of routers started so far, used to give each router its own log file.
     routers_started: usize,
     network: Option<Network>,
-    /// Dropped last, because processes that end badly show their logs.
+    /// Declared last so that it is dropped last: when a test fails, the processes print their logs from this folder as
+    /// they are dropped.
     folder: TempDir,
 }
 
-/// A node that runs, or has ended and may run again.
+/// A node of a [`Fleet`], either running or stopped. A stopped node can be restarted.
 #[derive(Debug)]
 pub struct Member {
     pub name: String,
-    /// Where the others reach it.
+    /// The RPC address that the node advertises to other processes.
     pub rpc: SocketAddr,
-    /// Where it listens; another address only behind a proxy.
+    /// The address that the node listens on. It differs from `rpc` only behind a proxy.
     pub listen: SocketAddr,
     pub health: SocketAddr,
-    /// `--seeds …` or `--join …`.
+    /// The flag and value that tell the node how to find the cluster: `--seeds …` or `--join …`.
     pub formation: [String; 2],
     pub data: PathBuf,
-    /// Of its process, from its next start on.
+    /// The environment variables for the node's next start.
     pub environment: Vec<(String, String)>,
     pub process: Option<Process>,
 }
 
-/// A router's process and where it serves.
+/// A router process and its REST URL.
 #[derive(Debug)]
 pub struct Router {
     pub process: Process,
@@ -55,19 +56,19 @@ pub struct Router {
 }
 
 impl Router {
-    /// Where it serves.
+    /// Returns the address of the router's REST port.
     pub fn address(&self) -> SocketAddr {
         self.url.trim_start_matches("http://").parse().expect("an address")
     }
 
-    /// Where it serves clients of Redis.
+    /// Returns the address of the router's Redis port.
     pub fn redis(&self) -> SocketAddr {
         let address = logged_address(&self.process, "clients of Redis are served");
         address.expect("it has a port for them").parse().expect("an address")
     }
 }
 
-/// What a line of the log with these words says of where something listens.
+/// Returns the `address` field of the first log line that contains `words`.
 fn logged_address(process: &Process, words: &str) -> Option<String> {
     let logged = process.logged();
     let line: Value = serde_json::from_str(logged.lines().find(|line| line.contains(words))?).expect("a line is JSON");
@@ -75,7 +76,7 @@ fn logged_address(process: &Process, words: &str) -> Option<String> {
 }
 
 impl Fleet {
-    /// Three nodes and a router, healthy.
+    /// Starts three nodes and a router, and waits until the cluster is healthy.
     pub async fn start() -> Self {
         let mut fleet = Self::prepare(3);
         fleet.start_nodes(&[0, 1, 2]);
@@ -84,7 +85,7 @@ impl Fleet {
         fleet
     }
 
-    /// Nodes that know each other's addresses and do not run yet.
+    /// Creates a fleet of nodes that have each other as seeds, without starting them.
     pub fn prepare(nodes: usize) -> Self {
         let folder = TempDir::new().expect("a temporary folder");
         let addresses: Vec<_> = (0..nodes).map(|_| (free_address(), free_address())).collect();
@@ -115,7 +116,7 @@ impl Fleet {
         }
     }
 
-    /// The same, each behind a proxy. Before anything is started.
+    /// Puts each node behind a proxy. Call this before starting any process.
     pub fn behind_proxies(mut self) -> Self {
         let network = Network::start();
         for (number, member) in self.members.iter_mut().enumerate() {
@@ -126,23 +127,23 @@ impl Fleet {
         self
     }
 
-    /// The network between all parties, where it can be broken.
+    /// Returns the proxies' network, in which a test injects faults.
     pub fn network(&self) -> &Network {
         self.network.as_ref().expect("the fleet is behind proxies")
     }
 
-    /// The same with these flags for every node.
+    /// Sets the flags that every node is started with.
     pub fn with_flags(mut self, flags: &[&str]) -> Self {
         self.flags = flags.iter().map(ToString::to_string).collect();
         self
     }
 
-    /// Where everything of the fleet lies, until it is dropped.
+    /// Returns the temporary folder that holds the fleet's data and logs.
     pub fn folder(&self) -> &std::path::Path {
         self.folder.path()
     }
 
-    /// Starts nodes that do not run, in this order.
+    /// Starts the given stopped nodes, in order.
     pub fn start_nodes(&mut self, numbers: &[usize]) {
         for number in numbers {
             let member = &mut self.members[*number];
@@ -170,17 +171,18 @@ impl Fleet {
         self.start_router_with(&[], &[]).await;
     }
 
-    /// The same with more flags, and with settings in the environment. Routers that were started before are ended.
+    /// Like [`Self::start_router`], with extra flags and environment variables. Kills any routers that were started
+    /// before.
     pub async fn start_router_with(&mut self, flags: &[&str], environment: &[(&str, &str)]) {
         for mut former in self.routers.drain(..) {
             former.process.kill();
-            // Its log tells another address.
+            // The old log must be removed, or the new router's address would be read from it.
             std::fs::remove_file(&former.process.log).expect("the log can be removed");
         }
         self.add_router(flags, environment).await;
     }
 
-    /// Starts one more router and waits until it listens. Returns its number.
+    /// Starts another router and waits until it listens. Returns its index.
     pub async fn add_router(&mut self, flags: &[&str], environment: &[(&str, &str)]) -> usize {
         let number = self.routers.len();
         let router = self.start_router_as(number, flags, environment).await;
@@ -188,7 +190,7 @@ impl Fleet {
         number
     }
 
-    /// Starts a router that the proxies know by this number.
+    /// Starts a router that the proxies identify as `Party::Router(number)`.
     async fn start_router_as(&mut self, number: usize, flags: &[&str], environment: &[(&str, &str)]) -> Router {
         let nodes = self.members.iter().map(|member| member.rpc.to_string()).collect::<Vec<_>>().join(",");
         let arguments = [&["router", "--port", "0", "--nodes", &nodes], flags].concat();
@@ -210,7 +212,7 @@ impl Fleet {
         Router { process, url }
     }
 
-    /// Adds a node that joins through the given ones and starts it. Returns its number.
+    /// Starts a new node that joins through the given nodes. Returns its index.
     pub fn join(&mut self, through: &[usize]) -> usize {
         let number = self.members.len();
         let addresses =
@@ -235,19 +237,19 @@ impl Fleet {
         number
     }
 
-    /// Ends nodes as a crash does.
+    /// Kills the given nodes with SIGKILL, to simulate a crash.
     pub fn kill(&mut self, numbers: &[usize]) {
         for number in numbers {
             self.take(*number).kill();
         }
     }
 
-    /// Ends a node as SIGTERM does.
+    /// Sends SIGTERM to a node and waits until it exits.
     pub fn terminate(&mut self, number: usize) -> ExitStatus {
         self.take(number).terminate()
     }
 
-    /// Waits for a node that ends by itself.
+    /// Waits until a node exits on its own.
     pub fn wait_end(&mut self, number: usize) -> ExitStatus {
         self.take(number).wait()
     }
@@ -256,19 +258,19 @@ impl Fleet {
         self.members[number].process.take().expect("the node runs")
     }
 
-    /// The process of a node that runs.
+    /// Returns the process of a running node.
     pub fn process(&self, number: usize) -> &Process {
         self.members[number].process.as_ref().expect("the node runs")
     }
 
-    /// Deletes the data folder of a node that does not run.
+    /// Deletes the data folder of a stopped node.
     pub fn wipe(&mut self, number: usize) {
         let member = &self.members[number];
         assert!(member.process.is_none(), "only a node that ended can be wiped");
         std::fs::remove_dir_all(&member.data).expect("the folder can be removed");
     }
 
-    /// Gives a node that does not run other addresses, for its next start.
+    /// Assigns new addresses to a stopped node, which take effect at its next start.
     pub fn move_elsewhere(&mut self, number: usize) {
         let member = &mut self.members[number];
         assert!(member.process.is_none(), "only a node that ended can be moved");
@@ -277,60 +279,60 @@ impl Fleet {
         member.listen = member.rpc;
     }
 
-    /// The first router's process and address.
+    /// Returns the first router.
     pub fn router(&mut self) -> &mut Router {
         self.routers.first_mut().expect("the router was started")
     }
 
-    /// Starts another router, which has the number of this one from now on. Returns the old one, which still runs.
+    /// Starts a new router in place of the one at index `number`. Returns the old router, which is still running.
     pub async fn replace_router(&mut self, number: usize, flags: &[&str]) -> Router {
         let router = self.start_router_as(number, flags, &[]).await;
         std::mem::replace(&mut self.routers[number], router)
     }
 
-    /// All routers.
+    /// Returns all routers.
     pub fn routers(&self) -> &[Router] {
         &self.routers
     }
 
-    /// A client of the first router.
+    /// Returns a REST client for the first router.
     pub fn api(&self) -> Api {
         self.api_of(0)
     }
 
-    /// A client of a router.
+    /// Returns a REST client for the router at the given index.
     pub fn api_of(&self, router: usize) -> Api {
         Api::new(&self.routers.get(router).expect("the router was started").url)
     }
 
-    /// Waits until the router says that every node contributes and every range is served.
+    /// Waits until the first router reports that every node responds and every range is served.
     pub async fn wait_healthy(&self) {
         status::wait_healthy(&self.api()).await;
     }
 
-    /// Waits until nothing is left to move.
+    /// Waits until every range is placed as planned.
     pub async fn wait_settled(&self) {
         status::wait_settled(&self.api()).await;
     }
 
-    /// `GET /api/cluster`.
+    /// Returns the body of `GET /api/cluster`.
     pub async fn cluster(&self) -> Value {
         self.api().get("/api/cluster").await.ok()
     }
 
-    /// Number of the node that leads.
+    /// Returns the index of the Raft leader.
     pub async fn leader(&self) -> usize {
         let cluster = self.cluster().await;
         let id = cluster["leader"].as_u64().expect("a leader is known");
         (0..self.members.len()).find(|number| self.id_in(&cluster, *number) == Some(id)).expect("the leader is ours")
     }
 
-    /// Id of a node.
+    /// Returns the node id of the node at the given index.
     pub async fn id(&self, number: usize) -> u64 {
         self.id_in(&self.cluster().await, number).expect("the node is known to the cluster")
     }
 
-    /// Id of a node in an answer of `GET /api/cluster`, by its address.
+    /// Finds an active node by its address in a response of `GET /api/cluster`, and returns its node id.
     pub fn id_in(&self, cluster: &Value, number: usize) -> Option<u64> {
         let address = self.members[number].rpc.to_string();
         let nodes = cluster["nodes"].as_array().expect("a list of nodes");
@@ -339,13 +341,13 @@ impl Fleet {
         node["id"].as_u64()
     }
 
-    /// Asks a node's health port.
+    /// Sends a GET request to a node's health port. Returns `None` if the node cannot be reached.
     pub async fn ask_node(&self, number: usize, path: &str) -> Option<Answer> {
         let api = Api::new(format!("http://{}", self.members[number].health));
         api.try_send(api.request(reqwest::Method::GET, path)).await.ok()
     }
 
-    /// Waits until a node answers 200 to `/readyz`.
+    /// Waits until a node's `/readyz` returns 200.
     pub async fn wait_ready(&self, number: usize) {
         wait::until("the node to be ready", async || {
             (self.ask_node(number, "/readyz").await?.status == 200).then_some(())
@@ -353,7 +355,7 @@ impl Fleet {
         .await;
     }
 
-    /// Everything that nodes and router logged at error level since they were first started.
+    /// Returns every line that a node or router has logged at error level, across restarts.
     pub fn errors(&self) -> Vec<String> {
         let names = self.members.iter().map(|member| member.name.clone());
         let names = names.chain((0..self.routers_started).map(router_name));
@@ -362,7 +364,8 @@ impl Fleet {
         logs.flat_map(|log| errors_in(&log)).collect()
     }
 
-    /// Keys of the default namespace, which must be empty: at least `each` of every node, by its number.
+    /// Returns at least `each` keys for each node, by node index, of which that node is the primary. The default
+    /// namespace must be empty.
     pub async fn keys_by_owner(&self, each: usize) -> Vec<Vec<String>> {
         let mut owned: Vec<Vec<String>> = vec![Vec::new(); self.members.len()];
         let (api, cluster) = (self.api(), self.cluster().await);
@@ -372,7 +375,7 @@ impl Fleet {
             }
             let key = format!("key-{n}");
             api.set(&key, n.into()).await;
-            // There is one item at a time, so the node that counts it is its owner.
+            // Only one item exists at a time, so the node that counts an item is this key's primary.
             let stats = api.get("/api/cache/stats").await.ok();
             let nodes = stats["nodes"].as_array().expect("a list of nodes");
             let holder = nodes.iter().find(|node| node["statistics"]["total_items"] == 1).expect("a node has the item");
@@ -389,7 +392,7 @@ fn router_name(number: usize) -> String {
     if number == 0 { "router".into() } else { format!("router-{number}") }
 }
 
-/// The lines of a log at error level, in text or JSON.
+/// Returns the error-level lines of a log in text or JSON format.
 pub fn errors_in(log: &str) -> Vec<String> {
     let is_error = |line: &&str| line.contains("\"level\":\"ERROR\"") || line.contains(" ERROR ");
     log.lines().filter(is_error).map(str::to_owned).collect()

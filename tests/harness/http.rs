@@ -1,7 +1,7 @@
-//! A bare HTTP/1.1 client for load: one connection, one request at a time, nothing is ever sent twice.
+//! A minimal HTTP/1.1 client for generating load. It sends one request at a time on one connection and never retries.
 //!
-//! The usual clients send a request again, unasked, when a kept connection turns out to be closed. Whoever counts failed
-//! requests must see that.
+//! Common clients silently retry a request when a keep-alive connection turns out to be closed. That would hide
+//! failures from tests that count failed requests.
 
 use std::{
     io::{self, ErrorKind},
@@ -14,12 +14,12 @@ use tokio::{
     net::TcpStream,
 };
 
-/// Longest head of an answer.
+/// The maximum size of a response's status line and headers.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
-/// A connection that was not used for so long is not used again: the router closes idle ones some time.
+/// A connection that has been idle for this long is not reused, because the router eventually closes idle connections.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 
-/// An open connection.
+/// A keep-alive connection to a router.
 #[derive(Debug)]
 pub struct Connection {
     stream: TcpStream,
@@ -28,7 +28,7 @@ pub struct Connection {
     is_closing: bool,
 }
 
-/// What came back.
+/// The status and body of an HTTP response.
 #[derive(Debug)]
 pub struct Reply {
     pub status: u16,
@@ -36,7 +36,7 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// The body as text; what is no UTF-8 is replaced.
+    /// Returns the body as text, with invalid UTF-8 replaced.
     pub fn text(&self) -> std::borrow::Cow<'_, str> {
         String::from_utf8_lossy(&self.body)
     }
@@ -49,16 +49,16 @@ impl Connection {
         Ok(Self { stream, buffer: Vec::with_capacity(4096), used: Instant::now(), is_closing: false })
     }
 
-    /// Whether another request may be sent on it.
+    /// Returns whether the connection can carry another request.
     pub fn is_usable(&self) -> bool {
         !self.is_closing && self.used.elapsed() < IDLE_MAX
     }
 
-    /// Sends `request`, a whole one, and reads the answer. After an error or when dropped before its end, the connection is
-    /// of no use any more.
+    /// Sends a complete request and reads the response. The connection is unusable after an error, or if this future is
+    /// dropped early.
     ///
     /// # Errors
-    /// The connection broke: nobody knows whether the request was executed.
+    /// Fails if the connection breaks, in which case the request may or may not have been executed.
     pub async fn call(&mut self, request: &[u8]) -> io::Result<Reply> {
         self.is_closing = true;
         self.stream.write_all(request).await?;
@@ -73,7 +73,7 @@ impl Connection {
         Ok(Reply { status, body })
     }
 
-    /// Length of the head, which is in the buffer then.
+    /// Reads until the buffer holds the status line and all headers, and returns their length.
     async fn read_head(&mut self) -> io::Result<usize> {
         loop {
             if let Some(at) = find(&self.buffer, b"\r\n\r\n") {
@@ -94,7 +94,7 @@ impl Connection {
     }
 }
 
-/// Status, length of the body, and whether the connection ends with it.
+/// Returns the status, the body's length, and whether the server closes the connection after this response.
 fn parse_head(head: &[u8]) -> io::Result<(u16, usize, bool)> {
     let text = std::str::from_utf8(head).map_err(|_| invalid("a head that is no text"))?;
     let mut lines = text.split("\r\n");
@@ -122,12 +122,12 @@ fn find(text: &[u8], what: &[u8]) -> Option<usize> {
     text.windows(what.len()).position(|window| window == what)
 }
 
-/// A request without a body.
+/// Encodes a request without a body.
 pub fn bare(method: &str, path: &str) -> Vec<u8> {
     format!("{method} {path} HTTP/1.1\r\nHost: ringhold\r\nContent-Length: 0\r\n\r\n").into_bytes()
 }
 
-/// A request with a JSON body.
+/// Encodes a request with a JSON body.
 pub fn json(method: &str, path: &str, body: &str) -> Vec<u8> {
     let head = format!("{method} {path} HTTP/1.1\r\nHost: ringhold\r\nContent-Type: application/json\r\n");
     format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).into_bytes()

@@ -1,4 +1,5 @@
-//! Takes mixed keys from a real Redis through `migrate`, `backup` and `restore`, and compares what arrives with the source.
+//! Copies keys of all types from a real Redis through `migrate`, `backup` and `restore`, and compares the results with
+//! the source.
 
 use std::{collections::BTreeSet, net::SocketAddr};
 
@@ -11,14 +12,15 @@ use super::{
     redis_server::{RedisServer, call, connect},
 };
 
-/// The keys of one pipeline.
+/// The number of keys per pipeline.
 const CHUNK: usize = 500;
-/// How far an expiry may move on a busy machine. The TTLs of [`fill`] are much further apart.
+/// How far a copied expiry time may be off on a busy machine. The TTLs that [`fill`] sets differ by much more.
 const EXPIRY_TOLERANCE_MS: i64 = 20_000;
-/// The members of the large structures, which take several pages.
+/// The number of members of a large structure, enough to need several scan pages.
 const LARGE: usize = 2_500;
 
-/// Stores so many keys of every type, most of them in database 0 and a tenth in database 3, and checks them after each step.
+/// Stores `keys` keys of all types in Redis, a tenth of them in database 3 and the rest in database 0. Then migrates,
+/// backs up and restores them, and compares each cluster with the source.
 pub async fn migrate_back_up_and_restore(keys: usize) {
     let redis = RedisServer::start("").await;
     let mut source = connect(redis.address);
@@ -126,11 +128,11 @@ pub fn assert_same(sources: &[SocketAddr], target: SocketAddr, database: u32) ->
     count
 }
 
-/// A key in a form that does not depend on the server.
+/// A key's type, contents and expiry, normalised so that different servers can be compared.
 struct Stored {
     kind: String,
     entries: Vec<Vec<Vec<u8>>>,
-    /// -1 without a TTL.
+    /// The Unix time of the expiry, or -1 without a TTL.
     expires_at_ms: i64,
 }
 

@@ -1,5 +1,14 @@
-//! What the suites share: a cluster as a value, in this process or of real processes; a REST client with readable verbs;
-//! waiting for conditions; what drives a cluster, breaks it, and judges what it answered.
+//! Support code that the integration test suites share. In reading order:
+//!
+//! - [`wait`] and [`status`] poll for a condition, so that no test has to sleep.
+//! - [`cluster`] runs a cluster inside the test process. [`fleet`] runs a cluster of real processes, each a
+//!   [`process`].
+//! - [`client`], [`events`], [`http`] and [`direct`] are clients for REST, the event stream, raw HTTP and the nodes'
+//!   RPC protocol.
+//! - [`proxy`] injects network faults, and [`disk`] injects disk faults.
+//! - [`oracle`] generates load and checks every response against the acknowledged writes. [`linear`] checks
+//!   linearizability.
+//! - [`redis_server`] starts a real Redis server, and [`migration`] copies test data from one.
 
 pub mod client;
 pub mod cluster;

@@ -1,4 +1,4 @@
-//! Real processes of the real binary. Each is ended by its pid when the value is dropped.
+//! Child processes of the `ringhold` binary. Each is killed by its pid when its [`Process`] is dropped.
 
 use std::{
     ffi::OsStr,
@@ -15,27 +15,27 @@ use tokio::net::TcpSocket;
 
 use super::wait::PATIENCE;
 
-/// The binary of this build.
+/// The path of the `ringhold` binary that was built with these tests.
 pub const PRESENT: &str = env!("CARGO_BIN_EXE_ringhold");
 
-/// A running `ringhold`.
+/// A running `ringhold` process.
 #[derive(Debug)]
 pub struct Process {
     name: String,
     child: Child,
-    /// What it wrote to standard error.
+    /// The file that receives the process's standard error.
     pub log: PathBuf,
-    /// What it wrote to standard output.
+    /// The file that receives the process's standard output.
     pub output: PathBuf,
 }
 
 impl Process {
-    /// Starts `ringhold` with `arguments`; its output goes to files in `folder`. The environment is empty of settings.
+    /// Starts `ringhold` with `arguments` and no inherited environment. Its output is appended to files in `folder`.
     pub fn start(name: &str, folder: &Path, arguments: &[impl AsRef<OsStr>]) -> Self {
         Self::start_with(name, folder, arguments, &[])
     }
 
-    /// The same with these settings in the environment.
+    /// Like [`Self::start`], with the given environment variables.
     pub fn start_with(
         name: &str,
         folder: &Path,
@@ -45,7 +45,7 @@ impl Process {
         Self::start_of(Path::new(PRESENT), name, folder, arguments, environment)
     }
 
-    /// The same of another build.
+    /// Like [`Self::start_with`], but runs the given binary, such as an earlier release.
     pub fn start_of(
         binary: &Path,
         name: &str,
@@ -65,7 +65,7 @@ impl Process {
         Self { name: name.into(), child, log, output }
     }
 
-    /// The number that the system gave it.
+    /// Returns the process id.
     pub fn id(&self) -> u32 {
         self.child.id()
     }
@@ -79,26 +79,26 @@ impl Process {
         kill_process(self.pid(), signal).unwrap_or_else(|error| panic!("{} cannot be signalled: {error}", self.name));
     }
 
-    /// Makes it stand still, and waits until all of its threads do; SIGCONT sets it going again.
+    /// Pauses the process with SIGSTOP and waits until all of its threads have stopped. SIGCONT resumes it.
     pub fn stall(&self) {
         self.signal(Signal::STOP);
         let stopped = waitpid(Some(self.pid()), WaitOptions::UNTRACED).expect("the child can be waited for");
         assert!(stopped.is_some_and(|(_, status)| status.stopped()), "{} does not stand still", self.name);
     }
 
-    /// Ends it at once, as a crash does, and waits for its end.
+    /// Kills the process with SIGKILL, to simulate a crash, and waits until it has exited.
     pub fn kill(&mut self) {
         self.signal(Signal::KILL);
         let _ = self.child.wait();
     }
 
-    /// Asks it to end and waits for that.
+    /// Sends SIGTERM and waits until the process exits.
     pub fn terminate(&mut self) -> ExitStatus {
         self.signal(Signal::TERM);
         self.wait()
     }
 
-    /// Waits for its end.
+    /// Waits until the process exits.
     pub fn wait(&mut self) -> ExitStatus {
         let start = Instant::now();
         loop {
@@ -110,17 +110,17 @@ impl Process {
         }
     }
 
-    /// What it logged so far.
+    /// Returns the process's standard error so far.
     pub fn logged(&self) -> String {
         std::fs::read_to_string(&self.log).expect("the log can be read")
     }
 
-    /// What it printed so far.
+    /// Returns the process's standard output so far.
     pub fn printed(&self) -> String {
         std::fs::read_to_string(&self.output).expect("the output can be read")
     }
 
-    /// Whether it still runs.
+    /// Returns whether the process is still running.
     pub fn is_running(&mut self) -> bool {
         self.child.try_wait().expect("the child can be asked").is_none()
     }
@@ -140,7 +140,8 @@ impl Drop for Process {
     }
 }
 
-/// `ringhold` with `arguments`, to be started in `folder` with an empty environment and nothing to read.
+/// Returns a command that runs `ringhold` with `arguments` in `folder`, with an empty environment and no standard
+/// input.
 pub fn command(folder: &Path, arguments: &[impl AsRef<OsStr>]) -> Command {
     command_of(Path::new(PRESENT), folder, arguments)
 }
@@ -151,13 +152,13 @@ fn command_of(binary: &Path, folder: &Path, arguments: &[impl AsRef<OsStr>]) -> 
     command
 }
 
-/// First port given out, and how many follow. They lie below the ports that systems give to outgoing connections and to
-/// listeners on port 0, so that nobody gets one by chance between its choice and its use.
+/// The first port that [`free_address`] hands out; `PORTS` is the size of the range. The range is below the OS's
+/// ephemeral ports, so that no other socket gets a port by chance between its selection and its use.
 const PORT_FIRST: u16 = 12_000;
 const PORTS: u16 = 20_000;
 
-/// A loopback address for a process that must be told its port. No other test of this process is given it, and test
-/// processes that run beside each other begin at different places.
+/// Returns a free loopback address, for a process that must be told its port. No other test in this process gets the
+/// same address, and concurrent test processes start at different offsets in the port range.
 pub fn free_address() -> SocketAddr {
     static TAKEN: AtomicU16 = AtomicU16::new(0);
     let begin = (std::process::id() % 997) as u16 * 20;
@@ -171,8 +172,8 @@ pub fn free_address() -> SocketAddr {
     }
 }
 
-/// Nothing listens here, not even for a moment: a process that another test starts meanwhile would have a copy of the listener until it
-/// runs its program, and the port with it.
+/// Returns whether the address can be bound. The probe never listens: a child that another test forks meanwhile would
+/// inherit the listener and block the port until it calls `exec`.
 fn is_free(address: SocketAddr) -> bool {
     let probe = TcpSocket::new_v4().expect("a socket");
     probe.set_reuseaddr(true).expect("it is an option");

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 use super::{process::free_address, wait};
 
-/// A server that ends when this is dropped.
+/// A `redis-server` process, which is killed when this value is dropped.
 pub struct RedisServer {
     pub address: SocketAddr,
     pub folder: TempDir,
@@ -18,7 +18,7 @@ pub struct RedisServer {
 }
 
 impl RedisServer {
-    /// Starts a server with the words of `options` as further arguments.
+    /// Starts a server and waits until it listens. `options` holds extra arguments, separated by whitespace.
     pub async fn start(options: &str) -> Self {
         let (address, folder) = (free_address(), TempDir::new().expect("a temporary folder"));
         let mut command = Command::new("redis-server");
@@ -42,7 +42,7 @@ impl Drop for RedisServer {
     }
 }
 
-/// Connects to a Redis server or a Redis port.
+/// Connects to a Redis server or to a router's Redis port.
 pub fn connect(address: SocketAddr) -> Connection {
     let client = redis::Client::open(format!("redis://{address}")).expect("a valid URL");
     let connection = client.get_connection_with_timeout(wait::PATIENCE).expect("it accepts connections");

@@ -1,4 +1,4 @@
-//! A part of a cluster that runs on a thread of the test's process, and the ports that it takes.
+//! The threads that run the nodes and routers of an in-process cluster, and the binding of their ports.
 
 use std::{
     io::ErrorKind,
@@ -11,21 +11,21 @@ use tokio_util::sync::CancellationToken;
 
 use super::wait;
 
-/// Longest wait for the port of a node that ended.
+/// How long to wait for a stopped node's port to become free.
 const BIND_MAX: Duration = wait::PATIENCE;
 
-/// A thread and what stops it.
+/// The thread of a node or router, with the tokens that stop it.
 #[derive(Debug)]
 pub(super) struct Running {
-    /// In good order.
+    /// Requests a graceful shutdown.
     cancel: CancellationToken,
-    /// At once.
+    /// Requests an immediate stop.
     end: CancellationToken,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Running {
-    /// `cancel` ends the thread in good order, `end` at once.
+    /// Wraps a thread that shuts down gracefully on `cancel` and stops immediately on `end`.
     pub(super) fn new(cancel: CancellationToken, end: CancellationToken, thread: JoinHandle<()>) -> Self {
         Self { cancel, end, thread: Some(thread) }
     }
@@ -44,7 +44,8 @@ impl Running {
         assert_eq!(self.end(), Ok(()));
     }
 
-    /// Waits until the thread has ended. One that does not is a bug, which must not keep the other tests from being told.
+    /// Joins the thread, with a timeout. A thread that hangs is a bug, but must not keep the other tests from reporting
+    /// their results.
     fn end(&mut self) -> Result<(), &'static str> {
         let Some(thread) = self.thread.take() else { return Ok(()) };
         let begin = Instant::now();
@@ -63,14 +64,15 @@ impl Drop for Running {
         self.cancel.cancel();
         self.end.cancel();
         let ended = self.end();
-        // A second panic would end all tests.
+        // A panic during unwinding would abort the whole test process.
         if !thread::panicking() {
             assert_eq!(ended, Ok(()));
         }
     }
 }
 
-/// A server that another test starts has a copy of the listener of a node that ended just now, until it runs its program.
+/// Binds `address`, retrying while it is in use. A child that another test has just forked keeps a stopped node's
+/// listener open until it calls `exec`.
 pub(super) fn bind(address: SocketAddr) -> TcpListener {
     let begin = Instant::now();
     loop {

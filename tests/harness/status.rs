@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{client::Api, wait};
 
-/// `GET /api/cluster`, if it is answered.
+/// Returns the body of `GET /api/cluster`, or `None` if the request fails.
 pub async fn cluster(api: &Api) -> Option<Value> {
     let answer = api.try_send(api.request(reqwest::Method::GET, "/api/cluster")).await.ok()?;
     (answer.status == 200).then(|| answer.json())
@@ -16,7 +16,7 @@ pub async fn wait_settled(api: &Api) {
     wait::until("everything to be where it should be", async || is_settled(&cluster(api).await?).then_some(())).await;
 }
 
-/// Waits until the router behind `api` says that every node contributes and every range is served.
+/// Waits until the router behind `api` reports that every node responds and every range is served.
 pub async fn wait_healthy(api: &Api) {
     wait::until("a healthy cluster", async || {
         let ready = api.try_send(api.request(reqwest::Method::GET, "/readyz")).await.ok()?;
@@ -26,13 +26,13 @@ pub async fn wait_healthy(api: &Api) {
     .await;
 }
 
-/// Whether a response of `GET /api/cluster` shows every range served and with all of its replicas.
+/// Returns whether a response of `GET /api/cluster` shows that every range is served and has all of its replicas.
 pub fn is_full(cluster: &Value) -> bool {
     let ranges = &cluster["ranges"];
     ranges["full"] == ranges["total"] && ranges["serving"] == ranges["total"] && ranges["taking_over"] == 0
 }
 
-/// Whether it also shows that nothing is left to move.
+/// Returns whether a response of `GET /api/cluster` shows that every range is fully replicated and placed as planned.
 pub fn is_settled(cluster: &Value) -> bool {
     cluster["plan"]["is_current"] == true && cluster["plan"]["is_reached"] == true && is_full(cluster)
 }

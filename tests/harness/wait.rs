@@ -1,16 +1,16 @@
-//! Waiting for a condition with a reason and a deadline; never for a time.
+//! Polling for a condition with a timeout, which tests use instead of sleeping for a fixed time.
 
 use std::{
     future::Future,
     time::{Duration, Instant},
 };
 
-/// Bound of every wait. Far above what is needed, because test machines are slow and shared.
+/// The timeout of every wait. It is far longer than normally needed, because test machines are slow and shared.
 pub const PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two looks.
+/// The interval between two checks of a condition.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// Looks until `condition` gives a value; fails the test with `reason` after [`PATIENCE`].
+/// Polls `condition` until it returns a value. Panics with `reason` after [`PATIENCE`].
 pub async fn until<T, F: Future<Output = Option<T>>>(reason: &str, mut condition: impl FnMut() -> F) -> T {
     let start = Instant::now();
     loop {

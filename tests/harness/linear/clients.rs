@@ -1,4 +1,5 @@
-//! Clients that work on the same few keys at the same time and write down what they did: over REST, and with the commands of Redis.
+//! Clients that work concurrently on the same few keys, over REST and the Redis protocol, and record the history of
+//! their operations.
 
 use std::{
     collections::BTreeMap,
@@ -31,12 +32,12 @@ use crate::harness::{
     wait,
 };
 
-/// Clients of one key.
+/// The number of concurrent clients per key.
 const CLIENTS: usize = 4;
-/// Longest wait for an answer.
+/// The timeout of each request.
 const PATIENCE: Duration = Duration::from_secs(8);
 
-/// Clients at work, each on one key through one router.
+/// A set of running clients. Each client works on one key through one router.
 #[derive(Debug)]
 pub struct Clients {
     record: Arc<Record>,
@@ -46,7 +47,7 @@ pub struct Clients {
 
 #[derive(Debug, Default)]
 struct Record {
-    /// Counts begins and ends.
+    /// A logical clock that ticks whenever an operation begins or ends.
     now: AtomicU64,
     by_key: Mutex<BTreeMap<String, Vec<Operation>>>,
 }
@@ -56,7 +57,7 @@ impl Record {
         self.now.fetch_add(1, Ordering::SeqCst)
     }
 
-    /// False when the key has as many operations as can be checked.
+    /// Appends an operation to a key's history. Returns `false` when the history is as long as the checker can handle.
     fn add(&self, key: &str, operation: Operation) -> bool {
         let mut by_key = self.by_key.lock().unwrap_or_else(PoisonError::into_inner);
         let history = by_key.entry(key.to_owned()).or_default();
@@ -66,8 +67,8 @@ impl Record {
 }
 
 impl Clients {
-    /// Starts clients on these keys, which nobody else writes, and on members of structures, locks and counters. Each pauses for `pause`
-    /// between two operations, so that a history covers what it is to cover.
+    /// Starts REST clients on `keys`, which nothing else may write, and Redis clients on structure members, a lock and
+    /// a counter. Each client sleeps for `pause` between operations, so that the bounded history spans the whole test.
     pub fn start(routers: &[Router], keys: Vec<String>, pause: Duration) -> Self {
         let (record, stop) = (Arc::new(Record::default()), CancellationToken::new());
         let routers: Vec<_> = routers.iter().map(|router| (router.address(), router.redis())).collect();
@@ -95,7 +96,7 @@ impl Clients {
         Self { record, stop, thread: Some(thread) }
     }
 
-    /// Waits until every history has at least so many operations.
+    /// Waits until every key's history has at least `least` operations.
     pub async fn operations(&self, least: usize) {
         wait::until("the clients to go on", async || {
             let by_key = self.record.by_key.lock().unwrap_or_else(PoisonError::into_inner);
@@ -104,7 +105,8 @@ impl Clients {
         .await;
     }
 
-    /// Stops them and checks every key. Prints how much was checked; fails the test unless all is linearizable.
+    /// Stops the clients, prints how many operations they recorded, and asserts that every key's history is
+    /// linearizable.
     pub async fn stop_and_check(mut self) {
         self.stop.cancel();
         let thread = self.thread.take().expect("it was not stopped yet");
@@ -127,7 +129,7 @@ impl Drop for Clients {
     fn drop(&mut self) {
         self.stop.cancel();
         if let Some(thread) = self.thread.take() {
-            // A panic was shown already.
+            // If the thread panicked, its message has already been printed.
             let _ = thread.join();
         }
     }
@@ -135,12 +137,12 @@ impl Drop for Clients {
 
 struct Client {
     key: String,
-    /// What it is for a client of Redis; `None`: it is used over REST.
+    /// The target of a Redis client, or `None` for a REST client.
     place: Option<Place>,
-    /// Where the router serves REST, and Redis.
+    /// The router's REST and Redis addresses.
     router: (SocketAddr, SocketAddr),
     pause: Duration,
-    /// Unique; part of every value that it writes.
+    /// The client's unique number, which is part of every value that it writes.
     number: usize,
 }
 
@@ -149,12 +151,12 @@ impl Client {
         let mut random = StdRng::seed_from_u64(self.number as u64);
         let (mut connection, mut stream, mut claim) = (None, None, None::<String>);
         for n in 1_i64.. {
-            // Far apart, so that no sum of increments is another one's value.
+            // Values are far apart, so that increments cannot turn one written value into another.
             let value = (n * 1_000 + self.number as i64) * 1_000_000;
             let token = claim.take();
             let input = match (&self.place, &token, random.random_range(0..12)) {
                 (Some(place), ..) => place.draw(&mut random, (self.number as i64, value)),
-                // It was loaded during the pause.
+                // The client holds a claim from its last operation, so it now stores the value that it has "computed".
                 (None, Some(token), _) => Input::Load { token: number_of(token), value },
                 (.., 0..5) => Input::Get,
                 (.., 5..7) => Input::Set(value),
@@ -170,7 +172,7 @@ impl Client {
             };
             let end = record.tick();
             let goes_on = match answer {
-                // Without effect: as if it had not been asked for.
+                // An operation that certainly had no effect is left out of the history.
                 Answer::NotApplied => true,
                 Answer::Unknown => record.add(&self.key, Operation { input, output: None, begin, end: u64::MAX }),
                 Answer::Known(output) => record.add(&self.key, Operation { input, output: Some(output), begin, end }),
@@ -182,7 +184,8 @@ impl Client {
         }
     }
 
-    /// `token`: of the claim by which something is stored; `claim`: where one that is answered goes.
+    /// Performs one operation over REST. `token` is the claim token that a `Load` presents, and `claim` receives any
+    /// token in the response.
     async fn ask(
         &self,
         kept: &mut Option<Connection>,
@@ -210,7 +213,7 @@ impl Client {
         }
     }
 
-    /// The same as a client of Redis.
+    /// Performs one operation over the Redis protocol.
     async fn command(&self, place: &Place, kept: &mut Option<BufReader<TcpStream>>, input: Input) -> Answer {
         let mut stream = match kept.take() {
             Some(stream) => stream,
@@ -250,7 +253,7 @@ impl Client {
     }
 }
 
-/// Sends a command and reads its reply, which is one line, or two where the first one says how long the other is.
+/// Sends a command and reads its reply, which is one line, or two lines for a bulk string.
 async fn exchange(stream: &mut BufReader<TcpStream>, line: &str) -> io::Result<String> {
     stream.write_all(line.as_bytes()).await?;
     let mut reply = String::new();
@@ -261,7 +264,7 @@ async fn exchange(stream: &mut BufReader<TcpStream>, line: &str) -> io::Result<S
     Ok(reply)
 }
 
-/// A number for a token.
+/// Hashes a claim token to the integer that represents it in the history.
 fn number_of(token: &str) -> i64 {
     let mut hasher = DefaultHasher::new();
     token.hash(&mut hasher);

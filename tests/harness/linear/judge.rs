@@ -1,51 +1,51 @@
-//! Linearizability of single keys: is there an order of the operations that real time agrees with and that explains every
-//! answer?
+//! A linearizability checker for single keys. It searches for an order of the operations that respects real time and
+//! explains every response.
 //!
-//! The search is that of Wing and Gong with Lowe's memory of configurations. It is written here because it is short and
-//! what is to be had brings a benchmark suite along as a dependency and gives up after a time; this one gives up after a
-//! number of steps, so that a verdict does not depend on the machine. Giving up counts as a failure of the test.
+//! The algorithm is Wing and Gong's, with Lowe's memoisation of configurations. It is implemented here because it is
+//! short, and because the available crate depends on a benchmark suite and gives up after a timeout. This checker gives
+//! up after a number of steps, so that its verdict does not depend on the machine. Giving up fails the test.
 
 use std::collections::HashMap;
 
-/// Longest history of one key: the search is exponential in the worst case.
+/// The maximum length of one key's history, because the search is exponential in the worst case.
 pub const OPERATIONS_MAX: usize = 500;
-/// Most operations of unknown outcome on one key; with more the search gives up.
+/// The maximum number of operations with an unknown outcome on one key. With more, the search gives up.
 const UNKNOWN_MAX: usize = 64;
-/// Configurations after which the search gives up.
+/// The number of configurations that the search visits before it gives up.
 const STEPS_MAX: usize = 500_000;
 const WORDS: usize = OPERATIONS_MAX.div_ceil(64);
 
-/// What a client asked for. A key holds a whole number or nothing.
+/// The operation that a client requested. A key holds either an integer or no value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Input {
     Get,
     Set(i64),
     SetIfAbsent(i64),
     Delete,
-    /// Only of that number.
+    /// Deletes the key only if it holds this value.
     DeleteIf(i64),
     Increment,
-    /// Get, or the right to load what is missing.
+    /// Reads the value, or acquires a claim if the key is missing.
     Claim,
-    /// Store a value by the token of a claim.
+    /// Stores a value if the claim with this token is still valid.
     Load {
         token: i64,
         value: i64,
     },
 }
 
-/// What it was answered.
+/// The result that a client received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Of a get.
+    /// The value that a read returned, or `None` for a miss.
     Value(Option<i64>),
-    /// Of a set.
+    /// An unconditional write succeeded.
     Stored,
-    /// Of a set-if-absent or a delete: whether it did anything.
+    /// Whether a conditional write or a delete changed the key.
     Changed(bool),
-    /// Of an increment.
+    /// The value after an increment.
     Sum(i64),
-    /// Of a claim: there was no value, and this is the token.
+    /// The key was missing, and the client acquired the claim with this token.
     Claimed(i64),
 }
 
@@ -53,35 +53,36 @@ pub enum Output {
 #[derive(Clone, Copy, Debug)]
 pub struct Operation {
     pub input: Input,
-    /// `None`: unknown; it may have happened at any time since its begin, or never.
+    /// The result, or `None` if the outcome is unknown: the operation may have taken effect at any time after it began,
+    /// or never.
     pub output: Option<Output>,
-    /// Places of begin and end in the order of all such moments.
+    /// The logical time at which the operation began. All clients share one logical clock.
     pub begin: u64,
     pub end: u64,
 }
 
-/// What the search found.
+/// The result of checking a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Linearizable,
     Violated,
-    /// It gave up. Counts as a failure.
+    /// The search gave up, which tests treat as a failure.
     Undecided,
 }
 
-/// Searches an order for the operations on one key, which begins without a value.
+/// Checks whether the history of one key is linearizable. The key starts without a value.
 pub fn check(history: &[Operation]) -> Verdict {
     check_within(history, STEPS_MAX)
 }
 
-/// The same, with another number of steps after which the search gives up.
+/// Like [`check`], but gives up after `steps_max` steps.
 pub fn check_within(history: &[Operation], steps_max: usize) -> Verdict {
     assert!(history.len() <= OPERATIONS_MAX, "{} operations on one key are too many", history.len());
     let (mut known, mut unknown) = (Vec::new(), Vec::new());
     for op in history {
         match op.output {
             Some(_) => known.push(*op),
-            // A read without an answer says nothing.
+            // A read without a response does not constrain the order.
             None if matches!(op.input, Input::Get | Input::Claim) => {}
             None => unknown.push(*op),
         }
@@ -94,30 +95,30 @@ pub fn check_within(history: &[Operation], steps_max: usize) -> Verdict {
 }
 
 struct Search {
-    /// Operations with an answer, by begin.
+    /// The operations with a known result, sorted by start time.
     known: Vec<Operation>,
-    /// Operations that may have happened.
+    /// The operations that may or may not have taken effect.
     unknown: Vec<Operation>,
-    /// Of what was tried, by what has its place and the value: the sets of unknown operations used for it, none of which
-    /// holds another one. With more of them used, less is possible.
+    /// The visited configurations: for each [`Reached`], the minimal sets of unknown operations with which it was
+    /// reached. A superset need not be searched, because it leaves fewer options.
     seen: HashMap<Reached, Vec<u64>>,
 }
 
-/// What a key holds, and the token of the last claim that nothing has ended since.
+/// A key's value, and the token of its claim if that is still valid.
 type State = (Option<i64>, Option<i64>);
 
-/// Which operations with an answer have their place already, and what the key holds after them.
+/// The set of known operations that have been linearized, and the key's state after them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Reached {
     done: [u64; WORDS],
     value: State,
 }
 
-/// A point of the search.
+/// A state of the search.
 #[derive(Clone, Copy, Debug)]
 struct Configuration {
     reached: Reached,
-    /// Unknown operations that have their place, too.
+    /// A bit set of the unknown operations that have been linearized.
     used: u64,
 }
 
@@ -151,7 +152,7 @@ impl Search {
         let mut steps = 0;
         while let Some(mut configuration) = open.pop() {
             let (mut next, mut horizon) = self.candidates(&configuration);
-            // A read that fits can as well come at once: nothing is lost by it.
+            // A read that matches the current value can be linearized immediately without losing any solution.
             while let Some(at) = next.iter().find(|at| changes_nothing(&self.known[**at], configuration.reached.value))
             {
                 configuration = configuration.with(*at, configuration.reached.value);
@@ -172,7 +173,8 @@ impl Search {
         Verdict::Violated
     }
 
-    /// Operations with an answer that may come next: they began before any other open one ended. And when the first ended.
+    /// Returns the known operations that can be linearized next, and the earliest end time among the remaining ones. An
+    /// operation qualifies if it began before that time.
     fn candidates(&self, configuration: &Configuration) -> (Vec<usize>, u64) {
         let (mut found, mut first_end) = (Vec::new(), u64::MAX);
         for at in configuration.first_open()..self.known.len() {
@@ -199,7 +201,7 @@ impl Search {
         true
     }
 
-    /// Those with an answer come off the stack first.
+    /// Pushes the successors of a configuration. Known operations are pushed last, so that they are tried first.
     fn push_next(&self, from: &Configuration, known: &[usize], horizon: u64, open: &mut Vec<Configuration>) {
         for (at, op) in self.unknown.iter().enumerate() {
             let is_open = from.used & (1 << at) == 0 && op.begin < horizon;
@@ -215,19 +217,19 @@ impl Search {
     }
 }
 
-/// An operation that may be answered so here and could not have changed anything.
+/// Returns whether `op` made no change and its result matches the given state.
 fn changes_nothing(op: &Operation, value: State) -> bool {
     matches!(op.output, Some(Output::Value(_) | Output::Changed(false))) && apply(op, value) == Some(value)
 }
 
-/// What the key holds after an operation; `None`: it cannot have been answered so here.
+/// Returns the key's state after `op`, or `None` if the result of `op` is impossible in the given state.
 fn apply(op: &Operation, (value, claim): State) -> Option<State> {
     let (output, after) = match op.input {
         Input::Claim => match op.output {
             Some(Output::Claimed(token)) => return value.is_none().then_some((None, Some(token))),
             _ => (Output::Value(value), value),
         },
-        // A claim may end for many reasons, but never comes back.
+        // A claim can end for many reasons, so a rejected load is valid in any state.
         Input::Load { .. } if op.output == Some(Output::Changed(false)) => return Some((value, claim)),
         Input::Load { token, value } => return (claim == Some(token)).then_some((Some(value), None)),
         Input::Get => (Output::Value(value), value),

@@ -1,55 +1,55 @@
-//! Where clients of Redis keep a whole number, or none: in a member of a structure, a lock, a counter. Each has commands of its own for what is
-//! asked of it, and all are judged alike.
+//! The places where Redis clients keep an optional integer: a member of a structure, a lock or a counter. Each kind
+//! maps the checker's operations to its own commands, so that one checker covers them all.
 
 use rand::Rng;
 
 use super::judge::{Input, Output};
 
-/// How long locks and counters live, in milliseconds and seconds: longer than any test.
+/// The TTL of locks in milliseconds and, below, of counters in seconds. Both are longer than any test.
 const MILLIS: u32 = 3_600_000;
 const SECONDS: u32 = 3_600;
-/// What frameworks send to give a lock back, and to count in a window of time.
+/// The scripts that frameworks commonly use to release a lock and, below, to count within a time window.
 const RELEASE: &str =
     "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
 const COUNT: &str =
     "local sum = redis.call('incr', KEYS[1]) if sum == 1 then redis.call('expire', KEYS[1], ARGV[1]) end return sum";
 
-/// What it is.
+/// The way in which a [`Place`] stores its integer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A field of a hash.
     Field,
-    /// A member of a sorted set: its score.
+    /// The score of a member of a sorted set.
     Score,
-    /// A member of a set: 1, or nothing.
+    /// A member of a set, which reads as 1 if it is present.
     Member,
-    /// The number of the client that has it, until a script gives it back.
+    /// A lock, which holds its owner's client number until a script releases it.
     Lock,
-    /// A script counts it up.
+    /// A counter that a script increments.
     Counter,
 }
 
-/// One of them.
+/// A key, or a member of a structure, that is checked as one register.
 #[derive(Clone, Debug)]
 pub struct Place {
     pub kind: Kind,
     pub key: String,
-    /// Of a structure; others may be in the same one.
+    /// The member's name, or empty for locks and counters. Several places can share one structure.
     pub member: &'static str,
 }
 
-/// What a reply says.
+/// The outcome of an operation, as far as its client can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
     Known(Output),
-    /// Surely not done.
+    /// The operation certainly had no effect.
     NotApplied,
-    /// Perhaps done, perhaps not.
+    /// The operation may or may not have taken effect.
     Unknown,
 }
 
 impl Place {
-    /// Two members of each of the structures that have values, and one of everything else.
+    /// Returns the places to test: two hash fields, two sorted set members, and one place of each other kind.
     pub fn all(prefix: &str) -> Vec<Self> {
         let of = |(kind, key, member)| Self { kind, key: format!("{prefix}{key}"), member };
         let all = [
@@ -64,7 +64,7 @@ impl Place {
         all.map(of).into()
     }
 
-    /// Something that `client` may ask for. `number` is in no other value.
+    /// Picks a random operation for `client`. `number` is a unique value to write.
     pub fn draw(&self, random: &mut impl Rng, (client, number): (i64, i64)) -> Input {
         use Input::{Delete, DeleteIf, Get, Increment, Set, SetIfAbsent};
         let inputs: &[Input] = match self.kind {
@@ -72,14 +72,14 @@ impl Place {
                 &[Get, Get, Set(number), SetIfAbsent(number), Delete, Increment, Increment, Increment]
             }
             Kind::Member => &[Get, SetIfAbsent(1), Delete],
-            // Two clients give each other's back.
+            // `client ^ 1` makes pairs of clients release each other's locks.
             Kind::Lock => &[Get, SetIfAbsent(client), SetIfAbsent(client), DeleteIf(client), DeleteIf(client ^ 1)],
             Kind::Counter => &[Get, Increment, Increment, Increment, Delete],
         };
         inputs[random.random_range(0..inputs.len())]
     }
 
-    /// The command as a line.
+    /// Returns the inline Redis command that performs `input` on this place.
     pub fn command(&self, input: Input) -> String {
         let Self { kind, key, member } = self;
         match (kind, input) {
@@ -106,16 +106,16 @@ impl Place {
         }
     }
 
-    /// What became of it.
+    /// Interprets the Redis reply to `input`.
     pub fn answer(&self, input: Input, reply: &str) -> Answer {
         let last = reply.trim_end().rsplit("\r\n").next().unwrap_or_default();
-        // A score of 500000000 is written as 5e+8.
+        // The number is parsed as a float, because a score of 500000000 is formatted as 5e+8.
         let number = last.trim_start_matches(':').parse::<f64>().ok().map(|number| number as i64);
         let is_done = last == "+OK" || number == Some(1);
         let output = match input {
             _ if reply.starts_with("-LOADING") => return Answer::NotApplied,
             _ if reply.is_empty() || reply.starts_with('-') => None,
-            // A set tells 0 of a member that it has not.
+            // `SISMEMBER` returns 0 for a missing member, which counts as a miss.
             Input::Get => Some(Output::Value(number.filter(|_| self.kind != Kind::Member || is_done))),
             Input::Set(_) => Some(Output::Stored),
             Input::SetIfAbsent(_) | Input::Delete | Input::DeleteIf(_) => Some(Output::Changed(is_done)),

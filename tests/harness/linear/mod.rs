@@ -1,4 +1,7 @@
-//! Whether single keys are linearizable: clients that work on the same ones, and who judges what they were answered.
+//! Linearizability checking for single keys.
+//!
+//! [`clients`] run concurrent operations on a few keys and record their history, and [`judge`] searches that history
+//! for a valid order. [`kinds`] maps the operations to Redis commands for hashes, sets, locks and counters.
 
 pub mod clients;
 pub mod judge;

@@ -1,4 +1,4 @@
-//! What is known of all keys, and what went wrong.
+//! The oracle's state: the expected values of all keys, and the violations found so far.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,10 @@ use super::{
     violation::{Violation, Wrong},
 };
 
-/// Violations that are kept with their details; all are counted.
+/// The number of violations that are kept with their details. Further violations are only counted.
 const DETAILS_MAX: usize = 20;
 
-/// One lock around it: every check sees the operations in one order.
+/// The oracle's state. It is kept under a single lock, so that all checks see the operations in the same order.
 #[derive(Debug)]
 pub struct Book {
     pub registers: Registers,
@@ -37,7 +37,7 @@ impl Book {
         }
     }
 
-    /// Notes a violation, if it is one.
+    /// Records a violation for `key` if `checked` is an error.
     pub fn judge(&mut self, key: impl FnOnce() -> String, checked: Result<(), Violation>) {
         let Err(violation) = checked else { return };
         let violation = Violation { key: key(), ..violation };
@@ -49,7 +49,7 @@ impl Book {
     }
 }
 
-/// Names of keys.
+/// Builds the names of a load's keys from a common prefix.
 #[derive(Clone, Copy, Debug)]
 pub struct Names(pub &'static str);
 
@@ -67,7 +67,7 @@ impl Names {
     }
 }
 
-/// Value of write `n` of a register: tells whose it is, padded to `bytes`.
+/// Returns the value for write number `n` of the register `name`. It contains both, and is padded to `bytes`.
 pub fn value_of(name: &str, n: u32, bytes: usize) -> String {
     let mut value = format!("{name}#{n}#");
     while value.len() < bytes {
@@ -76,13 +76,13 @@ pub fn value_of(name: &str, n: u32, bytes: usize) -> String {
     value
 }
 
-/// The number in a register's value; `None`: it is not `name`'s.
+/// Returns the write number in a register's value, or `None` if the value does not belong to the register `name`.
 pub fn number_in(value: &str, name: &str) -> Option<u32> {
     value.strip_prefix(name)?.strip_prefix('#')?.split('#').next()?.parse().ok()
 }
 
-/// The text behind `"name":` in the answer of a single call, up to the end of a string or number. The answers of the calls
-/// that are made here hold each name once before any text of a client.
+/// Returns the string or number after the first `"name":` in a response body, without parsing the JSON. This is safe
+/// for the load's requests, because their responses contain each field name before any client-supplied text.
 pub fn member<'a>(body: &'a str, name: &str) -> Option<&'a str> {
     let at = body.find(&format!("\"{name}\":"))? + name.len() + 3;
     let text = &body[at..];

@@ -1,10 +1,11 @@
-//! Keys that several clients try to be the first to write (`if_absent`), each with a token of its own.
+//! Checks keys that several clients race to create with `if_absent`, each writing a unique token. Only one client may
+//! win.
 
 use std::collections::{BTreeMap, HashSet};
 
 use super::violation::{Violation, Wrong};
 
-/// All claims, by the number of their key.
+/// The state of all contested keys, by key number.
 #[derive(Debug, Default)]
 pub struct Claims {
     claims: BTreeMap<u32, Claim>,
@@ -13,15 +14,15 @@ pub struct Claims {
 
 #[derive(Debug, Default)]
 struct Claim {
-    /// Tokens of attempts that began and were not refused.
+    /// The tokens of attempts that have begun and were not rejected.
     possible: HashSet<u32>,
-    /// Tokens that were answered with a conflict or `not_applied`.
+    /// The tokens of attempts that were rejected with a conflict or `not_applied`.
     refused: HashSet<u32>,
     /// The token whose attempt was acknowledged.
     winner: Option<u32>,
     /// The token that a read returned.
     seen: Option<u32>,
-    /// Somebody met a conflict.
+    /// Whether an attempt was rejected with a conflict.
     is_contested: bool,
 }
 
@@ -30,7 +31,7 @@ impl Claim {
         self.winner.or(self.seen)
     }
 
-    /// Where somebody met a conflict, somebody else was first.
+    /// Checks that if an attempt was rejected with a conflict, some other attempt can have won.
     fn check_contest(&self) -> Result<(), Violation> {
         if self.is_contested && self.possible.is_empty() {
             return Err(Violation::new(Wrong::NeverWritten, "", "a conflict, though nobody can have been first"));
@@ -39,35 +40,37 @@ impl Claim {
     }
 }
 
-/// How an attempt ended.
+/// The outcome of an `if_absent` write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Attempt {
-    /// It was the first.
+    /// The write created the key.
     Won,
-    /// Somebody else was.
+    /// The key already existed.
     Conflict,
     NotApplied,
     Unknown,
 }
 
-/// A read under way.
+/// A read of a contested key that is in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct ClaimTicket {
     pub key: u32,
-    /// The value was known when it began.
+    /// Whether the key was known to have a value when the read began.
     is_taken: bool,
 }
 
 impl Claims {
-    /// Begins an attempt; returns its token.
+    /// Records the start of an attempt and returns its token.
     pub fn begin(&mut self, key: u32) -> u32 {
         self.next_token += 1;
         self.claims.entry(key).or_default().possible.insert(self.next_token);
         self.next_token
     }
 
+    /// Records the outcome of an attempt.
+    ///
     /// # Errors
-    /// The answer cannot be.
+    /// Returns a violation if the outcome contradicts earlier responses.
     pub fn end(&mut self, key: u32, token: u32, attempt: Attempt) -> Result<(), Violation> {
         let claim = self.claims.entry(key).or_default();
         match attempt {
@@ -100,8 +103,10 @@ impl Claims {
         ClaimTicket { key, is_taken: self.claims.get(&key).is_some_and(|claim| claim.holder().is_some()) }
     }
 
+    /// Records the token that a read returned, or `None` for a miss.
+    ///
     /// # Errors
-    /// The value cannot be. `None`: a miss.
+    /// Returns a violation if the read contradicts earlier responses.
     pub fn end_read(&mut self, ticket: ClaimTicket, value: Option<u32>) -> Result<(), Violation> {
         let claim = self.claims.entry(ticket.key).or_default();
         let Some(token) = value else {
@@ -121,12 +126,12 @@ impl Claims {
         Ok(())
     }
 
-    /// The keys that anybody tried to write.
+    /// Returns the keys that have been used so far.
     pub fn keys(&self) -> impl Iterator<Item = u32> + '_ {
         self.claims.keys().copied()
     }
 
-    /// Notes that all copies of everything were lost: these keys are not asked for any more.
+    /// Forgets all keys, after all replicas have been lost. They are not read back afterwards.
     pub fn reset(&mut self) {
         self.claims.clear();
     }

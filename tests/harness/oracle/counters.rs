@@ -1,27 +1,27 @@
-//! Keys that anybody increments by one, at the same time.
+//! Checks keys that many clients increment by one concurrently.
 
 use std::collections::HashSet;
 
 use super::violation::{Outcome, Violation, Wrong};
 
-/// All counters, by number.
+/// The state of all counters, by number.
 #[derive(Debug, Default)]
 pub struct Counters(Vec<Counter>);
 
-/// One counter. It begins absent, which reads as zero.
+/// The state of one counter. Its key is missing at first, which reads as zero.
 #[derive(Clone, Debug, Default)]
 struct Counter {
     begun: i64,
     acked: i64,
     void: i64,
     unknown: i64,
-    /// Highest sum that anybody was told.
+    /// The highest value that any response has contained.
     floor: i64,
-    /// Sums that increments were answered with.
+    /// The values that increments have returned.
     sums: HashSet<i64>,
 }
 
-/// An increment or a read under way, with the least that it must return.
+/// An increment or read that is in flight, with the lowest value that it may return.
 #[derive(Clone, Copy, Debug)]
 pub struct CountTicket {
     pub counter: usize,
@@ -29,7 +29,7 @@ pub struct CountTicket {
 }
 
 impl Counters {
-    /// So many counters that do not exist yet.
+    /// Creates the state for counters whose keys do not exist yet.
     pub fn new(counters: usize) -> Self {
         Self(vec![Counter::default(); counters])
     }
@@ -44,10 +44,10 @@ impl Counters {
         CountTicket { counter, least: least + 1 }
     }
 
-    /// `sum`: what the increment was answered with, when it was.
+    /// Records the outcome of an increment. `sum` is the new value, if the response contained one.
     ///
     /// # Errors
-    /// The sum cannot be.
+    /// Returns a violation if the sum is out of bounds or was returned before.
     pub fn end_increment(&mut self, ticket: CountTicket, outcome: Outcome, sum: Option<i64>) -> Result<(), Violation> {
         let counter = &mut self.0[ticket.counter];
         match outcome {
@@ -68,18 +68,20 @@ impl Counters {
         CountTicket { counter, least: acked.max(floor) }
     }
 
+    /// Records the value that a read returned.
+    ///
     /// # Errors
-    /// The value cannot be.
+    /// Returns a violation if the value is out of bounds.
     pub fn end_read(&mut self, ticket: CountTicket, value: i64) -> Result<(), Violation> {
         self.0[ticket.counter].check(ticket, value)
     }
 
-    /// Notes that all copies of everything were lost.
+    /// Resets all counters to zero, after all replicas have been lost.
     pub fn reset(&mut self) {
         self.0.iter_mut().for_each(|counter| *counter = Counter::default());
     }
 
-    /// Increments with unknown outcome.
+    /// Returns the number of increments with an unknown outcome.
     pub fn unknown(&self) -> i64 {
         self.0.iter().map(|counter| counter.unknown).sum()
     }

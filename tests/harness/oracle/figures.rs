@@ -1,22 +1,23 @@
-//! What is counted: requests, failures, latencies, and for how long nothing worked.
+//! The statistics of a load: requests, failures, latencies, and *gaps*, which are the periods in which a range was
+//! unavailable.
 
 use std::{
     collections::BTreeMap,
     time::{Duration, Instant},
 };
 
-/// A request that takes longer has failed, whatever its answer.
+/// A request that takes longer than this counts as failed, even if it succeeds.
 pub const SLOW: Duration = Duration::from_secs(2);
 
-/// Failures of each kind that are kept in words.
+/// The number of failures of each kind whose details are kept.
 const SAMPLES_MAX: u64 = 3;
 
-/// The kinds of requests that are told apart.
+/// The classes of requests that are counted separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
-    /// A read that any copy may answer.
+    /// A read that any in-sync replica may serve.
     Fresh,
-    /// A read that the primary answers.
+    /// A read that only the primary may serve.
     Strict,
     Write,
 }
@@ -28,19 +29,19 @@ impl Class {
 /// How a request failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Failure {
-    /// The router could not be connected to.
+    /// The client could not connect to the router.
     NoConnection,
     /// The connection broke.
     Broken,
-    /// No answer at all within the client's patience.
+    /// No response arrived within the client's timeout.
     Silent,
-    /// A good answer after more than [`SLOW`].
+    /// The request succeeded, but took longer than [`SLOW`].
     Slow,
-    /// An answer with this status.
+    /// The response had this error status.
     Status(u16),
 }
 
-/// Everything that is counted of a load.
+/// The statistics of one load.
 #[derive(Debug)]
 pub struct Figures {
     begun: Option<Instant>,
@@ -48,21 +49,21 @@ pub struct Figures {
     stopped: Option<Instant>,
     pub requests: [u64; 3],
     pub failed: BTreeMap<(Class, Failure), u64>,
-    /// The first failures of each kind, in words.
+    /// Descriptions of the first failures of each kind.
     pub samples: Vec<String>,
-    /// Requests that were due while too many were under way already.
+    /// The number of requests that were skipped because too many were already in flight.
     pub held_back: u64,
-    /// For how long the load's own thread did not get to run although it was due.
+    /// The total time for which the load's thread was due to run but was not scheduled.
     pub starved: Duration,
     latencies: [Latencies; 3],
-    /// By range and class.
+    /// The gaps, indexed by range and then by class.
     gaps: Vec<[Gap; 3]>,
 }
 
-/// For how long a range did not work, as far as anybody tried.
+/// The periods in which requests of one class to one range did not succeed.
 #[derive(Clone, Copy, Debug, Default)]
 struct Gap {
-    /// Begin of the first request since the last success.
+    /// The start time of the first request since the last success.
     since: Option<Instant>,
     longest: Duration,
 }
@@ -92,14 +93,14 @@ impl Figures {
         self.gaps[range][class as usize].since.get_or_insert(now);
     }
 
-    /// The load begins.
+    /// Records that the load has started or resumed.
     pub fn start(&mut self) {
         self.begun.get_or_insert_with(Instant::now);
         self.stopped = None;
         self.gaps.iter_mut().flatten().for_each(|gap| gap.since = None);
     }
 
-    /// The load ends.
+    /// Records that the load has stopped.
     pub fn stop(&mut self) {
         let now = Instant::now();
         self.stopped = Some(now);
@@ -110,7 +111,7 @@ impl Figures {
         self.stopped.unwrap_or_else(Instant::now)
     }
 
-    /// `outcome`: the answer's failure, if it is one. Slowness is found here.
+    /// Records the end of a request. A success that took longer than [`SLOW`] is counted as a failure.
     pub fn end(&mut self, class: Class, range: usize, began: Instant, outcome: Result<(), Failure>) {
         let (now, took) = (Instant::now(), began.elapsed());
         self.requests[class as usize] += 1;
@@ -126,7 +127,7 @@ impl Figures {
         }
     }
 
-    /// Keeps the words of a failure, when it is one of the first of its kind.
+    /// Keeps the description of a failure if it is among the first of its kind.
     pub fn sample(&mut self, class: Class, failure: Failure, words: impl FnOnce() -> String) {
         if self.failed.get(&(class, failure)).is_none_or(|count| *count < SAMPLES_MAX) {
             let sample = format!("{class:?} {failure:?} at {} ms: {}", self.elapsed().as_millis(), words());
@@ -134,25 +135,25 @@ impl Figures {
         }
     }
 
-    /// Begins to measure gaps anew.
+    /// Forgets the longest gaps measured so far.
     pub fn restart_gaps(&mut self) {
         self.gaps.iter_mut().flatten().for_each(|gap| gap.longest = Duration::ZERO);
     }
 
-    /// By range the longest time that it did not work for this class.
+    /// Returns each range's longest gap for requests of this class.
     pub fn gaps(&self, class: Class) -> Vec<Duration> {
         let now = self.now();
         self.gaps.iter().map(|gaps| gaps[class as usize].longest_at(now)).collect()
     }
 
-    /// How many ranges have not worked for this class for at least so long, up to now.
+    /// Returns the number of ranges that have currently been unavailable to this class for at least `least`.
     pub fn standing(&self, class: Class, least: Duration) -> usize {
         let now = self.now();
         let stands = |gaps: &&[Gap; 3]| gaps[class as usize].since.is_some_and(|since| now - since >= least);
         self.gaps.iter().filter(stands).count()
     }
 
-    /// Latency that this share of the good answers of a class did not exceed.
+    /// Returns the latency that the fraction `share` of a class's successful requests did not exceed.
     pub fn percentile(&self, class: Class, share: f64) -> Duration {
         self.latencies[class as usize].percentile(share)
     }
@@ -162,14 +163,14 @@ impl Figures {
     }
 }
 
-/// Latencies in steps of a tenth of a millisecond.
+/// A latency histogram with buckets of 0.1 ms.
 #[derive(Clone, Debug)]
 struct Latencies {
     counts: Vec<u32>,
     total: u64,
 }
 
-/// The last step takes all that is above.
+/// The number of buckets. The last bucket also counts all longer latencies.
 const STEPS: usize = 100_000;
 const STEP: Duration = Duration::from_micros(100);
 

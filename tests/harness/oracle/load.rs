@@ -1,4 +1,5 @@
-//! A load in a thread of its own: requests at a fixed rate, whatever becomes of them.
+//! An open-loop load generator on its own thread: it sends requests at a fixed rate, without waiting for earlier
+//! responses.
 
 use std::{
     collections::HashMap,
@@ -24,16 +25,16 @@ use super::{
 };
 use crate::harness::wait;
 
-/// Pause between two looks at what is due.
+/// The interval at which the load's thread sends the requests that have become due.
 const TICK: Duration = Duration::from_millis(2);
-/// A pause that is longer by so much shows that the machine has other things to do.
+/// A tick that is later than this counts as starvation: the machine is too busy to run the load's thread.
 const LATE: Duration = Duration::from_millis(50);
-/// Attempts on the key of one claim.
+/// The number of `if_absent` writes that race for each contested key.
 const CONTENDERS: u32 = 3;
-/// Reads of claims look at so many of the last ones.
+/// Reads of contested keys pick among this many of the most recent keys.
 const RECENT_CLAIMS: u32 = 100;
 
-/// Clients that drive a cluster through its routers, and what they saw.
+/// A load that is sent through a cluster's routers, and the oracle that checks its responses.
 #[derive(Debug)]
 pub struct Load {
     pub(super) shared: Arc<Shared>,
@@ -46,16 +47,16 @@ struct Running {
     thread: JoinHandle<()>,
 }
 
-/// What the clients share.
+/// The state that the test, the load's thread and its request tasks share.
 #[derive(Debug)]
 pub(super) struct Shared {
-    /// Where requests go. Written by the test, read by the load's thread.
+    /// The routers that requests are sent to. Written by the test and read by the load's thread.
     routers: Mutex<Vec<SocketAddr>>,
     pub(super) options: Options,
     pub(super) placement: Placement,
     pub(super) names: Names,
     book: Mutex<Book>,
-    /// How many requests were due so far, those that were held back included. Written by the load's thread; others wait
+    /// The number of requests that have become due, including skipped ones. Written by the load's thread; tests wait
     /// for it to grow.
     due: AtomicU64,
 }
@@ -65,21 +66,21 @@ impl Shared {
         self.routers.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Never held across a wait.
+    /// Locks the oracle's state. The guard must not be held across an `.await`.
     pub(super) fn book(&self) -> MutexGuard<'_, Book> {
         self.book.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Load {
-    /// A load that does not run yet. Every router gets its share of the requests.
+    /// Creates a load without starting it. Requests are spread evenly over `routers`.
     pub fn new(routers: &[SocketAddr], placement: Placement, options: Options) -> Self {
         let (book, names) = (Mutex::new(Book::new(&options, placement)), Names(options.prefix));
         let (routers, due) = (Mutex::new(routers.to_vec()), AtomicU64::new(0));
         Self { shared: Arc::new(Shared { routers, options, placement, names, book, due }), running: None }
     }
 
-    /// Begins, or goes on after [`Load::stop`].
+    /// Starts the load, or resumes it after [`Load::stop`].
     pub fn start(&mut self) {
         assert!(self.running.is_none(), "it runs already");
         let (shared, stop) = (Arc::clone(&self.shared), CancellationToken::new());
@@ -92,24 +93,24 @@ impl Load {
         self.running = Some(Running { stop, thread });
     }
 
-    /// Sends to these routers from now on, as a balancer does that was told so; what is under way goes on.
+    /// Sends new requests to these routers, like a reconfigured load balancer. Requests in flight are not affected.
     pub fn route_to(&self, routers: &[SocketAddr]) {
         *self.shared.routers.lock().unwrap_or_else(PoisonError::into_inner) = routers.to_vec();
     }
 
-    /// Waits until so many more requests were due.
+    /// Waits until `count` more requests have become due.
     pub async fn requests(&self, count: u64) {
         let target = self.shared.due.load(Ordering::Relaxed) + count;
         wait::until("the load to go on", async || (self.shared.due.load(Ordering::Relaxed) >= target).then_some(()))
             .await;
     }
 
-    /// Waits for as many requests as are due in `time`.
+    /// Waits until the load has run for another `time`, measured by the number of requests that become due.
     pub async fn requests_of(&self, time: Duration) {
         self.requests((f64::from(self.shared.options.rate) * time.as_secs_f64()) as u64).await;
     }
 
-    /// Sends nothing more and waits for what is under way.
+    /// Stops sending requests and waits for those in flight.
     pub async fn stop(&mut self) {
         let running = self.running.take().expect("it runs");
         running.stop.cancel();
@@ -118,22 +119,22 @@ impl Load {
         self.shared.book().figures.stop();
     }
 
-    /// What was seen so far.
+    /// Returns the statistics and violations so far.
     pub fn report(&self) -> Report {
         Report::of(&self.shared.book())
     }
 
-    /// How many ranges have not worked for this class for at least so long, up to now.
+    /// Returns the number of ranges that have currently been unavailable to this class for at least `least`.
     pub fn standing(&self, class: Class, least: Duration) -> usize {
         self.shared.book().figures.standing(class, least)
     }
 
-    /// Begins to measure gaps anew.
+    /// Forgets the longest gaps measured so far.
     pub fn restart_gaps(&self) {
         self.shared.book().figures.restart_gaps();
     }
 
-    /// Notes that all copies of everything were lost. The load must not run.
+    /// Tells the oracle that all replicas were lost, so that it expects an empty cache. The load must be stopped.
     pub fn reset(&self) {
         assert!(self.running.is_none(), "the load runs");
         let mut book = self.shared.book();
@@ -147,7 +148,7 @@ impl Drop for Load {
     fn drop(&mut self) {
         if let Some(running) = self.running.take() {
             running.stop.cancel();
-            // A panic was shown already.
+            // If the thread panicked, its message has already been printed.
             let _ = running.thread.join();
         }
     }
@@ -191,16 +192,17 @@ async fn run(shared: Arc<Shared>, stop: &CancellationToken) {
     }
 }
 
-/// Chooses what is asked for next.
+/// The random generator of the load's operations.
 struct Chooser<'o> {
     options: &'o Options,
     random: StdRng,
-    /// Attempts on claims so far.
+    /// The number of `if_absent` writes so far.
     attempts: u32,
 }
 
 impl<'o> Chooser<'o> {
-    /// `before`: how many requests there were already. Claims among them are not tried again.
+    /// Creates a generator for a load that has already issued `before` requests. It skips the contested keys that those
+    /// may have used.
     fn new(options: &'o Options, before: u64) -> Self {
         let attempts = (before as u32).next_multiple_of(CONTENDERS);
         Self { options, random: StdRng::seed_from_u64(options.seed ^ before), attempts }
@@ -224,7 +226,7 @@ impl<'o> Chooser<'o> {
             return self.claim();
         }
         let key = self.register();
-        // A key whose write is still under way is read instead.
+        // A register has one writer at a time, so if a write is still in flight, the key is read instead.
         book.registers.begin_write(key).map_or(Op::Read { key, is_strict: false }, Op::Write)
     }
 

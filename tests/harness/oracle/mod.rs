@@ -1,22 +1,25 @@
-//! The version oracle: many clients drive a cluster, and every answer is held against what may be true at that moment.
+//! A load generator with a consistency oracle: many clients send requests to a cluster, and every response is checked
+//! against the values that are possible at that moment.
 //!
 //! ```text
 //!  pacer ──► workers (own connections, no retries) ──► routers
 //!                │ begin / end of each operation
 //!                ▼
 //!              Book: registers · counters · claims  ──► violations
-//!                    figures                        ──► what failed, gaps, latencies
+//!                    figures                        ──► failures, gaps, latencies
 //! ```
 //!
-//! What is checked, of each key, with bounded memory:
+//! The oracle checks each key with bounded memory:
 //!
-//! * a read never returns less than what was acknowledged before it began, nor less than what a read that ended before
-//!   it began returned; never a value that nobody wrote or that was refused, never a removed one ([`registers`]);
-//! * counters: every sum is given out once and never goes back ([`counters`]);
-//! * claims (`if_absent`): one winner, whose value stays ([`claims`]).
+//! - [`registers`]: a read returns nothing older than a write that was acknowledged, or a read that ended, before it
+//!   began. It never returns a value that was never written, was rejected or was deleted.
+//! - [`counters`]: each increment returns a unique sum, and a counter never decreases.
+//! - [`claims`]: of several `if_absent` writes to a key, only one wins, and its value stays.
 //!
-//! An operation whose outcome is unknown may take effect at any later time, or never; the checks allow both and nothing else.
-//! Checks are in the order in which this process began and ended operations, so no clock is trusted.
+//! An operation with an unknown outcome may take effect at any later time, or never, and the checks allow both. They
+//! use the order in which this process began and ended operations, so they do not depend on any clock.
+//!
+//! Read [`load`] first, then `worker`, [`book`] and [`report`].
 
 pub mod book;
 pub mod claims;

@@ -1,4 +1,4 @@
-//! How much load, of what kind.
+//! The rate and composition of a load.
 
 use std::time::Duration;
 
@@ -7,40 +7,40 @@ use ringhold_model::{
     key::{key_hash, range_of},
 };
 
-/// A load.
+/// The options of a load.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Requests a second, whatever becomes of them.
+    /// The number of requests per second, regardless of how fast responses arrive.
     pub rate: u32,
-    /// Most requests under way; what is due beyond that is counted and left out.
+    /// The maximum number of requests in flight. Requests beyond it are skipped and counted.
     pub outstanding_max: usize,
-    /// Keys with one writer at a time.
+    /// The number of registers, which are keys with one writer at a time.
     pub registers: usize,
-    /// So many of them get half of the requests.
+    /// The number of hot registers, which together receive half of the requests to registers.
     pub hot: usize,
-    /// Keys that are incremented.
+    /// The number of keys that are incremented.
     pub counters: usize,
     /// Size of a register's value, in bytes.
     pub value_bytes: usize,
-    /// What is asked for.
+    /// The share of each kind of request.
     pub mix: Mix,
-    /// How long a client waits for an answer.
+    /// The timeout of each request.
     pub patience: Duration,
     pub seed: u64,
-    /// Limits are so low that items are evicted: a miss says nothing then, but what is read must be right.
+    /// Whether the cache is expected to evict items. If so, any miss is valid, but hits are still checked.
     pub evicts: bool,
-    /// Begins the names of all keys, so that loads do not meet.
+    /// The prefix of all keys, which keeps several loads apart.
     pub prefix: &'static str,
 }
 
-/// Shares of the requests, in percent; what is left are sets and deletes of registers.
+/// The shares of the kinds of requests, in percent. The remainder are sets and deletes of registers.
 #[derive(Clone, Copy, Debug)]
 pub struct Mix {
     /// Reads of registers.
     pub reads: u32,
     /// Increments and reads of counters, half each.
     pub counts: u32,
-    /// Attempts (three a key) and reads of claims, half each.
+    /// `if_absent` writes (three per key) and reads of contested keys, half each.
     pub claims: u32,
 }
 
@@ -62,7 +62,7 @@ impl Default for Options {
     }
 }
 
-/// In which range a key lies.
+/// The mapping from keys to ranges.
 #[derive(Clone, Copy, Debug)]
 pub struct Placement {
     pub hash_seed: u64,

@@ -1,4 +1,4 @@
-//! Reads of registers at one node itself, past all routers, judged like any other read.
+//! Reads of registers that are sent directly to one node, bypassing the routers, and are checked like any other read.
 
 use std::collections::BTreeSet;
 
@@ -8,20 +8,20 @@ use ringhold_rpc::CallError;
 use super::{book::number_in, load::Load, registers::Seen};
 use crate::harness::direct::{Direct, Read};
 
-/// What a node said to a read.
+/// The outcome of a direct read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Probed {
-    /// It served the key; what it returned was judged.
+    /// The node served the key, and the oracle has checked the value.
     Served,
-    /// It does not serve it.
+    /// The node refused to serve the key.
     Refused(Fault),
-    /// The connection broke or nothing came.
+    /// The connection broke or no response arrived.
     Silent(CallError),
 }
 
 impl Load {
-    /// Reads a register at a node, by the state that is given, however old. What it returns is held against what was
-    /// acknowledged and read before this call.
+    /// Reads a register directly from a node, routed by `state`, which may be outdated. The result is checked against
+    /// the writes and reads that ended before this call.
     pub async fn probe(&self, node: &Direct, state: &ClusterState, key: u32, any_copy: bool) -> Probed {
         let name = self.shared.names.register(key);
         let ticket = self.shared.book().registers.begin_read(key);
@@ -40,7 +40,7 @@ impl Load {
         Probed::Served
     }
 
-    /// Registers that get many requests and lie in these ranges.
+    /// Returns the hot registers that belong to the given ranges.
     pub fn hot_in(&self, ranges: &BTreeSet<usize>) -> Vec<u32> {
         let place = |key: &u32| self.shared.placement.range_of(&self.shared.names.register(*key));
         (0..self.shared.options.hot as u32).filter(|key| ranges.contains(&place(key))).collect()

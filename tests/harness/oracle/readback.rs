@@ -1,4 +1,4 @@
-//! Every key, written before the load and read back after each step, through every router.
+//! Writes every register before a load starts, and reads all keys back through every router afterwards.
 
 use std::net::SocketAddr;
 
@@ -14,9 +14,9 @@ use crate::harness::{
     wait,
 };
 
-/// Keys in one request.
+/// The maximum number of keys per batch request.
 const BATCH_KEYS: usize = 1_000;
-/// Most bytes of values in one request; routers take 8 MiB.
+/// The maximum size of the values in a batch request. Routers accept bodies of up to 8 MiB.
 const BATCH_BYTES: usize = 4 << 20;
 
 impl Load {
@@ -45,19 +45,19 @@ impl Load {
         }
     }
 
-    /// The keys of the registers, in the order in which [`fill`](Self::fill) writes them.
+    /// Returns the keys of the registers, in the order in which [`fill`](Self::fill) writes them.
     pub fn register_names(&self) -> impl Iterator<Item = String> {
         (0..self.shared.options.registers as u32).map(|key| self.shared.names.register(key))
     }
 
-    /// Reads every key back through every router, judged like any other read. May be called while the load runs.
+    /// Reads every key through every router and checks the values. Can be called while the load runs.
     pub async fn read_back(&self) {
         for router in &self.shared.routers() {
             self.read_back_through(*router).await;
         }
     }
 
-    /// The same through one router.
+    /// Reads every key through one router and checks the values.
     pub async fn read_back_through(&self, router: SocketAddr) {
         let shared = &self.shared;
         let pool = Pool::new(router, shared.options.patience);
@@ -91,7 +91,7 @@ fn batches(shared: &Shared) -> impl Iterator<Item = std::ops::Range<u32>> {
     (0..keys).step_by(each).map(move |first| first as u32..(first + each).min(keys) as u32)
 }
 
-/// Asks until it is answered: what is asked here is what is there, not whether it can be reached at once.
+/// Reads a key, retrying until the read succeeds. A read-back checks the stored value, not availability.
 async fn get(pool: &Pool, name: &str) -> String {
     let request = bare("GET", &format!("/api/cache/get/{name}"));
     wait::until("a key to be read back", async || {
@@ -114,7 +114,7 @@ async fn read_batch(shared: &Shared, pool: &Pool, keys: &[u32]) {
         is_whole.then(|| (tickets, reply.text().into_owned()))
     })
     .await;
-    // Results come in the order of the keys, and this stands once in each.
+    // The results are in the order of the keys, and each contains this text exactly once.
     let mut results = body.split(r#""success":true,"found":"#).skip(1);
     let mut book = shared.book();
     for (ticket, name) in tickets.iter().zip(names) {

@@ -1,48 +1,50 @@
-//! Keys with one writer at a time: each write has a number, and no read may go below the highest number that is known.
+//! Checks registers, which are keys with one writer at a time. A register's writes are numbered, and no read may return
+//! a write older than the newest one that is known to have taken effect.
 
 use std::collections::HashMap;
 
 use super::violation::{Outcome, Violation, Wrong};
 
-/// Every so many writes of a key, one is a delete. Fixed, so that the kind of a write need not be remembered.
+/// Every fifth write of a key is a delete. The pattern is fixed, so that the kind of each write need not be stored.
 const DELETE_EVERY: u32 = 5;
 
-/// What a write does.
+/// The kind of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     Set,
     Delete,
 }
 
-/// The kind of a key's write number `n`, from 1.
+/// Returns the kind of a key's write number `n`. Writes are numbered from 1.
 pub fn kind_of(n: u32) -> Kind {
     if n.is_multiple_of(DELETE_EVERY) { Kind::Delete } else { Kind::Set }
 }
 
-/// All keys of this class, by number.
+/// The state of all registers, by number.
 #[derive(Debug, Default)]
 pub struct Registers {
     keys: Vec<Register>,
-    /// Keys on which a write ended otherwise than acknowledged. Rare, so the others need not carry it.
+    /// The unacknowledged writes of each key that has any. They are rare, so they are kept outside [`Register`].
     troubled: HashMap<u32, Trouble>,
-    /// A miss is always right, because items are evicted.
+    /// Whether the cache evicts items, in which case any miss is valid.
     evicts: bool,
-    /// Counts begins and ends of operations.
+    /// A logical clock that ticks whenever an operation begins or ends.
     now: u64,
 }
 
-/// One key. Small, because there are hundreds of thousands.
+/// The state of one register. It is kept small, because a load can have hundreds of thousands.
 #[derive(Clone, Copy, Debug, Default)]
 struct Register {
-    /// Number of the last write that began.
+    /// The number of the last write that began.
     issued: u32,
-    /// Highest acknowledged write.
+    /// The number of the last acknowledged write.
     acked: u32,
-    /// Highest write that a read returned and whose place in the order is certain.
+    /// The highest write number that a read has returned, not counting writes with an unknown outcome.
     seen: u32,
-    /// A write is under way.
+    /// Whether a write is in flight.
     is_busy: bool,
-    /// Everything up to `acked` was lost with all copies: only emptiness or a newer write may be seen.
+    /// Whether all writes up to `acked` were lost with their replicas. A read may then return only a miss or a newer
+    /// write.
     is_reset: bool,
 }
 
@@ -54,19 +56,19 @@ impl Register {
 
 #[derive(Debug, Default)]
 struct Trouble {
-    /// Writes with unknown outcome that no read has returned yet, or that one has.
+    /// The writes with an unknown outcome, whether or not a read has returned them.
     wild: Vec<Wild>,
-    /// Writes that were surely refused.
+    /// The numbers of the writes that certainly had no effect.
     void: Vec<u32>,
 }
 
-/// A write that takes effect when it likes, once, or never.
+/// A write with an unknown outcome. It may take effect once, at any later time, or never.
 #[derive(Clone, Copy, Debug)]
 struct Wild {
     n: u32,
-    /// When a read that returned it ended.
+    /// The end time of the first read that returned this write.
     seen: Option<u64>,
-    /// Since when it is certain that it was overwritten.
+    /// The time from which this write is known to have been overwritten.
     spent: Option<u64>,
 }
 
@@ -80,7 +82,7 @@ impl Trouble {
     }
 }
 
-/// A write under way.
+/// A write that is in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct WriteTicket {
     pub key: u32,
@@ -89,7 +91,7 @@ pub struct WriteTicket {
     began: u64,
 }
 
-/// A read under way, with what was known when it began.
+/// A read that is in flight, with the register's state at the time it began.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadTicket {
     pub key: u32,
@@ -97,24 +99,24 @@ pub struct ReadTicket {
     then: Register,
 }
 
-/// What a read returned.
+/// The result of a read of a register.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Seen {
-    /// The value of this write of this key.
+    /// The value of the write with this number.
     Value(u32),
     /// A miss.
     Nothing,
-    /// Something that is no value of this key at all.
+    /// A value or response that does not belong to this key.
     Strange(String),
 }
 
 impl Registers {
-    /// Keys that were never written.
+    /// Creates the state for `keys` registers that have never been written.
     pub fn new(keys: usize) -> Self {
         Self { keys: vec![Register::default(); keys], ..Self::default() }
     }
 
-    /// The same, of a cache that evicts.
+    /// Sets whether the cache evicts items, in which case any miss is valid.
     pub fn evicting(mut self, evicts: bool) -> Self {
         self.evicts = evicts;
         self
@@ -124,7 +126,7 @@ impl Registers {
         self.keys.len()
     }
 
-    /// Begins the next write of a key; `None` while another is under way.
+    /// Begins the next write of a key. Returns `None` if another write of the key is in flight.
     pub fn begin_write(&mut self, key: u32) -> Option<WriteTicket> {
         self.now += 1;
         let register = &mut self.keys[key as usize];
@@ -141,7 +143,7 @@ impl Registers {
         let now = self.now;
         let register = &mut self.keys[write.key as usize];
         register.is_busy = false;
-        // What a read has returned was done, whatever its writer was told.
+        // A write that a read has returned took effect, even if its own outcome is unknown.
         if outcome == Outcome::Done || (outcome == Outcome::Unknown && register.seen == write.n) {
             register.acked = write.n;
             register.is_reset = false;
@@ -163,10 +165,10 @@ impl Registers {
         ReadTicket { key, began: self.now, then: self.keys[key as usize] }
     }
 
-    /// Checks what a read returned, and remembers it for the reads to come.
+    /// Checks the result of a read, and records it for checking later reads.
     ///
     /// # Errors
-    /// What is wrong with it, without the key's name.
+    /// Returns the violation, with its `key` left empty.
     pub fn end_read(&mut self, read: &ReadTicket, seen: &Seen) -> Result<(), Violation> {
         self.now += 1;
         match seen {
@@ -209,7 +211,8 @@ impl Registers {
         Ok(())
     }
 
-    /// A write that was seen, though nobody knew what became of it, is as good as acknowledged when nothing can have followed it.
+    /// Treats the observed write `n`, whose outcome was unknown, as acknowledged if no other write can take effect
+    /// after it.
     fn settle(&mut self, key: u32, n: u32) {
         let register = &mut self.keys[key as usize];
         let Some(trouble) = self.troubled.get_mut(&key) else { return };
@@ -236,7 +239,7 @@ impl Registers {
             spend_others(trouble, read.began, 0, now);
         }
         match removal {
-            // It is the least that is certain only while nothing else can be the reason.
+            // The miss proves that delete `n` took effect only if nothing else can explain the miss.
             Some(n) if !is_removed_late && !is_empty && !self.evicts => {
                 let register = &mut self.keys[read.key as usize];
                 register.seen = register.seen.max(n);
@@ -251,7 +254,7 @@ impl Registers {
         }
     }
 
-    /// Notes that all copies of everything were lost: what was there is gone for good, and nothing old may return.
+    /// Records that all replicas were lost. No earlier value may be read again.
     pub fn reset(&mut self) {
         self.troubled.clear();
         for register in &mut self.keys {
@@ -261,18 +264,18 @@ impl Registers {
         }
     }
 
-    /// How many writes have an unknown outcome.
+    /// Returns the number of writes with an unknown outcome.
     pub fn wild(&self) -> usize {
         self.troubled.values().map(|trouble| trouble.wild.len()).sum()
     }
 
-    /// Bytes that one key takes.
+    /// Returns the size of one register's state, in bytes.
     pub const fn bytes_per_key() -> usize {
         size_of::<Register>()
     }
 }
 
-/// A read that began after `seen` and returned something else than that write shows that it was overwritten.
+/// Marks as overwritten each unknown write that was observed before this read began, unless this read returned it too.
 fn spend_others(trouble: &mut Trouble, began: u64, returned: u32, now: u64) {
     for wild in &mut trouble.wild {
         if wild.n != returned && wild.seen.is_some_and(|seen| seen < began) {
@@ -281,7 +284,7 @@ fn spend_others(trouble: &mut Trouble, began: u64, returned: u32, now: u64) {
     }
 }
 
-/// Whether the value of write `n`, which has its place in the order, may be returned by a read that began at `then`.
+/// Checks that a read may return write `n`, given the register's state `then` at the start of the read.
 fn check_floor(then: &Register, n: u32) -> Result<(), Violation> {
     let is_gone = then.is_reset && n <= then.acked;
     if n >= then.floor() && !is_gone {

@@ -1,4 +1,4 @@
-//! The outcome of a load, to be printed and asserted.
+//! The results of a load, with the assertions that tests make on them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,32 +12,32 @@ use super::{
     violation::{Violation, Wrong},
 };
 
-/// Share of the time in which the load's own thread may be kept from running.
+/// The fraction of a load's duration for which its thread may be starved before failed requests are excused.
 const STARVED_SHARE: f64 = 0.02;
 
-/// Environment variable that makes the suite of faults larger and longer when it is set.
+/// The environment variable that selects the larger and longer version of the fault suite.
 pub const LONG: &str = "RINGHOLD_LONG";
 
-/// What was seen.
+/// A snapshot of a load's statistics and violations.
 #[derive(Clone, Debug)]
 pub struct Report {
     pub elapsed: Duration,
     pub requests: [u64; 3],
     pub failed: BTreeMap<(Class, Failure), u64>,
-    /// The first failures of each kind, in words.
+    /// Descriptions of the first failures of each kind.
     pub samples: Vec<String>,
     pub held_back: u64,
-    /// For how long the load's own thread did not get to run although it was due.
+    /// The total time for which the load's thread was due to run but was not scheduled.
     pub starved: Duration,
-    /// Writes whose outcome stayed unknown.
+    /// The number of writes whose outcome is still unknown.
     pub unknown: u64,
-    /// How many keys there are in all.
+    /// The total number of keys.
     pub keys: usize,
     pub wrong: BTreeMap<Wrong, u64>,
     pub violations: Vec<Violation>,
-    /// Of the good answers, half and 99 of 100 came within this time.
+    /// The p50 and p99 latency of successful requests, by class.
     pub latencies: [(Duration, Duration); 3],
-    /// By class and range.
+    /// The longest gaps, indexed by class and then by range.
     gaps: [Vec<Duration>; 3],
 }
 
@@ -60,22 +60,22 @@ impl Report {
         }
     }
 
-    /// How many requests of a class failed.
+    /// Returns the number of failed requests of a class.
     pub fn failures(&self, class: Class) -> u64 {
         self.failed.iter().filter(|((of, _), _)| *of == class).map(|(_, count)| count).sum()
     }
 
-    /// How many requests got no good answer at all, however late.
+    /// Returns the number of failed requests, not counting those that were merely slow.
     pub fn unanswered(&self) -> u64 {
         self.failed.iter().filter(|((_, failure), _)| *failure != Failure::Slow).map(|(_, count)| count).sum()
     }
 
-    /// Misses where a value must be.
+    /// Returns the number of reads that missed a value that had to exist.
     pub fn lost(&self) -> u64 {
         self.count(&[Wrong::Lost])
     }
 
-    /// Answers older than what was acknowledged or read before.
+    /// Returns the number of reads that returned a value older than an earlier acknowledged write or read.
     pub fn stale(&self) -> u64 {
         self.count(&[Wrong::Stale, Wrong::WentBack, Wrong::Resurrected])
     }
@@ -84,24 +84,25 @@ impl Report {
         wrong.iter().filter_map(|wrong| self.wrong.get(wrong)).sum()
     }
 
-    /// The longest time that any range did not work for a class.
+    /// Returns the longest time for which any range was unavailable to a class of requests.
     pub fn gap(&self, class: Class) -> Duration {
         self.gaps[class as usize].iter().copied().max().unwrap_or_default()
     }
 
-    /// The same of these ranges alone.
+    /// Like [`Self::gap`], but considers only the given ranges.
     pub fn gap_in(&self, class: Class, ranges: &BTreeSet<usize>) -> Duration {
         ranges.iter().filter_map(|range| self.gaps[class as usize].get(*range)).copied().max().unwrap_or_default()
     }
 
-    /// Fails the test when anything was seen that must not be.
+    /// Asserts that no response violated consistency.
     #[track_caller]
     pub fn assert_right(&self) {
         assert!(self.wrong.is_empty(), "{:?}\n{:#?}", self.wrong, self.violations);
     }
 
-    /// Whether the machine had so much else to do that failures say nothing about what is tested: leases end when nobody
-    /// gets to renew them. What was answered is judged all the same. The long version wants a machine for itself.
+    /// Returns whether failed requests are excused because the load's thread was starved. On a machine that busy, nodes
+    /// cannot renew their leases in time, so failures say nothing about the code. Consistency violations are never
+    /// excused, and neither is anything in the long version of the suite, which needs a dedicated machine.
     pub fn is_excused(&self) -> bool {
         let is_starved = self.starved > self.elapsed.mul_f64(STARVED_SHARE) && std::env::var_os(LONG).is_none();
         if is_starved {
@@ -113,13 +114,13 @@ impl Report {
         is_starved
     }
 
-    /// Fails the test when a request of any class failed.
+    /// Asserts that no request failed, unless failures are [excused](Self::is_excused).
     #[track_caller]
     pub fn assert_all_answered(&self) {
         assert!(self.failed.is_empty() || self.is_excused(), "requests failed: {:?}", self.failed);
     }
 
-    /// Fails the test when a read failed that any copy might have answered.
+    /// Asserts that no read failed that any replica could have served, unless failures are [excused](Self::is_excused).
     #[track_caller]
     pub fn assert_reads_answered(&self) {
         let has_failed = self.failures(Class::Fresh) > 0;

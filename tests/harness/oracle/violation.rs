@@ -1,8 +1,8 @@
-//! What no client may ever see.
+//! The consistency violations that the oracle detects.
 
 use std::fmt;
 
-/// An answer that cannot be.
+/// A response that a correct cluster cannot have given.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
     pub wrong: Wrong,
@@ -10,24 +10,25 @@ pub struct Violation {
     pub detail: String,
 }
 
-/// In which way it is wrong.
+/// The kind of a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Wrong {
-    /// Older than a write that was acknowledged before the read began.
+    /// A read returned a value older than a write that was acknowledged before the read began.
     Stale,
-    /// Older than what an earlier read returned.
+    /// A read returned a value older than one that an earlier read returned.
     WentBack,
-    /// A miss where a value must be.
+    /// A read missed a value that had to exist.
     Lost,
-    /// A value that was removed.
+    /// A read returned a deleted value.
     Resurrected,
-    /// A value that nobody wrote, or another key's.
+    /// A read returned a value that was never written to this key.
     NeverWritten,
-    /// A value whose write was answered with `not_applied`, or with a conflict.
+    /// A read returned a value whose write was rejected with `not_applied` or a conflict.
     Refused,
-    /// A counter beyond all increments, or a sum given out twice: an increment was done twice.
+    /// An increment was applied twice: a counter exceeds the number of increments, or two increments returned the same
+    /// sum.
     CountedTwice,
-    /// Two writers were told that they were the first.
+    /// Two `if_absent` writes to the same key both succeeded.
     WonTwice,
 }
 
@@ -43,13 +44,13 @@ impl fmt::Display for Violation {
     }
 }
 
-/// What became of a write, as its client knows.
+/// The outcome of a write, as far as its client can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Acknowledged.
+    /// The write was acknowledged.
     Done,
-    /// Surely without effect.
+    /// The write certainly had no effect.
     NotApplied,
-    /// Nobody knows.
+    /// The write may or may not have taken effect.
     Unknown,
 }

@@ -1,4 +1,4 @@
-//! One request, from its begin in the book to its end.
+//! Performs one operation of a load: records its start in the oracle, sends the request, and checks the response.
 
 use std::{
     net::SocketAddr,
@@ -16,14 +16,14 @@ use super::{
 };
 use crate::harness::http::{Connection, Reply, bare, json};
 
-/// What a client asks for.
+/// An operation of a load.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Op {
     Read {
         key: u32,
         is_strict: bool,
     },
-    /// Its begin is in the book already, because a key takes one at a time.
+    /// A write whose start is already recorded, because a register allows only one write at a time.
     Write(WriteTicket),
     Count(usize),
     ReadCount(usize),
@@ -31,10 +31,10 @@ pub(super) enum Op {
     ReadClaim(u32),
 }
 
-/// An answer of any status, or why there is none.
+/// A response with any status, or the reason why none arrived.
 type Sent = Result<Reply, Failure>;
 
-/// Connections to one router that nobody uses at the moment. They belong to the runtime that opened them.
+/// A pool of idle connections to one router. The connections can be used only on the runtime that opened them.
 #[derive(Debug)]
 pub(super) struct Pool {
     address: SocketAddr,
@@ -68,7 +68,7 @@ impl Pool {
     }
 }
 
-/// Carries out one operation and judges its answer.
+/// Performs one operation and checks its response.
 pub(super) async fn perform(shared: &Shared, pool: &Pool, op: Op) {
     match op {
         Op::Read { key, is_strict } => read(shared, pool, key, is_strict).await,
@@ -80,7 +80,8 @@ pub(super) async fn perform(shared: &Shared, pool: &Pool, op: Op) {
     }
 }
 
-/// Sends `request` between two looks into the book: `begin` before it, `end` after its answer.
+/// Calls `begin` to build a request, sends it, and calls `end` with the response. Both closures run with the oracle's
+/// state locked.
 async fn between<T>(
     shared: &Shared,
     pool: &Pool,
@@ -207,7 +208,7 @@ fn get(name: &str) -> Vec<u8> {
     bare("GET", &format!("/api/cache/get/{name}"))
 }
 
-/// The answer, if it is a good one.
+/// Returns the response if its status is 200, and the failure otherwise.
 fn good(sent: &Sent) -> Result<&Reply, Failure> {
     match sent {
         Ok(reply) if reply.status == 200 => Ok(reply),
@@ -216,7 +217,7 @@ fn good(sent: &Sent) -> Result<&Reply, Failure> {
     }
 }
 
-/// What a write's answer says about its effect.
+/// Derives from a write's response whether the write took effect.
 fn outcome_of(sent: &Sent) -> Outcome {
     match sent {
         Ok(reply) if reply.status == 200 => Outcome::Done,
@@ -230,7 +231,7 @@ fn outcome_of(sent: &Sent) -> Outcome {
     }
 }
 
-/// What the answer to a read of a register says.
+/// Parses the response to a read of a register.
 fn seen_in(body: &str, name: &str) -> Seen {
     match (member(body, "found"), member(body, "value")) {
         (Some("true"), Some(value)) => {
@@ -241,7 +242,7 @@ fn seen_in(body: &str, name: &str) -> Seen {
     }
 }
 
-/// The whole number that was read; `None`: a miss.
+/// Parses the integer in the response to a read. Returns `None` for a miss.
 pub(super) fn integer_in(body: &str) -> Result<Option<i64>, Violation> {
     match (member(body, "found"), member(body, "value").map(str::parse)) {
         (Some("true"), Some(Ok(value))) => Ok(Some(value)),

@@ -1,13 +1,14 @@
-//! A network that can be broken: everything that processes say to a node goes through a proxy in the test's process.
+//! Network fault injection. All traffic to a node passes through a TCP proxy in the test process.
 //!
 //! ```text
 //!  node 0 ──┐                         ┌── rule 0→1 ──►┐
 //!  node 2 ──┼──► address that node 1 ─┤               ├──► address that node 1
-//!  router ──┘    tells to everybody   └◄── rule 1→0 ──┘    listens on
+//!  router ──┘    advertises           └◄── rule 1→0 ──┘    listens on
 //! ```
 //!
-//! Rules hold for a directed pair of parties and for all connections between them, whoever opened them. Who opens a
-//! connection is found by the owner of the socket at its other end ([`owner`]), so the proxy knows nothing of the protocol.
+//! A [`rule`] applies to one direction between two processes, on all of their connections, whichever side opened them.
+//! The proxy identifies the connecting process by the owner of the peer socket (`owner`), so it needs no knowledge of
+//! the protocol. `pipe` forwards the bytes.
 
 mod owner;
 mod pipe;
@@ -29,10 +30,10 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Pause after a connection could not be taken.
+/// The pause after `accept` has failed.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// The proxies of all nodes, in a thread of their own. They end with this value.
+/// The proxies of all nodes. They run on their own thread until this value is dropped.
 #[derive(Debug)]
 pub struct Network {
     shared: Arc<Shared>,
@@ -43,9 +44,9 @@ pub struct Network {
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// Who runs as which process.
+    /// The party that each process id belongs to.
     processes: Mutex<HashMap<u32, Party>>,
-    /// Where nodes listen behind their proxies.
+    /// The address that each node listens on behind its proxy.
     behind: Mutex<HashMap<Party, SocketAddr>>,
     rules: Mutex<HashMap<(Party, Party), watch::Sender<Rule>>>,
 }
@@ -66,7 +67,8 @@ impl Network {
         Self { shared: Arc::default(), runtime: handle, stop, thread: Some(thread) }
     }
 
-    /// Lets `advertised` lead to a node, which listens at `listen`. May be called again when that changes.
+    /// Starts a proxy that forwards `advertised` to the node's `listen` address. Call it again if the listen address
+    /// changes.
     pub fn add_node(&self, node: usize, advertised: SocketAddr, listen: SocketAddr) {
         let to = Party::Node(node);
         if lock(&self.shared.behind).insert(to, listen).is_some() {
@@ -75,40 +77,40 @@ impl Network {
         let (shared, stop) = (Arc::clone(&self.shared), self.stop.clone());
         let listener = std::net::TcpListener::bind(advertised).expect("the address is free");
         listener.set_nonblocking(true).expect("a socket can be set so");
-        // It ends with the network's runtime.
+        // The task ends when the network's runtime is dropped.
         self.runtime.spawn(async move {
             let listener = TcpListener::from_std(listener).expect("the runtime runs");
             stop.run_until_cancelled(serve(&shared, to, listener)).await;
         });
     }
 
-    /// Tells which process a party is. To be called again for every process of it.
+    /// Registers the process id of a party. Call it again after each restart.
     pub fn is_process(&self, party: Party, process: u32) {
         let mut processes = lock(&self.shared.processes);
         processes.retain(|_, other| *other != party);
         processes.insert(process, party);
     }
 
-    /// What holds from now on for what `from` says to `to`.
+    /// Sets the rule for traffic from `from` to `to`.
     pub fn set(&self, from: Party, to: Party, rule: Rule) {
         let mut rules = lock(&self.shared.rules);
         rules.entry((from, to)).or_insert_with(|| watch::Sender::new(Rule::Pass)).send_replace(rule);
     }
 
-    /// The same in both directions.
+    /// Sets the rule for both directions between two parties.
     pub fn set_both(&self, one: Party, other: Party, rule: Rule) {
         self.set(one, other, rule);
         self.set(other, one, rule);
     }
 
-    /// Lets nothing pass between the two sides, in either direction.
+    /// Partitions the network: holds back all traffic between the two groups, in both directions.
     pub fn cut(&self, one: &[Party], other: &[Party]) {
         for a in one {
             other.iter().for_each(|b| self.set_both(*a, *b, Rule::Hold));
         }
     }
 
-    /// Everything passes again; what was held is delivered, as TCP does.
+    /// Removes all faults. Data that was held back is delivered, as TCP would retransmit it.
     pub fn heal(&self) {
         for rule in lock(&self.shared.rules).values() {
             rule.send_replace(Rule::Pass);
@@ -120,18 +122,18 @@ impl Drop for Network {
     fn drop(&mut self) {
         self.stop.cancel();
         if let Some(thread) = self.thread.take() {
-            // A panic was shown already.
+            // If the thread panicked, its message has already been printed.
             let _ = thread.join();
         }
     }
 }
 
-/// Takes connections for one node, for ever.
+/// Accepts connections for one node until the task is cancelled.
 async fn serve(shared: &Arc<Shared>, to: Party, listener: TcpListener) {
     let mut connections = JoinSet::new();
     loop {
         let Ok((near, peer)) = listener.accept().await else {
-            // Most likely there are too many open files; some will be closed.
+            // The likely cause is the limit on open files, so wait for some connections to close.
             tokio::time::sleep(PAUSE).await;
             continue;
         };
@@ -140,10 +142,10 @@ async fn serve(shared: &Arc<Shared>, to: Party, listener: TcpListener) {
     }
 }
 
-/// Carries one connection to its end.
+/// Forwards one connection until it closes.
 async fn pass(shared: Arc<Shared>, to: Party, near: TcpStream, peer: SocketAddr) {
     let (processes, local) = (lock(&shared.processes).clone(), near.local_addr().expect("it is connected"));
-    // Reading `/proc` takes long enough to hold up what other connections carry.
+    // Reading `/proc` is slow enough to delay other connections, so it runs on a blocking thread.
     let owner = tokio::task::spawn_blocking(move || owner::of(peer, local, &processes));
     let Ok(Some(from)) = owner.await else { return };
     let listen = lock(&shared.behind).get(&to).copied().expect("it was added");

@@ -1,8 +1,8 @@
-//! Whose socket it is, as the kernel says: the only thing in these tests that is bound to Linux.
+//! Finds the process that owns a TCP socket. This is the only Linux-specific part of the harness.
 //!
-//! The kernel's diagnosis of sockets gives the inode of the socket with two given ends; `/proc` tells which process holds it.
-//! (`/proc/net/tcp` would give the inode as well, but the kernel walks through all of its tables for it, which takes so long that
-//! it breaks by itself what is to be tested.)
+//! The kernel's `sock_diag` interface returns the inode of the socket with two given endpoints, and `/proc/<pid>/fd`
+//! shows which process holds that inode. `/proc/net/tcp` has the inode too, but reading it walks all of the kernel's
+//! socket tables, which is slow enough to disturb the tests.
 
 use std::{
     collections::HashMap,
@@ -18,8 +18,8 @@ use rustix::net::{
 
 use super::rule::Party;
 
-/// The party whose process holds the socket at `peer` that is connected to `local`; [`Party::Other`] when nobody known does,
-/// `None` when the socket is gone already.
+/// Returns the party whose process owns the socket at `peer` that is connected to `local`. Returns [`Party::Other`] for
+/// an unregistered process, and `None` if the socket is already closed.
 pub(super) fn of(peer: SocketAddr, local: SocketAddr, processes: &HashMap<u32, Party>) -> Option<Party> {
     let (SocketAddr::V4(peer), SocketAddr::V4(local)) = (peer, local) else { return None };
     let inode = inode_of(peer, local).ok().filter(|inode| *inode != 0)?;
@@ -35,12 +35,13 @@ pub(super) fn of(peer: SocketAddr, local: SocketAddr, processes: &HashMap<u32, P
 const BY_FAMILY: u16 = 20;
 /// `NLM_F_REQUEST` of `linux/netlink.h`.
 const REQUEST: u16 = 1;
-/// Bytes of `struct nlmsghdr`, of `struct inet_diag_req_v2`, and where `idiag_inode` is in `struct inet_diag_msg`.
+/// The size of `struct nlmsghdr`. Below are the size of `struct inet_diag_req_v2` and the offset of `idiag_inode` in
+/// `struct inet_diag_msg`.
 const HEADER_BYTES: usize = 16;
 const QUESTION_BYTES: usize = 56;
 const INODE_AT: usize = 68;
 
-/// The inode of the socket that is bound to `from` and connected to `to`.
+/// Returns the inode of the socket that is bound to `from` and connected to `to`.
 fn inode_of(from: SocketAddrV4, to: SocketAddrV4) -> io::Result<u32> {
     let kernel = socket_with(AddressFamily::NETLINK, SocketType::RAW, SocketFlags::CLOEXEC, Some(SOCK_DIAG))?;
     sendto(&kernel, &question(from, to), SendFlags::empty(), &SocketAddrNetlink::new(0, 0))?;
@@ -59,16 +60,16 @@ fn question(from: SocketAddrV4, to: SocketAddrV4) -> Vec<u8> {
     let mut question = ((HEADER_BYTES + QUESTION_BYTES) as u32).to_ne_bytes().to_vec();
     question.extend(BY_FAMILY.to_ne_bytes());
     question.extend(REQUEST.to_ne_bytes());
-    // Number and sender of the message do not matter.
+    // The netlink header's sequence number and port id are unused.
     question.extend([0; 8]);
-    // Family, protocol (TCP), no extensions, padding, any state.
+    // The request's fields: address family, protocol (TCP), no extensions, padding, and a mask of all socket states.
     question.extend([AddressFamily::INET.as_raw() as u8, 6, 0, 0]);
     question.extend(u32::MAX.to_ne_bytes());
     question.extend(from.port().to_be_bytes());
     question.extend(to.port().to_be_bytes());
     question.extend(address(from.ip()));
     question.extend(address(to.ip()));
-    // Any interface, any cookie.
+    // Match any interface and any socket cookie.
     question.extend([0; 4]);
     question.extend([0xff; 8]);
     question

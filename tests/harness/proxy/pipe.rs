@@ -1,4 +1,4 @@
-//! One connection through a proxy: two directions, each under its own rule.
+//! Forwards one proxied connection, applying a separate rule to each direction.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -16,29 +16,31 @@ use tokio::{
 use super::rule::Rule;
 
 const CHUNK_BYTES: usize = 16 * 1024;
-/// Chunks on their way in one direction; a sender that is ahead by more waits, as with any network. So many that thousands of
-/// small messages a second are late by the delay and not by more.
+/// The maximum number of chunks in flight in one direction, beyond which the sender gets backpressure. It is large
+/// enough that thousands of small messages per second are delayed only by the rule's delay.
 const CHUNKS_MAX: usize = 2_048;
 
-/// Bytes and when they are due.
+/// The time at which some bytes are due for delivery, and the bytes.
 type Chunk = (Instant, Vec<u8>);
 
-/// Connects the two ends and copies until both have ended or either breaks.
+/// Connects to `listen` and forwards bytes until both directions have closed or either fails. `there` is the rule
+/// towards the node, and `back` the rule for the opposite direction.
 pub(super) async fn connect(
     mut near: TcpStream,
     listen: SocketAddr,
     there: watch::Receiver<Rule>,
     back: watch::Receiver<Rule>,
 ) {
-    // Closing breaks the connection, unless both ends have ended in peace.
+    // With zero linger, dropping the socket resets the connection, unless both sides have already shut down cleanly.
     let _ = (near.set_zero_linger(), near.set_nodelay(true));
     let (near_read, near_write) = near.split();
     let (asked, asks) = mpsc::channel(CHUNKS_MAX);
-    // Opening costs a round trip before anything can be said.
+    // The TCP handshake costs one round trip before any data can be sent.
     let opened = Instant::now() + delay(&there) + delay(&back);
     let hear = take(near_read, asked, there.clone(), opened);
     tokio::pin!(hear);
-    // Who opens a connection while nothing arrives is not heard of, and gives up some time.
+    // While traffic is held back, the node must not see the new connection. The client may give up and close it
+    // meanwhile.
     let mut passing = there.clone();
     tokio::select! {
         biased;
@@ -54,29 +56,29 @@ pub(super) async fn connect(
         tokio::try_join!(hear, give(far_write, asks, there.clone()), answer, give(near_write, answers, back.clone()))
     };
     tokio::select! {
-        // The first break ends everything.
+        // An error in either direction closes the whole connection.
         _ = pass => {}
         () = broken(there.clone()) => {}
         () = broken(back.clone()) => {}
     }
 }
 
-/// The connection breaks.
+/// The error that makes the proxy reset a connection.
 struct Broken;
 
-/// Ends when the rule is to break connections.
+/// Completes when the rule becomes [`Rule::Reset`].
 async fn broken(mut rule: watch::Receiver<Rule>) {
     if rule.wait_for(|rule| *rule == Rule::Reset).await.is_err() {
         std::future::pending::<()>().await;
     }
 }
 
-/// The least by which the rule makes something late.
+/// Returns the rule's minimum delay.
 fn delay(rule: &watch::Receiver<Rule>) -> Duration {
     if let Rule::Delay { by, .. } = *rule.borrow() { by } else { Duration::ZERO }
 }
 
-/// Reads what is said and decides when it is due. Nothing is said before the connection is `opened`.
+/// Reads chunks from a socket and queues each with its delivery time. No delay starts before `opened`.
 async fn take(
     mut read: ReadHalf<'_>,
     send: mpsc::Sender<Chunk>,
@@ -87,7 +89,7 @@ async fn take(
     loop {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
         match read.read_buf(&mut chunk).await {
-            // An end is no break: the other direction goes on.
+            // The end of the stream is not an error, because the other direction may still be in use.
             Ok(0) => return Ok(()),
             Ok(_) => {}
             Err(_) => return Err(Broken),
@@ -96,7 +98,7 @@ async fn take(
             Rule::Delay { by, jitter } => by + jitter.mul_f64(random.random()),
             _ => Duration::ZERO,
         };
-        // In order, whatever the jitter.
+        // Jitter must not reorder chunks.
         due = due.max(opened.max(Instant::now()) + delay);
         if send.send((due, chunk)).await.is_err() {
             return Err(Broken);
@@ -104,7 +106,7 @@ async fn take(
     }
 }
 
-/// Writes what is due, as far as the rule lets it.
+/// Writes the queued chunks to a socket when they are due and the rule allows it.
 async fn give(
     mut write: WriteHalf<'_>,
     mut receive: mpsc::Receiver<Chunk>,
@@ -116,7 +118,7 @@ async fn give(
         if let Some((due, _)) = &chunk {
             tokio::time::sleep_until(*due).await;
         }
-        // The end is passed on like anything else that is said.
+        // The end of the stream is held back in the same way as data.
         let passing = *rule.wait_for(|rule| *rule != Rule::Hold).await.map_err(|_| Broken)?;
         match chunk {
             Some(_) if passing == Rule::Lose => has_lost = true,

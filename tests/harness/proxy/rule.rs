@@ -1,30 +1,30 @@
-//! Who talks, and what becomes of it.
+//! The parties of the proxied network, and the faults that can be injected between them.
 
 use std::time::Duration;
 
 /// One end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum Party {
-    /// A node, by its number in the fleet.
+    /// A node, by its index in the fleet.
     Node(usize),
-    /// A router, by its number in the fleet.
+    /// A router, by its index in the fleet.
     Router(usize),
-    /// The test itself, or whoever else.
+    /// The test process, or any other unregistered process.
     Other,
 }
 
-/// What becomes of what one party says to another.
+/// The treatment of the traffic from one party to another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Rule {
     #[default]
     Pass,
-    /// Nothing arrives; it is delivered when the rule ends, as TCP does after a partition. Connections stay open, new ones
-    /// seem to open.
+    /// Data is held back and delivered when the rule ends, as TCP does after a partition. Connections stay open, and
+    /// new ones appear to open.
     Hold,
-    /// What is said is lost, and the connection breaks when the rule ends.
+    /// Data is dropped. A connection that has lost data is reset when it is next used after the rule ends.
     Lose,
-    /// Connections break at once.
+    /// Connections are reset immediately.
     Reset,
-    /// Everything arrives so much later, and by up to `jitter` more.
+    /// Data is delayed by `by`, plus a random time of up to `jitter`.
     Delay { by: Duration, jitter: Duration },
 }
