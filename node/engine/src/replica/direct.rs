@@ -1,5 +1,7 @@
-//! What nodes say most, written and read without serde: that a record was stored, that it is committed, and that a copy has it. The bytes
-//! are those that serde makes and reads, which does all else, so that nobody can tell.
+//! A fast path that encodes and decodes the most frequent replication messages without serde: an `Append` that stores a
+//! record, `Committed`, and `Acked`.
+//!
+//! The bytes are identical to serde's, and all other messages fall back to serde.
 
 use std::cell::Cell;
 
@@ -17,9 +19,9 @@ use super::{
     operations::OpResult,
 };
 
-/// Most messages that room is made for before any is read.
+/// The most messages to preallocate for, because the count in a frame is untrusted.
 const FORESEEN_MAX: usize = 1_024;
-/// Places of what is written here among the variants of its enum.
+/// The variant indexes that serde uses for the enum variants that are encoded here.
 const APPEND: u8 = 2;
 const COMMITTED: u8 = 3;
 const ACKED: u8 = 0;
@@ -27,12 +29,13 @@ const STORE: u8 = 0;
 const STORED: u8 = 0;
 
 thread_local! {
-    /// Memory for the next request's messages: as much at once would go back to the system, and its pages would come with faults.
+    /// The message buffer of the previous request, kept for reuse. The allocator would return such a large buffer to
+    /// the OS, and every new one would cause page faults.
     static SPARE: Cell<Vec<Message<'static>>> = const { Cell::new(Vec::new()) };
 }
 
 impl<'a> Request<'a> {
-    /// Reads a whole request. Bytes left over are an error.
+    /// Decodes a request. Trailing bytes are an error.
     pub fn read(bytes: &'a [u8]) -> Result<Self, WireError> {
         let ((view, count), mut rest) = decode_next::<(u64, usize)>(bytes)?;
         let mut messages = emptied(SPARE.take());
@@ -50,7 +53,7 @@ impl<'a> Request<'a> {
         Ok(Self { view, messages })
     }
 
-    /// Nobody needs it any more: its memory is for the next one that this thread reads.
+    /// Consumes the request and keeps its buffer for the next request that this thread decodes.
     pub fn recycle(self) {
         if self.messages.capacity() <= FORESEEN_MAX {
             SPARE.set(emptied(self.messages));
@@ -59,7 +62,7 @@ impl<'a> Request<'a> {
 }
 
 impl Message<'_> {
-    /// Appends it to a request. After an error `out` may end in a part of it.
+    /// Appends the encoded message to `out`. After an error, `out` may end with a partial message.
     pub(crate) fn write(&self, out: &mut Vec<u8>) -> Result<(), WireError> {
         let (effect, committed) = match &self.body {
             Body::Append { effect, committed } => (effect, committed),
@@ -101,7 +104,7 @@ impl Message<'_> {
 }
 
 impl<'a> Reply<'a> {
-    /// Reads a whole reply. Bytes left over are an error.
+    /// Decodes a response. Trailing bytes are an error.
     pub fn read(bytes: &'a [u8]) -> Result<Self, WireError> {
         let ((view, count), mut rest) = decode_next::<(u64, usize)>(bytes)?;
         let mut answers = Vec::with_capacity(count.min(FORESEEN_MAX));
@@ -118,7 +121,7 @@ impl<'a> Reply<'a> {
         Ok(Self { view, answers })
     }
 
-    /// Appends it to a frame. After an error `out` may end in a part of it.
+    /// Appends the encoded response to `out`. After an error, `out` may end with a partial response.
     pub fn write(&self, out: &mut Vec<u8>) -> Result<(), WireError> {
         number(out, self.view);
         number(out, self.answers.len() as u64);
@@ -131,12 +134,12 @@ impl<'a> Reply<'a> {
     }
 }
 
-/// The same memory without the messages.
+/// Empties the vector and changes its lifetime, keeping its allocation.
 fn emptied<'b>(messages: Vec<Message<'_>>) -> Vec<Message<'b>> {
     messages.into_iter().map_while(|_| None).collect()
 }
 
-/// The message that a write stored a record, or that effects are committed; `None`: it is another one.
+/// Decodes a `Committed` message, or an `Append` of a write that stored a record. Returns `None` for any other message.
 fn usual<'a>(parts: &mut Parts<'a>) -> Option<Message<'a>> {
     let range = RangeId(parts.number()?.try_into().ok()?);
     let (epoch, membership) = (Epoch(parts.number()?), MembershipId(parts.number()?));
@@ -183,7 +186,7 @@ mod tests {
     use super::*;
     use crate::{Reason, replica::Refusal};
 
-    /// Of all lengths.
+    /// Generates numbers of every bit length, to cover all varint sizes.
     fn numbers() -> impl Generated<Value = u64> {
         (any::<u64>(), 0..64_u32).prop_map(|(bits, shift)| bits >> shift)
     }
@@ -229,7 +232,7 @@ mod tests {
             request.messages.iter().try_for_each(|message| message.write(&mut whole)).unwrap();
             prop_assert_eq!(&whole, &encode(&request).unwrap());
             prop_assert_eq!(Request::read(&whole), Ok(request.clone()));
-            // Whatever else comes.
+            // Corrupted and truncated input must also decode as it does with serde.
             let place = place.index(whole.len());
             whole[place] = byte;
             prop_assert_eq!(Request::read(&whole), decode(&whole));

@@ -1,95 +1,99 @@
-//! What a member of a range does at its primary's word.
+//! The replica's side of the protocol: checks the primary's messages and advances the range's history.
 //!
-//! Messages come with the sender's epoch and the receiver's membership; the receiver acts by the sender's view before it looks
-//! at them. So a lower epoch than the record's is a deposed primary's, and another membership is over.
+//! Each message carries the sender's epoch and the receiver's membership id. The receiver catches up to the sender's
+//! view before it handles a message. A lower epoch therefore identifies a deposed primary, and a different membership
+//! id identifies a membership that has ended (rule S1).
 
 use ringhold_model::{Epoch, MembershipId, NamespaceId, cluster::Member, config::Backend, fail_point::FailPoint};
 use serde::{Deserialize, Serialize};
 
 use super::range::{Entry, Keyed, Output, Range, Role};
 
-/// Versions are kept in 48 bits.
+/// The highest sequence number. Records store it in 48 bits.
 const SEQ_MAX: u64 = (1 << 48) - 1;
 
-/// Why a member does not do as it was told. The sender goes on from what this says.
+/// The reason why a member rejected a message. The sender decides from it where to resume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The message is for another epoch or membership than the receiver's.
+    /// The message does not match the receiver's epoch, membership or role.
     NotMine,
-    /// Effects are missing in between: send on after this number.
+    /// Earlier effects are missing. The sender must resume after `applied`.
     Gap {
-        /// Number of the last effect applied.
+        /// The sequence number of the last effect that the receiver has applied.
         applied: u64,
     },
-    /// Not now: what was there before is still being freed. Ask again soon.
+    /// The receiver is still wiping the range's old records. The sender should retry soon.
     Busy,
-    /// No room for the next effect or chunk: free some by effects of this range.
+    /// The next effect or chunk would exceed a limit of the receiver. The sender must order evictions that make room.
     NoRoom {
-        /// Number of the last effect applied.
+        /// The sequence number of the last effect that the receiver has applied.
         applied: u64,
-        /// Whose limit is reached: that of this space's own config; `None`: the node's.
+        /// The space whose own limit is reached, or `None` if it is the node's limit.
         space: Option<(NamespaceId, Backend)>,
-        /// Bytes that are short.
+        /// The number of bytes that must be freed.
         bytes: u64,
-        /// Items that are short.
+        /// The number of items that must be freed.
         items: u64,
     },
-    /// A chunk was read at another place of the history than where the receiver is.
+    /// A chunk or digest does not match the receiver's position in the history or in the fill.
     Misplaced,
-    /// What came does not add up.
+    /// The message is malformed or inconsistent.
     Damaged,
-    /// An effect builds on another record than the one that is here: send it whole. Since level 2.
+    /// An edit builds on a version that the receiver does not have. The sender must send the whole record instead (rule
+    /// S2). Since feature level 2.
     Unfounded {
-        /// Number of the last effect applied.
+        /// The sequence number of the last effect that the receiver has applied.
         applied: u64,
     },
 }
 
-/// What to do with an effect that was received.
+/// How a replica must handle an effect that it has received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disposition {
-    /// It is in the table already.
+    /// Ignore the effect: it is a duplicate.
     Known,
-    /// Apply it to the table, then [`Range::push`] it.
+    /// Apply the effect to the table, then [`Range::push`] it.
     Apply,
-    /// Only [`Range::push`] it: a chunk that is still to come holds its outcome.
+    /// Only [`Range::push`] the effect. The fill has not reached its key yet, so a later chunk will contain its result.
     Keep,
 }
 
-/// A copy that is being filled.
+/// The progress of a fill, as the pending member tracks it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Filling {
-    /// The number at which its history begins.
+    /// The sequence number after which this replica's history starts.
     start: u64,
-    /// Hashes below have been filled; `None`: all have.
+    /// The first hash that has not been filled yet, or `None` after the last chunk.
     cursor: Option<u64>,
 }
 
 impl<E: Keyed> Range<E> {
-    /// Checks that a message is from the primary of this epoch and for this membership.
+    /// Checks that a message comes from the primary of the current epoch and is addressed to the current membership.
     pub fn check_sender(&self, epoch: Epoch, membership: MembershipId) -> Result<(), Refusal> {
         let is_mine = self.me.is_some_and(|me| me.is(Member { membership, ..me }));
         let is_fenced = epoch != self.epoch && !FailPoint::AcceptOtherEpochs.is_set();
         if !is_mine || is_fenced || self.role == Role::Primary {
             return Err(Refusal::NotMine);
         }
-        // A wipe frees whatever it finds: nothing may be stored before it has ended.
+        // A wipe frees every record that it finds, so nothing may be stored until it has finished.
         if self.is_wiping() && !FailPoint::AcceptWhileWiping.is_set() { Err(Refusal::Busy) } else { Ok(()) }
     }
 
-    /// The primary begins to fill this copy: its history starts after number `start`, at the hash `first`. Says how far the
-    /// copy is, which is `start` unless the same beginning came before.
+    /// Starts a fill: this replica's history starts after sequence number `start`, and the first chunk at the hash
+    /// `first`.
+    ///
+    /// Returns the last applied sequence number, which is `start` unless the message is a duplicate.
     pub fn begin(&mut self, start: u64, first: u64) -> Result<u64, Refusal> {
         if self.role != Role::Pending {
             return Err(Refusal::NotMine);
         }
-        // What no history ever reaches would only make the numbers overflow.
+        // No real history gets this long, and a larger number could overflow.
         if start > SEQ_MAX {
             return Err(Refusal::Damaged);
         }
         match self.filling {
             Some(filling) if filling.start == start => return Ok(self.applied),
-            // A former beginning that was late.
+            // This is a delayed `Begin` of an earlier fill.
             Some(filling) if filling.start > start => return Err(Refusal::NotMine),
             _ => {}
         }
@@ -104,7 +108,7 @@ impl<E: Keyed> Range<E> {
         Ok(start)
     }
 
-    /// What to do with effect `seq` about `hash`.
+    /// Decides how to handle effect `seq`, whose key has this `hash`.
     pub fn disposition(&self, seq: u64, hash: u64) -> Result<Disposition, Refusal> {
         let cursor = match (self.role, self.filling) {
             (Role::Pending, None) => return Err(Refusal::NotMine),
@@ -117,26 +121,28 @@ impl<E: Keyed> Range<E> {
         if seq > self.applied + 1 {
             return Err(Refusal::Gap { applied: self.applied });
         }
-        // A chunk ends between two hashes, so an effect is on one side of the cursor.
+        // Chunks never split a hash, so the effect's key is either filled already or not at all.
         Ok(if cursor.is_some_and(|cursor| hash >= cursor) { Disposition::Keep } else { Disposition::Apply })
     }
 
-    /// Adds the next effect to the history; it is in the table, or a chunk will bring its outcome.
+    /// Appends the next effect to the tail. The caller has applied it to the table, unless a later chunk will contain
+    /// its result.
     ///
     /// # Panics
-    /// In debug builds, when it is not the next.
+    /// In debug builds, if the effect's sequence number is not the next one.
     pub fn push(&mut self, entry: Entry<E>) {
         debug_assert_eq!(entry.version.seq, self.applied + 1, "effects are applied in order");
         self.applied = entry.version.seq;
         self.keep(entry);
     }
 
-    /// The primary says that all effects up to `committed` are.
+    /// Records the primary's notice that all effects up to `committed` are committed.
     pub fn learn_committed(&mut self, committed: u64, outputs: &mut Vec<Output>) {
         self.commit(committed, outputs);
     }
 
-    /// Whether a chunk that begins at hash `from` and was read at effect `at` is to be applied. `false`: it came before.
+    /// Checks a chunk that starts at the hash `from` and was read after effect `at`. Returns `true` if it must be
+    /// applied, and `false` if it is a duplicate.
     pub fn expects_chunk(&self, from: u64, at: u64) -> Result<bool, Refusal> {
         let Some(Filling { cursor, .. }) = self.filling else { return Err(Refusal::NotMine) };
         if cursor.is_none_or(|cursor| from < cursor) {
@@ -149,33 +155,34 @@ impl<E: Keyed> Range<E> {
         if cursor == Some(from) && is_in_place { Ok(true) } else { Err(Refusal::Misplaced) }
     }
 
-    /// A chunk is in: hashes below `next` are filled; `None`: all are.
+    /// Advances the fill cursor to `next` after a chunk has been applied. `None` marks the last chunk.
     pub fn chunk_applied(&mut self, next: Option<u64>) {
         if let Some(filling) = &mut self.filling {
             filling.cursor = next;
         }
     }
 
-    /// Where the next chunk begins; `None`: there is none to come.
+    /// Returns the hash at which the next chunk starts, or `None` if no chunk is expected.
     pub fn fill_cursor(&self) -> Option<u64> {
         self.filling.and_then(|filling| filling.cursor)
     }
 
-    /// A new primary takes over: the effects after number `applied` are what it lacks.
+    /// Returns the effects after `applied`, which a new primary lacks, for its takeover (rule C2).
     ///
-    /// What is not kept here any more is committed, so every in-sync member has it; one that lacks it is no such member.
+    /// Effects that have left the tail are committed, so every in-sync member has them. A sender that lacks one of them
+    /// cannot be in sync, and is refused.
     pub fn promise(&self, applied: u64) -> Result<impl Iterator<Item = &Entry<E>>, Refusal> {
         let is_in_sync = self.role == Role::Copy;
         let is_kept = applied >= self.applied || self.entry(applied + 1).is_some();
         if is_in_sync && is_kept { Ok(self.tail.range(self.place_after(applied)..)) } else { Err(Refusal::NotMine) }
     }
 
-    /// Serves reads no longer in this epoch; goes on to acknowledge.
+    /// Stops serving reads for the rest of this epoch (rule C3). The replica keeps acknowledging effects.
     pub fn retire(&mut self) {
         self.is_retired = true;
     }
 
-    /// True for a copy that said that it serves no longer.
+    /// Returns whether this replica has declared that it no longer serves reads.
     pub fn is_retired(&self) -> bool {
         self.is_retired
     }

@@ -1,6 +1,6 @@
-//! What nodes say to each other about ranges: the bodies of `Method::Replicate`, requests from a primary, replies from members.
+//! The messages of `Method::Replicate`: requests from a primary, and the responses of its members.
 //!
-//! Records borrow from the frame they were read from, or from the engine's blocks when they are written.
+//! Decoded records borrow from their frame. Records that are being encoded borrow from the engine's blocks.
 
 use std::borrow::Cow;
 
@@ -13,135 +13,136 @@ use xxhash_rust::xxh3::Xxh3;
 use super::{follow::Refusal, operations::OpResult};
 use crate::Reason;
 
-/// What a primary has to say to one member; one answer a message, in order.
+/// A batch of replication messages for one node. Each message gets one response, in the same order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request<'a> {
-    /// `applied` of the state that the sender acts by; the receiver first acts by it too.
+    /// The applied index of the sender's view. The receiver catches up to it before it handles the messages.
     pub view: u64,
-    /// The messages, to be taken in order.
+    /// The messages. Those of one range must be handled in order.
     #[serde(borrow)]
     pub messages: Vec<Message<'a>>,
 }
 
-/// One message about one range.
+/// A replication message for one range.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message<'a> {
-    /// The range.
+    /// The range that the message concerns.
     pub range: RangeId,
-    /// The sender's epoch.
+    /// The range's epoch at the sender.
     pub epoch: Epoch,
-    /// The receiver's membership.
+    /// The receiver's membership id. For [`Body::Evict`], it is the sender's.
     pub membership: MembershipId,
-    /// What it says.
+    /// The content of the message.
     #[serde(borrow)]
     pub body: Body<'a>,
 }
 
-/// See [`Next`](super::Next).
+/// The content of a replication message. [`Next`](super::Next) decides which one a primary sends.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Body<'a> {
-    /// A new primary asks for the promise, and the effects after this number.
+    /// A new primary asks for the member's promise and for the effects that it lacks (rule C2).
     Take {
-        /// Number of its last effect.
+        /// The sequence number of the new primary's last effect.
         applied: u64,
     },
-    /// A pending copy is to begin: what it has of the range goes, its history starts after this number.
+    /// Starts a fill. The pending member wipes the range and starts a new history.
     Begin {
-        /// That number.
+        /// The sequence number after which the member's history starts.
         start: u64,
     },
-    /// The next effect.
+    /// Replicates the next effect.
     Append {
-        /// The effect.
+        /// The effect to apply.
         #[serde(borrow)]
         effect: EffectRef<'a>,
-        /// All effects up to this number are committed.
+        /// The highest committed sequence number.
         committed: u64,
     },
-    /// All effects up to this number are committed.
+    /// Announces a commit that no `Append` has carried.
     Committed {
-        /// That number.
+        /// The highest committed sequence number.
         seq: u64,
     },
-    /// Records for a copy that is being filled.
+    /// A batch of records for a pending member.
     Chunk(#[serde(borrow)] ChunkRef<'a>),
-    /// Both should have the same records after effect `at`.
+    /// Ends a fill by comparing the digests of both replicas.
     Compare {
-        /// Number of the last effect.
+        /// The sequence number at which the digest was computed.
         at: u64,
-        /// What the sender has.
+        /// The digest of the sender's records.
         digest: Digest,
     },
-    /// Serve no longer.
+    /// Asks the replica to stop serving reads, so that it can be removed (rule C3).
     Retire,
-    /// From a member to its primary: the member is full of copies and needs room for what it is primary of itself; some of the
-    /// range should go.
+    /// Asks the primary for evictions. It is sent by a member whose memory is full of records that only their primaries
+    /// may evict (rule E2).
     Evict {
-        /// The space whose own limit is reached; `None`: it is the node's.
+        /// The space whose own limit is reached, or `None` if it is the node's limit.
         space: Option<(NamespaceId, Backend)>,
-        /// Items.
+        /// The number of items to free.
         items: u64,
-        /// Bytes.
+        /// The number of bytes to free.
         bytes: u64,
     },
 }
 
-/// An effect: a whole record, or the removal of one.
+/// An effect in its wire form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EffectRef<'a> {
-    /// The epoch of its birth and its number in the range's history.
+    /// The epoch in which the effect was created, and its sequence number. It is never changed (rule S3).
     pub version: Version,
-    /// The namespace.
+    /// The key's namespace.
     pub namespace: NamespaceId,
-    /// The backend.
+    /// The key's backend.
     pub backend: Backend,
-    /// The generation that it was made in; in a newer one it is invisible.
+    /// The generation of the space in which the effect was created. After a clear, the effect changes nothing.
     pub generation: Generation,
-    /// Hash of (namespace, key).
+    /// The hash of the namespace and key.
     pub hash: u64,
-    /// What it does.
+    /// The change to the record.
     #[serde(borrow)]
     pub change: ChangeRef<'a>,
-    /// The operation that it is the outcome of; evictions and expiries have none.
+    /// The operation that caused the effect, with its result. Evictions and expiries have none.
     pub op: Option<OpRecord>,
 }
 
-/// What an effect does.
+/// The change that an effect makes to a record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ChangeRef<'a> {
-    /// The record is this now; its version is the effect's.
+    /// Stores this record, which has the effect's version.
     Store(#[serde(borrow)] RecordRef<'a>),
-    /// The record goes, if it has this version.
+    /// Removes the record if it has the given version.
     Remove {
-        /// The key.
+        /// The record's key.
         key: &'a str,
-        /// The version that goes.
+        /// The version to remove.
         version: Version,
-        /// Why.
+        /// The reason for the removal.
         reason: Reason,
     },
-    /// Memory lets go of the record's value, which a backend has too, if it has this version. Since level 1.
+    /// Drops the record's cached value from memory if the record has the given version. The backend still has the
+    /// value. Since feature level 1.
     DropCachedValue {
-        /// The key.
+        /// The record's key.
         key: &'a str,
-        /// Its version, which stays.
+        /// The record's version, which does not change.
         version: Version,
     },
-    /// The backend has the row of a record that lacked it until now, if it has this version. Since level 1.
+    /// Marks a write-behind record as flushed to its backend if it has the given version. Since feature level 1.
     Clean {
-        /// The key.
+        /// The record's key.
         key: &'a str,
-        /// Its version, which stays.
+        /// The record's version, which does not change.
         version: Version,
     },
-    /// Members of a structure change. Since level 2.
+    /// Changes members of a structure. Since feature level 2.
     Edit(#[serde(borrow)] DeltaRef<'a>),
-    /// A program's change, with the reply that a retry gets. Since level 3.
+    /// A program's change, with the reply that a retry gets. Since feature level 3.
     Replied {
         /// The sealed reply.
         #[serde(serialize_with = "raw::bytes")]
         reply: &'a [u8],
-        /// The change.
+        /// The program's change to the record.
         #[serde(borrow)]
         change: RepliedChange<'a>,
     },
@@ -181,60 +182,61 @@ impl<'a> From<RepliedChange<'a>> for ChangeRef<'a> {
     }
 }
 
-/// What makes a structure of the one before it; its version is the effect's.
+/// A change to some members of a structure, sent instead of the whole record (rule S2). The result has the effect's
+/// version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeltaRef<'a> {
-    /// The key.
+    /// The structure's key.
     pub key: &'a str,
-    /// Version of the structure that it builds on.
+    /// The version of the structure to which the edit applies.
     pub base: Version,
     /// An encoded [`Edit`](ringhold_model::wire::Edit).
     #[serde(serialize_with = "raw::bytes")]
     pub edit: &'a [u8],
-    /// As a [`RecordRef`] has them.
+    /// The remaining TTL in milliseconds when the message was encoded, or `None` if the record does not expire.
     pub ttl_ms: Option<u64>,
-    /// The same.
+    /// The Unix time of the last access, in milliseconds.
     pub accessed_at_ms: u64,
-    /// The same.
+    /// The number of read hits.
     pub access_count: u32,
 }
 
-/// A record as it lies in its block.
+/// A record in its wire form, which matches the layout of its block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordRef<'a> {
-    /// The block's head: version, creation, lengths.
+    /// The block's header: the version, the creation time and the field lengths.
     pub head: [u64; 3],
-    /// Key, metadata, tags and value.
+    /// The key, metadata, tags and value.
     #[serde(borrow, serialize_with = "raw::bytes")]
     pub bytes: Cow<'a, [u8]>,
-    /// Milliseconds that remain, counted when this was written; `None`: it does not expire.
+    /// The remaining TTL in milliseconds when the message was encoded, or `None` if the record does not expire.
     pub ttl_ms: Option<u64>,
-    /// Wall clock of the last read that hit, else of the write.
+    /// The Unix time of the last read hit, or of the write if there was none, in milliseconds.
     pub accessed_at_ms: u64,
-    /// Reads that hit.
+    /// The number of read hits.
     pub access_count: u32,
 }
 
-/// Records of consecutive hashes, as they are after one effect.
+/// One chunk of a fill: the records in an interval of hashes, at one position of the range's history (rule C1).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChunkRef<'a> {
-    /// The first hash that it covers.
+    /// The first hash that the chunk covers.
     pub from: u64,
-    /// Number of the last effect that it shows.
+    /// The sequence number of the last effect that the records reflect.
     pub at: u64,
-    /// The first hash that it does not cover; `None`: it goes to the end of the range.
+    /// The hash at which the next chunk starts, or `None` if this is the last chunk.
     pub next: Option<u64>,
-    /// Every live record of those hashes, of all spaces.
+    /// All records of the current generations in that interval, from all spaces.
     #[serde(borrow)]
     pub records: Vec<ChunkRecord<'a>>,
-    /// The results of recent operations; in the first chunk only.
+    /// The results of recent operations (rule S4). Only the first chunk has them.
     pub operations: Vec<OpRecord>,
-    /// xxh3-64 over hashes, heads and bytes of the records, in order.
+    /// The xxh3-64 checksum of the records' hashes, headers and bytes, in order.
     pub checksum: u64,
 }
 
 impl ChunkRef<'_> {
-    /// What [`checksum`](Self::checksum) is to be.
+    /// Computes the expected value of [`checksum`](Self::checksum).
     pub fn sum(&self) -> u64 {
         let mut sum = Xxh3::new();
         for ChunkRecord { hash, record, .. } in &self.records {
@@ -246,90 +248,90 @@ impl ChunkRef<'_> {
     }
 }
 
-/// A record of a chunk.
+/// One record of a chunk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ChunkRecord<'a> {
-    /// The namespace.
+    /// The record's namespace.
     pub namespace: NamespaceId,
-    /// The backend.
+    /// The record's backend.
     pub backend: Backend,
-    /// The generation of its space at the sender.
+    /// The generation of the record's space at the sender.
     pub generation: Generation,
-    /// Hash of (namespace, key).
+    /// The hash of the namespace and key.
     pub hash: u64,
-    /// The record.
+    /// The record's contents.
     #[serde(borrow)]
     pub record: RecordRef<'a>,
 }
 
-/// The result of an operation.
+/// An operation's id and result, replicated so that a new primary can respond to a retry (rule S4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpRecord {
-    /// Which operation.
+    /// The operation id.
     pub id: OpId,
-    /// Its router's lowest operation without an answer.
+    /// The lowest operation number for which the router still awaits a response. Results below it can be forgotten.
     pub lowest_open: u64,
-    /// What became of it.
+    /// The operation's result.
     pub result: OpResult,
 }
 
-/// What a range holds, in two numbers.
+/// A summary of a range's records, used to verify a fill.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Digest {
-    /// Records of the current generations.
+    /// The number of records of the current generations.
     pub items: u64,
-    /// The sum of a mix of hash and version of each; the order does not matter.
+    /// The wrapping sum of a mix of each record's hash and version. It does not depend on the order of the records.
     pub sum: u64,
 }
 
-/// The member's answers.
+/// A member's response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply<'a> {
-    /// `applied` of the state that the member acts by.
+    /// The applied index of the member's view.
     pub view: u64,
-    /// One a message.
+    /// One response for each message, in the order of the request.
     #[serde(borrow)]
     pub answers: Vec<Answer<'a>>,
 }
 
-/// One answer.
+/// A member's response to one message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer<'a> {
-    /// All effects up to this number are applied.
+    /// The member acknowledges all effects up to `applied`.
     Acked {
-        /// That number.
+        /// The sequence number of the last effect that the member has applied.
         applied: u64,
     },
-    /// The copy is empty, its history starts after this number.
+    /// The pending member has wiped the range and is ready for chunks.
     Begun {
-        /// That number.
+        /// The sequence number after which the member's history starts.
         start: u64,
     },
-    /// The chunk is in (or was); the next begins at this hash.
+    /// The chunk has been applied, now or earlier.
     ChunkTaken {
-        /// `None`: that was the last.
+        /// The hash at which the next chunk starts, or `None` after the last chunk.
         cursor: Option<u64>,
     },
-    /// Digests were compared.
+    /// The member has compared the sender's digest with its own.
     Compared {
-        /// Whether they are the same.
+        /// Whether the digests are equal.
         is_equal: bool,
     },
-    /// No older epoch is followed any more.
+    /// The member promises to reject messages from older epochs (rule C2).
     Promise {
-        /// Number of the last effect applied.
+        /// The sequence number of the last effect that the member has applied.
         applied: u64,
-        /// All up to this one are known to be committed.
+        /// The highest sequence number that the member knows to be committed.
         committed: u64,
-        /// Effects that the asker lacks, from the first on; fewer than up to `applied` when they are too large for one answer: the
-        /// asker then asks again.
+        /// The effects that the new primary lacks, oldest first. If they do not fit into one response, they end before
+        /// `applied` and the primary asks again.
         #[serde(borrow)]
         effects: Vec<EffectRef<'a>>,
     },
-    /// It serves no longer.
+    /// The replica has stopped serving reads.
     Retired,
-    /// It was not done.
+    /// The member rejected the message.
     Refused(Refusal),
-    /// As much went as could.
+    /// The primary has evicted as much as it could of what the member asked for.
     Evicted,
 }

@@ -1,7 +1,22 @@
-//! One range at one node: role, history of effects, what members have, remembered results. Plain code without IO, clock or
-//! locks; the engine holds it under the shard's lock, and the links carry what it has to say. The protocol: docs/adr/0005.
+//! The replication state machine of one range on one node: its role, its tail of effects, the progress of its members,
+//! and the results of recent writes.
 //!
-//! Knows nothing of tables, blocks and connections: an effect is whatever the engine makes it.
+//! The code has no IO, clock or locks. The engine calls it under the shard's lock and carries out the [`Output`]s that
+//! it returns. The type of an effect is a parameter, so nothing here knows about tables or connections. Decision 5
+//! explains the protocol.
+//!
+//! Invariants, by their numbers in `docs/correctness.md`:
+//! - S1: effects are numbered without gaps across epochs. A replica applies them in order, once, and only within one
+//!   membership.
+//! - S4: operation ids and results are replicated, so a retried write is applied once.
+//! - S5: an effect is committed only when every member that must acknowledge it has done so.
+//! - C1: a pending member is promoted only when it already has to acknowledge writes and has every committed effect.
+//! - C2: a new primary serves only after every in-sync member has promised and holds the longest tail.
+//! - C3: a replica is removed only after it has confirmed that it no longer serves.
+//! - L9: an unresponsive member is excluded only when a request has to wait for it.
+//!
+//! Reading order: `range` → `message` → `follow` (the replica's side) → `lead` (the primary's side) → `operations` →
+//! `direct`.
 
 mod direct;
 mod follow;

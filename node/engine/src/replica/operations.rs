@@ -1,4 +1,4 @@
-//! The results of recent writes, so that a write that is sent again is applied once.
+//! The results of a range's recent writes, kept so that a retried write is applied only once (rule S4).
 
 use std::collections::VecDeque;
 
@@ -13,74 +13,77 @@ use smallvec::SmallVec;
 
 use super::message::OpRecord;
 
-/// Most results that one range remembers. A result stays until its router says that it has the answer, and those to all writes before
-/// it, wherever they went: while another node is taken over, a busy range gathers some seconds. When all places are taken, new writes
-/// are refused, because to forget an open one could apply it twice.
+/// The most results that one range keeps.
+///
+/// A result is kept until its router has responses to that write and to all its earlier writes, in any range. So during
+/// a failover elsewhere, a busy range accumulates several seconds of results. A full table refuses new writes, because
+/// forgetting a result could apply a write twice.
 pub(super) const RESULTS_MAX: usize = 16_384;
 
-/// What became of a write.
+/// The result of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OpResult {
     /// The record was stored.
     Stored {
-        /// Its version.
+        /// The new record's version.
         version: Version,
-        /// Milliseconds it was given; `None`: it does not expire.
+        /// The record's TTL in milliseconds, or `None` if it does not expire.
         ttl_ms: Option<u64>,
-        /// The strategy that governs it.
+        /// The record's cache strategy.
         strategy: Strategy,
     },
-    /// The record that was there did not allow it.
+    /// The write was rejected because of the existing record.
     Conflict(Conflict),
-    /// The record is gone.
+    /// The key was deleted.
     Deleted {
-        /// True when there was one.
+        /// Whether the key existed.
         found: bool,
     },
-    /// A whole number was incremented, or made.
+    /// An integer was incremented or created.
     Counted {
-        /// The sum.
+        /// The value after the increment.
         value: i64,
-        /// Version of the record that holds it.
+        /// The new record's version.
         version: Version,
-        /// Milliseconds that remained; `None`: it does not expire.
+        /// The record's remaining TTL in milliseconds, or `None` if it does not expire.
         ttl_ms: Option<u64>,
     },
-    /// The record was stored. What it replaced is kept apart, and not for longer than its answer is on its way.
+    /// A swap stored the record. The replaced record is kept in the node's table of stored replies until the router has
+    /// the response.
     Swapped {
-        /// Its version.
+        /// The new record's version.
         version: Version,
-        /// Milliseconds it was given; `None`: it does not expire.
+        /// The record's TTL in milliseconds, or `None` if it does not expire.
         ttl_ms: Option<u64>,
-        /// The strategy that governs it.
+        /// The record's cache strategy.
         strategy: Strategy,
-        /// True when it replaced one.
+        /// Whether an existing record was replaced.
         found: bool,
     },
-    /// The record was given a new time to live.
+    /// The record's TTL was changed.
     Touched {
-        /// Its version since then.
+        /// The record's new version.
         version: Version,
-        /// Milliseconds it was given; `None`: it does not expire.
+        /// The new TTL in milliseconds, or `None` if the record does not expire.
         ttl_ms: Option<u64>,
     },
-    /// There was no record to work on.
+    /// The key does not exist, so nothing was changed.
     Missed,
-    /// A structure got other members, or keeps those that it has. Since level 2.
+    /// An edit was applied to a structure, possibly without changing it. Since feature level 2.
     Edited {
-        /// Version of the record; of its last one, if it went with its last member.
+        /// The record's version. If the edit removed the last member and so the record, this is its last version.
         version: Version,
-        /// What became of the members.
+        /// The numbers of members that the edit affected.
         members: Members,
     },
-    /// A program has run. Since level 3, like what follows.
+    /// A program has run. This variant and the following ones exist since feature level 3.
     Ran {
-        /// Its replies.
+        /// The program's replies.
         reply: KeptReply,
         /// Whether it changed the record.
         has_written: bool,
     },
-    /// A program was left to the router.
+    /// The node declined to run a program, so the router must run it.
     Declined,
     /// A transaction was committed on the key.
     Committed {
@@ -91,27 +94,27 @@ pub enum OpResult {
     },
 }
 
-/// The most bytes of a reply that a result holds itself, which is enough for any integer.
+/// The largest reply that is stored inside its result, in bytes. It is enough for any integer.
 const INLINE_BYTES: usize = 32;
 
 /// Where the reply of a program is kept for a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KeptReply {
-    /// In the first bytes of the array; the number says how many.
+    /// The reply is stored inline, as its length and a buffer.
     Inline(u8, [u8; INLINE_BYTES]),
-    /// In the node's table of stored replies, unless it was too large.
+    /// The reply is in the node's table of stored replies, unless it did not fit.
     Apart,
 }
 
 impl KeptReply {
-    /// `None` if the reply is too long to be kept inline.
+    /// Stores a reply inline. Returns `None` if it is too long.
     pub(crate) fn inline(reply: &[u8]) -> Option<Self> {
         let mut bytes = [0; INLINE_BYTES];
         bytes.get_mut(..reply.len())?.copy_from_slice(reply);
         Some(Self::Inline(reply.len() as u8, bytes))
     }
 
-    /// The reply, if it is kept inline.
+    /// Returns the reply if it is stored inline.
     pub(crate) fn bytes(&self) -> Option<&[u8]> {
         match self {
             Self::Inline(length, bytes) => bytes.get(..usize::from(*length)),
@@ -120,31 +123,31 @@ impl KeptReply {
     }
 }
 
-/// What an edit did, in members.
+/// The numbers of structure members that an edit affected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// That came.
+    /// The number of members that were added.
     pub added: u32,
-    /// With another value than before.
+    /// The number of existing members whose value changed.
     pub changed: u32,
-    /// That went.
+    /// The number of members that were removed.
     pub removed: u32,
-    /// That there are now.
+    /// The number of members after the edit.
     pub length: u32,
 }
 
-/// Whether a write may be applied.
+/// The outcome of checking a write's operation id for duplicates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Admission {
-    /// Apply it, then [`Operations::remember`] its result.
+    /// The write is new. The caller applies it and passes its result to [`Operations::remember`].
     New,
-    /// It was applied before, with this result.
+    /// The write has been applied before, with this result.
     Known(OpResult),
-    /// Refuse it.
+    /// The write must be rejected with this error.
     Refused(Fault),
 }
 
-/// Results by router and number.
+/// The results of a range's recent writes, by router and operation number.
 #[derive(Debug, Default)]
 pub struct Operations {
     routers: SmallVec<[Router; 1]>,
@@ -154,15 +157,16 @@ pub struct Operations {
 #[derive(Debug)]
 struct Router {
     id: RouterId,
-    /// Numbers below have their answer; they are forgotten and refused.
+    /// The router has responses to all operations below this number. Their results are dropped, and late duplicates are
+    /// refused.
     lowest_open: u64,
     heard_at_ms: u64,
-    /// Ascending by number.
+    /// The results, sorted by operation number.
     results: VecDeque<(u64, OpResult)>,
 }
 
 impl Router {
-    /// Numbers below `lowest_open` have their answers; says how many results were forgotten.
+    /// Drops the results below `lowest_open`, for which the router has responses. Returns how many were dropped.
     fn close_below(&mut self, lowest_open: u64) -> usize {
         self.lowest_open = self.lowest_open.max(lowest_open);
         let before = self.results.len();
@@ -170,13 +174,13 @@ impl Router {
             self.results.pop_front();
         }
         if self.results.is_empty() {
-            // The next one comes to the first place again, so that fewer cache lines are in use.
+            // `clear` moves the ring buffer's head back to the start, so that fewer cache lines are used.
             self.results.clear();
         }
         before - self.results.len()
     }
 
-    /// Keeps a result; false: in the place of another one.
+    /// Stores a result. Returns `false` if it replaced one with the same number.
     fn remember(&mut self, n: u64, result: OpResult) -> bool {
         if self.results.back().is_none_or(|(last, _)| *last < n) {
             self.results.push_back((n, result));
@@ -190,7 +194,7 @@ impl Router {
         place.is_err()
     }
 
-    /// The remembered result of a number; mostly it is above all of them.
+    /// Returns the stored result of operation `n`. The common case, a number above all stored ones, needs no search.
     fn result(&self, n: u64) -> Option<OpResult> {
         self.results.back().filter(|(last, _)| *last >= n)?;
         let at = self.results.binary_search_by_key(&n, |(known, _)| *known).ok()?;
@@ -199,10 +203,11 @@ impl Router {
 }
 
 impl Operations {
-    /// Decides on a write.
+    /// Checks whether a write is new, is a duplicate, or must be refused.
     ///
-    /// A retry that is not known here has had no effect and never will have: the table goes with the effects through every change
-    /// of primary, and an attempt that is still under way to a former one is refused there.
+    /// A retry that is unknown here has had no effect and never will (rule S4): results are replicated with their
+    /// effects through every change of primary, and an attempt that is still in flight to a former primary is rejected
+    /// there.
     #[inline]
     pub fn admit(&mut self, op: OpId, lowest_open: u64, now_ms: u64) -> Admission {
         let router = self.router(op.router);
@@ -213,25 +218,26 @@ impl Operations {
         if is_answered {
             return Admission::Refused(Fault::Unknown);
         }
-        // A first attempt may be known as well: it can arrive on its old connection after its retry did on a new one.
+        // Even a first attempt can be a duplicate: it may arrive on its old connection after its retry arrived on a new
+        // one.
         if let Some(known) = known.filter(|_| !FailPoint::RepeatOperations.is_set()) {
             return Admission::Known(known);
         }
         if self.results >= RESULTS_MAX { Admission::Refused(Fault::Overloaded) } else { Admission::New }
     }
 
-    /// Whether the result of a write is remembered.
+    /// Returns whether the result of this operation is stored.
     pub fn knows(&self, op: OpId) -> bool {
         self.routers.iter().any(|router| router.id == op.router && router.result(op.n).is_some())
     }
 
-    /// Keeps the result of an admitted write.
+    /// Stores the result of a write that [`Operations::admit`] has accepted.
     pub fn remember(&mut self, op: OpId, result: OpResult) {
         let Some(router) = self.routers.iter_mut().find(|router| router.id == op.router) else { return };
         self.results += usize::from(router.remember(op.n, result));
     }
 
-    /// Takes the result of an operation that another node did.
+    /// Stores a result that was replicated from another node.
     pub fn absorb(&mut self, record: OpRecord, now_ms: u64) {
         let router = self.router(record.id.router);
         router.heard_at_ms = router.heard_at_ms.max(now_ms);
@@ -240,7 +246,7 @@ impl Operations {
         self.results = self.results + usize::from(is_new) - forgotten;
     }
 
-    /// All results, for another copy.
+    /// Returns all stored results, for the first chunk of a fill.
     pub fn records(&self) -> impl Iterator<Item = OpRecord> + '_ {
         self.routers.iter().flat_map(|router| {
             let record = |&(n, result): &(u64, OpResult)| OpRecord {
@@ -252,7 +258,7 @@ impl Operations {
         })
     }
 
-    /// For who looks ahead: the results of the first router.
+    /// Returns the first router's results, for prefetching.
     pub(crate) fn first_results(&self) -> Option<&VecDeque<impl Sized>> {
         self.routers.first().map(|router| &router.results)
     }
@@ -263,15 +269,15 @@ impl Operations {
         &mut self.routers[at]
     }
 
-    /// The place of a router that is new.
+    /// Adds an entry for a new router and returns its index.
     #[cold]
     fn meet(&mut self, id: RouterId) -> usize {
         self.routers.push(Router { id, lowest_open: 0, heard_at_ms: 0, results: VecDeque::new() });
         self.routers.len() - 1
     }
 
-    /// Forgets routers that were silent since before `since_ms`: longer than any deadline, so that none of their writes can
-    /// still arrive.
+    /// Forgets the routers that have sent no write since `since_ms`. That time must be further back than any request
+    /// timeout, so that none of their writes can still arrive.
     pub fn forget_silent(&mut self, since_ms: u64) {
         self.routers.retain(|router| {
             let stays = router.heard_at_ms >= since_ms;
@@ -282,12 +288,12 @@ impl Operations {
         });
     }
 
-    /// Results remembered.
+    /// Returns the number of stored results.
     pub fn len(&self) -> usize {
         self.results
     }
 
-    /// True when nothing is remembered.
+    /// Returns whether no result is stored.
     pub fn is_empty(&self) -> bool {
         self.results == 0
     }

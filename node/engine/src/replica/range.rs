@@ -1,6 +1,7 @@
-//! The state of one range at one node, and how it follows the replicated record.
+//! The state of one range on one node, and how it changes with the range's record in the cluster state.
 //!
-//! What is common to all roles is here; `follow` is what a member does at a primary's word, `lead` what a primary does.
+//! This file has the parts that all roles share. `follow` adds the replica's side of the protocol, and `lead` the
+//! primary's.
 
 use std::collections::VecDeque;
 
@@ -17,104 +18,110 @@ use super::{
     operations::Operations,
 };
 
-/// Most effects that wait for copies; a primary whose copies do not acknowledge refuses writes beyond.
+/// The most effects in a range's tail. If replicas do not acknowledge and the tail fills up, the primary refuses
+/// writes.
 pub const TAIL_MAX: usize = 1_024;
 
-/// Most bytes of such effects. A copy without room has to be sent all of them at once, with the removals that make room, so
-/// they must fit into one message, with the records that such removals name.
+/// The most bytes of effects in a range's tail.
+///
+/// A full replica must be sent the whole tail at once, together with the evictions that make room for it, so all of
+/// that has to fit into one message.
 pub(super) const TAIL_BYTES_MAX: usize = 8 << 20;
 
-/// What a node is to a range.
+/// A node's role in a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Orders the range's effects and answers for it.
+    /// The node orders the range's effects and serves its requests.
     Primary,
-    /// Holds every acknowledged effect.
+    /// The node is an in-sync replica: it has every acknowledged effect.
     Copy,
-    /// Is being filled.
+    /// The node is a replica that is still being filled.
     Pending,
-    /// Holds nothing of it.
+    /// The node is not a member of the range.
     None,
 }
 
-/// What the range wants its owner to do.
+/// An action that the state machine asks the engine to carry out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// There is something to send to this node: ask [`Range::next`].
+    /// Messages for this node are ready. [`Range::next`] returns them.
     Send(NodeId),
-    /// The same, but only a commit to tell of, which may wait a little for others.
+    /// This node needs only a commit notice, which may be delayed briefly to be batched with others.
     Tell(NodeId),
-    /// All effects up to this number are committed: they are visible and may be answered.
+    /// All effects up to this sequence number are committed, so they become visible and their writes are acknowledged.
     Committed(u64),
-    /// What was not committed will never be known here: who waits for it gets `Unknown`.
+    /// The node's membership has ended, so it will never learn the outcome of its uncommitted effects. Their waiters
+    /// fail with `Unknown`.
     Lost,
 }
 
-/// An effect at its place in the range's history.
+/// An effect with its position in the range's history.
 #[derive(Clone, Debug)]
 pub struct Entry<E> {
-    /// The epoch of its birth, and its number in the history.
+    /// The epoch in which the effect was created, and its sequence number.
     pub version: Version,
-    /// What it does.
+    /// The effect itself.
     pub effect: E,
 }
 
-/// What a range needs to know of effects.
+/// The interface that a [`Range`] needs from its effects.
 pub trait Keyed {
-    /// Hash of the key that the effect is about.
+    /// Returns the hash of the key that the effect changes.
     fn hash(&self) -> u64;
 
-    /// About how many bytes it keeps in memory; at least what is sent of it.
+    /// Returns the approximate memory use of the effect in bytes, which is at least its size on the wire.
     fn bytes(&self) -> usize;
 
-    /// Nobody needs it any more.
+    /// Drops an effect that has left the tail, so that its buffers can be reused.
     fn discard(self);
 }
 
-/// Place of a new effect.
+/// The result of [`Range::submit`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Submitted {
-    /// Its version, and that of a record that it stores.
+    /// The effect's version, which is also the version of the record that it stores.
     pub version: Version,
-    /// True when no other copy has to acknowledge it.
+    /// Whether the effect is committed already, because no other member has to acknowledge it.
     pub is_committed: bool,
 }
 
-/// One range at one node. Created without a role; [`Range::set_record`] gives it one. What every operation looks at comes first.
+/// The replication state of one range on one node. It has no role until [`Range::set_record`] is called.
+///
+/// The fields that every operation reads come first, so that they share cache lines.
 #[derive(Debug)]
 #[repr(C)]
 pub struct Range<E> {
     id: RangeId,
     pub(super) role: Role,
     in_sync: u8,
-    /// A copy that said that it serves no longer, in this epoch.
+    /// Whether this replica has declared, in the current epoch, that it no longer serves reads.
     pub(super) is_retired: bool,
     is_wiping: bool,
     resets: u32,
     pub(super) epoch: Epoch,
     pub(super) lead: Option<Lead>,
     pub(super) me: Option<Member>,
-    /// Number of the last effect that is in the table.
+    /// The sequence number of the last effect that was applied to the table.
     pub(super) applied: u64,
-    /// Number of the last effect known to be held by every in-sync member.
+    /// The sequence number of the last effect that every in-sync member is known to have.
     pub(super) committed: u64,
-    /// Number of the last effect that a client waits for.
+    /// The sequence number of the last effect whose commit a client waits for.
     pub(super) awaited: u64,
-    /// The newest effects, without a gap up to `applied`: those that are not committed, and at a primary those that some
-    /// member may have to be sent.
+    /// The newest effects, without gaps up to `applied`: all uncommitted ones and, at a primary, those that a pending
+    /// member still needs.
     pub(super) tail: VecDeque<Entry<E>>,
-    /// Bytes of the effects in it.
+    /// The total bytes of the effects in `tail`.
     pub(super) tail_bytes: usize,
     primary: Option<NodeId>,
     pub(super) filling: Option<Filling>,
-    /// Records of the range in the engine, of every generation.
+    /// The number of the range's records in the table, including those of cleared generations.
     records: u64,
-    /// Results of recent writes.
+    /// The results of recent writes, for detecting retries.
     pub operations: Operations,
 }
 
 impl<E: Keyed> Range<E> {
-    /// A range that this node has nothing to do with yet.
+    /// Creates a range of which this node is not a member yet.
     pub fn new(id: RangeId) -> Self {
         Self {
             id,
@@ -138,67 +145,69 @@ impl<E: Keyed> Range<E> {
         }
     }
 
-    /// Which range.
+    /// Returns the range's id.
     pub fn id(&self) -> RangeId {
         self.id
     }
 
-    /// Its epoch.
+    /// Returns the range's current epoch.
     pub fn epoch(&self) -> Epoch {
         self.epoch
     }
 
-    /// What this node is to it.
+    /// Returns this node's role in the range.
     pub fn role(&self) -> Role {
         self.role
     }
 
-    /// True when this node is to order the range's effects, though perhaps not yet.
+    /// Returns whether this node is the primary, even if its takeover is still in progress.
     pub fn is_primary(&self) -> bool {
         self.role == Role::Primary
     }
 
-    /// True when this node is a member that holds every acknowledged effect.
+    /// Returns whether this node is the primary or an in-sync replica.
     pub fn is_in_sync(&self) -> bool {
         matches!(self.role, Role::Primary | Role::Copy)
     }
 
-    /// The node that orders the range's effects.
+    /// Returns the range's primary, if it has one.
     pub fn primary(&self) -> Option<NodeId> {
         self.primary
     }
 
-    /// This node's membership.
+    /// Returns this node's membership, if it is a member.
     pub fn member(&self) -> Option<Member> {
         self.me
     }
 
-    /// How often the range lost all it had.
+    /// Returns how often the range has been reset to empty after losing all its replicas (rule C6).
     pub fn resets(&self) -> u32 {
         self.resets
     }
 
-    /// How many nodes hold what is acknowledged.
+    /// Returns the number of in-sync members, including the primary.
     pub fn copies(&self) -> u8 {
         self.in_sync
     }
 
-    /// Number of the last effect in the table.
+    /// Returns the sequence number of the last effect that was applied to the table.
     pub fn applied(&self) -> u64 {
         self.applied
     }
 
-    /// Number of the last effect that every in-sync member holds, as far as this node knows.
+    /// Returns the sequence number of the last effect that every in-sync member is known to have.
     pub fn committed(&self) -> u64 {
         self.committed
     }
 
-    /// True when this node is primary and has taken over.
+    /// Returns whether the range is open for clients: this node is the primary, and has finished its takeover and any
+    /// wipe.
     pub fn is_open(&self) -> bool {
         self.lead.as_ref().is_some_and(|lead| lead.phase == Phase::Open) && !self.is_wiping
     }
 
-    /// Checks that this node may order the range's effects in `epoch`, and answer for it. `view` goes into the fault.
+    /// Checks that this node serves the range as its primary in `epoch`. `view` is the applied index to report in the
+    /// error.
     pub fn check(&self, epoch: Epoch, view: u64) -> Result<(), Fault> {
         if self.role != Role::Primary {
             return Err(Fault::NotPrimary { primary: self.primary, view });
@@ -209,36 +218,42 @@ impl<E: Keyed> Range<E> {
         if self.is_open() { Ok(()) } else { Err(Fault::Busy) }
     }
 
-    /// True when this node serves the range as its primary in `epoch`.
+    /// Returns whether this node serves the range as its primary in `epoch`.
     pub fn serves(&self, epoch: Epoch) -> bool {
         self.check(epoch, 0).is_ok()
     }
 
-    /// True when this node, as primary in `epoch`, may show all that it has, whether or not it has taken over: nobody was told of anything newer.
-    /// Not while copies are silent for a clear: a former primary may answer until it acts by the state that made this one.
+    /// Returns whether this node, as the primary in `epoch`, may serve scans and counts of the range.
+    ///
+    /// That is safe even during a takeover if the node has no uncommitted effects, because no newer write can have been
+    /// acknowledged. While a clear has suspended replica reads, callers must use [`Range::serves`] instead: the former
+    /// primary may keep serving until it applies the state that replaced it.
     pub fn shows_all(&self, epoch: Epoch) -> bool {
         self.serves(epoch) || (self.is_primary() && self.epoch == epoch && !self.is_wiping && !self.is_uncommitted())
     }
 
-    /// Checks that this node may answer a read as one of the copies. Which keys it may answer, [`Range::uncommitted`] tells.
+    /// Checks that this node may serve a replica read. The caller must also check the key with [`Range::uncommitted`].
     pub fn check_copy(&self) -> Result<(), Fault> {
         let is_retired = self.is_retired && !FailPoint::ReadFromRetiredCopy.is_set();
         if self.is_in_sync() && !is_retired && !self.is_wiping { Ok(()) } else { Err(Fault::NotCommitted) }
     }
 
-    /// The oldest effect about a key that is not known to be committed: what was there before it is what may be shown.
+    /// Returns the oldest effect on a key that is not known to be committed. Readers may see only the record from
+    /// before that effect (rule S5).
     pub fn uncommitted(&self, hash: u64, is_about: impl Fn(&E) -> bool) -> Option<&E> {
         let is_it = |entry: &&Entry<E>| entry.effect.hash() == hash && is_about(&entry.effect);
         self.uncommitted_entries().find(is_it).map(|entry| &entry.effect)
     }
 
-    /// Number of the newest of these effects that is not known to be committed; who decides by what they did waits for it.
+    /// Returns the sequence number of the newest matching effect that is not known to be committed. A response that
+    /// depends on such effects must wait for it.
     pub fn last_uncommitted(&self, is_it: impl Fn(&E) -> bool) -> Option<u64> {
         let newest = self.uncommitted_entries().rev().find(|entry| is_it(&entry.effect));
         newest.map(|entry| entry.version.seq)
     }
 
-    /// A client waits until the effect with this number is committed.
+    /// Records that a client waits for effect `seq` to be committed, which allows late members to be excluded (rule
+    /// L9).
     pub fn await_commit(&mut self, seq: u64) {
         self.awaited = self.awaited.max(seq);
     }
@@ -247,7 +262,7 @@ impl<E: Keyed> Range<E> {
         self.tail.range(self.place_after(self.committed)..)
     }
 
-    /// True while effects wait to be committed.
+    /// Returns whether any applied effect is not committed yet.
     pub fn is_uncommitted(&self) -> bool {
         self.committed < self.applied
     }
@@ -257,18 +272,18 @@ impl<E: Keyed> Range<E> {
         self.tail.push_back(entry);
     }
 
-    /// The effect with this number, while it is kept.
+    /// Returns the effect with this sequence number if it is still in the tail.
     pub fn entry(&self, seq: u64) -> Option<&Entry<E>> {
         let at = seq.checked_sub(self.first_kept())?;
         self.tail.get(usize::try_from(at).ok()?)
     }
 
-    /// The effects that are kept; the first is trimmed next.
+    /// Returns the tail, oldest effect first.
     pub(crate) const fn kept(&self) -> &VecDeque<Entry<E>> {
         &self.tail
     }
 
-    /// Those of them up to a number.
+    /// Returns the effects in the tail up to and including `seq`.
     pub(crate) fn kept_until(&self, seq: u64) -> impl Iterator<Item = &Entry<E>> {
         self.tail.range(..self.place_after(seq))
     }
@@ -277,18 +292,18 @@ impl<E: Keyed> Range<E> {
         self.applied + 1 - self.tail.len() as u64
     }
 
-    /// Place in the tail of the first effect after number `seq`.
+    /// Returns the index in the tail of the first effect after `seq`.
     pub(super) fn place_after(&self, seq: u64) -> usize {
         let skipped = seq.saturating_add(1).saturating_sub(self.first_kept());
         usize::try_from(skipped).unwrap_or(usize::MAX).min(self.tail.len())
     }
 
-    /// A record was linked.
+    /// Counts a record that was inserted into the table.
     pub fn record_added(&mut self) {
         self.records += 1;
     }
 
-    /// A record was unlinked. Ends a wipe with the last one.
+    /// Counts a record that was removed from the table. Removing the last record ends a wipe.
     pub fn record_removed(&mut self) {
         self.records -= 1;
         if self.records == 0 {
@@ -296,17 +311,18 @@ impl<E: Keyed> Range<E> {
         }
     }
 
-    /// Records of the range in the engine.
+    /// Returns the number of the range's records in the table, including those of cleared generations.
     pub fn records(&self) -> u64 {
         self.records
     }
 
-    /// True while records of a lost membership are still being freed; the range does not serve until then.
+    /// Returns whether records of an earlier membership are still being freed. The range does not serve until they are
+    /// gone.
     pub fn is_wiping(&self) -> bool {
         self.is_wiping
     }
 
-    /// Lets go of everything; what is in the table is to be freed before the range serves again.
+    /// Discards the range's history and stored results, and starts a wipe if the table still has records of the range.
     pub(super) fn start_over(&mut self) {
         self.is_wiping = self.records > 0 && !FailPoint::SkipWipe.is_set();
         self.operations = Operations::default();
@@ -318,10 +334,12 @@ impl<E: Keyed> Range<E> {
         self.filling = None;
     }
 
-    /// Follows the replicated record. `wanted` are the nodes that should hold the range, by the plan; empty: members stay.
+    /// Applies the range's record from a new cluster state. `wanted` lists the nodes that the plan assigns to the
+    /// range; if it is empty, no member is retired.
     ///
-    /// What the range holds survives only an unbroken membership: the same `membership`, no reset in between. A member that was never
-    /// pending here was there when the range began, empty.
+    /// The range's data is kept only if the membership id is unchanged and the range has not been reset (rule S1). A
+    /// node that becomes in-sync without having been pending is a member from the range's creation or reset, when the
+    /// range was empty.
     pub fn set_record(&mut self, record: &RangeRecord, wanted: &[NodeId], me: NodeId, outputs: &mut Vec<Output>) {
         let mine = record.in_sync.iter().find(|member| member.node == me).copied();
         let pending = record.pending.filter(|member| member.node == me);
@@ -363,7 +381,7 @@ impl<E: Keyed> Range<E> {
         }
     }
 
-    /// Notes that all effects up to `committed` are committed.
+    /// Advances the commit position to `committed`, but not beyond `applied`, and trims the tail.
     pub(super) fn commit(&mut self, committed: u64, outputs: &mut Vec<Output>) {
         let committed = committed.min(self.applied);
         if committed > self.committed {
@@ -373,7 +391,7 @@ impl<E: Keyed> Range<E> {
         self.trim();
     }
 
-    /// Drops effects that nobody needs any more: committed, and held by every member that is sent any.
+    /// Drops the effects that are committed and that no member still needs to be sent.
     fn trim(&mut self) {
         let needed = self.lead.as_ref().map_or(self.committed, |lead| lead.lowest_needed(self.committed));
         while let Some(Entry { effect, .. }) = self.tail.pop_front_if(|entry| entry.version.seq <= needed) {
@@ -381,7 +399,7 @@ impl<E: Keyed> Range<E> {
             effect.discard();
         }
         if self.tail.is_empty() {
-            // The next effect comes to the first place again, so that fewer cache lines are in use.
+            // `clear` moves the ring buffer's head back to the start, so that fewer cache lines are used.
             self.tail.clear();
         }
     }

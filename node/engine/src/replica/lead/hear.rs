@@ -1,4 +1,4 @@
-//! What a primary makes of what its members answer. Answers about another epoch or membership are ignored.
+//! How a primary handles its members' responses. Responses for another epoch or membership are ignored.
 
 use ringhold_model::key::range_start;
 
@@ -12,7 +12,7 @@ use crate::replica::{
 };
 
 impl<E: Keyed> Range<E> {
-    /// A member has applied all effects up to `applied`.
+    /// Handles a member's acknowledgement of all effects up to `applied`.
     pub fn on_ack(&mut self, from: Addressee, applied: u64, outputs: &mut Vec<Output>) {
         let Some(peer) = self.known_peer(from) else { return };
         let acked = applied.min(peer.sent);
@@ -23,7 +23,8 @@ impl<E: Keyed> Range<E> {
         self.advance(outputs);
     }
 
-    /// A pending member has wiped and begins at number `start`; `range_bits` tells where its hashes begin.
+    /// Handles a pending member's confirmation that it has wiped the range and starts after `start`. `range_bits`
+    /// determines the hash of the first chunk.
     pub fn on_begun(&mut self, from: Addressee, start: u64, range_bits: u8, outputs: &mut Vec<Output>) {
         let first = range_start(self.id(), range_bits);
         let Some(peer) = self.peer_of(from).filter(|peer| !peer.is_known) else { return };
@@ -35,7 +36,7 @@ impl<E: Keyed> Range<E> {
         outputs.push(Output::Send(from.member.node));
     }
 
-    /// A chunk was taken; the next begins at `cursor`.
+    /// Handles the acknowledgement of a chunk. The next chunk starts at `cursor`.
     pub fn on_chunk(&mut self, from: Addressee, cursor: Option<u64>, outputs: &mut Vec<Output>) {
         let Some(feeding) = self.known_peer(from).and_then(|peer| peer.feeding.as_mut()) else { return };
         feeding.cursor = cursor;
@@ -43,8 +44,11 @@ impl<E: Keyed> Range<E> {
         outputs.push(Output::Send(from.member.node));
     }
 
-    /// Digests were compared. Equal: the copy must acknowledge every effect from now on, and is in sync once Raft says so. Else
-    /// they are compared again after a while, and at last it is filled anew. True: it is complete.
+    /// Handles the result of the digest comparison that ends a fill. Returns whether the fill is complete.
+    ///
+    /// If the digests are equal, the member must acknowledge every effect from now on, and becomes in-sync once Raft
+    /// has promoted it (rule C1). Otherwise the comparison is retried after a pause, and repeated mismatches restart
+    /// the fill.
     pub fn on_compared(&mut self, from: Addressee, is_equal: bool, outputs: &mut Vec<Output>) -> bool {
         let Some(peer) = self.known_peer(from) else { return false };
         let Some(feeding) = &mut peer.feeding else { return false };
@@ -61,11 +65,13 @@ impl<E: Keyed> Range<E> {
         is_equal
     }
 
-    /// A member promised to follow no older epoch and has applied all effects up to `applied`, of which `committed` are known to be
-    /// committed. The effects that this primary lacked are [pushed](Range::push) already.
+    /// Handles a member's promise to reject older epochs (rule C2). The member has all effects up to `applied`, and
+    /// knows those up to `committed` to be committed.
+    ///
+    /// The caller has already [pushed](Range::push) the effects that this primary lacked.
     pub fn on_promise(&mut self, from: Addressee, applied: u64, committed: u64, outputs: &mut Vec<Output>) {
         if applied.saturating_add(1) < self.first_kept() {
-            // What is not kept is committed, so every member has it: this is no answer of one.
+            // Effects before the tail are committed, so every in-sync member has them. This response cannot be valid.
             return self.on_refusal(from, Refusal::Damaged, outputs);
         }
         let all = self.applied;
@@ -77,7 +83,8 @@ impl<E: Keyed> Range<E> {
         self.advance(outputs);
     }
 
-    /// A member promised, but not all that this primary lacks was in its answer: it is asked again; after a while if nothing was.
+    /// Requests a member's promise again, because its response did not contain all missing effects. The retry is
+    /// immediate if the response brought any, and otherwise waits for the next [nudge](Range::nudge).
     pub fn ask_again(&mut self, from: Addressee, has_brought: bool, outputs: &mut Vec<Output>) {
         if let Some(peer) = self.peer_of(from).filter(|peer| !peer.is_known) {
             peer.is_asked = false;
@@ -86,24 +93,26 @@ impl<E: Keyed> Range<E> {
         }
     }
 
-    /// True while the promise of this member is waited for: only then are the effects it sends to be taken.
+    /// Returns whether the primary still waits for this member's promise. Only then may the effects in the promise be
+    /// applied.
     pub fn awaits_promise(&self, from: Addressee) -> bool {
         let is_it = |peer: &&Peer| peer.member.is(from.member) && peer.is_in_sync && !peer.is_known;
         self.epoch == from.epoch && self.lead.as_ref().is_some_and(|lead| lead.peers.iter().any(|peer| is_it(&peer)))
     }
 
-    /// A copy serves no longer.
+    /// Handles a replica's confirmation that it no longer serves reads (rule C3).
     pub fn on_retired(&mut self, from: Addressee) {
         if let Some(peer) = self.peer_of(from) {
             peer.retiring = Retiring::Done;
         }
     }
 
-    /// A member did not do as it was told.
+    /// Handles a member's refusal by rewinding to the right position, pausing, or both.
     pub fn on_refusal(&mut self, from: Addressee, refusal: Refusal, outputs: &mut Vec<Output>) {
         let Some(peer) = self.peer_of(from) else { return };
         match refusal {
-            // The record that explains it is on its way, or what was there before is being freed.
+            // Either a new cluster state is about to arrive, or the member is still wiping the range. The next nudge
+            // retries.
             Refusal::NotMine | Refusal::Busy | Refusal::Damaged => {
                 peer.forget_sent();
                 peer.is_paused = true;
@@ -112,9 +121,11 @@ impl<E: Keyed> Range<E> {
             Refusal::Gap { applied } | Refusal::NoRoom { applied, .. } | Refusal::Unfounded { applied } => {
                 let acked = applied.clamp(peer.acked, peer.sent);
                 peer.rewind(acked);
-                // It forgot that more was committed, whatever it has acknowledged since.
+                // The member ignored commit notices beyond `applied`, so they must be sent again, whatever it has
+                // acknowledged since.
                 peer.told = peer.told.min(applied);
-                // What came after it in the same batch is refused as a gap: that does not make room.
+                // The later effects of the same batch are refused as gaps. Those refusals must not end the pause,
+                // because there is still no room.
                 let has_no_room = matches!(refusal, Refusal::NoRoom { .. });
                 peer.is_paused |= has_no_room;
                 peer.refusals = peer.refusals.saturating_add(has_no_room.into());
@@ -131,7 +142,8 @@ impl<E: Keyed> Range<E> {
         self.advance(outputs);
     }
 
-    /// The member that answers.
+    /// Returns the peer that sent a response and resets its timeout counters. Returns `None` if the response is
+    /// outdated.
     fn peer_of(&mut self, from: Addressee) -> Option<&mut Peer> {
         if from.epoch != self.epoch {
             return None;

@@ -1,6 +1,8 @@
-//! What the primary of a range does: takes over, orders effects, brings its members to what it has, fills a copy.
+//! The primary's side of the protocol: takes over the range (rule C2), orders and commits effects (S5), fills pending
+//! members (C1) and retires surplus replicas (C3).
 //!
-//! What it sends is in `send`, what it makes of answers in `hear`, of their lack in `silence`.
+//! Reading order: this file → `peer` (the progress of one member) → `send` (the next message) → `hear` (responses) →
+//! `silence` (missing responses, rule L9).
 
 mod hear;
 mod peer;
@@ -17,46 +19,47 @@ use self::peer::{Peer, Retiring};
 pub use self::{send::Next, silence::Silences};
 use super::range::{Entry, Keyed, Output, Range, Submitted, TAIL_BYTES_MAX, TAIL_MAX};
 
-/// How far a primary is.
+/// The phase of a primary's takeover (rule C2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
-    /// Waits for the promises of all in-sync members.
+    /// The primary waits for the promises of all in-sync members.
     Asking,
-    /// Has the longest history; waits until all in-sync members hold it.
+    /// The primary has adopted the longest tail, and waits until all in-sync members have it.
     Resending,
-    /// Serves.
+    /// The takeover is complete, and the primary serves clients.
     Open,
 }
 
-/// A primary's state.
+/// The state that only a range's primary has.
 #[derive(Debug)]
 pub(super) struct Lead {
     pub(super) phase: Phase,
     peers: Vec<Peer>,
-    /// A client wanted what has to wait for members: anything but reads before it is open, room for a write afterwards.
+    /// Whether a client request is blocked until members respond: anything but a read during the takeover, or a write
+    /// that found the tail full afterwards.
     is_wanted: bool,
 }
 
-/// A change to a range's members that its primary asks the control plane for.
+/// A change to a range's members that its primary proposes to the Raft leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MembershipProposal {
-    /// The pending copy is complete.
+    /// Promotes a pending member whose fill is complete to in-sync (rule C1).
     Promote(Change),
-    /// The copy serves no longer.
+    /// Removes a replica that has confirmed that it no longer serves (rule C3).
     Removed(Change),
 }
 
-/// The memberships that one message is about.
+/// The membership and epoch that a message was sent for. Its response is ignored if either has changed since.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Addressee {
-    /// The receiver.
+    /// The member that receives the message.
     pub member: Member,
-    /// The sender's epoch.
+    /// The range's epoch at the sender.
     pub epoch: Epoch,
 }
 
 impl Lead {
-    /// The last number that no member needs to be sent any more.
+    /// Returns the sequence number up to which the tail may be trimmed, because no member still needs those effects.
     pub(super) fn lowest_needed(&self, committed: u64) -> u64 {
         self.peers.iter().filter_map(Peer::needs_after).fold(committed, u64::min)
     }
@@ -69,7 +72,7 @@ impl Lead {
         self.peers.iter().filter(|peer| peer.is_in_sync).all(|peer| peer.is_known)
     }
 
-    /// The last number that every member that must acknowledge has.
+    /// Returns the highest sequence number that all members that must acknowledge have acknowledged.
     fn acknowledged(&self, applied: u64) -> u64 {
         let held = |peer: &Peer| if !FailPoint::CountSentAsAcked.is_set() { peer.acked } else { peer.sent };
         self.peers.iter().filter(|peer| peer.must_acknowledge()).fold(applied, |lowest, peer| lowest.min(held(peer)))
@@ -81,7 +84,8 @@ impl Lead {
 }
 
 impl<E: Keyed> Range<E> {
-    /// Acts as primary by a record of the range.
+    /// Updates the primary's peers from the range's record, and starts a takeover if this node has just become the
+    /// primary.
     pub(super) fn lead_by(&mut self, record: &RangeRecord, wanted: &[NodeId], me: NodeId, outputs: &mut Vec<Output>) {
         let mut lead = self.lead.take().unwrap_or(Lead { phase: Phase::Asking, peers: Vec::new(), is_wanted: false });
         let mut old = std::mem::take(&mut lead.peers);
@@ -102,7 +106,8 @@ impl<E: Keyed> Range<E> {
                 peer
             })
             .collect();
-        // A member that was asked to retire will be removed, even if the plan wants it back by now.
+        // A member that has been asked to retire will be removed, even if the plan has since assigned the range to it
+        // again.
         let stays = |peer: &Peer| peer.is_in_sync && matches!(peer.retiring, Retiring::No | Retiring::Wanted);
         let is_there =
             |node: &NodeId| *node == me || lead.peers.iter().any(|peer| peer.member.node == *node && stays(peer));
@@ -121,11 +126,12 @@ impl<E: Keyed> Range<E> {
         self.advance(outputs);
     }
 
-    /// Orders an effect and keeps it; it is in the table already, or will be before the lock is let go.
+    /// Assigns the next version to an effect and appends it to the tail. The caller applies the effect to the table
+    /// before it releases the lock.
     ///
-    /// The caller has made sure that the range [may order](Range::may_order) and has [room](Range::has_room).
+    /// The caller must have checked [`Range::may_order`] and [`Range::has_room`].
     pub fn submit(&mut self, effect: impl FnOnce(Version) -> E, outputs: &mut Vec<Output>) -> Submitted {
-        // By what waited before: nobody had time yet to acknowledge this one, however large it is.
+        // Lag is measured before the new effect is added, so that a single large effect cannot restart a fill.
         self.restart_laggards();
         self.applied += 1;
         let version = Version { epoch: self.epoch, seq: self.applied };
@@ -135,54 +141,57 @@ impl<E: Keyed> Range<E> {
         };
         debug_assert!(lead.phase != Phase::Asking, "a longer history may be on its way");
         outputs.extend(lead.sends());
-        // While it takes over, what was there before is not committed either.
+        // During a takeover, earlier effects are still uncommitted, so this one cannot be committed ahead of them.
         let is_committed = lead.phase == Phase::Open && !lead.peers.iter().any(Peer::must_acknowledge);
         self.keep(Entry { version, effect: effect(version) });
         if is_committed {
-            // Nobody waits for it: only a copy that is being filled hears of it.
+            // The only peer is a pending member, whose acknowledgement is not required yet.
             self.committed = self.applied;
         }
         Submitted { version, is_committed }
     }
 
-    /// True when this node, as primary, may order effects of its own accord; clients are served when the range is
-    /// [open](Range::is_open).
+    /// Returns whether this node, as the primary, may order internal effects such as expiries and evictions. Client
+    /// writes also need the range to be [open](Range::is_open).
     pub fn may_order(&self) -> bool {
         self.lead.as_ref().is_some_and(|lead| lead.phase != Phase::Asking) && !self.is_wiping()
     }
 
-    /// False when too many effects wait for copies already. One that is only being filled does not count: it begins anew.
+    /// Returns whether the tail has room for a client's write. A lagging pending member does not block writes: its fill
+    /// is restarted instead.
     pub fn has_room(&mut self) -> bool {
         self.restart_laggards();
         self.tail.len() < TAIL_MAX && self.tail_bytes < TAIL_BYTES_MAX
     }
 
-    /// The same for what the primary does of its own accord: expiries and evictions.
+    /// Returns whether the tail has room for an expiry or eviction. These may use twice the limit for client writes.
     pub fn has_spare_room(&self) -> bool {
         self.tail.len() < 2 * TAIL_MAX && self.tail_bytes < 2 * TAIL_BYTES_MAX
     }
 
-    /// The same for evictions that a copy without room waits for: as many small records as the largest tail takes room.
+    /// Returns whether the tail has room for an eviction that a full replica is waiting for. The limit allows evicting
+    /// enough small records to make room for the largest tail.
     pub fn has_last_room(&self) -> bool {
         self.tail.len() < 64 * TAIL_MAX && self.tail_bytes < 4 * TAIL_BYTES_MAX
     }
 
-    /// One of the members besides this node: for who looks ahead.
+    /// Returns the first peer, for prefetching.
     pub(crate) fn first_peer(&self) -> Option<&impl Sized> {
         self.lead.as_ref()?.peers.first()
     }
 
-    /// True when the range has members besides this node, so that effects are kept and sent.
+    /// Returns whether this node is the primary and the range has other members. Only then are new effects kept and
+    /// sent.
     pub fn has_peers(&self) -> bool {
         self.lead.as_ref().is_some_and(|lead| !lead.peers.is_empty())
     }
 
-    /// The version that the next effect gets.
+    /// Returns the version that the next effect will get.
     pub fn next_version(&self) -> Version {
         Version { epoch: self.epoch, seq: self.applied + 1 }
     }
 
-    /// A copy that is being filled and does not keep up begins anew, instead of holding writes up.
+    /// Restarts the fill of a pending member once the tail is half full, so that a slow fill cannot block writes.
     fn restart_laggards(&mut self) {
         if self.tail.len() < TAIL_MAX / 2 && self.tail_bytes < TAIL_BYTES_MAX / 2 {
             return;
@@ -195,13 +204,13 @@ impl<E: Keyed> Range<E> {
         self.commit(self.committed, &mut nothing);
     }
 
-    /// Whether a member is being filled or taken out, so that the primary may want something proposed.
+    /// Returns whether a member is being filled or retired, so that [`Range::wishes`] may soon return a proposal.
     pub fn may_wish(&self) -> bool {
         let is_moving = |peer: &Peer| !peer.is_in_sync || peer.retiring != Retiring::No;
         self.lead.as_ref().is_some_and(|lead| lead.peers.iter().any(is_moving))
     }
 
-    /// What the primary wants proposed now.
+    /// Returns the membership proposals that are due now.
     pub fn wishes(&self) -> impl Iterator<Item = MembershipProposal> + '_ {
         let (range, epoch, committed) = (self.id(), self.epoch, self.committed);
         self.lead.iter().filter(|lead| lead.phase == Phase::Open).flat_map(|lead| &lead.peers).filter_map(move |peer| {
@@ -213,7 +222,7 @@ impl<E: Keyed> Range<E> {
         })
     }
 
-    /// Goes on as far as what the members said allows.
+    /// Advances the takeover and the commit position as far as the members' responses allow.
     fn advance(&mut self, outputs: &mut Vec<Output>) {
         let Some(lead) = &mut self.lead else { return };
         if lead.phase == Phase::Asking {
@@ -232,12 +241,12 @@ impl<E: Keyed> Range<E> {
         if lead.phase == Phase::Open && acknowledged >= self.applied {
             lead.is_wanted = false;
         }
-        // Until members hear of it they do not answer reads of these keys.
+        // Replicas refuse reads of these keys until they learn of the commit, so they are notified.
         self.commit(acknowledged, outputs);
         self.tell(outputs);
     }
 
-    /// Announces what is committed to the members that no effect will tell it to.
+    /// Schedules a commit notice for each member that has no unsent effect to carry it.
     fn tell(&self, outputs: &mut Vec<Output>) {
         let (applied, committed) = (self.applied, self.committed);
         let peers = self.lead.iter().flat_map(|lead| &lead.peers);
@@ -247,14 +256,14 @@ impl<E: Keyed> Range<E> {
 }
 
 impl MembershipProposal {
-    /// What it is about.
+    /// Returns the range, epoch and member that the proposal concerns.
     pub const fn change(&self) -> Change {
         match self {
             Self::Promote(change) | Self::Removed(change) => *change,
         }
     }
 
-    /// The range.
+    /// Returns the range that the proposal concerns.
     pub const fn range(&self) -> RangeId {
         self.change().range
     }

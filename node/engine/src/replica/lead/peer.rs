@@ -1,51 +1,53 @@
-//! Another member of a range, as its primary sees it.
+//! The replication progress of one member, as its primary tracks it.
 
 use ringhold_model::{cluster::Member, fail_point::FailPoint};
 
-/// The primary's view of one other member of its range.
+/// The primary's state for one other member of its range.
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) member: Member,
     pub(super) is_in_sync: bool,
-    /// It has answered in this epoch, so `acked` is known.
+    /// Whether the member has responded to `Take` or `Begin` in this epoch. Only then is `acked` valid.
     pub(super) is_known: bool,
-    /// The question for its promise, or the beginning of its filling, is under way.
+    /// Whether `Take` or `Begin` has been sent.
     pub(super) is_asked: bool,
-    /// All effects up to this number are applied there.
+    /// The sequence number of the last effect that the member has acknowledged.
     pub(super) acked: u64,
-    /// All up to this one were sent.
+    /// The sequence number of the last effect that was sent to the member.
     pub(super) sent: u64,
-    /// It was told that all up to this one are committed.
+    /// The highest commit position that was sent to the member.
     pub(super) told: u64,
     pub(super) feeding: Option<Feeding>,
     pub(super) retiring: Retiring,
-    /// It did not do as it was told and may not do it now: nothing is sent until the next nudge, or until there is room for it.
+    /// Whether sending is paused after a refusal. It resumes at the next nudge, or when room has been made at the
+    /// member.
     pub(super) is_paused: bool,
-    /// How often in a row it had no room for what is to be sent next.
+    /// The number of consecutive `NoRoom` refusals.
     pub(super) refusals: u8,
-    /// Number of an effect that it could not take as a change of what it has.
+    /// The sequence number of an edit whose base the member lacks. That effect is resent as a whole record.
     pub(super) whole: u64,
-    /// Nudges since it last answered while it had something to answer.
+    /// The number of nudges for which the member has owed a response in this range.
     pub(super) nudged: u8,
-    /// The most that its node has not answered in any range.
+    /// The highest such count for the member's node in any range.
     pub(super) nudged_elsewhere: u8,
 }
 
-/// A pending member that is being filled.
+/// The progress of a fill, as the primary tracks it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Feeding {
     pub(super) start: u64,
-    /// Where the next chunk begins; `None`: all were taken.
+    /// The hash at which the next chunk starts, or `None` when all chunks are acknowledged.
     pub(super) cursor: Option<u64>,
-    /// A chunk or the comparison is under way.
+    /// Whether a chunk or the digest comparison is in flight.
     pub(super) is_waiting: bool,
-    /// It was found equal: it must acknowledge every effect from now on.
+    /// Whether the digests were equal. From then on, the member must acknowledge every effect.
     pub(super) is_complete: bool,
-    /// How often it was found different in a row. A clear that only one of both acts by yet makes them so for a while.
+    /// The number of consecutive digest mismatches. They can be temporary, while only one of the two nodes has applied
+    /// a clear.
     pub(super) doubts: u8,
 }
 
-/// A copy that is found different more often than this is filled anew.
+/// The most digest mismatches that are tolerated before a fill is restarted.
 pub(super) const DOUBTS_MAX: u8 = 2;
 
 impl Feeding {
@@ -87,14 +89,16 @@ impl Peer {
         self.is_in_sync || (is_complete && !FailPoint::CommitWithoutFilledCopy.is_set())
     }
 
-    /// The effects after this number must be kept for it; `None`: what it needs is not known yet, and committed effects it will
-    /// not need.
+    /// Returns the sequence number after which effects must be kept for this member. Returns `None` if its position is
+    /// still unknown; it will then need no committed effect.
     pub(super) fn needs_after(&self) -> Option<u64> {
         if self.is_known { Some(self.acked) } else { self.feeding.map(|feeding| feeding.start) }
     }
 
-    /// True for a pending copy that may become an in-sync one. It must hold what was committed before it had to acknowledge,
-    /// and nobody may ever ask it for effects before `start`, which it never had.
+    /// Returns whether this pending member may be promoted to in-sync (rule C1).
+    ///
+    /// The member must have every committed effect, including those from before it had to acknowledge. The effects up
+    /// to `start` must be committed, because the member never had them and could not supply them in a takeover.
     pub(super) fn is_complete(&self, committed: u64) -> bool {
         if FailPoint::PromoteUnfilledCopy.is_set() {
             return self.feeding.is_some() && self.is_known;
@@ -103,13 +107,13 @@ impl Peer {
         self.feeding.is_some_and(is_whole) && self.acked >= committed
     }
 
-    /// Sends on after number `acked`.
+    /// Resumes sending after the sequence number `acked`.
     pub(super) fn rewind(&mut self, acked: u64) {
         self.acked = acked;
         self.sent = acked;
     }
 
-    /// What is under way is not, or is to be sent again.
+    /// Treats all in-flight messages as lost, so that they are sent again.
     pub(super) fn forget_sent(&mut self) {
         self.sent = self.acked;
         self.told = 0;

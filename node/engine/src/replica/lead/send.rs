@@ -1,4 +1,4 @@
-//! What a primary has to say to its members.
+//! How a primary chooses the next message for each member.
 
 use ringhold_model::{Epoch, MembershipId, NodeId};
 
@@ -11,64 +11,67 @@ use crate::replica::{
     range::{Entry, Keyed, Output, Range},
 };
 
-/// What is to be sent to a member next.
+/// The next message to send to a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Next {
-    /// Ask for its promise; it answers the effects after this number.
+    /// Ask for the member's promise and for its effects after `applied`.
     Take {
-        /// Number of the last effect here.
+        /// The sequence number of this primary's last effect.
         applied: u64,
     },
-    /// Begin to fill it.
+    /// Start filling the pending member.
     Begin {
-        /// Its history starts after this number.
+        /// The sequence number after which the member's history starts.
         start: u64,
     },
-    /// Send the effect with this number.
+    /// Send an effect.
     Append {
-        /// See [`Range::entry`].
+        /// The effect's sequence number, to be looked up with [`Range::entry`].
         seq: u64,
-        /// All up to this one are committed.
+        /// The highest committed sequence number.
         committed: u64,
-        /// The member cannot build on what it has.
+        /// Whether to send the whole record instead of an edit, because the member lacks the edit's base.
         is_whole: bool,
     },
-    /// Tell it that all effects up to this number are committed.
+    /// Send a commit notice.
     Committed {
-        /// That number.
+        /// The highest committed sequence number.
         seq: u64,
     },
-    /// Read the records from this hash on, as they are after effect `at`, and send them.
+    /// Read the next chunk of the fill from the table and send it.
     Chunk {
-        /// The first hash.
+        /// The first hash of the chunk.
         from: u64,
-        /// Number of the last effect that they show.
+        /// The sequence number of the last effect that the table reflects.
         at: u64,
     },
-    /// Compare digests after effect `at`.
+    /// Send the range's digest, to verify the fill.
     Compare {
-        /// That number.
+        /// The sequence number of the last effect that the digest reflects.
         at: u64,
     },
-    /// Ask it to serve no longer.
+    /// Ask the replica to stop serving reads.
     Retire,
 }
 
 impl<E: Keyed> Range<E> {
-    /// Whom messages to `node` are addressed to; `None`: it is no member, or this node is not primary.
+    /// Returns the membership and epoch for messages to `node`. Returns `None` if `node` is not a member, or this node
+    /// is not the primary.
     pub fn addressee(&self, node: NodeId) -> Option<Addressee> {
         let peer = self.lead.as_ref()?.peers.iter().find(|peer| peer.member.node == node)?;
         Some(Addressee { member: peer.member, epoch: self.epoch })
     }
 
-    /// Checks that a message is from a member of this range, to its primary of this epoch, and says from which.
+    /// Checks that this node is the primary in `epoch` and that the sender is a current member. Returns the sender's
+    /// node id.
     pub fn check_member(&self, epoch: Epoch, membership: MembershipId) -> Result<NodeId, Refusal> {
         let lead = self.lead.as_ref().filter(|_| epoch == self.epoch).ok_or(Refusal::NotMine)?;
         let peer = lead.peers.iter().find(|peer| peer.member.membership == membership).ok_or(Refusal::NotMine)?;
         Ok(peer.member.node)
     }
 
-    /// True when `node` is in sync, has taken the effect with this number, and hears of the next one at once.
+    /// Returns whether `node` is in sync, has acknowledged effect `seq`, and is not paused, so that a new effect would
+    /// be sent to it at once.
     pub fn has_taken(&self, node: NodeId, seq: u64) -> bool {
         let has = |peer: &Peer| {
             peer.member.node == node && peer.is_in_sync && peer.is_known && !peer.is_paused && peer.acked >= seq
@@ -76,13 +79,13 @@ impl<E: Keyed> Range<E> {
         self.lead.as_ref().is_some_and(|lead| lead.peers.iter().any(has))
     }
 
-    /// Number of the last effect that `node` is known to have taken; 0 while it is being filled.
+    /// Returns the sequence number of the last effect that `node` has acknowledged, or 0 if it is not in sync.
     pub fn taken(&self, node: NodeId) -> u64 {
         let peers = self.lead.iter().flat_map(|lead| &lead.peers);
         peers.filter(|peer| peer.member.node == node && peer.is_in_sync).map(|peer| peer.acked).max().unwrap_or(0)
     }
 
-    /// The effects that `node`, which is in sync, has not taken yet, as far as is known.
+    /// Returns the effects that the in-sync member `node` has not acknowledged yet.
     pub fn untaken(&self, node: NodeId) -> impl Iterator<Item = &E> {
         let is_it = |peer: &&Peer| peer.member.node == node && peer.is_in_sync && peer.is_known;
         let peer = self.lead.iter().flat_map(|lead| &lead.peers).find(is_it);
@@ -90,14 +93,14 @@ impl<E: Keyed> Range<E> {
         self.tail.range(from..).map(|entry| &entry.effect)
     }
 
-    /// The effects that `node` was not sent yet: for who looks ahead.
+    /// Returns the effects that have not been sent to `node` yet, for prefetching.
     pub(crate) fn unsent(&self, node: NodeId) -> impl Iterator<Item = &Entry<E>> {
         let peer = self.lead.iter().flat_map(|lead| &lead.peers).find(|peer| peer.member.node == node);
         self.tail.range(peer.map_or(self.tail.len(), |peer| self.place_after(peer.sent))..)
     }
 
-    /// What to send to `node` next; `None`: nothing for now. What it names counts as sent. `may_fill`: whether a chunk may be
-    /// sent now.
+    /// Returns the next message for `node` and marks it as sent, or `None` if nothing is due. A chunk is returned only
+    /// if `may_fill` is set.
     pub fn next(&mut self, node: NodeId, may_fill: bool) -> Option<Next> {
         let (applied, committed) = (self.applied, self.committed);
         if self.is_wiping() {
@@ -147,25 +150,27 @@ impl<E: Keyed> Range<E> {
         })
     }
 
-    /// True when the next thing to be sent to `node` is a chunk.
+    /// Returns whether a chunk is ready to be sent to `node`.
     pub fn wants_to_fill(&self, node: NodeId) -> bool {
         self.fills_from(node).is_some()
     }
 
-    /// Where the next chunk for `node` begins, when it may be sent.
+    /// Returns the first hash of the next chunk for `node`, if a chunk is ready to be sent.
     pub fn fills_from(&self, node: NodeId) -> Option<u64> {
         let peer = self.lead.as_ref()?.peers.iter().find(|peer| peer.member.node == node)?;
         let feeding = peer.feeding.filter(|feeding| !feeding.is_waiting && peer.is_known && !peer.is_paused)?;
         feeding.cursor
     }
 
-    /// How often in a row `node` had no room for what it is to be sent next. If it had none, all there is should be sent at once.
+    /// Returns the number of consecutive `NoRoom` refusals from `node`. If there are any, all unsent effects must go
+    /// into one batch, so that the evictions arrive with the effect that needs the room.
     pub fn refusals(&self, node: NodeId) -> u8 {
         let peers = self.lead.iter().flat_map(|lead| &lead.peers);
         peers.filter(|peer| peer.member.node == node).map(|peer| peer.refusals).max().unwrap_or(0)
     }
 
-    /// Announces again what was refused, and what members were not told yet: for a look from time to time.
+    /// Handles the periodic timer tick: resumes paused members, schedules outstanding messages, and counts missing
+    /// responses.
     pub fn nudge(&mut self, outputs: &mut Vec<Output>) {
         let (applied, committed) = (self.applied, self.committed);
         let Some(lead) = &mut self.lead else { return };
@@ -180,7 +185,7 @@ impl<E: Keyed> Range<E> {
         }
     }
 
-    /// Room was made for a member that had none: it is sent on.
+    /// Resumes sending to a full member after room has been made for it.
     pub fn retry_full(&mut self, node: NodeId, outputs: &mut Vec<Output>) {
         if let Some(peer) = self.lead.as_mut().and_then(|lead| lead.peer(node)).filter(|peer| peer.is_paused) {
             peer.is_paused = false;
@@ -188,7 +193,7 @@ impl<E: Keyed> Range<E> {
         }
     }
 
-    /// The connection to a node was lost: what it did not acknowledge is sent again.
+    /// Handles the loss of the connection to `node`: all unacknowledged messages will be sent again.
     pub fn on_lost(&mut self, node: NodeId, outputs: &mut Vec<Output>) {
         if let Some(peer) = self.lead.as_mut().and_then(|lead| lead.peer(node)) {
             peer.forget_sent();

@@ -1,5 +1,7 @@
-//! Members that do not answer (rule L9): they keep their place for as long as nothing waits for them. A primary counts looks, not
-//! time; whether such a member may go is for the leader to say, who knows of leases.
+//! Detects unresponsive members. Such a member stays in its range until a request has to wait for it (rule L9).
+//!
+//! The primary measures time in nudges, its periodic timer ticks. It only proposes an exclusion; the Raft leader
+//! decides, because it knows whether the member's lease has ended.
 
 use std::collections::BTreeMap;
 
@@ -8,29 +10,31 @@ use ringhold_model::{NodeId, cluster::Change};
 use super::{Lead, Phase, peer::Peer};
 use crate::replica::range::{Keyed, Range};
 
-/// A member that owed an answer at so many [nudges](Range::nudge) in a row, 50 ms apart, is late: where something waits for it, its exclusion
-/// is asked for.
+/// A member is *late* once it has owed a response for this many consecutive [nudges](Range::nudge), which are 50 ms
+/// apart. If a request waits for a late member, the primary proposes to exclude it.
 const LATE_AFTER: u8 = 3;
-/// After so many it does not count as a copy that takes writes. Longer than any way there and back, and than a lease.
+/// After this many nudges without a response, a member no longer counts towards the minimum of in-sync members for
+/// writes. This is longer than any round trip, and longer than a lease.
 const SILENT_AFTER: u8 = 36;
 
-/// How many nudges nodes have not answered.
+/// The number of consecutive nudges without a response, for each late node.
 pub type Silences = BTreeMap<NodeId, u8>;
 
 impl Peer {
-    /// Whether the range gets on only when it answers: with a promise, or by acknowledging what was sent.
+    /// Returns whether the range is waiting for this member's promise or acknowledgement.
     fn owes(&self, phase: Phase, applied: u64) -> bool {
         self.is_in_sync && (!self.is_known || (phase != Phase::Asking && self.acked < applied))
     }
 
-    /// Nudges that it did not answer, here or where it owes more.
+    /// Returns the number of nudges without a response from the member's node, in this range or any other, whichever is
+    /// higher.
     fn unanswered(&self) -> u8 {
         self.nudged.max(self.nudged_elsewhere)
     }
 }
 
 impl Lead {
-    /// Counts one more nudge.
+    /// Counts a nudge for each member that owes a response, and resets the count of the others.
     pub(super) fn note_nudge(&mut self, applied: u64) {
         let phase = self.phase;
         for peer in &mut self.peers {
@@ -44,8 +48,8 @@ impl Lead {
 }
 
 impl<E: Keyed> Range<E> {
-    /// Adds what is known here of members that do not answer to `found`, and learns what all ranges knew at the last look: one in which nothing
-    /// happened cannot tell.
+    /// Adds this range's late members to `found`, and copies the counts of all ranges from `known`, the result of the
+    /// previous pass. An idle range cannot detect an unresponsive member by itself.
     pub fn compare_silences(&mut self, known: &Silences, found: &mut Silences) {
         for peer in self.lead.iter_mut().flat_map(|lead| &mut lead.peers).filter(|peer| peer.is_in_sync) {
             if peer.nudged >= LATE_AFTER {
@@ -56,25 +60,28 @@ impl<E: Keyed> Range<E> {
         }
     }
 
-    /// Whether a member is late here.
+    /// Returns whether any member is late in this range.
     pub fn has_late_members(&self) -> bool {
         self.lead.iter().flat_map(|lead| &lead.peers).any(|peer| peer.nudged >= LATE_AFTER)
     }
 
-    /// In-sync members that can take a write, as far as this primary knows.
+    /// Returns the number of in-sync members, including this node, that are responsive enough to accept a write.
     pub fn answering(&self) -> u8 {
         self.copies() - self.lead.as_ref().map_or(0, |lead| lead.count_unanswered(SILENT_AFTER))
     }
 
-    /// Somebody wants more of this primary than it can do before its members have answered.
+    /// Records that a request is blocked until the members respond, which allows late members to be excluded.
     pub fn want(&mut self) {
         if let Some(lead) = &mut self.lead {
             lead.is_wanted = true;
         }
     }
 
-    /// The members without which the range has to go on: they are late, and a client waits, or before the range is open keys are hidden
-    /// by what may not be committed. No client counts where fewer than `copies_min` would be left: it may not write then.
+    /// Returns the late members that should be excluded from the range (rule L9).
+    ///
+    /// That is the case if a client is waiting for them, or if uncommitted effects keep keys unreadable during a
+    /// takeover. A waiting client is ignored if fewer than `copies_min` members would remain, because it could not
+    /// write then anyway.
     pub fn exclusions(&self, copies_min: u8) -> impl Iterator<Item = Change> + '_ {
         let (range, epoch, applied) = (self.id(), self.epoch, self.applied);
         let is_held_up = move |lead: &&Lead| {
