@@ -1,4 +1,4 @@
-//! What a primary makes of a peer's answers.
+//! Handles a peer's responses to a batch of replication messages, and the primary's periodic tasks.
 
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 
@@ -20,14 +20,15 @@ use crate::{
     table::{Effect, Effects, Engine, Now, ROUND, RangeState, Shard, Shortage, View, Wanted, Woken},
 };
 
-/// Records that change lists while answers are taken with one hold of the lock.
+/// The most records that are moved into the eviction lists per lock acquisition while responses are handled.
 const MOVED_AT_ONCE: u64 = if cfg!(test) { 1 } else { 1_000 };
-/// Evictions elsewhere on this node for the effects of one promise.
+/// The most evictions that are made to get back under the limits after the effects of one promise have been applied.
 const EVICTIONS_MAX: u32 = 1_024;
-/// After this many refusals in a row, about two seconds, a member gets room even at the expense of a large record that is in use.
+/// After this many consecutive `NoRoom` refusals, about two seconds, even a large record that is in use may be evicted
+/// for a member.
 const LARGE_REFUSALS_MAX: u8 = 40;
 
-/// What becomes of answers until all are taken: those who wait are then woken once.
+/// The outputs and wake-ups that are collected while a response is handled, so that each waiter is woken only once.
 #[derive(Default)]
 struct Heard {
     outputs: Vec<Output>,
@@ -35,10 +36,10 @@ struct Heard {
 }
 
 impl Engine {
-    /// Takes a peer's answers to a batch. Replies are to be taken in the order of the batches.
+    /// Handles a peer's response to a batch. Responses must be passed in the order in which their batches were sent.
     pub fn take_answers(&self, to: NodeId, batch: &Batch, reply: &Reply<'_>, now: Now) {
         if batch.sent.len() != reply.answers.len() {
-            // Not the answer to this: what became of the batch is not known.
+            // The response does not match the batch, so the batch is treated as lost.
             return self.lost(to);
         }
         let mut heard = Heard::default();
@@ -51,7 +52,8 @@ impl Engine {
                 Answer::Promise { applied, committed, ref effects } => {
                     self.take_promise(sent, (applied, committed), effects, now);
                 }
-                // Once it is known what else the member has taken.
+                // This runs after the acknowledgements above, because the choice of victims depends on what the member
+                // already has.
                 Answer::Refused(Refusal::NoRoom { space, items, bytes, .. }) => {
                     self.make_room_for(sent, Shortage { space, items, bytes }, now);
                 }
@@ -61,16 +63,18 @@ impl Engine {
         }
     }
 
-    /// Takes answers shard by shard. Those about one range stay in order.
+    /// Handles one round of responses, grouped by shard. The responses of each range stay in order.
     fn take_round_of_answers(&self, sent: &[Sent], answers: &[Answer<'_>], heard: &mut Heard) {
         let acked =
             |at: usize| if let Some(&Answer::Acked { applied }) = answers.get(at) { Some(applied) } else { None };
-        // An acknowledgement says all that one before it does.
+        // Acknowledgements are cumulative, so one that is directly followed by another for the same range can be
+        // skipped.
         let is_followed = |at: usize| {
             acked(at + 1).is_some()
                 && matches!(&sent[at..], [one, next, ..] if (one.range, one.to) == (next.range, next.to) && !next.is_tell)
         };
-        // Nothing waits until a member has heard of a commit, and each effect has an answer of its own.
+        // The acknowledgement of a commit notice can be skipped too: nothing waits for it, and each effect is
+        // acknowledged separately.
         let has_news = |at: &usize| acked(*at).is_none() || !(sent[*at].is_tell || is_followed(*at));
         let news: SmallVec<[usize; ROUND]> = (0..sent.len()).filter(has_news).collect();
         let wanted = |at: usize| {
@@ -87,7 +91,7 @@ impl Engine {
         }
     }
 
-    /// Takes an answer that concerns nothing but its range.
+    /// Passes a response to its range's state machine. Promises and eviction responses are handled by the caller.
     fn take_answer(&self, part: &mut RangeState, sent: &Sent, answer: &Answer<'_>, outputs: &mut Vec<Output>) {
         let (range, from, range_bits) = (&mut part.range, sent.to, self.shared.range_bits as u8);
         match *answer {
@@ -111,8 +115,10 @@ impl Engine {
         }
     }
 
-    /// A member had no room for what it was sent. Others of its records may go for it; but where somebody else takes their room every
-    /// time, one of the same range goes, which a copy takes in one step with what comes.
+    /// Makes room at a member that refused a message with `NoRoom`.
+    ///
+    /// The victims may come from other ranges. If other writes keep using up that room, they come from the same range,
+    /// because the member applies such evictions atomically with the refused effect.
     fn make_room_for(&self, sent: &Sent, shortage: Shortage, now: Now) {
         let node = sent.to.member.node;
         let view = self.view.load_full();
@@ -125,25 +131,27 @@ impl Engine {
         });
         let is_sparse = cross_range::is_sparse((items, bytes), shortage) && refusals <= cross_range::REFUSALS_MAX;
         let large = if refusals <= LARGE_REFUSALS_MAX { self.large_in_use(shortage, now) } else { LargeInUse::NONE };
-        // What it has no room for does not go for itself.
+        // In a sparse range, the record that the member had no room for must not itself be the victim.
         let newest = if is_sparse { taken } else { u64::MAX };
-        // The range is silent until then, so its member hears of the room first.
-        // Expired records go first, but the member may have none of them: so not at every refusal.
+        // The range is paused until `retry_full`, so the evictions are queued before the retry. Expired records are
+        // freed first, but only for the first few refusals, because the member may hold none of them.
         let is_made = (refusals <= cross_range::REFUSALS_MAX && self.free_some(now.mono_ms))
             || (is_sparse && self.make_room_at(node, Some(sent.range), shortage, now))
             || self.evict_in_range(sent.range, shortage, (newest, large), now);
-        // When nothing else is to be had, the member makes way as it is told again: at once, later by the next nudge.
+        // Even if nothing was freed, the first refusal is retried at once, because a repeated shortage makes the member
+        // evict from its own ranges. Later retries wait for the next nudge.
         if is_made || refusals == 1 {
             self.with_part(sent.range, |shard, part, outputs| shard.parts[part].range.retry_full(node, outputs));
         }
     }
 
-    /// A member follows no older epoch, and tells what this node lacks.
+    /// Handles a member's promise during a takeover, and applies the effects that this node lacks (rule C2).
     fn take_promise(&self, sent: &Sent, (applied, committed): (u64, u64), effects: &[EffectRef<'_>], now: Now) {
         let view = self.view.load_full();
         if self.acting.load(SeqCst) > view.index {
-            // The state that made this node primary is still being applied: its clears would take what comes now, and its namespaces
-            // are not known yet. Asked again once it holds.
+            // The cluster state that made this node the primary is still being applied. Its clears would remove the
+            // effects that arrive now, and its namespaces are still unknown, so the promise is requested again
+            // afterwards.
             self.with_part(sent.range, |shard, part, outputs| {
                 shard.parts[part].range.ask_again(sent.to, false, outputs);
             });
@@ -167,13 +175,14 @@ impl Engine {
                 false => range.ask_again(sent.to, range.applied() > before, outputs),
             }
         });
-        // What was overdrawn goes as soon as this node may order it.
+        // If the effects exceeded a limit, evict the excess now that this node may order evictions.
         let _ = (0..EVICTIONS_MAX).take_while(|_| self.trim(now)).count();
     }
 
-    /// Adds effects that this node lacks to its table and history, as far as there is room. To overdraw is the last resort, so
-    /// that a range does not stay closed because all that its new primary holds are copies: the records are in memory anyway,
-    /// in the history.
+    /// Applies the effects of a promise to the table and the tail, as far as the limits allow.
+    ///
+    /// With `overdraw`, the limits are exceeded instead. This last resort lets a takeover finish even if the node has
+    /// nothing that it may evict. The records are in memory anyway, as part of the history.
     fn learn(
         &self,
         view: &View,
@@ -208,12 +217,14 @@ impl Engine {
         Ok(())
     }
 
-    /// What was sent to a peer and not answered counts as not sent; replies that still come must not be taken.
+    /// Treats all unacknowledged messages to a peer as lost, so that they are sent again. The caller must discard
+    /// responses to them that arrive later.
     pub fn lost(&self, to: NodeId) {
         self.with_all(|range, outputs| range.on_lost(to, outputs));
     }
 
-    /// Tries again what was refused, and tells what members were not told yet. To be called every 50 ms or so; cheap.
+    /// Retries refused messages, sends outstanding commit notices and detects late members. It is cheap, and must be
+    /// called about every 50 ms.
     pub fn nudge(&self) {
         let mut is_any_late = false;
         self.with_all(|range, outputs| {
@@ -225,7 +236,7 @@ impl Engine {
         }
     }
 
-    /// What this node's ranges want proposed, at most `max`.
+    /// Returns at most `max` membership proposals from the ranges that this node leads.
     pub fn wishes(&self, max: usize) -> Vec<MembershipProposal> {
         let mut wishes = Vec::new();
         if !self.shared.ranges.has_wishes.swap(false, Relaxed) {
@@ -258,7 +269,8 @@ impl Engine {
         }
     }
 
-    /// Does something to a range under its shard's lock, and then what the range wants done.
+    /// Runs `f` on a range under its shard's lock, carries out the resulting outputs, and wakes waiters after
+    /// unlocking.
     fn with_part<T>(&self, range: RangeId, f: impl FnOnce(&mut Shard, usize, &mut Vec<Output>) -> T) -> T {
         let Heard { mut outputs, mut woken } = Heard::default();
         let mut shard = self.shard_of(self.start_of(range)).lock();

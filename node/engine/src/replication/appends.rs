@@ -1,5 +1,8 @@
-//! What a primary mostly says: the next effect of a range, which stores a record that there is room for. A copy takes such messages shard by
-//! shard, with one hold of its lock. All others it takes one by one (`follow`), which makes room and tells what is wrong.
+//! A replica's fast path for the common messages: a commit notice, or the next effect of a range if it stores a small
+//! record that fits.
+//!
+//! These are applied shard by shard, with one lock acquisition for each. All other messages go one by one to `follow`,
+//! which handles shortages and errors.
 
 use std::ops::Range;
 
@@ -16,11 +19,11 @@ use crate::{
     table::{Access, Change, Effect, Effects, Engine, Incoming, Now, ROUND, Shard, View, Wanted},
 };
 
-/// Records that are copied with the lock held.
+/// The largest record for the fast path, in bytes. The fast path copies records while it holds the shard's lock.
 const RECORD_BYTES_MAX: usize = 16 << 10;
 
 impl Engine {
-    /// Takes the messages of a round. Those about one range stay in order.
+    /// Handles one round of messages, grouped by shard. The messages of each range stay in order.
     pub(super) fn take_round(
         &self,
         (visit, view): (&Visit<'_>, &View),
@@ -51,7 +54,8 @@ impl Engine {
         }
     }
 
-    /// What the message at a place will have looked at; always of the range that it names.
+    /// Returns the data to prefetch for the message at index `at`. It always belongs to the range that the message
+    /// names.
     fn wanted(&self, view: &View, messages: &[Message<'_>], at: usize) -> Wanted {
         let Message { range, ref body, .. } = messages[at];
         let (effect, committed) = match *body {
@@ -59,7 +63,8 @@ impl Engine {
             Body::Committed { seq } => (None, seq),
             _ => (None, 0),
         };
-        // Those of a range follow each other, and mostly say the same of what is committed.
+        // A range's messages are adjacent and usually carry the same commit position, so the tail is prefetched only
+        // for the first.
         let is_first = at == 0 || messages[at - 1].range != range;
         let effects = if is_first { Effects::Until(committed) } else { Effects::None };
         let inside = effect.filter(|effect| range_of(effect.hash, self.shared.range_bits as u8) == range);
@@ -69,8 +74,8 @@ impl Engine {
         }
     }
 
-    /// Takes an effect, or the word that effects are committed; says up to which one the range has all. `None`: it is something else, or
-    /// something is in its way, and nothing was done.
+    /// Applies an effect or a commit notice on the fast path, and returns the range's last applied sequence number.
+    /// Returns `None`, having changed nothing, if the message needs the general path.
     fn take_plain(
         &self,
         shard: &mut Shard,
@@ -97,7 +102,8 @@ impl Engine {
         Some(part.range.applied())
     }
 
-    /// Puts the record of an effect into the table and the effect into the history. Returns what it replaced, to be dropped after unlocking.
+    /// Stores an effect's record in the table and appends the effect to the tail. Returns the replaced block, if any,
+    /// to be dropped after unlocking. The outer `None` means that the effect needs the general path.
     fn append(
         &self,
         shard: &mut Shard,

@@ -1,4 +1,4 @@
-//! The records of a range in the order of their hashes, a bounded piece at a time: for a copy that is being filled.
+//! Reads a range's records in hash order, one bounded chunk at a time, to fill a pending member (rule C1).
 
 use ringhold_model::{Generation, NamespaceId, config::Backend};
 
@@ -8,10 +8,10 @@ use crate::{
     table::{Record, Shard, Shared},
 };
 
-/// What a record takes besides its bytes, at both ends and on the way.
+/// The estimated overhead of one record in a chunk, in bytes, on top of its payload.
 const RECORD_BYTES: usize = 96;
 
-/// A chunk as it was read; the records are shared with the table.
+/// A chunk that has been read from the table. Its records share their blocks with the table.
 #[derive(Debug)]
 pub(crate) struct Chunk {
     from: u64,
@@ -31,16 +31,16 @@ struct Piece {
     record: Record,
 }
 
-/// A slot that was found, and what it takes.
+/// A record that was selected for a chunk: its hash, its slot and its size in bytes.
 type Found = (u64, u32, usize);
 
 impl Chunk {
-    /// How many records it has.
+    /// Returns the number of records.
     pub(crate) fn len(&self) -> usize {
         self.records.len()
     }
 
-    /// The chunk as it is sent at `now_ms`.
+    /// Returns the chunk's wire form, with TTLs relative to `now_ms`.
     pub(crate) fn to_ref(&self, now_ms: u64) -> ChunkRef<'_> {
         let records = self.records.iter().map(|piece| ChunkRecord {
             namespace: piece.namespace,
@@ -63,8 +63,10 @@ impl Chunk {
 }
 
 impl Shard {
-    /// Reads the records of a part from hash `from` on, as they are after effect `at`, which is the last. Records whose time is
-    /// over are among them until their primary ordered that they go: this very node.
+    /// Reads the next chunk of a range, starting at the hash `from`. `at` must be the range's last applied sequence
+    /// number.
+    ///
+    /// Expired records are included until this node, their primary, has ordered their removal (rule E1).
     pub(crate) fn read_chunk(&self, shared: &Shared, part: usize, from: u64, at: u64) -> Chunk {
         let (first, last) = self.hashes_of(shared, part);
         let (found, next) = self.find_chunk(shared, (from, last));
@@ -93,14 +95,17 @@ impl Shard {
         }
     }
 
-    /// The slots whose records the chunk from this hash on will have.
+    /// Returns the slots of the records in the chunk that starts at `from`.
     pub(crate) fn chunk_slots(&self, shared: &Shared, part: usize, from: u64) -> impl Iterator<Item = &Slot> {
         let (found, _) = self.find_chunk(shared, (from, self.hashes_of(shared, part).1));
         found.into_iter().map(|(_, at, _)| self.slots.get(at))
     }
 
-    /// The slots of a chunk and where the next begins, cut between two hashes. The largest space goes first: where it fills a
-    /// chunk the others need not be looked at beyond.
+    /// Selects the records of a chunk, and returns them with the first hash of the next chunk. A chunk never splits a
+    /// hash.
+    ///
+    /// The largest space is searched first, because the hash at which it fills the chunk bounds the search in the other
+    /// spaces.
     fn find_chunk(&self, shared: &Shared, (from, last): (u64, u64)) -> (Vec<Found>, Option<u64>) {
         let bytes_max = shared.chunk_bytes;
         let mut spaces: Vec<usize> = (0..self.spaces.len()).filter(|at| self.spaces[*at].is_some()).collect();
@@ -114,7 +119,8 @@ impl Shard {
         (found, end.filter(|end| *end <= last))
     }
 
-    /// Adds the slots of one space below `end`, until they alone fill a chunk. Returns where it stopped.
+    /// Adds one space's records below `end` to `found`, until they alone fill a chunk. Returns the hash at which the
+    /// search stopped.
     fn find_in_space(
         &self,
         shared: &Shared,
@@ -145,7 +151,7 @@ impl Shard {
     }
 }
 
-/// Keeps the records of the lowest hashes that fill a chunk, and says which hash comes first after them.
+/// Truncates `found`, which is sorted by hash, to one chunk. Returns the first hash of the next chunk.
 fn cut(found: &mut Vec<Found>, end: Option<u64>, bytes_max: usize) -> Option<u64> {
     let mut bytes = 0;
     for at in 0..found.len() {
@@ -157,7 +163,7 @@ fn cut(found: &mut Vec<Found>, end: Option<u64>, bytes_max: usize) -> Option<u64
         }
         bytes += found[at].2;
     }
-    // A hash that fills a chunk alone is not cut, so the end moves at least behind it.
+    // Records that other spaces contributed at or beyond `end` belong to the next chunk.
     found.retain(|(hash, _, _)| end.is_none_or(|end| *hash < end));
     end
 }

@@ -1,4 +1,5 @@
-//! What a node holds for others, and who does not answer it: for those who stop it, and for those who watch it.
+//! Operations on all replicas of a node: retiring them at shutdown, reporting their progress, and finding unresponsive
+//! members.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -14,8 +15,8 @@ use crate::{
 };
 
 impl Engine {
-    /// This node's in-sync copies of ranges that have other members serve reads no longer (in their present epochs). The
-    /// changes are to be proposed as `Removed`. For a node that stops.
+    /// Retires this node's in-sync replicas before it shuts down: they serve no more reads in their current epochs
+    /// (rule C5). Returns the changes that the caller must propose as `Removed`.
     pub fn retire_copies(&self) -> Vec<Change> {
         let mut changes = Vec::new();
         for shard in &self.shards {
@@ -31,7 +32,8 @@ impl Engine {
         changes
     }
 
-    /// Ranges that would lose records if this node went: it is their only in-sync member, and they hold some.
+    /// Returns the non-empty ranges of which this node is the only in-sync member. Their records would be lost if it
+    /// stopped.
     pub fn sole_copies(&self) -> Vec<RangeId> {
         let mut ranges = Vec::new();
         for shard in &self.shards {
@@ -43,7 +45,8 @@ impl Engine {
         ranges
     }
 
-    /// What this node holds and fills; whether it has a lease is left open (`false`).
+    /// Returns this node's numbers of ranges by role, and its running fills. The lease flag is left `false` for the
+    /// caller to set.
     pub fn progress(&self, now: Now) -> ProgressReply {
         let mut progress = ProgressReply {
             view: self.applied_index(),
@@ -68,7 +71,8 @@ impl Engine {
         progress
     }
 
-    /// The members without which ranges that this node leads have to go on. `silences`: what the last look left there. To be called often.
+    /// Returns the late members that should be excluded from the ranges that this node leads (rule L9). It must be
+    /// called frequently, with the same `silences`, which carries state between calls.
     pub fn exclusions(&self, silences: &mut Silences) -> Vec<Change> {
         let has_silences = &self.shared.ranges.has_silences;
         if silences.is_empty() && !has_silences.swap(false, Relaxed) {
@@ -83,7 +87,8 @@ impl Engine {
             }
         }
         if !silences.is_empty() || !found.is_empty() {
-            // When all answer again, one more look tells all ranges.
+            // Another pass is needed even if all members have recovered, to reset the counts that the ranges have
+            // copied.
             has_silences.store(true, Relaxed);
         }
         *silences = found;

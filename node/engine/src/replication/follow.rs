@@ -1,4 +1,4 @@
-//! What a member does at a primary's word.
+//! A replica's general path for replication messages: validates each message and applies it to the table.
 
 use std::cell::Cell;
 
@@ -15,16 +15,17 @@ use crate::{
     table::{Effect, Engine, Now, Record, Shard, Shared, Shortage, Woken},
 };
 
-/// About how many bytes of effects one promise brings; a single effect may be larger.
+/// The approximate limit on the effects in one promise, in bytes. A single effect may be larger.
 const PROMISE_BYTES: usize = 1 << 20;
-/// The same of all promises in one reply, which has to fit a frame and to arrive in time. The others bring nothing, and are asked again.
+/// The limit on the effects of all promises in one response, in bytes, so that it fits into a frame and arrives in
+/// time. Further promises carry no effects, and the primary requests them again.
 const PROMISES_BYTES: usize = 16 << 20;
 
-/// A request on its way through the engine.
+/// The context of one replication request while it is being handled.
 pub(super) struct Visit<'a> {
     pub(super) messages: &'a [Message<'a>],
     pub(super) now: Now,
-    /// Bytes that promises may still bring.
+    /// The remaining byte budget for the effects in promises.
     promises: Cell<usize>,
 }
 
@@ -34,7 +35,7 @@ impl<'a> Visit<'a> {
     }
 }
 
-/// An effect that arrived.
+/// A decoded `Append` message: the effect, and the commit position that came with it.
 struct Arrived {
     entry: Entry<Effect>,
     committed: u64,
@@ -55,14 +56,14 @@ impl<'a> Scratch<'a> {
     }
 }
 
-/// An answer that borrows nothing.
+/// A response that owns its data, so that it can outlive the shard's lock.
 pub(super) enum Said {
     Plain(Answer<'static>),
     Promise { applied: u64, committed: u64, entries: Vec<Entry<Effect>> },
 }
 
 impl Engine {
-    /// Takes one message.
+    /// Handles the message at index `at` of the request.
     pub(super) fn handle_message(
         &self,
         visit: &Visit<'_>,
@@ -90,7 +91,8 @@ impl Engine {
         Ok(Said::Plain(match &message.body {
             &Body::Take { applied } => return promise(range, applied, &visit.promises),
             &Body::Begin { start } => Answer::Begun { start: range.begin(start, first)? },
-            // It overtook the effect. What is committed would not be known here until the next one comes.
+            // The commit notice overtook its effect. It is refused so that the primary resends it; otherwise this
+            // replica would miss the commit until the next write.
             &Body::Committed { seq } if seq > range.applied() => return Err(Refusal::Gap { applied: range.applied() }),
             &Body::Committed { seq } => {
                 range.learn_committed(seq, &mut scratch.outputs);
@@ -111,7 +113,8 @@ impl Engine {
         }))
     }
 
-    /// Takes an effect; if there is no room for it, together with later ones of the request that make room.
+    /// Applies an effect. If it does not fit, it is retried together with the range's later effects in the request,
+    /// which may make room for it.
     fn take_effect(&self, visit: &Visit<'_>, at: usize, scratch: &mut Scratch<'_>) -> Result<Said, Refusal> {
         let message = &visit.messages[at];
         scratch.run.clear();
@@ -128,7 +131,7 @@ impl Engine {
         if scratch.run.len() > 1 { self.take_run(visit, message, scratch) } else { Err(refusal) }
     }
 
-    /// Makes an effect of a message, outside the lock.
+    /// Validates an `Append` message and copies its effect, without holding the lock.
     fn arrived(&self, message: &Message<'_>, now: Now) -> Result<Arrived, Refusal> {
         let Body::Append { effect, committed } = &message.body else { return Err(Refusal::Damaged) };
         if range_of(effect.hash, self.shared.range_bits as u8) != message.range {
@@ -143,7 +146,8 @@ impl Engine {
         Ok(Arrived { entry: Entry { version, effect }, committed: *committed })
     }
 
-    /// Takes consecutive effects: the first, and as many more as it takes until they fit as a whole. If they do not, they stay at hand.
+    /// Applies the first effect of `scratch.run`, and as many following ones as are needed for all of them to fit. If
+    /// they do not fit, `scratch.run` is left unchanged.
     fn take_run(&self, visit: &Visit<'_>, message: &Message<'_>, scratch: &mut Scratch<'_>) -> Result<Said, Refusal> {
         let Scratch { plan, run, gone, outputs, woken } = scratch;
         let mut shard = self.shard_of(self.start_of(message.range)).lock();
@@ -198,7 +202,7 @@ impl Engine {
         Ok(Said::Plain(Answer::ChunkTaken { cursor }))
     }
 
-    /// A member needs room, and only this node orders the end of the range's records.
+    /// Evicts records at the request of a full member, which may not evict them itself (rule E2).
     fn evict_for_member(&self, visit: &Visit<'_>, message: &Message<'_>, shortage: Shortage) -> Result<Said, Refusal> {
         let first = self.start_of(message.range);
         let member = {
@@ -206,19 +210,20 @@ impl Engine {
             let part = shard.part_of(message.range);
             shard.parts[part].range.check_member(message.epoch, message.membership)?
         };
-        // Removals of expired records count as room that is on its way.
+        // Expired records are freed first, because their pending removals count towards the requested room.
         self.free_some(visit.now.mono_ms);
         let evict_in_range = |large| self.evict_in_range(message.range, shortage, (u64::MAX, large), visit.now);
         let is_made = self.make_room_at(member, None, shortage, visit.now)
             || evict_in_range(self.large_in_use(shortage, visit.now));
         if !is_made && self.given_back_at(member, None, shortage.space) == (0, 0) {
-            // The member asks the primary that has the most other records there, so only large records in use are left.
+            // The member asks the primary that has the most evictable records on it. If even this one has none, only
+            // large records in use are left.
             evict_in_range(LargeInUse::NONE);
         }
         Ok(Said::Plain(Answer::Evicted))
     }
 
-    /// The records of a chunk; `None`: it does not add up.
+    /// Validates a chunk and copies its records. Returns `None` if its checksum or its hashes are wrong.
     fn check_chunk(&self, message: &Message<'_>, chunk: &ChunkRef<'_>, now: Now) -> Option<Vec<Record>> {
         let range_bits = self.shared.range_bits as u8;
         let is_inside = |hash: u64| {
@@ -250,7 +255,8 @@ impl Said {
     }
 }
 
-/// How many effects of a run fit together: `plan` does what they do, and its room is reserved. 0: the first is in the table already.
+/// Plans the shortest prefix of `run` that fits, reserves its room, and returns its length. Returns 0 if the first
+/// effect is a duplicate.
 fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [Arrived]) -> Result<usize, Refusal> {
     plan.clear();
     let range = &shard.parts[part].range;
@@ -261,7 +267,8 @@ fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [Arrived])
         if at > 0 && version.seq != applied + 1 + at as u64 {
             break;
         }
-        // Where chunks have come to does not change on the way.
+        // Nothing is applied yet, so later effects are checked as if they were the next one. The fill cursor does not
+        // move during a run.
         let seq = if at == 0 { version.seq } else { applied + 1 };
         let makes_room = match range.disposition(seq, effect.hash)? {
             Disposition::Known => return Ok(0),
@@ -275,11 +282,12 @@ fn fit_run(plan: &mut Plan<'_>, shard: &Shard, part: usize, run: &mut [Arrived])
             return Ok(count);
         }
     }
-    // What is short is what the whole run lacks, so that enough is freed for all of it.
+    // The refusal reports the shortage of the whole run, so that the primary frees enough for all of it.
     plan.reserve(shard).map(|()| count).map_err(|shortage| no_room(applied, shortage))
 }
 
-/// Adds an effect that is in the table to the history, and what became of its operation to what is known of operations.
+/// Appends an effect that has been applied to the range's tail, and stores its operation's result and reply for retries
+/// (rule S4).
 pub(crate) fn keep(shared: &Shared, shard: &mut Shard, part: usize, entry: Entry<Effect>, now: Now) {
     let range = &mut shard.parts[part].range;
     if let Some(op) = entry.effect.op.filter(|_| !FailPoint::KeepOperationsLocal.is_set()) {
@@ -297,7 +305,7 @@ pub(crate) fn keep(shared: &Shared, shard: &mut Shard, part: usize, entry: Entry
     range.push(entry);
 }
 
-/// What a range's new primary lacks, as far as `left` bytes of the reply allow.
+/// Builds a promise with the effects after `asked`, within the `left` bytes that remain for the response.
 fn promise(range: &crate::replica::Range<Effect>, asked: u64, left: &Cell<usize>) -> Result<Said, Refusal> {
     let mut room = left.get().min(PROMISE_BYTES);
     let is_in_bounds = |entry: &&Entry<Effect>| {
@@ -312,7 +320,8 @@ fn promise(range: &crate::replica::Range<Effect>, asked: u64, left: &Cell<usize>
     Ok(Said::Promise { applied: range.applied(), committed: range.committed(), entries })
 }
 
-/// Whether a copy is equal to its primary at the same place of the history.
+/// Returns whether this replica's digest equals the primary's. Both must be at sequence number `at`, with all chunks
+/// applied.
 fn compare(own: Digest, range: &crate::replica::Range<Effect>, at: u64, digest: Digest) -> Result<bool, Refusal> {
     if range.applied() < at {
         return Err(Refusal::Gap { applied: range.applied() });

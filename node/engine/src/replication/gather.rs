@@ -1,4 +1,4 @@
-//! What a primary has to say to a peer: as much of it as fits into one message.
+//! Collects the pending replication messages for one peer, from all ranges, into a batch.
 
 use std::{
     cell::Cell,
@@ -17,39 +17,42 @@ use crate::{
     table::{Demand, Effects, Engine, Now, ROUND, Shard, Shared, Shortage, Wake, Wanted},
 };
 
-/// Most bytes of what comes before the messages: the view and their number.
+/// The largest size of a request's header in bytes: two varints, for the applied index and the number of messages.
 const HEAD_BYTES: usize = 20;
-/// What a message with a small record takes, about.
+/// The estimated size of a message with a small record, in bytes, for preallocating the buffer.
 const MESSAGE_BYTES: usize = 512;
 
 /// The largest buffer that a thread keeps for the next batch. It fits a value of the default maximum size.
 const SPARE_BYTES_MAX: usize = 2 << 20;
 
-/// Bounds of one batch.
+/// The limits of one batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GatherLimits {
-    /// Stop after about this many bytes; one record may be larger, and so may be what a full copy has to be sent at once.
+    /// The approximate size limit in bytes. It may be exceeded by one large record, or by the effects that a full
+    /// replica must receive together.
     pub bytes_max: usize,
-    /// Stop sending records to copies that are being filled after about this many bytes; 0: send none.
+    /// The approximate limit on the bytes of chunks. With 0, no chunks are sent.
     pub fill_bytes_max: usize,
-    /// Tell of commits, too.
+    /// Whether to include the commit notices that may be delayed.
     pub tells: bool,
 }
 
-/// A message to one peer.
+/// A batch of replication messages for one peer.
 #[derive(Debug)]
 pub struct Batch {
     /// The encoded [`Request`](crate::replica::message::Request).
     pub body: EncodedBatch,
-    /// Bytes of records for copies that are being filled, in `body`.
+    /// The bytes of chunks in `body`.
     pub fill_bytes: u64,
-    /// Some of it was only to tell of commits.
+    /// Whether the queue of delayed commit notices was drained into the batch.
     pub tells: bool,
     pub(crate) sent: Vec<Sent>,
 }
 
-/// Encoded messages, and before them room that their head did not need. Their memory is used again: so much at once would go back to the
-/// system, and each of its pages would come with a fault.
+/// The encoded bytes of a batch, preceded by the unused part of the space that was reserved for its header.
+///
+/// The buffer is reused after it is dropped. The allocator would return such a large buffer to the OS, and every new
+/// one would cause page faults.
 #[derive(Clone, Debug, Default)]
 pub struct EncodedBatch {
     bytes: Vec<u8>,
@@ -70,29 +73,30 @@ impl Deref for EncodedBatch {
 
 impl Drop for EncodedBatch {
     fn drop(&mut self) {
-        // A batch whose body was sent has an empty one, which must not take the place of the spare.
+        // A batch whose body has been taken holds an empty buffer, which must not replace the spare one.
         if (1..=SPARE_BYTES_MAX).contains(&self.bytes.capacity()) {
             SPARE.set(mem::take(&mut self.bytes));
         }
     }
 }
 
-/// What one message of a batch was, for its answer.
+/// The details of a sent message that are needed to handle its response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sent {
     pub(crate) range: RangeId,
     pub(crate) to: Addressee,
-    /// Records and bytes of a chunk.
+    /// The numbers of records and bytes, if the message is a chunk.
     pub(crate) chunk: (u64, u64),
-    /// It only told of a commit.
+    /// Whether the message is only a commit notice.
     pub(crate) is_tell: bool,
 }
 
-/// A batch being made. What ranges say is written at once, while it is near the processor; a record is copied once, under its shard's lock.
+/// A batch under construction. Each message is encoded at once, while its data is in the CPU cache, so a record is
+/// copied only once, under its shard's lock.
 struct Draft {
     limits: GatherLimits,
     now: Now,
-    /// Room for the head, and the messages.
+    /// The space reserved for the header, followed by the encoded messages.
     bytes: Vec<u8>,
     fill_bytes: usize,
     tells: bool,
@@ -100,14 +104,18 @@ struct Draft {
 }
 
 impl Engine {
-    /// What `wake` is called with: each node that there is something to be sent to. Called under a shard's lock, so it must be
-    /// cheap and call nothing of the engine. To be set once, before the first state is applied.
+    /// Sets the callback that is invoked with a peer's id when there are messages to send to it.
+    ///
+    /// The callback runs under a shard's lock, so it must be cheap and must not call the engine. It must be set once,
+    /// before the first cluster state is applied.
     pub fn set_wake(&self, wake: Wake) {
         self.shared.ranges.outbox.set_wake(wake);
     }
 
-    /// The next batch for a peer; `None`: there is nothing now. To be called until it says `None` after every wake; what could
-    /// not be taken for lack of `fill_bytes_max` is there at the next call, without a wake.
+    /// Returns the next batch for a peer, or `None` if there is nothing to send.
+    ///
+    /// After each wake-up, the caller must call this until it returns `None`. Chunks that `fill_bytes_max` held back
+    /// are available at the next call, without another wake-up.
     pub fn gather(&self, to: NodeId, now: Now, limits: GatherLimits) -> Option<Batch> {
         let outbox = &self.shared.ranges.outbox;
         let mut waiting = outbox.look(to);
@@ -128,11 +136,13 @@ impl Engine {
         if let Some(demand) = outbox.take_demand(to) {
             draft.add_demand(&demand);
         }
-        // Read after the ranges: what they say may be by a state that is being applied just now.
+        // The index is read after the ranges, because their messages may already reflect a cluster state that is being
+        // applied.
         draft.finish(self.acting.load(SeqCst))
     }
 
-    /// Takes what ranges have to say, shard by shard. Those that have more to say than fits are in the queue again.
+    /// Adds the messages of `ranges` to the batch, grouped by shard. A range whose messages do not all fit is queued
+    /// again.
     fn gather_round(&self, to: NodeId, ranges: &[RangeId], draft: &mut Draft) {
         let wanted = |at| Wanted::effects(self.start_of(ranges[at]), Effects::Unsent(to));
         for (shard, own) in self.look_ahead(ranges.len(), wanted).each() {
@@ -168,9 +178,9 @@ impl Draft {
         self.bytes.len() - HEAD_BYTES >= self.limits.bytes_max
     }
 
-    /// Takes what a range has to say; breaks when that does not fit.
+    /// Adds a range's pending messages to the batch. Returns `Break` if the batch is full first.
     fn fill(&mut self, shared: &Shared, shard: &mut Shard, part: usize, to: Addressee) -> ControlFlow<()> {
-        // A copy without room has to see the removals that make it, in one message with what has none.
+        // A full replica must receive the refused effect and the evictions that make room for it in the same batch.
         let is_whole = shard.parts[part].range.refusals(to.member.node) > 0;
         loop {
             if self.is_full() && !is_whole {
@@ -218,7 +228,8 @@ impl Draft {
         self.add(sent, body);
     }
 
-    /// Asks the primary of a range that this node has a copy of. The message names this node's membership, not the receiver's.
+    /// Adds an eviction request for the primary of a range. Unlike other messages, it names this node's membership, not
+    /// the receiver's.
     fn add_demand(&mut self, demand: &Demand) {
         let member = Member { node: NodeId(0), membership: demand.membership };
         let to = Addressee { member, epoch: demand.epoch };
@@ -233,7 +244,7 @@ impl Draft {
         self.sent.push(sent);
     }
 
-    /// Puts the head before the messages: it is known last.
+    /// Completes the batch by writing its header, which is known only now. Returns `None` if it has no messages.
     fn finish(mut self, view: u64) -> Option<Batch> {
         if self.sent.is_empty() {
             SPARE.set(self.bytes);

@@ -1,12 +1,13 @@
-//! Values that a copy is to be sent and that lie on this node's disk: they are read before the chunk that carries them is made.
+//! Loads the values that a fill needs from this node's disk, before the chunk that carries them is built.
 //!
 //! ```text
-//! gather: a chunk is next ─► are its values here? ── yes ─► chunk
+//! gather: a chunk is due ─► are its values loaded? ── yes ─► chunk
 //!    ▲                              │ no
-//!    └──── wake ◄── loaded ◄── who reads rows ◄── wanted_rows
+//!    └──── wake ◄── loaded ◄── disk reader ◄── wanted_rows
 //! ```
 //!
-//! What is loaded is named by its row, so a record that is written meanwhile only has to be looked at again.
+//! Loaded values are keyed by their row's stamp, so a record that is overwritten in the meantime only needs to be
+//! checked again.
 
 use ringhold_model::{NodeId, RangeId, Version};
 
@@ -16,7 +17,8 @@ use crate::{
 };
 
 impl Shard {
-    /// Whether the next chunk of a range for `to` can be made at once. If not, `to` is sent on when it can.
+    /// Returns whether all values of the next chunk for `to` are in memory. If not, it requests them, and the sender
+    /// for `to` is woken when they are loaded.
     pub(crate) fn is_chunk_here(&self, shared: &Shared, at: usize, to: NodeId, now: Now) -> bool {
         let range = &self.parts[at].range;
         let Some(from) = range.fills_from(to).filter(|_| shared.local.is_any()) else { return true };
@@ -35,12 +37,13 @@ impl Shard {
 }
 
 impl Engine {
-    /// Rows that chunks wait for, of one range. [`Engine::loaded`] is to follow, whatever was found.
+    /// Returns the rows that one range's next chunk is waiting for. The caller must call [`Engine::loaded`] afterwards,
+    /// even if it finds none of them.
     pub fn wanted_rows(&self) -> Option<(RangeId, Vec<WantedRow>)> {
         self.shared.loads.begin_reading()
     }
 
-    /// Takes the records of a range whose values were read, by the rows that their stubs name.
+    /// Accepts the records that were loaded for a range's chunk, each with its row's stamp, and wakes the sender.
     pub fn loaded(&self, range: RangeId, records: Vec<(Version, Block)>) {
         if let Some(to) = self.shared.loads.add(range, records) {
             self.shared.ranges.outbox.wake(to);

@@ -1,4 +1,19 @@
-//! What nodes tell each other of their ranges, and what they make of it.
+//! Connects the replication state machine (`crate::replica`) to the table: builds the primary's messages, applies them
+//! at a replica, and handles the responses.
+//!
+//! ```text
+//! primary   gather ──── request ───▶ request ▶ appends, follow ▶ plan   replica
+//!           answers ◀── response ────────┘
+//! ```
+//!
+//! Invariants, by their numbers in `docs/correctness.md`:
+//! - S1, S3: a replica applies each range's effects in order, and keeps their versions.
+//! - S4: an operation's result is stored together with its effect.
+//! - C1: a chunk is read and applied at the same position of the range's history.
+//! - E1, E2: a replica never drops a record on its own. If it is full, it refuses the effect and the primary evicts.
+//!
+//! Reading order: `gather` → `request` → `appends` → `follow` → `plan`, `needs` → `answers` → `chunk`, `loads` →
+//! `replica_eviction` → `copies`, `range_status`.
 
 pub(super) mod answers;
 mod appends;

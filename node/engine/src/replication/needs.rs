@@ -1,4 +1,4 @@
-//! Room that changes need or give back together, by the pool whose limit counts it.
+//! Sums up the room that a group of changes needs or frees, for each pool, and reserves it atomically.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crate::{
     records::{Budget, Margin},
 };
 
-/// Items and bytes; negative: they are given back.
+/// A change in items and bytes. Negative numbers free room.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Need {
     pub items: i64,
@@ -18,7 +18,8 @@ pub(crate) struct Need {
 #[derive(Default)]
 pub(crate) struct Needs(Vec<(Arc<Pool>, Need)>);
 
-/// What is too little: in a pool, or (`None`) in all.
+/// A failed reservation: the pool whose limit is reached, or `None` for the node's limit, and the missing items and
+/// bytes.
 pub(crate) type Lacking = (Option<Arc<Pool>>, (u64, u64));
 
 impl Needs {
@@ -34,7 +35,7 @@ impl Needs {
         self.0.iter().any(|(_, need)| need.items > 0)
     }
 
-    /// Reserves all of it or nothing.
+    /// Reserves the room in all pools and in the node's budget, or in none of them.
     pub(crate) fn reserve(&self, node: &Budget) -> Result<(), Lacking> {
         let give_back = |count: usize| {
             self.budgets().take(count).for_each(|(_, own, need)| own.release(need.taken().0, need.taken().1));
@@ -54,7 +55,8 @@ impl Needs {
         Err((None, node.short(items, bytes)))
     }
 
-    /// Takes the room although it is not there; says how many items and bytes.
+    /// Takes the room even if that exceeds the limits. Returns the items and bytes that were added to the node's
+    /// budget.
     pub(crate) fn overdraw(&self, node: &Budget) -> (u64, u64) {
         self.budgets().for_each(|(_, own, need)| own.admit(need.taken().0, need.taken().1));
         let (items, bytes) = self.total().taken();
@@ -62,24 +64,23 @@ impl Needs {
         (items, bytes)
     }
 
-    /// Nothing is needed.
     pub(crate) fn clear(&mut self) {
         self.0.clear();
     }
 
-    /// Gives back what is no longer taken, after it was unlinked.
+    /// Releases the room that the changes have freed. The records must have been unlinked already.
     pub(crate) fn release(&self, node: &Budget) {
         self.budgets().for_each(|(_, own, need)| own.release(need.freed().0, need.freed().1));
         let (items, bytes) = self.total().freed();
         node.release(items, bytes);
     }
 
-    /// Pools with limits of their own, and what each is to count.
+    /// Returns the pools that have their own limits, each with its budget and its need.
     fn budgets(&self) -> impl Iterator<Item = (&Arc<Pool>, &Budget, Need)> {
         self.0.iter().filter_map(|(pool, need)| Some((pool, pool.budget.as_ref()?, *need)))
     }
 
-    /// What the node's total is to count.
+    /// Returns the sum over the pools that count towards the node's budget.
     fn total(&self) -> Need {
         let counted = self.0.iter().filter(|(pool, _)| pool.is_in_total);
         counted.fold(Need::default(), |all, (_, need)| all.plus(*need))
@@ -95,12 +96,12 @@ impl Need {
         Self { items: self.items - other.items, bytes: self.bytes - other.bytes }
     }
 
-    /// Items and bytes that are needed.
+    /// Returns the items and bytes to reserve.
     fn taken(self) -> (u64, u64) {
         (self.items.max(0).unsigned_abs(), self.bytes.max(0).unsigned_abs())
     }
 
-    /// Items and bytes that are given back.
+    /// Returns the items and bytes to release.
     fn freed(self) -> (u64, u64) {
         Self::default().minus(self).taken()
     }

@@ -1,7 +1,8 @@
-//! Changes that another node ordered, put into the table together or not at all.
+//! Applies a group of replicated changes to the table atomically.
 //!
-//! A copy cannot make room for itself. What it is told fits as a whole, or nothing of it is done; so removals that come after
-//! a record that has no room can make it. Nobody sees what is between: all is done in one hold of the lock.
+//! A replica may not evict on its own (rule E2). So a plan reserves only the net room of its changes, which lets later
+//! removals make room for an earlier record that would not fit alone. The whole plan runs under one acquisition of the
+//! shard's lock, so no intermediate state is visible.
 
 use std::{
     collections::HashMap,
@@ -16,35 +17,35 @@ use crate::{
     table::{Change, Effect, Incoming, Name, Record, Shard, Shared, Shortage, SpaceInfo, View},
 };
 
-/// Keys that are searched one by one; more are found by their hashes.
+/// The most keys that are searched linearly. Larger plans use a hash map.
 const SEARCHED_MAX: usize = 8;
 
 /// Replicated changes that are applied atomically.
 ///
-/// Empty again once it was executed, for the next: what it allocated is kept.
+/// Executing a plan empties it and keeps its allocations for reuse.
 pub(crate) struct Plan<'a> {
     shared: &'a Shared,
     view: &'a View,
     keys: Vec<Planned<'a>>,
-    /// By hash the last of `keys` with it, once there are many.
+    /// The index in `keys` of the last key with each hash. It is used only above `SEARCHED_MAX` keys.
     positions: HashMap<u64, usize>,
     needs: Needs,
-    /// Changes so far; the last one of a key gives it its place in the order of arrival.
+    /// The number of changes so far. Keys are applied in the order of their last changes.
     changes: usize,
 }
 
-/// What becomes of one key.
+/// The planned final state of one key.
 struct Planned<'a> {
     info: &'a SpaceInfo,
     hash: u64,
     key: Name,
     existing: Option<Existing>,
     record: Option<Record>,
-    /// What is charged after the changes so far.
+    /// The record's charge after the changes so far, or `None` if the key has no record.
     charge: Option<Need>,
-    /// Number of the last change.
+    /// The number of the key's last change, or 0 if it is unchanged.
     last: usize,
-    /// Another key with the same hash.
+    /// The index of the previous key with the same hash.
     before: Option<usize>,
 }
 
@@ -53,7 +54,7 @@ struct Existing {
     at: u32,
     version: Version,
     is_stale: bool,
-    /// See `Slot::has_changed_pool`.
+    /// Whether the record has already moved to its space's new pool.
     has_changed_pool: bool,
 }
 
@@ -62,8 +63,8 @@ impl<'a> Plan<'a> {
         Self { shared, view, keys: Vec::new(), positions: HashMap::new(), needs: Needs::default(), changes: 0 }
     }
 
-    /// Adds an effect. True: it gave room back. What is of no namespace that this node knows, or of an older generation, changes
-    /// nothing.
+    /// Adds an effect to the plan, and returns whether it frees room. An effect for an unknown namespace or a cleared
+    /// generation changes nothing.
     pub(crate) fn add(&mut self, shard: &Shard, effect: &Effect) -> bool {
         let Some(info) = self.space(shard, (effect.namespace, effect.backend), effect.generation) else { return false };
         match &effect.change {
@@ -77,11 +78,13 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Makes a whole record of a change of members. False: what it builds on is not there.
+    /// Resolves an edit into the whole record that it produces. Returns `false` if the edit's base version is missing.
+    /// Other effects are left as they are.
     pub(crate) fn complete(&mut self, shard: &Shard, version: Version, effect: &mut Effect) -> bool {
         let Change::Edit(edit) = &effect.change else { return true };
         let Some(info) = self.space(shard, (effect.namespace, effect.backend), effect.generation) else {
-            // It changes nothing here, nor where it may still be sent.
+            // The space was cleared or removed, so the edit is replaced by a removal that is a no-op here and on any
+            // replica that receives it later.
             let (key, version) = (Name::Key(edit.key.clone()), edit.delta.base);
             effect.change = Change::Remove { key, version, reason: Reason::Deleted };
             return true;
@@ -99,7 +102,7 @@ impl<'a> Plan<'a> {
         true
     }
 
-    /// Adds a record of a chunk.
+    /// Adds a record from a chunk to the plan.
     pub(crate) fn add_record(
         &mut self,
         shard: &Shard,
@@ -148,7 +151,8 @@ impl<'a> Plan<'a> {
         self.charge(shard, at, None)
     }
 
-    /// Lets go of a record's value, unless it is in memory alone until this node's disk has taken it.
+    /// Plans dropping a record's cached value, unless the value has not been written to this node's disk yet. Returns
+    /// whether that frees room.
     fn drop_cached_value(
         &mut self,
         shard: &Shard,
@@ -202,11 +206,12 @@ impl<'a> Plan<'a> {
         Need { items: charge::items(block) as i64, bytes: (self.shared.charge)(block) as i64 }
     }
 
-    /// Notes what a key is charged from now on. True: it is less than before.
+    /// Sets a key's new charge and updates the plan's needs. Returns whether the charge has fallen.
     fn charge(&mut self, shard: &Shard, at: usize, charge: Option<Need>) -> bool {
         self.changes += 1;
         let planned = &mut self.keys[at];
-        // What is replaced keeps its pool; what is stale goes, and the new one is where the space is by now.
+        // A replaced record stays in its pool. A record of a cleared generation is removed, and its successor goes into
+        // the space's current pool.
         let has_changed = planned.existing.is_none_or(|existing| existing.is_stale || existing.has_changed_pool);
         let had_changed = match planned.existing {
             Some(existing) if planned.last == 0 => existing.has_changed_pool,
@@ -215,7 +220,7 @@ impl<'a> Plan<'a> {
         planned.last = self.changes;
         let former = std::mem::replace(&mut planned.charge, charge).unwrap_or_default();
         let change = charge.unwrap_or_default().minus(former);
-        // The shard's word on the pool counts: it is what is given back to.
+        // The shard's pool takes precedence over the view's, because the room will be released to the shard's.
         let space = shard.space_at(planned.info.number);
         let pool = |has_changed| space.map_or(&planned.info.pool, |space| space.pool_by(has_changed));
         if has_changed == had_changed {
@@ -227,7 +232,7 @@ impl<'a> Plan<'a> {
         change.items < 0 || change.bytes < 0
     }
 
-    /// The place of a key in the plan.
+    /// Returns a key's index in the plan, adding the key if it is new.
     fn key(&mut self, shard: &Shard, info: &'a SpaceInfo, hash: u64, key: Name) -> usize {
         let is_it = |planned: &Planned<'_>| {
             planned.hash == hash && planned.info.number == info.number && planned.key.bytes() == key.bytes()
@@ -259,7 +264,7 @@ impl<'a> Plan<'a> {
         self.keys.len() - 1
     }
 
-    /// Notes where keys are, once they are too many to be searched.
+    /// Adds the newest key to `positions`, or all keys when the plan first outgrows the linear search.
     fn index(&mut self) {
         let count = self.keys.len();
         let new = if count == SEARCHED_MAX + 1 { 0 } else { count - 1 };
@@ -271,7 +276,7 @@ impl<'a> Plan<'a> {
         }
     }
 
-    /// Reserves the room that all changes so far need together.
+    /// Reserves the net room of all changes so far.
     pub(crate) fn reserve(&self, shard: &Shard) -> Result<(), Shortage> {
         if self.needs.has_new_items() && shard.slots.is_full() {
             return Err(Shortage { space: None, items: 1, bytes: 0 });
@@ -282,14 +287,15 @@ impl<'a> Plan<'a> {
         })
     }
 
-    /// Takes the room although it is not there.
+    /// Takes the plan's room even though that exceeds the limits, and counts the overdraft.
     pub(crate) fn overdraw(&self) {
         let (items, bytes) = self.needs.overdraw(&self.shared.total);
         self.shared.overdrawn_items.fetch_add(items, Relaxed);
         self.shared.overdrawn_bytes.fetch_add(bytes, Relaxed);
     }
 
-    /// Does it, after the room was reserved. What went is added to `gone`, to be dropped after unlocking.
+    /// Applies the plan, whose room must be reserved. Removed and replaced blocks are added to `gone`, to be dropped
+    /// after unlocking.
     pub(crate) fn execute(&mut self, shard: &mut Shard, gone: &mut Vec<Block>) {
         if self.keys.len() > 1 {
             self.keys.sort_by_key(|planned| planned.last);
@@ -301,7 +307,7 @@ impl<'a> Plan<'a> {
         self.clear();
     }
 
-    /// Nothing of it is to be done.
+    /// Discards all planned changes.
     pub(crate) fn clear(&mut self) {
         self.keys.clear();
         self.positions.clear();
@@ -311,7 +317,7 @@ impl<'a> Plan<'a> {
 }
 
 impl Planned<'_> {
-    /// Room is accounted for by the plan.
+    /// Applies the key's final state, and returns the block that it displaced. The plan does the accounting of room.
     fn execute(self, shared: &Shared, shard: &mut Shard) -> Option<Block> {
         let mut existing = self.existing;
         let mut gone = None;

@@ -1,4 +1,4 @@
-//! How the ranges of a node stand, for a simulation to judge.
+//! Exposes the state of a node's ranges and budgets, so that simulation tests can check invariants.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -6,33 +6,33 @@ use ringhold_model::{Epoch, RangeId, cluster::Member};
 
 use crate::{replica::Role, table::Engine};
 
-/// One range at this node.
+/// A snapshot of one range's state on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RangeStatus {
-    /// Which.
+    /// The range's id.
     pub range: RangeId,
-    /// In which epoch the node acts for it.
+    /// The range's epoch, as this node knows it.
     pub epoch: Epoch,
-    /// What the node is to it.
+    /// This node's role in the range.
     pub role: Role,
-    /// By which membership.
+    /// This node's membership, if it is a member.
     pub member: Option<Member>,
-    /// It is primary and has taken over.
+    /// Whether this node is the primary and has finished its takeover.
     pub is_open: bool,
-    /// Reads are answered, by the primary or by a copy, while the node has a lease.
+    /// Whether this node serves reads of the range, as primary or replica, while it has a lease.
     pub answers: bool,
-    /// Number of the last effect.
+    /// The sequence number of the last applied effect.
     pub applied: u64,
-    /// Number of the last effect that is known to be committed.
+    /// The sequence number of the last effect that is known to be committed.
     pub committed: u64,
-    /// Records of the current generations.
+    /// The number of records of the current generations.
     pub items: u64,
-    /// A digest of them.
+    /// The digest of those records.
     pub digest: u64,
 }
 
 impl Engine {
-    /// All ranges, ascending.
+    /// Returns the status of every range, sorted by id.
     pub fn range_statuses(&self) -> Vec<RangeStatus> {
         let mut statuses = Vec::new();
         for shard in &self.shards {
@@ -55,17 +55,17 @@ impl Engine {
         statuses
     }
 
-    /// Records and bytes of all that the node holds.
+    /// Returns the items and bytes that count towards the node's limits.
     pub fn held(&self) -> (u64, u64) {
         (self.shared.total.items(), self.shared.total.bytes())
     }
 
-    /// Records and bytes that it ever took beyond its limits, because a range would have stayed closed without them.
+    /// Returns the total items and bytes that the node has accepted beyond its limits in order to finish takeovers.
     pub fn overdrawn(&self) -> (u64, u64) {
         (self.shared.overdrawn_items.load(Relaxed), self.shared.overdrawn_bytes.load(Relaxed))
     }
 
-    /// Most records and bytes that it may hold; 0: no limit.
+    /// Returns the node's limits on items and bytes. 0 means unlimited.
     pub fn limits(&self) -> (u64, u64) {
         (self.shared.total.max_items(), self.shared.total.max_bytes())
     }

@@ -1,4 +1,4 @@
-//! A primary's request: its messages in rounds, and what had no room at first once more.
+//! A replica's entry point: handles a request's messages in rounds, then retries those that did not fit.
 
 use std::collections::BTreeSet;
 
@@ -15,11 +15,13 @@ use crate::{
 };
 
 impl Engine {
-    /// Does what a primary says and gives the reply to `write`. The caller has made sure that this node acts by at least the
-    /// request's view. Whatever the bytes hold, nothing panics.
+    /// Handles a replication request and passes the response to `write`. Malformed messages are refused and never cause
+    /// a panic.
+    ///
+    /// The caller must ensure that this node has applied at least the request's view.
     ///
     /// # Errors
-    /// What `write` says.
+    /// Returns the error of `write`.
     pub fn follow<E>(
         &self,
         request: &Request<'_>,
@@ -34,7 +36,8 @@ impl Engine {
         for first in all.clone().step_by(ROUND) {
             self.take_round((&visit, &view), first..all.end.min(first + ROUND), &mut scratch, &mut said);
         }
-        // What came after it may have made room for what had none: only then is room made here.
+        // Later messages may have freed room, so the messages that did not fit are retried now. This node evicts only
+        // if they still do not fit.
         let mut short = BTreeSet::new();
         for at in all {
             let range = visit.messages[at].range;
@@ -51,7 +54,8 @@ impl Engine {
         write(&Reply { view: view.index, answers })
     }
 
-    /// The same, and makes room for it if there is none and this node can.
+    /// Handles one message. If it does not fit, this node frees room in the ranges that it leads, as far as it can, and
+    /// retries.
     fn do_with_room(&self, visit: &Visit<'_>, at: usize, scratch: &mut Scratch<'_>) -> Result<Said, Refusal> {
         let mut has_made_way = false;
         loop {
@@ -62,7 +66,8 @@ impl Engine {
                 || (!std::mem::replace(&mut has_made_way, true)
                     && self.make_room_for_replica(visit.messages[at].range, shortage, visit.now));
             if !is_made {
-                // The primary cannot know that reservations fill half of this node, so the refusal names the namespace that has to give.
+                // The primary cannot know that reservations fill half of this node, so the refusal names the namespace
+                // to evict from.
                 let crowded_out = || Some(self.view.load().protection(&self.shared).crowded_out?.info.key());
                 return Err(Refusal::NoRoom { applied, space: space.or_else(crowded_out), items, bytes });
             }

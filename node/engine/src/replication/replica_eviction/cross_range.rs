@@ -1,8 +1,8 @@
-//! Making room at a copy in other ranges than the one that is short of it.
+//! Makes room at a replica by evicting from any range that this node leads and the replica holds.
 //!
-//! Where ranges hold few records, the first of one may be among the newest of all, or the very one that was just written. So the
-//! primary evicts what goes first of all that it leads and that copy has, unless removals that are on their way make the room. That is
-//! told before what had no room is sent again.
+//! In a range with few records, even the first victim may be one of the newest records on the node, or the one that was
+//! just written. So the primary chooses victims across all shared ranges, unless removals in flight already free
+//! enough. The evictions are sent before the refused effect is retried.
 
 use std::sync::Arc;
 
@@ -16,38 +16,41 @@ use crate::{
     table::{Engine, Now, Shard, Shared, Shortage},
 };
 
-/// With so many records the first of a range is old enough to go for a new one.
+/// The fewest records that a range needs for its first victim to be reasonably old.
 const RECORDS_MIN: u64 = 32;
-/// A range gives up at most one part in this many of its bytes for one shortage, as long as other ranges can give.
+/// One shortage may take at most 1/n of a range's bytes, as long as other ranges have victims.
 const RANGE_PARTS: u64 = 4;
-/// After so many refusals in a row room for the same record is not made elsewhere any more.
+/// After this many consecutive refusals of the same record, victims come only from its own range.
 pub(crate) const REFUSALS_MAX: u8 = 4;
-/// Records of a shard that are looked at for one that the copy has.
+/// The most records of one shard's list that are examined to find a victim that the replica holds.
 const LOOKS_MAX: usize = 64;
 /// The evictions for one refusal that follow the exact order of the policy. Any further ones are spread evenly over the shards.
 const EVICTIONS_MAX: usize = 64;
 /// The records of a list that one hold of a shard's lock examines for those further evictions.
 const BULK_LOOKS_MAX: usize = 1_024;
 
-/// Whether a range with these evictable items and bytes has too little to cover a shortage with records that are old.
+/// Returns whether a range with these evictable items and bytes is too small to cover a shortage with old records
+/// alone.
 pub(crate) const fn is_sparse((items, bytes): (u64, u64), shortage: Shortage) -> bool {
     items < RECORDS_MIN || bytes / RANGE_PARTS < shortage.bytes
 }
 
-/// What may go.
+/// The conditions that a victim must meet.
 struct Wanted {
     member: NodeId,
-    /// Number of the space; `None`: of any.
+    /// The number of the space to evict from, or `None` for any space.
     only: Option<u16>,
-    /// What counts no items makes no room for any.
+    /// Whether only items are short, so that records that are not charged as an item are useless as victims.
     counts_items: bool,
-    /// These records stay.
+    /// The large records in use, which are spared.
     large: LargeInUse,
 }
 
 impl Engine {
-    /// Evicts of all that this node leads and a member has what goes first, until what that is short of is covered. `range`: where it is
-    /// short of it; the shortage is what is left after the effects of this range. False: nothing makes room there.
+    /// Evicts records that this node leads and `member` holds, in the policy's order, until the member's shortage is
+    /// covered. Returns `false` if no room could be made.
+    ///
+    /// `range` is the range whose effect was refused. Its in-flight effects are already included in `shortage`.
     pub(crate) fn make_room_at(&self, member: NodeId, range: Option<RangeId>, shortage: Shortage, now: Now) -> bool {
         let view = self.view.load_full();
         let given = self.given_back_at(member, range, shortage.space);
@@ -58,7 +61,8 @@ impl Engine {
         let (mut without, mut evicted) = ([false; POOL_LISTS], 0);
         let large = self.large_in_use(shortage, now);
         while (items, bytes) != (0, 0) && evicted < EVICTIONS_MAX {
-            // Asked each time: a namespace may have come within its reservation.
+            // The pools are looked up for each victim, because a namespace may have shrunk to its reservation in the
+            // meantime.
             let Some((only, pools)) = self.pools_short(&view, shortage.space) else { break };
             let Some(list) = most_over_its_share(&pools, items > 0, without) else { break };
             let wanted = Wanted { member, only, counts_items: bytes == 0, large };
@@ -83,7 +87,8 @@ impl Engine {
         evicted > 0
     }
 
-    /// Items and bytes that what a member has not taken yet gives back there, in all ranges but `except`.
+    /// Returns the net items and bytes that the member will free when it applies its unacknowledged effects, in all
+    /// ranges but `except`.
     pub(crate) fn given_back_at(
         &self,
         member: NodeId,
@@ -104,7 +109,8 @@ impl Engine {
         (items.try_into().unwrap_or(0), bytes.try_into().unwrap_or(0))
     }
 
-    /// Items and bytes of what was evicted; `None`: nothing in the list may go.
+    /// Evicts the first eligible record of a list, across all shards. Returns the freed items and bytes, or `None` if
+    /// no record is eligible.
     fn evict_first_at(&self, wanted: &Wanted, pools: &[Arc<Pool>], list: usize, now: Now) -> Option<(u64, u64)> {
         for together in pools_of(&self.shared, pools, list) {
             let first = |shard| together.iter().map(|pool| pool.first_rank(shard, list)).min();
@@ -128,7 +134,8 @@ impl Engine {
 }
 
 impl Shard {
-    /// Evicts about `bytes` of this shard's first records that a member has. Returns their blocks, to be dropped after unlocking.
+    /// Evicts about `bytes` of this shard's first victims that the member holds. Returns their blocks, to be dropped
+    /// after unlocking.
     fn evict_bytes_at(
         &mut self,
         shared: &Shared,
@@ -161,7 +168,7 @@ impl Shard {
         gone
     }
 
-    /// The record that goes first of those that a member has.
+    /// Returns the slot of the first victim in a list that the member holds.
     fn first_at(&self, shared: &Shared, wanted: &Wanted, pools: &[Arc<Pool>], list: usize) -> Option<u32> {
         let may_go = |at: u32| self.may_go_at(shared, wanted, at);
         let first =
@@ -169,7 +176,7 @@ impl Shard {
         pools.iter().filter_map(first).min().map(|(_, at)| at)
     }
 
-    /// Whether a record may be evicted now, and that makes room at the member.
+    /// Returns whether a record may be evicted now, and whether doing so would make room at the member.
     fn may_go_at(&self, shared: &Shared, wanted: &Wanted, at: u32) -> bool {
         let slot = self.slots.get(at);
         let range = &self.parts[self.part_index(shared, slot.hash)].range;

@@ -1,7 +1,7 @@
-//! Making room at a copy: the primary evicts in the range, because only it orders the end of the range's records.
+//! Makes room at a replica by evicting from the range whose effect it refused. Only the primary may do that (rule E2).
 //!
-//! What goes is chosen as for the primary's own room: the list that holds most gives, in the order of its policy, the records
-//! that are in the range. Second chances are not given: the first of a queue goes.
+//! Victims are chosen as for the primary's own limits: from the list that most exceeds its share, in the order of its
+//! policy, but only among the range's records. Policies give no second chances here, so the head of a queue is evicted.
 
 use std::sync::Arc;
 
@@ -14,36 +14,38 @@ use crate::{
     table::{Engine, Now, Shard, Shared, Shortage, View},
 };
 
-/// Evictions in one hold of the lock.
+/// The most evictions per acquisition of the shard's lock.
 const EVICTIONS_MAX: usize = 1_024;
-/// Records that one hold of the lock looks at, to find those of the range: one in as many as a shard has ranges.
+/// The most list entries that are examined per lock acquisition. A list mixes all ranges of the shard, so only a
+/// fraction of them qualify.
 const LOOKS_MAX: usize = 4_096;
 
-/// Records that are compared where the search found none.
+/// The number of records that are sampled if the lists yield no victim.
 const SAMPLE: usize = 16;
 
-/// What is to go, and what may be done to find it.
+/// The state of a search for victims: the remaining shortage, the conditions and the remaining effort.
 struct Search<'a> {
     view: &'a View,
-    /// The pools whose records may go.
+    /// The pools to evict from.
     pools: &'a [Arc<Pool>],
-    /// Place of the range in its shard.
+    /// The range's index in its shard.
     part: usize,
-    /// Number of the space whose records go; `None`: of any.
+    /// The number of the space to evict from, or `None` for any space.
     only: Option<u16>,
     items: u64,
     bytes: u64,
     looks: usize,
-    /// Number of the last effect whose record may go.
+    /// Records with a higher sequence number than this are spared.
     newest: u64,
-    /// These records stay.
+    /// The large records in use, which are spared.
     large: LargeInUse,
 }
 
 impl Engine {
-    /// Evicts in a range until what a copy is short of is covered, or nothing is left, or enough was done for one hold of the
-    /// lock, or too much waits for copies. What was stored by effects after `newest` stays, and so do the `large` records.
-    /// False: nothing was evicted.
+    /// Evicts from one range until a replica's shortage is covered, no victim is left, the work limit for one lock
+    /// acquisition is reached, or the tail is full. Returns whether anything was evicted.
+    ///
+    /// Records with a sequence number above `newest` are spared, and so are the `large` ones.
     pub(crate) fn evict_in_range(
         &self,
         range: RangeId,
@@ -75,7 +77,8 @@ impl Engine {
             shard.evict_all(&self.shared, victims, &mut search, &mut gone, now.mono_ms);
         }
         if gone.is_empty() && !search.is_covered() {
-            // All that goes first is of other ranges: some of this one then, by what its index finds.
+            // The first victims in the lists all belong to other ranges, so sample this range's records through the
+            // index.
             let victims = shard.sample(&self.shared, &search);
             search.looks = SAMPLE;
             shard.evict_all(&self.shared, victims, &mut search, &mut gone, now.mono_ms);
@@ -84,14 +87,16 @@ impl Engine {
         !gone.is_empty()
     }
 
-    /// Recognises the records that are in use, and large for the limit that a member has reached. All nodes have the same limits.
+    /// Returns the filter for records that are in use and large relative to the limit that a member has reached. All
+    /// nodes have the same limits.
     pub(crate) fn large_in_use(&self, shortage: Shortage, now: Now) -> LargeInUse {
         let view = self.view.load();
         let info = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
         LargeInUse::of(info.and_then(|info| info.pool.budget.as_ref()).unwrap_or(&self.shared.total), now)
     }
 
-    /// The pools whose records make room for a [`Shortage`], and the number of its space if it names one. `None`: there is no such space.
+    /// Returns the number of the space that a [`Shortage`] names, if any, and the pools to evict from. Returns `None`
+    /// if that space does not exist.
     pub(crate) fn pools_short(
         &self,
         view: &View,
@@ -104,7 +109,8 @@ impl Engine {
     }
 }
 
-/// The pools whose parts of a list are taken together, or those that have any, one after the other.
+/// Groups the pools for eviction from `list`. They form one group if their ranks are comparable, and otherwise one
+/// group each, in eviction order.
 pub(crate) fn pools_of(shared: &Shared, pools: &[Arc<Pool>], list: usize) -> Vec<Vec<Arc<Pool>>> {
     if compares(pools, list) {
         return vec![pools.to_vec()];
@@ -113,7 +119,8 @@ pub(crate) fn pools_of(shared: &Shared, pools: &[Arc<Pool>], list: usize) -> Vec
 }
 
 impl Search<'_> {
-    /// Whether records of a space may go. Asked for each record: a namespace may come within its reservation on the way.
+    /// Returns whether a space may be evicted from. It is checked for each victim, because a namespace may shrink to
+    /// its reservation during the search.
     fn takes_from(&self, shared: &Shared, space: u16) -> bool {
         self.only.map_or_else(|| !self.view.protects(shared, space), |only| only == space)
     }
@@ -128,7 +135,8 @@ impl Search<'_> {
 }
 
 impl Shard {
-    /// Records of the range in the order in which they go, enough to cover what is searched for if there are so many.
+    /// Returns the range's first victims in a list, in eviction order, and enough of them to cover the shortage if
+    /// possible.
     fn first_in(&self, shared: &Shared, pools: &[Vec<Arc<Pool>>], list: usize, search: &mut Search<'_>) -> Vec<u32> {
         let mut found = Vec::new();
         for together in pools {
@@ -161,7 +169,7 @@ impl Shard {
         found
     }
 
-    /// Evicts these as far as that is needed and can be ordered.
+    /// Evicts the eligible `victims` until the shortage is covered or the tail is full.
     fn evict_all(
         &mut self,
         shared: &Shared,
@@ -182,14 +190,14 @@ impl Shard {
             let may_go = |slot: &Slot| {
                 self.part_index(shared, slot.hash) == search.part
                     && slot.bytes().version().seq <= search.newest
-                    // What counts no items makes no room for any.
+                    // A record that is not charged as an item cannot relieve a shortage of items.
                     && (charge::items(slot.bytes()) > 0 || search.bytes > 0)
                     && !self.is_stale(slot)
                     && !self.is_pinned(shared, slot)
                     && !search.large.covers(shared, slot)
                     && search.takes_from(shared, slot.space)
             };
-            // It may have gone already, as the substitute of an earlier one.
+            // The record may have been evicted already, as the substitute for an earlier victim.
             if !self.slots.live(at).is_some_and(may_go) {
                 continue;
             }
@@ -202,7 +210,7 @@ impl Shard {
         }
     }
 
-    /// Some records of a range, of one space or all, from anywhere; the one that was not used for longest first.
+    /// Samples records of the range, starting at a pseudo-random hash. Returns them by rank, least recently used first.
     fn sample(&self, shared: &Shared, search: &Search<'_>) -> Vec<u32> {
         let (first, last) = self.hashes_of(shared, search.part);
         let anywhere = shared.tick().wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -214,7 +222,7 @@ impl Shard {
             let Some(space) = self.spaces[number].as_ref().filter(|_| search.takes_from(shared, number as u16)) else {
                 continue;
             };
-            // From the start to the end of the range, then the rest of it.
+            // Scan from the starting hash to the end of the range, then wrap around.
             for (from, to) in [(start, last), (first, start)] {
                 let mut next = Some(from);
                 while let Some(hash) = next.filter(|hash| *hash <= to && found.len() < SAMPLE) {

@@ -1,17 +1,18 @@
 //! Eviction that makes room at a replica.
 //!
-//! A copy cannot make room for itself, since only the primary orders the end of a range's records; why that cannot be left to chance says
-//! ADR 16. Of a record that does not fit:
+//! Only a range's primary may evict its records (rule E2), so a full replica depends on other nodes; decision 16
+//! explains the design. When a replicated record does not fit, these steps are tried in order:
 //!
-//! ```text
-//! copy      what follows in the message may make room (follow, plan)
-//!           its node lets go of what it leads, while that is more than its share (request)
-//! primary   waits for removals on their way, else evicts the first of all that it leads and the copy has (cross_range);
-//!           where the range holds much, or that helped nobody, of the range itself (in_range)
-//! ```
+//! 1. The replica applies it together with later removals in the same request (`follow`, `plan`).
+//! 2. The replica's node evicts from the ranges that it leads, if they hold more than their share of its records
+//!    (`request`).
+//! 3. The primary counts the removals that are already in flight, and then evicts the first victims of all ranges that
+//!    it shares with the replica (`cross_range`).
+//! 4. The primary evicts from the same range instead if that range holds many records, or if step 3 has not helped
+//!    (`in_range`).
 //!
-//! A node that is full of copies and leads nothing that could go asks the primary of most of them (`request`). A large record that
-//! is in use is evicted only when all of this has failed (`eviction/large.rs`).
+//! A full node that leads nothing evictable sends an eviction request to the primary of most of its records
+//! (`request`). A large record that is in use is evicted only when all of this has failed (`eviction/large.rs`).
 
 pub(super) mod cross_range;
 mod in_range;

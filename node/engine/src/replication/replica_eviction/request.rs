@@ -1,5 +1,7 @@
-//! What a node does that has no room for a copy: it lets go of cached values, and then of what it leads itself, as long as that is more
-//! than its share of what it holds. Where all that is there are copies, their primaries are asked to make room.
+//! How a node makes room for a replicated record.
+//!
+//! It first drops cached values. Then it evicts from the ranges that it leads, if they hold more than their share of
+//! its records. If it leads nothing evictable, it asks a primary to evict.
 
 use std::{
     borrow::Cow,
@@ -17,13 +19,14 @@ use crate::{
     table::{Demand, Engine, Now, Shard, Shared, Shortage},
 };
 
-/// Values that one hold of a shard's lock lets go of for copies, and records that it looks at to find them.
+/// The most cached values that are dropped from one pool per lock acquisition. `LOOKS_MAX` limits the records that are
+/// examined to find them.
 const DROPPED_MAX: usize = 4;
 const LOOKS_MAX: usize = 64;
 /// The records of a range are examined one by one only if it has at most this many.
 const FEW_RECORDS: u64 = 8;
 
-/// What this node holds of a primary's records: all, and the range with most of them.
+/// The evictable items that this node holds for one primary: their total, and the range with the most.
 #[derive(Clone, Copy, Debug, Default)]
 struct Held {
     items: u64,
@@ -31,8 +34,8 @@ struct Held {
 }
 
 impl Engine {
-    /// Lets go of values that this node leads, for records of which it is to hold copies: those have no other place. False: there are
-    /// none, or too much waits for copies.
+    /// Drops cached values in the ranges that this node leads, to make room for replicated records, which unlike those
+    /// values have no backend. Returns `false` if there are none or their tails are full.
     pub(crate) fn drop_cached_values_for_copies(&self, shortage: Shortage, now: Now) -> bool {
         if !self.shared.has_tiers.load(Relaxed) {
             return false;
@@ -57,8 +60,11 @@ impl Engine {
         !gone.is_empty()
     }
 
-    /// Evicts of what this node leads for a copy, where it leads more than its share, or the copy's primary has nothing here that could
-    /// go, or had nothing when it was told of the same before. False: nothing was evicted.
+    /// Evicts from the ranges that this node leads, to make room for a replicated record of `range`. Returns whether
+    /// anything was evicted.
+    ///
+    /// It evicts only if the led ranges hold more than their share of the node's records, if the range's primary has
+    /// nothing evictable here, or if the same effect has been refused before.
     pub(crate) fn make_room_for_replica(&self, range: RangeId, shortage: Shortage, now: Now) -> bool {
         let view = self.view.load();
         let only = shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend));
@@ -97,8 +103,10 @@ impl Engine {
         is_made
     }
 
-    /// Asks a primary to evict so many items and bytes here: the one of whose records this node holds most, so that what it gives up
-    /// is not what it has just written. Returns false if there is no primary to ask.
+    /// Asks a primary to free this many items and bytes on this node. Returns `false` if there is no primary to ask.
+    ///
+    /// The request goes to the primary with the most records here, which is the least likely to evict a record that was
+    /// just written.
     pub(crate) fn ask_for_room(
         &self,
         pool: &Arc<Pool>,
@@ -143,7 +151,8 @@ impl Engine {
 }
 
 impl Shard {
-    /// Lets go of a few values of a pool, those that were not used for longest.
+    /// Drops a few of a pool's least recently used cached values. Returns the old blocks, to be dropped after
+    /// unlocking.
     fn drop_some_cached_values(&mut self, shared: &Shared, pool: &Pool, now_ms: u64) -> Vec<Block> {
         let listed = self.lists.walk(&self.slots, pool, list_of(Strategy::Lru)).take(LOOKS_MAX);
         let is_cached = |at: &u32| {
