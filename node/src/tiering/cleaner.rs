@@ -1,4 +1,4 @@
-//! Looks through the backends now and then for rows that no record names, and asks them whether they work.
+//! Runs the background tasks of the backends, including their health checks and the periodic sweep for orphaned rows.
 
 use std::time::{Duration, Instant};
 
@@ -26,16 +26,17 @@ use super::{
 };
 use crate::rpc::Node;
 
-/// How often a backend is asked whether it works.
+/// Interval between health checks of a backend.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
 const WAIT: Duration = Duration::from_secs(2);
-/// When this node's own disk is swept first.
+/// Delay before the first sweep of this node's own disks.
 const FIRST_SWEEP_AFTER: Duration = Duration::from_secs(5);
-/// Shortest time between two sweeps.
+/// Minimum pause between two sweeps.
 const PAUSE: Duration = Duration::from_secs(1);
 const ROWS_MAX: usize = 256;
 
-/// Runs until it is dropped; at once over where there is no backend.
+/// Runs all background tasks of the backends until the future is dropped. Returns immediately if no backend is
+/// configured.
 pub(crate) async fn clean(node: &Node) {
     if node.stores.all().next().is_none() {
         return;
@@ -51,22 +52,22 @@ pub(crate) async fn clean(node: &Node) {
     tokio::join!(removing, rebuilding, flushing, rest);
 }
 
-/// Finds out by itself that a backend is away or back, so that health is true without traffic.
+/// Checks each backend periodically, so that `/health` reports outages and recoveries even without traffic.
 async fn check(node: &Node) {
     let mut ticks = tokio::time::interval(CHECK_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
         for store in node.stores.all().chain(&node.stores.journal) {
-            // What is wrong is noted by the store.
+            // The store records the error itself.
             let _ = store.check(Deadline::after(WAIT)).await;
         }
     }
 }
 
-/// Looks through the backends for rows that nobody names: of writes that were lost with their node, of removals that were.
+/// Sweeps the backends for orphaned rows, which remain when a node fails in the middle of a write or a removal is lost.
 ///
-/// This node's own disk is looked at soon after the start: all that a former run left there is in the way.
+/// Local disks are swept soon after startup, because the unused rows of the previous incarnation waste space.
 async fn sweep(node: &Node) {
     let mut is_first = true;
     loop {
@@ -112,7 +113,8 @@ async fn sweep_store(node: &Node, store: &Store) -> u64 {
     removed
 }
 
-/// `None`: it could not look at all rows. The next sweep begins anew.
+/// Sweeps one folder and adds the number of deleted rows to `removed`. Returns `None` if some rows could not be
+/// checked; the next sweep starts from the beginning.
 async fn sweep_folder(
     node: &Node,
     store: &Store,
@@ -134,7 +136,8 @@ async fn sweep_folder(
     }
 }
 
-/// Removes those of the rows whose range this node leads and that no stub names. `None`: it could not.
+/// Deletes the orphans among `rows` and returns their number, or `None` on an error. In a shared backend, only ranges
+/// that this node leads are checked.
 async fn sweep_rows(
     node: &Node,
     store: &Store,
@@ -153,11 +156,11 @@ async fn sweep_rows(
     };
     let mine = rows.iter().filter(|(_, stamp)| stamp.cluster == cluster);
     let mut mine: Vec<_> = mine.filter_map(|(key, stamp)| Some((key, stamp, op(key)?))).collect();
-    // What the index lacks until it is whole is no waste.
+    // While a range's index is being rebuilt, a row without a stub is not an orphan.
     let ranges = mine.iter().map(|(_, _, (hash, _))| state.range_of(*hash));
     let open = Index::at(node, engine, backend, state.clone()).map(|index| index.open(ranges)).unwrap_or_default();
     mine.retain(|(_, _, (hash, _))| !open.contains_key(&state.range_of(*hash)));
-    // No write to them is between its row and its stub.
+    // The key locks ensure that no write has stored its row but not yet its stub.
     let _order = node.stores.lock(mine.iter().map(|(_, _, (hash, _))| *hash)).await;
     let ops = mine.iter().map(|&(key, _, (hash, epoch))| PointOp { hash, epoch, key, action: Action::Peek });
     let request = node.stores.operations.request(state.applied, (namespace, backend), 0, ops.collect());
@@ -175,7 +178,8 @@ async fn sweep_rows(
         .collect();
     let keys: Vec<RowKey> = doomed.iter().map(|(key, _)| key.clone()).collect();
     let bodies = store.get_each(&keys, Deadline::after(WAIT)).await;
-    // What stands for a removal goes by its time. What cannot be read may be an item all the same, for nodes that have its key.
+    // Tombstones expire by their own TTL. An unreadable row is kept, because a node with the right encryption key may
+    // be able to read it.
     let is_waste =
         |body: &Result<Option<Bytes>, _>| matches!(body, Ok(body) if !body.as_deref().is_some_and(is_removal));
     let doomed = doomed.into_iter().zip(&bodies).filter(|(_, body)| is_waste(body));

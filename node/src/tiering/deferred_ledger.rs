@@ -1,13 +1,13 @@
-//! Postpones the ledger of a disk that holds no rows.
+//! Postpones writing the ledger to a disk that holds no rows.
 //!
-//! The ledger says which rows on a node's disk count after a restart, so the node must sync it before it acts on a new membership. That
-//! takes several fsyncs, during which all of the node's ranges wait. Most nodes keep everything in memory, and their ledgers describe no
-//! row. Such a ledger is written just before the disk's first row instead.
+//! The ledger records which rows on a node's disk are valid after a restart, so the node must sync it before it acts on
+//! a new membership. That takes several fsyncs, during which all of the node's ranges wait. Most nodes keep everything
+//! in memory, and their ledgers describe no row. Such a ledger is written just before the disk's first row instead.
 
 use ringhold_backends::{driver::Put, error::Error, row::Row};
 use tokio::sync::Mutex;
 
-/// Whether a store holds rows, and until then the ledger that it has yet to be given.
+/// Tracks whether a store holds rows, and keeps its unwritten ledger until it does.
 #[derive(Debug, Default)]
 pub(crate) struct DeferredLedger(Mutex<State>);
 
@@ -18,12 +18,13 @@ struct State {
 }
 
 impl DeferredLedger {
-    /// Whether the store had rows when the node started, or has been given any since.
+    /// Returns whether the store had rows when the node started, or has received any since.
     pub(crate) async fn has_rows(&self) -> bool {
         self.0.lock().await.has_rows
     }
 
-    /// Keeps the rows of a ledger in place of any earlier one. Returns false if the store holds rows, so that it must be written now.
+    /// Defers `ledger`, replacing any earlier deferred one. Returns false if the store holds rows, in which case the
+    /// caller must write the ledger now.
     pub(super) async fn defer(&self, ledger: &[Row]) -> bool {
         let mut state = self.0.lock().await;
         if !state.has_rows {
@@ -32,12 +33,12 @@ impl DeferredLedger {
         !state.has_rows
     }
 
-    /// Forgets the deferred ledger, because a newer one is being written.
+    /// Discards the deferred ledger, because a newer one is being written.
     pub(super) async fn discard(&self) {
         self.0.lock().await.ledger.clear();
     }
 
-    /// Notes that the store is about to hold rows, after writing the deferred ledger, if there is one, with `put`.
+    /// Writes the deferred ledger, if any, with `put`, and then records that the store holds rows.
     ///
     /// # Errors
     /// The ledger could not be written. It stays deferred, and no row may be written.

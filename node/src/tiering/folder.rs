@@ -1,5 +1,7 @@
-//! Under which names rows lie: that of their namespace, and others for items in two tiers where an item of another kind could have a row
-//! of the same key.
+//! Chooses the *folder* of a row: the name under which a backend groups it.
+//!
+//! The folder is normally the namespace's name. Two-tier items get a separate folder wherever their keys could collide
+//! with the rows of other items.
 
 use std::sync::Arc;
 
@@ -8,18 +10,19 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Store, Stores};
 
-/// Longest name of a namespace, which backends rely on.
+/// Maximum length of a namespace name, in bytes. The backends rely on this limit.
 const NAMESPACE_BYTES_MAX: usize = 64;
 
 impl Stores {
-    /// Under which name the row of an item lies.
+    /// Returns the folder of an item's row.
     pub(crate) fn folder(&self, namespace: &Arc<str>, backend: Backend, in_tiers: bool) -> Arc<str> {
         let is_local = || self.get(backend).is_some_and(|store| !store.is_shared());
         let is_apart = in_tiers && (backend == Backend::Memory || is_local());
         if is_apart { apart(namespace, backend).into() } else { namespace.clone() }
     }
 
-    /// All names under which a store has rows of a namespace, and the backend whose items they are of.
+    /// Returns all folders in which `store` may have rows of a namespace, each with the backend that its items belong
+    /// to.
     pub(crate) fn folders(&self, store: &Store, namespace: &str) -> Vec<(Backend, Arc<str>)> {
         if self.is_journal(store) {
             return Backend::ALL.iter().map(|backend| (*backend, journal_folder(namespace, *backend))).collect();
@@ -36,12 +39,12 @@ impl Stores {
     }
 }
 
-/// Under which name the journal has the rows of a backend's items.
+/// Returns the journal's folder for the items of a namespace and backend.
 pub(crate) fn journal_folder(namespace: &str, backend: Backend) -> Arc<str> {
     apart(namespace, backend).into()
 }
 
-/// A name that no namespace has, and no longer than one may be.
+/// Returns a folder name that cannot collide with a namespace name and stays within the same length limit.
 pub(super) fn apart(namespace: &str, backend: Backend) -> String {
     let name = format!("{namespace}@{backend}");
     if name.len() <= NAMESPACE_BYTES_MAX { name } else { format!("@{backend}.{:032x}", xxh3_128(namespace.as_bytes())) }

@@ -1,10 +1,12 @@
-//! How rows look in a backend: as JSON or MessagePack, and sealed where the config of their space says so. Whatever a node writes, it
-//! reads all forms; drivers and callers know none of them.
+//! The stored encodings of rows: JSON or MessagePack, optionally sealed (compressed or encrypted) as the space's config
+//! requires.
+//!
+//! A node reads all encodings, whichever one it writes. The rest of `tiering` sees only JSON.
 //!
 //! ```text
 //! {"ver":"   stamp 48   ",…}                 JSON
 //! 8? a3 ver da 00 30   stamp 48   …          MessagePack
-//! sealed1:   stamp 48   sealed bytes         one of the two, compressed or encrypted as a whole
+//! sealed1:   stamp 48   sealed bytes         either of the above, compressed or encrypted as a whole
 //! ```
 
 use std::{borrow::Cow, collections::HashMap, fmt, str::FromStr, sync::Arc};
@@ -27,7 +29,7 @@ use ringhold_model::{
 
 use super::folder::apart;
 
-/// The notation of rows.
+/// The serialization format of rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Format {
     /// JSON.
@@ -49,20 +51,20 @@ impl FromStr for Format {
     }
 }
 
-/// See the module. One a node.
+/// Converts rows between JSON and their stored encoding. Each node has one instance.
 #[derive(Default)]
 pub(crate) struct Forms {
     format: Format,
     sealer: Arc<Sealer>,
-    /// Replaced with the configs, before the node says that it acts by them.
+    /// Replaced when the configs change, before the node reports that it has applied them.
     sealings: ArcSwap<Sealings>,
 }
 
-/// How rows of each namespace are sealed; empty: none is.
+/// The compression and encryption settings of each folder. Empty if no config enables either.
 #[derive(Default)]
 struct Sealings {
     by_space: HashMap<(Backend, Box<str>), Sealing>,
-    /// For rows of namespaces that are not known: all that any config asks for.
+    /// The fallback for rows of unknown namespaces: every option that any config enables.
     otherwise: Wants,
 }
 
@@ -71,7 +73,7 @@ impl Forms {
         Self { format, sealer, sealings: ArcSwap::default() }
     }
 
-    /// Acts by the configs of a state from now on, which the engine has taken over already.
+    /// Loads the sealing settings from `state`, which the engine must already have applied.
     pub(crate) fn follow(&self, state: &ClusterState, engine: &Engine) {
         let configs = || state.configs.values().map(|record| &record.config);
         let otherwise = Wants {
@@ -93,8 +95,8 @@ impl Forms {
         self.sealings.store(Arc::new(Sealings { by_space: spaces.filter_map(sealing).flatten().collect(), otherwise }));
     }
 
-    /// Rows as the backend is to keep them. Also those that it is not to get, by their places, ascending: they are to be encrypted, and there
-    /// is no key.
+    /// Encodes rows for the backend. Rows that need encryption while no key is configured are left out, and returned as
+    /// errors with their ascending indexes.
     pub(crate) fn outward<'a>(&self, backend: Backend, rows: &'a [Row]) -> (Cow<'a, [Row]>, Vec<(usize, Error)>) {
         let sealings = self.sealings.load();
         if sealings.otherwise.is_nothing() && self.format == Format::Json {
@@ -115,12 +117,14 @@ impl Forms {
             Format::Json => row.body.clone(),
             Format::Msgpack => packed(&row.body).map_or_else(|| row.body.clone(), Bytes::from),
         };
-        // What a node notes for itself holds no values, and is read before it is known which keys are needed.
+        // The node's own bookkeeping rows stay unsealed. They hold no user data, and are read before the node knows
+        // which encryption keys it needs.
         if row.key.namespace.is_empty() {
             return Ok(body);
         }
         let of = |backend: Backend| sealings.by_space.get(&(backend, (*row.key.namespace).into()));
-        // Whichever store has them, rows of memory have names of their own.
+        // Two-tier items of the `memory` backend have their own folders in whichever store holds them, and use the
+        // settings of `memory`.
         let sealing = of(backend).or_else(|| of(Backend::Memory));
         let (wants, stamp) = (sealing.map_or(sealings.otherwise, |sealing| sealing.wants), row.stamp.to_text());
         let sealed = self
@@ -136,10 +140,10 @@ impl Forms {
         })
     }
 
-    /// A row as JSON, from whatever form the backend has it in.
+    /// Decodes a stored row, in any encoding, to JSON.
     ///
     /// # Errors
-    /// `Unreadable`.
+    /// `Unreadable` if a sealed row is truncated or cannot be opened.
     pub(crate) fn inward(&self, key: &RowKey, body: Bytes) -> Result<Bytes, Error> {
         if !body.starts_with(SEALED_HEAD) {
             return Ok(as_json(body));
@@ -163,7 +167,8 @@ fn associated_data<'a>(stamp: &'a str, key: &'a RowKey) -> AssociatedData<'a> {
     AssociatedData::Row { stamp, namespace: &key.namespace, key: &key.key }
 }
 
-/// What is no row in either notation is left to who reads rows.
+/// Converts a MessagePack row to JSON. Any other bytes, even invalid ones, are returned unchanged for the caller to
+/// parse.
 fn as_json(body: Bytes) -> Bytes {
     match body.first_chunk() {
         Some(head) if is_head(head) => unpacked(&body).map_or(body, Bytes::from),
@@ -217,7 +222,7 @@ mod tests {
             let body = &outward[0].body;
             assert_eq!(Stamp::of(body), Some(row.stamp), "{format:?} {wants:?}");
             let has_canary = body.windows(6).any(|part| part == b"canary");
-            // Compression may tear it apart.
+            // Compression may split the canary string, so it need not be visible.
             assert!(
                 if wants.encryption { !has_canary } else { has_canary || wants.compression },
                 "{format:?} {wants:?}"

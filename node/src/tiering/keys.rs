@@ -1,11 +1,11 @@
-//! The order of writes to one key: one call to the backend under way a key, without a lock of the engine held meanwhile.
+//! Striped async locks that allow one backend write per key at a time, without holding an engine lock during the call.
 
 use tokio::sync::{Mutex, MutexGuard};
 
-/// Keys share this many locks; a frame takes those of its keys in ascending order.
+/// Number of lock stripes. A request acquires its stripes in ascending order to avoid deadlocks.
 const LOCKS: usize = 1_024;
 
-/// See the module. The locks are fair.
+/// A set of fair (FIFO) locks, selected by key hash.
 #[derive(Debug)]
 pub(super) struct Keys(Box<[Mutex<()>]>);
 
@@ -16,12 +16,12 @@ impl Default for Keys {
 }
 
 impl Keys {
-    /// Waits until nothing is done to any key, and keeps it so.
+    /// Acquires every lock, which waits for all operations in progress.
     pub(super) async fn all(&self) -> Vec<MutexGuard<'_, ()>> {
         self.lock(0..LOCKS as u64).await
     }
 
-    /// Waits until nothing else is done to the keys with these hashes, and keeps it so.
+    /// Acquires the locks of the keys with these hashes.
     pub(super) async fn lock(&self, hashes: impl Iterator<Item = u64>) -> Vec<MutexGuard<'_, ()>> {
         let mut places: Vec<usize> = hashes.map(|hash| hash as usize % LOCKS).collect();
         places.sort_unstable();

@@ -1,21 +1,27 @@
-//! Backends outside: servers, databases and files that keep the bytes of items, while the nodes keep what exists.
+//! Stores values in external backends (Redis, memcached, SQL databases and files), while the nodes keep the index.
 //!
 //! ```text
-//! requests ─────► Stores ─► Store (deadline, breaker, counts) ─► Driver ─► redis | memcached | database | file
-//!      │                                                          ▲
-//!      └── engine: stubs ──► dropped rows ──► cleaner ────────────┘
+//! requests ─────► Stores ─► Store (timeout, circuit breaker, counters) ─► Driver ─► redis | memcached | database | file
+//!      │                                                                   ▲
+//!      └── engine: stubs ──► dropped rows ──► cleaner ─────────────────────┘
 //! ```
 //!
-//! The engine's table holds a *stub* for each item of a backend outside: which *row* holds its bytes. Stubs are replicated as any
-//! record is, rows are not: the range's primary alone talks to the backend. A row carries a *stamp* (cluster, epoch, number), and
-//! no driver lets an older row take the place of a newer one, because a former primary may still have a call under way.
-//! A row that no stub names is never shown, however it came to be there. Where the rows lie on the nodes' own disks, each node has
-//! those of its own records, and stubs of its own: see `local`.
+//! For each item in an external backend, the engine's table holds a *stub*, which refers to the *row* that holds the
+//! value. Stubs are replicated like any other record. A *shared* backend is a server that all nodes reach, and only a
+//! range's primary accesses its rows. A *local* backend is on each node's own disk, so every replica has its own rows
+//! and stubs (see `local`). A *two-tier* item (write-through or write-behind) has both a row and a cached value in
+//! memory.
 //!
-//! Rows are JSON to all of them; what a backend is given may look otherwise (`form`).
+//! Invariants:
+//! - Each row carries a *stamp* (cluster, epoch, sequence number). No driver lets an older row replace a newer one,
+//!   because a former primary may still have a call in flight.
+//! - A row is served only through a stub that refers to it. Any other row is an *orphan*, and a sweep deletes it.
+//! - A delete is acknowledged only after its row is gone, so an index rebuild cannot bring the item back.
 //!
-//! Reading order: `ringhold_backends` → `form` → `store` → `stores` → `folder` → `keys` →
-//! `removals` → `index_rebuild` → `cleaner` → `local` → `behind` → `requests`.
+//! This module handles rows as JSON. `form` converts them to and from their stored encoding.
+//!
+//! Reading order: `ringhold_backends` → `form` → `store` → `stores` → `folder` → `keys` → `removals` → `index_rebuild`
+//! → `cleaner` → `local` → `behind` → `requests`.
 
 pub(crate) mod behind;
 mod cleaner;

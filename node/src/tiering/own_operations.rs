@@ -1,4 +1,4 @@
-//! Names for the writes that a node does by itself, as a router names those of its clients.
+//! Assigns operation ids to the writes that a node issues itself, as a router does for its clients' writes.
 
 use std::collections::BTreeSet;
 
@@ -21,17 +21,17 @@ struct Open {
     numbers: BTreeSet<u64>,
 }
 
-/// One write, until it is dropped.
+/// An internal write, which counts as in flight until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct OwnOperation<'a> {
     operations: &'a OwnOperations,
     pub(crate) n: u64,
-    /// The lowest number without an answer.
+    /// The lowest operation number that was in flight when this write began.
     pub(crate) lowest_open: u64,
 }
 
 impl OwnOperations {
-    /// `run` is drawn at random.
+    /// Creates the id source. `run` takes the place of a router id and must be random.
     pub(crate) fn new(run: RouterId) -> Self {
         Self { run, open: Mutex::default() }
     }
@@ -40,7 +40,8 @@ impl OwnOperations {
         self.run
     }
 
-    /// Operations by the state with the index `view`; reads have no `lowest_open`.
+    /// Builds a request for `ops` against the cluster state with applied index `view`. Reads pass zero as
+    /// `lowest_open`.
     pub(crate) fn request<'a>(
         &self,
         view: u64,

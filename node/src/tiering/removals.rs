@@ -1,5 +1,7 @@
-//! Removes the rows of records that went: soon, and before a removal that was asked for is answered. So it outlives a restart of all
-//! nodes, after which the rows say what there is.
+//! Deletes the rows of removed records in the background.
+//!
+//! An explicit delete is acknowledged only after its rows are gone. Otherwise the item would come back after a restart
+//! of all nodes, when the index is rebuilt from the rows.
 
 use std::time::Duration;
 
@@ -14,9 +16,9 @@ use ringhold_rpc::Deadline;
 use super::{folder::journal_folder, local, store::Store, stores::fault_of};
 use crate::rpc::Node;
 
-/// How often dropped rows are looked for that nobody waits for.
+/// Poll interval for dropped rows. A request that waits for a removal wakes the task immediately.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How long a backend that does not remove rows is left alone.
+/// Pause before a failed removal is retried.
 const PAUSE: Duration = Duration::from_millis(250);
 const WAIT: Duration = Duration::from_secs(2);
 const ROWS_MAX: usize = 256;
@@ -33,14 +35,15 @@ pub(super) async fn run(node: &Node, (rows, store): (Rows, &Store)) {
     }
 }
 
-/// Removes all that wait. What the backend does not remove now is tried again.
+/// Deletes all queued rows, retrying until the backend succeeds. Failures of memcached are not retried.
 async fn remove(node: &Node, engine: &Engine, (of, store): (Rows, &Store)) {
     loop {
         let dropped = engine.take_dropped(of, ROWS_MAX);
         if dropped.is_empty() {
             return;
         }
-        // All nodes name the same rows of items in two tiers: one may be named again, by a copy that was given up here and came back.
+        // All replicas use the same stamp for a two-tier row. If this node dropped a replica and then received it
+        // again, a record may refer to the row again, so these rows are rechecked before deletion.
         let is_apart = |row: &&DroppedRow| row.in_tiers && !store.is_shared();
         let apart = dropped.iter().filter(is_apart).filter_map(|row| Some((row.location, named(node, of, row)?)));
         let apart: Vec<_> = apart.collect();
@@ -50,9 +53,10 @@ async fn remove(node: &Node, engine: &Engine, (of, store): (Rows, &Store)) {
         let others: Vec<&DroppedRow> = dropped.iter().filter(|row| !is_apart(row)).collect();
         let rows: Vec<(RowKey, Stamp)> = others.iter().filter_map(|row| named(node, of, row)).collect();
         while !rows.is_empty() {
-            // What is written behind may be on its way, and would be there again.
+            // Without the row locks, an in-flight write-behind flush could recreate a row after its deletion.
             let order = node.stores.lock_rows(others.iter().map(|row| row.location.hash)).await;
-            // What nobody takes in again must not hold up others.
+            // A backend that is never used to rebuild the index cannot bring the item back, so its failure must not
+            // block the queue.
             if store.remove(&rows, Deadline::after(WAIT)).await.is_ok() || !store.outlives_nodes() {
                 break;
             }
@@ -64,7 +68,8 @@ async fn remove(node: &Node, engine: &Engine, (of, store): (Rows, &Store)) {
     }
 }
 
-/// By which the store tells apart who is to be woken; the journal has one kind of rows.
+/// Returns the backend whose wake-up signal belongs to `rows`. The journal has only one kind of row, and uses that of
+/// `Memory`.
 fn backend_of(rows: Rows) -> Backend {
     match rows {
         Rows::Of(backend) => backend,
@@ -82,10 +87,10 @@ fn named(node: &Node, of: Rows, row: &DroppedRow) -> Option<(RowKey, Stamp)> {
     Some((key, Stamp { cluster: node.control.cluster_id(), number: row.stamp }))
 }
 
-/// Waits until the rows of all records of a backend that went before this call are gone.
+/// Waits until the rows of all records that were removed before this call have been deleted.
 ///
 /// # Errors
-/// The backend did not remove them in time; it will be asked to until it does.
+/// The backend did not delete them before the deadline. The background task keeps retrying.
 pub(crate) async fn settled(node: &Node, rows: impl Into<Rows>, deadline: Deadline) -> Result<(), Fault> {
     let rows = rows.into();
     let (Some(engine), Some(store)) = (node.engine(), node.stores.keeper_of(rows)) else { return Ok(()) };

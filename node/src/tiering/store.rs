@@ -1,4 +1,4 @@
-//! One backend as a node uses it: every call with a deadline, a breaker and counts.
+//! Wraps a backend's driver with timeouts, a circuit breaker, metrics and tombstones.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -26,9 +26,9 @@ use tokio::sync::Notify;
 
 use super::{deferred_ledger::DeferredLedger, form::Forms};
 
-/// How long after its beginning a call that nobody waits for any more may still be done.
+/// The longest time for which an abandoned call is assumed to be able to take effect. Also the TTL of tombstones.
 const LATE_MAX: Duration = Duration::from_secs(6);
-/// Buckets of times: doublings of 64 microseconds, the last one without bound.
+/// Number of latency histogram buckets. The bounds start at 64 microseconds and double; the last bucket is unbounded.
 const BUCKETS: usize = 18;
 
 #[derive(Debug)]
@@ -36,38 +36,38 @@ pub(crate) struct Store {
     backend: Backend,
     driver: Box<dyn Driver>,
     forms: Arc<Forms>,
-    /// See [`Settings::answer_max`](super::Settings::answer_max).
+    /// Timeout of a call to a shared backend, from [`Settings::answer_max`](ringhold_backends::Settings::answer_max).
     answer_max: Duration,
     state: Mutex<State>,
     figures: Figures,
     pub(crate) ledger: DeferredLedger,
-    /// See [`Store::removals`].
+    /// One wake-up signal per backend for the tasks that delete dropped rows.
     removals: [Notify; Backend::ALL.len()],
-    /// Rung when rows were removed.
+    /// Notified after rows have been deleted.
     pub(crate) removed: Notify,
 }
 
 #[derive(Debug, Default)]
 struct State {
     breaker: Breaker,
-    /// What was wrong last; `None`: the last call was answered.
+    /// The current outage of the backend or of some of its servers. `None` if the last call got a response.
     trouble: Option<String>,
-    /// Why it takes no rows, although it answers.
+    /// Why the backend rejects writes although it is reachable.
     refusal: Option<String>,
-    /// Why it has nothing that says which of its rows count: after a restart of all nodes none would.
+    /// Why the ledger could not be written. Without a ledger, no row is valid after a restart of all nodes.
     unlisted: Option<String>,
-    /// Until then older rows may arrive, of calls that were given up here or of a former primary.
+    /// Until this time, delayed puts may still arrive from calls that this node abandoned or from a former primary.
     late_until: Option<Instant>,
-    /// Of whose items the index is being made anew.
+    /// The backends whose index is being rebuilt from this store.
     rebuilding: BTreeSet<Backend>,
 }
 
-/// Relaxed: mere counts.
+/// Call counters. They are only statistics, so relaxed ordering is enough.
 #[derive(Debug, Default)]
 struct Figures {
     calls: AtomicU64,
     failed: AtomicU64,
-    /// Calls that were not made because the breaker was open.
+    /// Calls that were skipped because the circuit breaker was open.
     spared: AtomicU64,
     sum_us: AtomicU64,
     times: [AtomicU64; BUCKETS],
@@ -80,10 +80,11 @@ pub(crate) struct StoreFigures {
     pub(crate) spared: u64,
     pub(crate) damaged: u64,
     pub(crate) breaker: &'static str,
-    /// What is wrong; `None`: nothing.
+    /// The current problem, or `None` if the backend is healthy.
     pub(crate) trouble: Option<String>,
     pub(crate) sum_us: u64,
-    /// Upper bounds in microseconds (`u64::MAX`: none) and how many calls took at most that, but more than the bound before.
+    /// The latency histogram, as pairs of an upper bound in microseconds and a non-cumulative count. The last bound is
+    /// `u64::MAX`.
     pub(crate) times: Vec<(u64, u64)>,
 }
 
@@ -97,17 +98,18 @@ impl Store {
         self.backend
     }
 
-    /// True when all nodes reach the same rows. Else each node has its own, which are lost with it.
+    /// Returns true if all nodes access the same rows, and false if each node has its own rows on its disk.
     pub(crate) fn is_shared(&self) -> bool {
         self.driver.is_shared()
     }
 
-    /// Whether all nodes can find again what it holds when none of them knows of it.
+    /// Returns whether any node can rebuild a lost index by scanning this store.
     pub(crate) fn can_rebuild_index(&self) -> bool {
         self.is_shared() && self.outlives_nodes()
     }
 
-    /// Whether its rows say what there is when all nodes were restarted. memcached cannot list them.
+    /// Returns whether items are restored from this store after a restart of all nodes. False for memcached, which
+    /// cannot list its keys.
     pub(crate) fn outlives_nodes(&self) -> bool {
         self.backend != Backend::Memcached
     }
@@ -118,7 +120,8 @@ impl Store {
         keys.iter().zip(bodies).map(inward).collect()
     }
 
-    /// The same, where one that is lost or cannot be read keeps nobody from the others.
+    /// Reads rows like [`get`](Self::get), but returns one result per key, so that one failed row does not fail the
+    /// others.
     pub(crate) async fn get_each(&self, keys: &[RowKey], deadline: Deadline) -> Vec<Result<Option<Bytes>, Error>> {
         let inward = |(key, body): (&RowKey, Result<Option<Bytes>, Error>)| {
             body?.map(|body| self.forms.inward(key, body)).transpose()
@@ -136,12 +139,13 @@ impl Store {
         self.put_now(rows, deadline).await
     }
 
-    /// Notes that this disk holds rows, or is about to, so that its ledger must be current from now on.
+    /// Records that this disk holds rows, or is about to, so that its ledger must be current from now on.
     pub(crate) async fn begin_use(&self, deadline: Deadline) -> Result<(), Error> {
         self.ledger.settle(|rows| async move { self.put_now(&rows, deadline).await }).await
     }
 
-    /// Writes the ledger of this disk. With `may_defer`, a disk without rows gets it just before its first row.
+    /// Writes the ledger of this disk. With `may_defer`, a disk without rows postpones the write until just before its
+    /// first row.
     pub(crate) async fn put_ledger(&self, rows: &[Row], may_defer: bool, until: Deadline) -> Result<Vec<Put>, Error> {
         if !may_defer {
             self.ledger.discard().await;
@@ -168,13 +172,15 @@ impl Store {
         puts
     }
 
-    /// Removes rows for good. Says how many there were.
+    /// Removes rows like [`remove_each`](Self::remove_each) and returns how many were removed. Fails if any removal
+    /// fails.
     pub(crate) async fn remove(&self, rows: &[(RowKey, Stamp)], deadline: Deadline) -> Result<u64, Error> {
         let gone: Vec<bool> = self.remove_each(rows, deadline).await.into_iter().collect::<Result<_, _>>()?;
         Ok(gone.into_iter().filter(|is_gone| *is_gone).count() as u64)
     }
 
-    /// The same with one result a row. While older ones may still arrive, something stays for a while in their place that keeps them out.
+    /// Removes rows and returns one result per row. Writes a tombstone instead of deleting while delayed puts can still
+    /// arrive.
     pub(crate) async fn remove_each(&self, rows: &[(RowKey, Stamp)], deadline: Deadline) -> Vec<Result<bool, Error>> {
         if rows.is_empty() {
             return Vec::new();
@@ -198,7 +204,7 @@ impl Store {
         let (mut gone, mut refused) = (BTreeMap::new(), Vec::new());
         for (row, put) in removals.iter().zip(puts) {
             match put {
-                // One without room for anything takes deletions.
+                // A full backend rejects the tombstone, so delete the row instead.
                 Put::Refused(error) if !error.is_outage() => refused.push((row.key.clone(), row.stamp)),
                 Put::Refused(error) => drop(gone.insert(&row.key, Err(error))),
                 put => drop(gone.insert(&row.key, Ok(put == Put::Stored))),
@@ -213,17 +219,17 @@ impl Store {
 
     fn expects_late_rows(&self) -> bool {
         let state = self.state.lock();
-        // Nobody knows when one that is silent does what it was told.
+        // An unresponsive server may execute earlier calls at any time.
         let is_silent = state.trouble.is_some() && self.is_shared();
         is_silent || state.late_until.is_some_and(|until| until >= Instant::now())
     }
 
-    /// Notes that a call to write may be under way that nobody here waits for.
+    /// Records that an abandoned put may still be in flight, so that removals write tombstones for a while.
     pub(crate) fn expect_late_rows(&self) {
         self.state.lock().late_until = Some(Instant::now() + LATE_MAX);
     }
 
-    /// Notes whether the index of what it holds of a backend's items is being made anew.
+    /// Records whether the index of `backend` is being rebuilt from this store.
     pub(crate) fn set_rebuilding(&self, backend: Backend, is_rebuilding: bool) {
         let rebuilding = &mut self.state.lock().rebuilding;
         if is_rebuilding {
@@ -233,12 +239,12 @@ impl Store {
         };
     }
 
-    /// True while that is so of any.
+    /// Returns whether any index is being rebuilt from this store.
     pub(crate) fn is_rebuilding(&self) -> bool {
         !self.state.lock().rebuilding.is_empty()
     }
 
-    /// Rung when rows of a backend's items are to be removed that somebody waits for.
+    /// Returns the signal that wakes the removal task of `backend` when a request is waiting for it.
     pub(crate) fn removals(&self, backend: Backend) -> &Notify {
         &self.removals[backend as usize]
     }
@@ -262,7 +268,7 @@ impl Store {
         self.call("scan", self.driver.scan(namespace, after, rows_max), deadline).await
     }
 
-    /// Asks whether it works, unless it is left alone for now.
+    /// Runs a health check, unless the circuit breaker is open.
     pub(crate) async fn check(&self, deadline: Deadline) -> Result<(), Error> {
         let checked = self.call("check", self.driver.check(), deadline).await;
         match &checked {
@@ -273,25 +279,27 @@ impl Store {
         checked
     }
 
-    /// Notes whether it takes rows. While it does not, nothing new is to be written, besides an attempt now and then.
+    /// Records why the backend rejects writes, or clears the reason. While it is set, [`is_open`](Self::is_open) fails.
     pub(crate) fn set_refusal(&self, refusal: Option<String>) {
         self.state.lock().refusal = refusal;
     }
 
-    /// Notes whether this node's disk has what says which of its rows count. Until then it is given no new ones.
+    /// Records why this disk's ledger could not be written, or clears the error. While it is set,
+    /// [`is_open`](Self::is_open) fails.
     pub(crate) fn set_unlisted(&self, why: Option<String>) {
         self.state.lock().unlisted = why;
     }
 
-    /// Whether some of its servers are away, while others work.
+    /// Returns whether some of the backend's servers are down while others work.
     pub(crate) fn is_partly_away(&self) -> bool {
         self.driver.trouble().is_some()
     }
 
-    /// Whether a call would be made now.
+    /// Checks that the backend currently accepts writes.
     ///
     /// # Errors
-    /// `Down`, with what was wrong last.
+    /// `Down` with the last error if the circuit breaker is open. `Refused` if the backend rejects writes or the ledger
+    /// could not be written.
     pub(crate) fn is_open(&self) -> Result<(), Error> {
         let state = self.state.lock();
         match (state.breaker, &state.trouble) {
@@ -318,7 +326,7 @@ impl Store {
                 return Err(Error::left_alone(state.trouble.as_deref()));
             }
         }
-        // A disk is slow, but it is not away.
+        // A local disk can be slow but not unreachable, so only the request's deadline applies.
         let max = if self.is_shared() { self.answer_max } else { Duration::MAX };
         let (start, wait) = (Instant::now(), deadline.remaining().min(max));
         let outcome = match tokio::time::timeout(wait, call).await {
@@ -330,9 +338,9 @@ impl Store {
         outcome
     }
 
-    /// Notes how a call ended.
+    /// Updates the circuit breaker and the health status with the result of a call.
     fn note(&self, outage: Option<&Error>) {
-        // Then the others are asked on.
+        // If only some servers are down, the breaker stays closed so that the others remain in use.
         let partial = self.driver.trouble();
         let mut state = self.state.lock();
         match outage {
@@ -374,7 +382,7 @@ impl State {
     }
 }
 
-/// A call to write that was given up, unless it is taken out.
+/// A guard that reports a put as abandoned when dropped, unless it has been disarmed by setting it to `None`.
 struct GivenUp<'a>(Option<&'a Store>);
 
 impl Drop for GivenUp<'_> {

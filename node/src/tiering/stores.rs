@@ -1,4 +1,4 @@
-//! All backends of a node.
+//! The set of a node's configured backends, with the locks and counters that they share.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -25,38 +25,41 @@ use tokio::sync::{MutexGuard, Notify, Semaphore};
 
 use super::{Forms, OwnOperations, Store, behind::Behind, keys::Keys};
 
-/// Calls for values that memory let go of: a cold node must not take a backend down.
+/// Maximum number of concurrent calls that reload evicted cached values, so that a cold node cannot overload a backend.
 const LOADS_MAX: usize = 64;
 
-/// Names of namespaces that are remembered: as many as there may be, and those that went since.
+/// Size of the namespace name cache at which the names of deleted namespaces are dropped.
 const NAMES_MAX: usize = 4_096;
 
 #[derive(Debug)]
 pub(crate) struct Stores {
     stores: BTreeMap<Backend, Store>,
-    /// Which of them has the items of memory that are in two tiers.
+    /// The backend that stores the rows of two-tier items of the `memory` backend.
     pub(super) write_store: Backend,
-    /// On this node's disk what backends that all nodes share do not have yet. `None`: there is no such backend.
+    /// The write-behind journal: rows on this node's disk that a shared backend has not received yet. `None` without a
+    /// shared backend.
     pub(crate) journal: Option<Store>,
     pub(crate) behind: Behind,
-    /// Held while rows of a key are written behind, or removed.
+    /// Per-key locks that serialize write-behind flushes with row removals.
     rows: Keys,
-    /// Values that are read back into memory at the same time.
+    /// Limits the number of concurrent loads of cached values.
     pub(crate) loads: Semaphore,
     pub(crate) forms: Arc<Forms>,
     keys: Keys,
-    /// Last number given to a row. Relaxed: only that it grows counts, and rows of one key are numbered under its lock.
+    /// The last sequence number given to a row. Relaxed ordering is enough, because the rows of one key are numbered
+    /// under that key's lock.
     last_row: AtomicU64,
     pub(crate) operations: OwnOperations,
-    /// Also of namespaces that are gone, whose rows still have to be found.
+    /// Cached namespace names. Deleted namespaces stay here, because their rows still have to be removed.
     names: Mutex<HashMap<NamespaceId, Arc<str>>>,
-    /// `applied` of the state since which memory may lack items in two tiers; zero: it lacks none. Written before the node acts by
-    /// that state.
+    /// The applied index of the state since which this node's primaries may be missing two-tier items of `memory`, or
+    /// zero if none are missing. It is set before the node serves by that state.
     lacking_since: AtomicU64,
     replicas_lacking_since: AtomicU64,
-    /// Rung when somebody waits for rows that only a sweep finds.
+    /// Starts a sweep early, when a request waits for the removal of rows that only a sweep can find.
     pub(super) sweep: Notify,
-    /// Whether this node ever had an item of memory that is in a store too; written down before there is one.
+    /// Whether this node has ever held a two-tier item of `memory`. The flag is persisted in the journal before the
+    /// first such write.
     had_tiers: AtomicBool,
 }
 
@@ -72,7 +75,7 @@ impl Default for Stores {
             forms: Arc::default(),
             keys: Keys::default(),
             last_row: AtomicU64::new(0),
-            // The keys of such a state are random, and drawn once a process and thread.
+            // `RandomState` is seeded randomly per process and thread, so this yields a random id.
             operations: OwnOperations::new(RouterId(RandomState::new().build_hasher().finish())),
             names: Mutex::default(),
             lacking_since: AtomicU64::new(0),
@@ -84,7 +87,8 @@ impl Default for Stores {
 }
 
 impl Stores {
-    /// What is configured; nothing is connected to yet, so that a server that is away keeps no node from starting.
+    /// Creates the configured backends. Connections are opened lazily, so that a server that is down does not keep the
+    /// node from starting.
     pub(crate) fn open(settings: &Settings, forms: Forms) -> io::Result<Self> {
         let write_store = settings.write_store;
         let mut stores = Self { forms: Arc::new(forms), write_store, ..Self::default() };
@@ -104,7 +108,7 @@ impl Stores {
         }
         if stores.all().any(Store::is_shared) {
             let journal = Database::new(&DatabaseSettings::Sqlite(settings.journal.clone()))?;
-            // Its rows are those of what is in memory.
+            // The journal is labelled `Memory`, because its rows back values that are in memory.
             stores.journal = Some(new(Backend::Memory, Box::new(journal), &stores.forms));
             stores.behind = Behind::new(settings.behind_max);
         }
@@ -115,12 +119,12 @@ impl Stores {
         self.stores.values()
     }
 
-    /// Those whose rows lie on this node's own disk.
+    /// Returns the backends that store their rows on this node's own disk.
     pub(crate) fn local(&self) -> impl Iterator<Item = &Store> {
         self.all().filter(|store| !store.is_shared())
     }
 
-    /// Those with rows of this node's own: the same, and the journal.
+    /// Returns all stores on this node's disk: the local backends and the journal.
     pub(crate) fn disks(&self) -> impl Iterator<Item = &Store> {
         self.local().chain(&self.journal)
     }
@@ -129,13 +133,13 @@ impl Stores {
         self.journal.as_ref().is_some_and(|journal| std::ptr::eq(journal, store))
     }
 
-    /// Which rows it has.
+    /// Returns the kinds of rows that `store` holds.
     pub(super) fn rows_in(&self, store: &Store) -> impl Iterator<Item = Rows> {
         let served = self.served().filter(move |(_, own)| std::ptr::eq(*own, store)).map(|(backend, _)| backend.into());
         served.chain(self.is_journal(store).then_some(Rows::Journal))
     }
 
-    /// Who has these rows.
+    /// Returns the store that holds this kind of rows.
     pub(crate) fn keeper_of(&self, rows: Rows) -> Option<&Store> {
         match rows {
             Rows::Of(backend) => self.get(backend),
@@ -143,23 +147,23 @@ impl Stores {
         }
     }
 
-    /// Who has the rows of a backend's items; for memory, of those in two tiers.
+    /// Returns the store for a backend's rows. For `Memory`, that is the store of its two-tier items.
     pub(crate) fn get(&self, backend: Backend) -> Option<&Store> {
         self.stores.get(if backend == Backend::Memory { &self.write_store } else { &backend })
     }
 
-    /// All backends that have rows, memory among them, and who has them.
+    /// Returns every backend that can have rows, including `Memory`, together with its store.
     pub(crate) fn served(&self) -> impl Iterator<Item = (Backend, &Store)> {
         Backend::ALL.iter().filter_map(|backend| Some((*backend, self.get(*backend)?)))
     }
 
-    /// The backends whose items in two tiers have rows on this node's own disk.
+    /// Returns the backends whose two-tier items have their rows on this node's own disk.
     pub(crate) fn local_tiers(&self) -> Vec<Backend> {
         let is_local = |backend: &Backend| self.get(*backend).is_some_and(|store| !store.is_shared());
         Backend::ALL.iter().copied().filter(is_local).collect()
     }
 
-    /// The backend, if it is configured.
+    /// Returns a backend's store, or an `Unsupported` fault that names the missing setting.
     pub(crate) fn for_use(&self, backend: Backend) -> Result<&Store, Fault> {
         self.get(backend).ok_or_else(|| {
             let backend = if backend == Backend::Memory { self.write_store } else { backend };
@@ -175,28 +179,33 @@ impl Stores {
         })
     }
 
-    /// Waits until nobody else writes to keys with these hashes, and keeps it so.
+    /// Acquires the write locks of the keys with these hashes.
     pub(crate) async fn lock(&self, hashes: impl Iterator<Item = u64>) -> Vec<MutexGuard<'_, ()>> {
         self.keys.lock(hashes).await
     }
 
-    /// Waits until no row of keys with these hashes is written behind or removed, and keeps it so. Taken after their own lock, or alone.
+    /// Acquires the locks that serialize write-behind flushes and row removals of these keys. A caller that also needs
+    /// the key locks must acquire those first.
     pub(crate) async fn lock_rows(&self, hashes: impl Iterator<Item = u64>) -> Vec<MutexGuard<'_, ()>> {
         self.rows.lock(hashes).await
     }
 
-    /// Waits until nobody writes to any key, and keeps it so.
+    /// Acquires all key locks, which waits for every write in progress.
     pub(crate) async fn quiet(&self) -> Vec<MutexGuard<'_, ()>> {
         self.keys.all().await
     }
 
-    /// A number for a row that is written in this epoch, higher than all before.
+    /// Returns the stamp number for a new row in `epoch`. Its sequence number is higher than any that this process has
+    /// used.
     pub(crate) fn next_row(&self, epoch: Epoch) -> Version {
         Version { epoch, seq: self.last_row.fetch_add(1, Relaxed) + 1 }
     }
 
-    /// Notes, before this node serves by a state, that it takes ranges over whose former primaries may have calls under way.
-    /// `applied_index`: `applied` of the state that it serves by.
+    /// Prepares for a new cluster state, before the node serves by it. `applied_index` is that of the state that it
+    /// currently serves by.
+    ///
+    /// If this node takes over a range, the former primary may still have puts in flight. If a range was reset, its
+    /// two-tier items may be missing from the index.
     pub(crate) fn follow(&self, state: &ClusterState, me: NodeId, applied_index: u64) {
         let had_others = |record: &RangeRecord| {
             record.resets > 0 || record.in_sync.iter().any(|member| member.membership.0 < record.epoch.0)
@@ -205,7 +214,8 @@ impl Stores {
         if state.primaries_of(me).any(|(_, record)| is_taken_over(record)) {
             self.all().filter(|store| store.is_shared()).for_each(Store::expect_late_rows);
         }
-        // What this node held last, it knows: where nothing of it was in a store, memory does without.
+        // A range that was reset by this node's own restart was last held here. If the node never had two-tier items,
+        // that range needs no rebuild.
         let run = state.nodes.get(&me).and_then(|node| node.incarnation).map_or(0, |run| run.0);
         let is_configured = state
             .configs
@@ -230,12 +240,13 @@ impl Stores {
         }
     }
 
-    /// The index of the state since which a replica on this node may lack items of memory that a backend has; zero if none may.
+    /// Returns the applied index since which a replica on this node may be missing two-tier items of `memory`, or zero
+    /// if none are missing.
     pub(crate) fn replicas_lacking_since(&self) -> u64 {
         self.replicas_lacking_since.load(Relaxed)
     }
 
-    /// Notes that all replicas have their marks, unless a state after `since` has brought new ones.
+    /// Records that all replicas have their rebuild markers, unless a state after `since` has added new replicas.
     pub(crate) fn replicas_lack_nothing(&self, since: u64) {
         let _ = self.replicas_lacking_since.compare_exchange(since, 0, Relaxed, Relaxed);
     }
@@ -248,23 +259,25 @@ impl Stores {
         self.had_tiers.store(had_tiers, Relaxed);
     }
 
-    /// Whether a backend may have items of memory that its index lacks: then nothing is said of memory without a look there.
+    /// Returns whether the index of `memory` may be missing two-tier items. If so, a miss must be checked against the
+    /// backend.
     pub(crate) fn may_lack_items(&self) -> bool {
         self.lacking_since() != 0
     }
 
-    /// Since which state that is so; zero: it is not.
+    /// Returns the applied index since which the index of `memory` may be missing two-tier items, or zero if it is
+    /// complete.
     pub(crate) fn lacking_since(&self) -> u64 {
         self.lacking_since.load(Relaxed)
     }
 
-    /// It was looked through, as long as no other state came in between.
+    /// Records that the index of `memory` is complete, unless a state after `since` has reset another range.
     pub(crate) fn lacks_nothing(&self, since: u64) {
-        // Whoever comes second loses nothing: it is looked at again.
+        // If the exchange fails, the rebuild task sees the newer value in its next round.
         let _ = self.lacking_since.compare_exchange(since, 0, Relaxed, Relaxed);
     }
 
-    /// The name of a namespace, also when it is gone.
+    /// Returns the name of a namespace. A deleted namespace is still found if its name is cached.
     pub(crate) fn name_of(&self, namespace: NamespaceId, state: &ClusterState) -> Option<Arc<str>> {
         let mut names = self.names.lock();
         if let Some(name) = names.get(&namespace) {
@@ -293,7 +306,8 @@ impl Stores {
     }
 }
 
-/// What a backend's error means to who asked. `is_write`: a write may have been done all the same.
+/// Converts a backend error into the fault for the router. With `is_write`, a missing response means that the write may
+/// have been applied.
 pub(crate) fn fault_of(backend: Backend, error: Error, is_write: bool) -> Fault {
     match error {
         Error::Silent(reason) if is_write => Fault::BackendSilent { backend, reason },

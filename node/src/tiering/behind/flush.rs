@@ -1,4 +1,4 @@
-//! Gives a backend the rows that it lacks, by the primary of each range.
+//! Flushes dirty records to their backend. Each primary flushes its own ranges.
 
 use std::time::Duration;
 
@@ -16,18 +16,19 @@ use crate::{
     tiering::{Store, local::row_of},
 };
 
-/// How often it is looked for what waits.
+/// Poll interval for dirty records.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// How long a record waits before it is given to the backend, so that writes of one key that follow each other become one.
+/// How long a record stays dirty before it is flushed, so that consecutive writes of a key coalesce.
 const GATHER_MS: u64 = 500;
-/// Pauses after a failure.
+/// Bounds of the exponential backoff after a failed flush.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 const WAIT: Duration = Duration::from_secs(2);
-/// Locations in one look, and bytes of values in one call, where there are several.
+/// Limits of one flush: the number of record locations, and the bytes of values. The last location may exceed the byte
+/// limit.
 const LOCATIONS_MAX: usize = 256;
 const BYTES_MAX: usize = 4 << 20;
-/// How long a node that stops waits for a backend that takes what it is given, and for one that does not.
+/// How long a stopping node waits for the flush: in total, and without any progress.
 const DRAIN_MAX: Duration = Duration::from_secs(20);
 const STALL_MAX: Duration = Duration::from_secs(2);
 
@@ -47,8 +48,8 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
     }
 }
 
-/// One look at all that waits for a backend. Stops at the first failure that is the backend's, not that of an item or of one of several
-/// servers.
+/// Flushes all records that are due for a backend. Stops at the first outage of the whole backend, but continues if
+/// only an item or one of several servers fails.
 async fn pass(node: &Node, engine: &Engine, (backend, store): (Backend, &Store)) -> Result<(), Error> {
     let now = node.clock.now();
     let until_ms = if node.is_leaving() { u64::MAX } else { now.mono_ms.saturating_sub(GATHER_MS) };
@@ -73,7 +74,7 @@ async fn pass(node: &Node, engine: &Engine, (backend, store): (Backend, &Store))
     }
 }
 
-/// Gives the backend the records at the first of these locations. Says at how many, and why some of them were lost.
+/// Flushes one batch. Returns the number of locations handled, and any outage.
 async fn flush(
     node: &Node,
     engine: &Engine,
@@ -81,7 +82,7 @@ async fn flush(
     locations: &[RecordLocation],
 ) -> (usize, Option<Error>) {
     let behind = &node.stores.behind;
-    // Nobody removes rows of these keys meanwhile: one that arrives late would be there again.
+    // The row locks block removals of these keys, because a put that arrives after a removal would recreate the row.
     let _order = node.stores.lock_rows(locations.iter().map(|location| location.hash)).await;
     let (mut records, mut bytes, mut done) = (Vec::new(), 0, 0);
     for location in locations {
@@ -111,7 +112,7 @@ async fn flush(
             Put::Stored => {
                 behind.refused.remove(record);
                 behind.count_written(backend, 1);
-                // Where copies cannot be told now, it is written once more.
+                // If the clean mark cannot be replicated now, the record stays dirty and is flushed again.
                 engine.clean(record.location, &record.block);
             }
             Put::Outdated => write_anew(node, engine, record),
@@ -126,7 +127,7 @@ async fn flush(
     (done, failure)
 }
 
-/// The backend has a newer row of the key, of a write that did not come to be. The record gets a number above it.
+/// Rewrites a record with a higher stamp, because the backend holds a newer row from a write that was never committed.
 fn write_anew(node: &Node, engine: &Engine, record: &Unwritten) {
     let state = node.control.state();
     let (location, block) = (record.location, &record.block);
@@ -145,11 +146,12 @@ fn write_anew(node: &Node, engine: &Engine, record: &Unwritten) {
     let ops = vec![PointOp { hash: location.hash, epoch, key: block.key(), action }];
     let space = (location.namespace, location.backend);
     let request = node.stores.operations.request(state.applied, space, operation.lowest_open, ops);
-    // If it fails, it is tried again.
+    // If this write fails, the next flush retries it.
     drop(engine.execute(&request, now));
 }
 
-/// Before this node stops: waits until backends have what it leads, as long as they take it.
+/// Waits, before the node stops, until the dirty items of its primaries are flushed. Gives up if the flush stalls or
+/// takes too long.
 pub(crate) async fn drain(node: &Node) {
     let Some(engine) = node.engine() else { return };
     let waiting = || engine.lags(node.clock.now()).iter().map(|lag| lag.records).sum::<u64>();

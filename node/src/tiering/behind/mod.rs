@@ -1,14 +1,17 @@
-//! `write_behind`: backends are given later what memory has already.
+//! The `write_behind` strategy: a write is acknowledged from memory and the journals, and flushed to the backend later.
 //!
 //! ```text
-//! write ─► memory of all copies, dirty ─► journal on the disk of each ─► answer
+//! write ─► dirty record on all replicas ─► journal on each replica's disk ─► response
 //!                     │
-//!                     └─► flush: row to the backend ─► an effect says that it is clean ─► journals drop it
+//!                     └─► flush: row to the backend ─► an effect marks the record clean ─► journals drop it
 //! ```
 //!
-//! What waits is not kept here but in the engine's table (`engine::tiers::behind`): so a key that is written again has one row to write, the order of
-//! its writes is that of its versions, and whoever becomes primary goes on. Here is what only this node knows: what the backend refused, and
-//! counts. The journal is a store like those on nodes' own disks, written and read back by the same code (`local`).
+//! The queue is the set of dirty records in the engine's table (`engine::tiers::behind`). Repeated writes of a key
+//! therefore coalesce into one row, they are ordered by version, and a new primary continues the flush. This module
+//! holds only node-local state: the dead letters and counters. The journal is an ordinary local store, which `local`
+//! writes and restores.
+//!
+//! Reading order: `flush` → `refused`.
 
 mod flush;
 mod refused;
@@ -37,10 +40,10 @@ use crate::rpc::Node;
 
 #[derive(Debug, Default)]
 pub(crate) struct Behind {
-    /// Most items that this node holds, as primary or copy, and backends do not have, apart from a reserve for other namespaces.
+    /// Maximum number of dirty items on this node, as primary or replica, not counting a reserve for other namespaces.
     pub(crate) max: usize,
     pub(crate) refused: Refused,
-    /// Relaxed: mere counts, by [`Backend`] as a number.
+    /// Counters indexed by [`Backend`]. They are only statistics, so relaxed ordering is enough.
     counts: [Counts; Backend::ALL.len()],
 }
 
@@ -64,10 +67,11 @@ impl Behind {
     }
 }
 
-/// Removes items that backends refused, and what these have of them. Says how many.
+/// Deletes the dead letters of a namespace, or only that of `key`, together with their items and rows. Returns how many
+/// were deleted.
 ///
 /// # Errors
-/// It is not known that they are gone for good.
+/// The deletion could not be confirmed as durable.
 pub(crate) async fn drop_refused(
     node: &Node,
     engine: &Engine,
@@ -92,7 +96,7 @@ pub(crate) async fn drop_refused(
     Ok(count)
 }
 
-/// How it stands with each backend that can be written behind, as far as this node leads the items.
+/// Returns the write-behind statistics of each shared backend, for the items of which this node is the primary.
 pub(crate) fn queues(node: &Node) -> Vec<BehindQueue> {
     let Some(engine) = node.engine() else { return Vec::new() };
     let lags = engine.lags(node.clock.now());

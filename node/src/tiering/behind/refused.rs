@@ -1,7 +1,9 @@
-//! Items that a backend refused: they stay in memory and in the journals, are left out of what is written, and hold up no others.
+//! Dead letters: write-behind items that a backend has rejected. They stay in memory and in the journals, and do not
+//! block other items.
 //!
-//! One that is too large is left alone until somebody asks for another attempt. Others, which a backend without room may take later, are
-//! tried again after pauses that grow. One that is written again is another one. A node that takes a range over finds out by itself.
+//! An item that is too large is retried only on request. Other items are retried with exponential backoff, because a
+//! full backend may accept them later. A new write of the key starts afresh. The list is not replicated, so a new
+//! primary discovers the rejections again.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -13,11 +15,11 @@ use ringhold_backends::Error;
 use ringhold_engine::{Engine, RecordLocation, Unwritten};
 use ringhold_model::{NamespaceId, Version, config::Backend, wire::DeadLetter};
 
-/// Pause after the first refusal; it doubles.
+/// Backoff after the first rejection. It doubles with each further attempt.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// See the module. There are never more than dirty records.
+/// The dead letters by record location and key. The number of dirty records bounds its size.
 #[derive(Debug, Default)]
 pub(crate) struct Refused(Mutex<BTreeMap<(RecordLocation, Box<str>), Letter>>);
 
@@ -27,14 +29,14 @@ struct Letter {
     bytes: u64,
     reason: String,
     attempts: u32,
-    /// Wall clock of the first refusal, milliseconds since 1970.
+    /// Time of the first rejection, in milliseconds since the Unix epoch.
     since_ms: u64,
-    /// `None`: not before somebody asks for it.
+    /// Time of the next retry. `None` if the item is retried only on request.
     next: Option<Instant>,
 }
 
 impl Refused {
-    /// Whether a record is to be given to the backend now.
+    /// Returns whether a record should be flushed now: it is not a dead letter, or its retry is due.
     pub(super) fn may_go(&self, record: &Unwritten) -> bool {
         let letters = self.0.lock();
         if letters.is_empty() {
@@ -44,7 +46,7 @@ impl Refused {
         known.is_none_or(|letter| letter.row != record.row || letter.next.is_some_and(|next| next <= Instant::now()))
     }
 
-    /// True: it was not known.
+    /// Records a rejection and schedules the retry. Returns true if this is the first rejection of this write.
     pub(super) fn add(&self, record: &Unwritten, error: &Error, wall_ms: u64) -> bool {
         let mut letters = self.0.lock();
         let name = (record.location, record.block.key().into());
@@ -87,7 +89,8 @@ impl Refused {
         letters.take(max).map(letter).collect()
     }
 
-    /// Has those of a namespace, or only that of `key`, tried again at once. Says how many.
+    /// Schedules an immediate retry of a namespace's dead letters, or only that of `key`. Returns how many were
+    /// scheduled.
     pub(crate) fn replay(&self, engine: &Engine, namespace: NamespaceId, key: Option<&str>) -> u64 {
         drop(self.current(engine));
         let mut count = 0;
@@ -100,7 +103,7 @@ impl Refused {
         count
     }
 
-    /// Their records, of a namespace or only that of `key`.
+    /// Returns the locations and keys of a namespace's dead letters, or only that of `key`.
     pub(super) fn names(
         &self,
         engine: &Engine,
@@ -113,7 +116,7 @@ impl Refused {
         self.current(engine).into_keys().filter(is_meant).collect()
     }
 
-    /// Those whose records still wait, and are led by this node; the others are forgotten.
+    /// Returns the dead letters whose records are still dirty and led by this node, and forgets the others.
     fn current(&self, engine: &Engine) -> BTreeMap<(RecordLocation, Box<str>), Letter> {
         let letters = self.0.lock().clone();
         let is_current = |(name, letter): (&(RecordLocation, Box<str>), &Letter)| {

@@ -1,4 +1,4 @@
-//! Makes records of rows that are in a backend and not in the index.
+//! Creates stubs for rows that exist in a backend but are missing from the index.
 
 use bytes::Bytes;
 use ringhold_backends::{
@@ -21,11 +21,13 @@ use crate::tiering::stores::fault_of;
 pub(crate) type Key<'a> = (u64, &'a str);
 
 impl Index<'_> {
-    /// Takes in what the backend has of these keys and the index lacks, where ranges are `open`. Keys are distinct; the caller holds
-    /// their locks. Says how many there were.
+    /// Looks up the unindexed keys of incomplete ranges in the backend, and indexes the rows found. Returns the number
+    /// of new stubs.
+    ///
+    /// The keys must be distinct, and the caller must hold their locks.
     ///
     /// # Errors
-    /// It is not known of all of them.
+    /// At least one key could not be looked up or indexed.
     pub(crate) async fn adopt(
         &self,
         namespace: NamespaceId,
@@ -70,7 +72,7 @@ impl Index<'_> {
     async fn take_in(&self, namespace: NamespaceId, found: &[(&PointOp<'_>, Bytes)]) -> Result<u64, Fault> {
         let now = self.node.clock.now();
         let stub = |row: &Envelope<'_>, stamp: Stamp| {
-            // Of an item in two tiers memory gets the value when somebody reads it.
+            // The value of a two-tier item is loaded into memory on its first read.
             let in_tiers =
                 self.backend == Backend::Memory || row.strategy.is_some_and(|strategy| strategy.is_in_tiers());
             let tier = if in_tiers { Tier::Both } else { Tier::Backend };
@@ -97,14 +99,15 @@ impl Index<'_> {
             match outcome {
                 Outcome::Failed(fault) if fault.is_retryable() || matches!(fault, Fault::Unknown) => return Err(fault),
                 Outcome::Stored { .. } => count += 1,
-                // There is no room for it any more, as if it had been evicted.
+                // The item no longer fits, so it is treated as evicted.
                 _ => {}
             }
         }
         Ok(count)
     }
 
-    /// A row that counts: it is an item of this very namespace, was not cleared, and its time is not over.
+    /// Parses a row and returns it if it is still valid: it is an item of this cluster and namespace, and has been
+    /// neither cleared nor expired.
     fn current<'b>(
         &self,
         namespace: NamespaceId,
@@ -121,7 +124,8 @@ impl Index<'_> {
     }
 }
 
-/// The record of a row, with what memory is to hold of the value.
+/// Builds the record for a row. `value` is the part of the value that is kept in memory, which is empty for a plain
+/// stub.
 pub(crate) fn record_of<'a>(
     row: &'a Envelope<'_>,
     (form, value): (Form, &'a [u8]),

@@ -1,13 +1,17 @@
-//! The index of a backend that all nodes share, made anew from what the backend holds: after a restart of all nodes, or where a
-//! range lost all its members.
+//! Rebuilds the index of a shared backend from its rows, after a restart of all nodes or after a range has lost all its
+//! replicas (rule C6).
 //!
-//! A range that began again lacks the records of rows that are there. Until its primary has looked through the backend, each key that
-//! is asked for is looked up there first (`adopt`), and what concerns many keys waits (`whole`). Then the range gets a *mark*: a record
-//! of the cluster's own namespace, which is copied, moved and lost with the range, as its index is. A replica reports no miss
-//! until it has the mark, which reaches it after all records of the rebuild.
+//! A range that was reset has no stubs for its existing rows. Until its primary has scanned the backend, each requested
+//! key is first looked up there (`adopt`), and multi-key operations wait (`whole`). After the scan, the range gets a
+//! *marker*: a record in the cluster's internal namespace, which is replicated, moved and lost together with the
+//! range's index. A replica does not report misses until it has the marker, which arrives after all records of the
+//! rebuild.
 //!
-//! That takes in nothing old, because a removal is answered after its rows went, and rows say which clear they came after. Where the
-//! server cannot list its rows nothing is taken in: nobody could remove by tag or pattern what no node knows of.
+//! A rebuild cannot restore stale items, because a delete is acknowledged only after its row is gone, and each row
+//! records its space's generation. A backend that cannot list its keys is not rebuilt at all, because an invalidation
+//! by tag or pattern would miss the items that are not yet indexed.
+//!
+//! Reading order: this file → `adopt` → `scan`.
 
 mod adopt;
 mod scan;
@@ -31,20 +35,20 @@ pub(super) use self::scan::run;
 use super::store::Store;
 use crate::rpc::Node;
 
-/// Longest wait for the look through a backend. Who asks gets an answer then, and may ask again.
+/// Maximum time that a request waits for the rebuild. It then fails and can be retried.
 const WHOLE_MAX: Duration = Duration::from_secs(2);
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// Ranges whose index may lack records, with their epochs.
+/// The ranges whose index may be incomplete, with their epochs.
 pub(crate) type Open = BTreeMap<RangeId, Epoch>;
 
-/// The index of one backend, at the primaries of its ranges; of memory, that of its items in two tiers.
+/// One backend's index on this node, as of one cluster state. For `memory`, it covers only the two-tier items.
 #[derive(Debug)]
 pub(crate) struct Index<'a> {
     node: &'a Node,
     engine: &'a Engine,
     backend: Backend,
-    /// Who has their rows.
+    /// The store that holds the backend's rows.
     store: &'a Store,
     state: Arc<ClusterState>,
 }
@@ -61,17 +65,19 @@ impl<'a> Index<'a> {
         Some(Self { node, engine, backend, store, state })
     }
 
-    /// Whether the engine may still serve one of these ranges, with an incomplete index, in a role that this node has lost in the index's
-    /// state. [`open`](Self::open) and [`open_replicas`](Self::open_replicas) do not report such a range.
+    /// Returns whether the engine may still serve one of these ranges, with an incomplete index, in a role that this
+    /// node has lost in `self.state`. [`open`](Self::open) and [`open_replicas`](Self::open_replicas) do not report
+    /// such a range.
     fn is_ahead_of_engine(&self, mut ranges: impl Iterator<Item = RangeId>) -> bool {
         self.engine.applied_index() < self.state.applied
             && ranges.any(|range| self.state.range(range).is_some_and(|record| record.resets > 0))
     }
 
-    /// Waits until the engine has given up the roles in these ranges that this node has lost in the index's state.
+    /// Waits until the engine has caught up with `self.state`, if it may still serve one of these ranges in an outdated
+    /// role.
     ///
     /// # Errors
-    /// `Busy` when that takes too long.
+    /// `Busy` if the deadline passes first.
     pub(crate) async fn wait_for_engine(
         &self,
         ranges: impl Iterator<Item = RangeId>,
@@ -83,13 +89,14 @@ impl<'a> Index<'a> {
         Ok(())
     }
 
-    /// Which of these ranges this node leads and may lack records of.
+    /// Returns those of `ranges` that this node leads and whose index may be incomplete.
     pub(crate) fn open(&self, ranges: impl Iterator<Item = RangeId>) -> Open {
         let me = self.node.control.node_id();
         self.unmarked(ranges, |record| record.primary == me, false)
     }
 
-    /// Those of the ranges in which this node is a replica, or is becoming one, and may lack records.
+    /// Returns those of `ranges` in which this node is a non-primary or pending replica and whose index may be
+    /// incomplete.
     pub(crate) fn open_replicas(&self, ranges: impl Iterator<Item = RangeId>) -> Open {
         let me = self.node.control.node_id();
         let follows = |record: &RangeRecord| {
@@ -98,12 +105,12 @@ impl<'a> Index<'a> {
         self.unmarked(ranges, follows, true)
     }
 
-    /// All ranges of the cluster.
+    /// Returns all ranges of the cluster.
     fn ranges(&self) -> impl Iterator<Item = RangeId> + use<> {
         (0..=u16::MAX).map(RangeId).take(self.state.ranges.len())
     }
 
-    /// Those of the selected ranges that were reset at some time, and whose mark this node cannot read.
+    /// Returns the selected ranges that have ever been reset and whose marker this node cannot read.
     fn unmarked(
         &self,
         ranges: impl Iterator<Item = RangeId>,
@@ -127,7 +134,7 @@ impl<'a> Index<'a> {
         open
     }
 
-    /// Under which name the rows of a namespace lie.
+    /// Returns the folder that holds a namespace's rows.
     fn folder(&self, namespace: &Arc<str>) -> Arc<str> {
         self.node.stores.folder(namespace, self.backend, self.backend == Backend::Memory)
     }
@@ -136,14 +143,14 @@ impl<'a> Index<'a> {
         self.state.range_of(hash)
     }
 
-    /// Notes that the index of these ranges lacks nothing.
+    /// Writes the markers that declare the index of these ranges complete.
     async fn close(&self, open: &Open) {
         let (name, operation) = (self.mark(), self.node.stores.operations.begin());
         let record = NewRecord { ttl: Ttl::Never, ..NewRecord::new(b"1", Kind::Number) };
-        // Each range has a table of results of its own, so one number serves all.
+        // Each range deduplicates operation ids separately, so all markers can share one id.
         let set = || Action::Set { n: operation.n, record: record.clone() };
         let ops = open.iter().map(|(range, epoch)| self.mark_op(&name, *range, *epoch, set())).collect();
-        // What is refused or lost stays open, and is looked at again.
+        // A range whose marker is not committed stays incomplete, and is scanned again.
         if let Some(commit) = self.execute((OWN_NAMESPACE, Backend::Memory), operation.lowest_open, ops).commit {
             commit.await;
         }
@@ -153,23 +160,24 @@ impl<'a> Index<'a> {
         format!("index:{}", self.backend)
     }
 
-    /// An operation on the mark of a range. No key has this hash by chance.
+    /// Builds an operation on a range's marker. The marker uses the range's lowest hash, which a real key is very
+    /// unlikely to have.
     fn mark_op<'b>(&self, name: &'b str, range: RangeId, epoch: Epoch, action: Action<'b>) -> PointOp<'b> {
         let hash = u64::from(range.0).checked_shl(64 - u32::from(self.state.range_bits)).unwrap_or(0);
         PointOp { hash, epoch, key: name, action }
     }
 
-    /// Does operations of the node's own.
+    /// Executes internal operations of this node in the engine.
     fn execute(&self, space: (NamespaceId, Backend), lowest_open: u64, ops: Vec<PointOp<'_>>) -> Executed {
         let request = self.node.stores.operations.request(self.state.applied, space, lowest_open, ops);
         self.engine.execute(&request, self.node.clock.now())
     }
 }
 
-/// Waits until the index of a backend lacks nothing in the ranges that this node leads.
+/// Waits until a backend's index is complete in all ranges that this node leads.
 ///
 /// # Errors
-/// `Busy` when that takes longer, `BackendDown` when the backend does not answer.
+/// After a timeout: `BackendDown` if the backend has a problem, and `Busy` otherwise.
 pub(crate) async fn whole(node: &Node, backend: Backend, deadline: Deadline) -> Result<(), Fault> {
     let Some(engine) = node.engine() else { return Ok(()) };
     if backend == Backend::Memory && !node.stores.may_lack_items() {

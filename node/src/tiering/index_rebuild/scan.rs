@@ -1,4 +1,4 @@
-//! The look through a backend for all that the index lacks.
+//! The background task that scans a backend and indexes the rows of all incomplete ranges.
 
 use std::{
     collections::BTreeSet,
@@ -16,19 +16,19 @@ use crate::{
     tiering::{local::note_tiers, store::Store, stores::fault_of},
 };
 
-/// How often it is looked whether a range began again.
+/// Poll interval for ranges that were reset.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// The same while nothing changes.
+/// Interval between checks of the markers while the cluster state is unchanged.
 const REST: Duration = Duration::from_secs(2);
-/// How long is waited after a failure, which is mostly that of a backend or a range that changes hands.
+/// Pause after a failure, which is usually a backend outage or a change of primary.
 const PAUSE: Duration = Duration::from_millis(250);
-/// How often the same rows are tried before all is begun anew.
+/// Number of attempts for one page or batch before the whole scan restarts.
 const ATTEMPTS: u32 = 20;
 const WAIT: Duration = Duration::from_secs(2);
 const NAMES_MAX: usize = 512;
-/// Rows that are read at once: their values may be large.
+/// Maximum number of rows in one read. It is small because values may be large.
 const ROWS_MAX: usize = 32;
-/// So many times at the same time.
+/// Maximum number of concurrent reads.
 const READS: usize = 4;
 
 pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &Store)) {
@@ -42,20 +42,23 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
         if backend == Backend::Memory && engine.has_tiers() {
             note(node).await;
         }
-        // Requests stop looking up keys once nothing is open, so the engine must have given up the ranges that this state does not list.
+        // Requests stop looking up keys once no range is incomplete, so the engine must first give up the ranges that
+        // it has lost in this state.
         if index.is_ahead_of_engine(index.ranges()) {
             continue;
         }
         if backend == Backend::Memory {
             index.check_replicas(applied_index);
         }
-        // What was whole stays so until the state says that a range began again or came here, or a mark was evicted.
+        // A complete index stays complete until a new state resets a range or moves one here, or until a marker is
+        // evicted.
         if whole.is_some_and(|(applied, at)| applied == index.state.applied && at.elapsed() < REST) {
             continue;
         }
         let mut open = index.open(index.ranges());
         if backend == Backend::Memory && !open.is_empty() && !node.stores.may_lack_items() {
-            // Nothing was ever there. Of ranges that the node does not act by yet that is not known.
+            // No two-tier items ever existed, so no scan is needed. That is known only for epochs that the engine has
+            // already applied.
             open.retain(|_, epoch| epoch.0 <= applied_index);
             index.close(&open).await;
             continue;
@@ -83,7 +86,7 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
     }
 }
 
-/// Writes down that memory has items that are in a store too, once. Says whether that is so.
+/// Records in the journal, once, that `memory` has two-tier items. Returns false if that write fails.
 pub(crate) async fn note(node: &Node) -> bool {
     let Some(journal) = node.stores.journal.as_ref().filter(|_| !node.stores.had_tiers()) else { return true };
     let is_noted = note_tiers(journal, node.control.cluster_id()).await;
@@ -94,8 +97,8 @@ pub(crate) async fn note(node: &Node) -> bool {
 }
 
 impl Index<'_> {
-    /// Returns the node's replicas to the fast path once all have their marks. `applied_index` is the engine's: until it has applied a
-    /// reset, it still shows the marks from before.
+    /// Lets reads on this node's replicas skip the marker check once all replicas have their markers. `applied_index`
+    /// is the engine's: until the engine has applied a reset, it still shows the old markers.
     fn check_replicas(&self, applied_index: u64) {
         let since = self.node.stores.replicas_lacking_since();
         let is_current = (1..=applied_index.min(self.state.applied)).contains(&since);
@@ -104,10 +107,10 @@ impl Index<'_> {
         }
     }
 
-    /// Takes in all items of these ranges. Says how many there were.
+    /// Scans the backend and indexes all items of these ranges. Returns the number of new stubs.
     async fn look_through(&self, open: &Open) -> Result<u64, Fault> {
         let mut items = 0;
-        // A namespace that is made meanwhile has no older rows that count.
+        // Namespaces that are created during the scan can be skipped, because they have no valid older rows.
         for (&namespace, record) in &self.state.namespaces {
             let (folder, mut after) = (self.folder(&record.name.as_str().into()), None::<String>);
             loop {
@@ -115,7 +118,7 @@ impl Index<'_> {
                 let own = page.rows.iter().filter(|(_, stamp)| stamp.cluster == self.state.cluster);
                 let keys = own.map(|(key, _)| (key_hash(self.state.hash_seed, namespace, key), &**key));
                 let keys = keys.filter(|(hash, _)| open.contains_key(&self.state.range_of(*hash)));
-                // One may come twice while others write.
+                // A scan may return a key twice during concurrent writes, so the keys are deduplicated.
                 let keys: Vec<Key<'_>> = keys.collect::<BTreeSet<_>>().into_iter().collect();
                 let takes: Vec<_> = keys.chunks(ROWS_MAX).map(|keys| self.take(namespace, keys, open)).collect();
                 let mut taken = stream::iter(takes).buffer_unordered(READS);
@@ -151,7 +154,7 @@ impl Index<'_> {
             let taken = self.adopt(namespace, keys, open, Deadline::after(WAIT)).await;
             drop(order);
             match taken {
-                // They went to another node, which looks for itself.
+                // The ranges have moved to another primary, which runs its own scan, so a retry is pointless.
                 Err(Fault::WrongEpoch { .. } | Fault::NotPrimary { .. }) | Ok(_) => return taken,
                 Err(_) if attempts == ATTEMPTS => return taken,
                 Err(_) => tokio::time::sleep(PAUSE).await,

@@ -1,7 +1,8 @@
-//! What is acknowledged is on the disks of all copies: each is asked whether its own has it, after it has it in memory.
+//! Makes a write durable on the disks of all replicas before it is acknowledged, with a `Settle` call to each replica.
 //!
-//! Memory is what copies answer by, so a slow disk holds up only who waits for it here: writes to backends on disks. What a disk refuses
-//! its node keeps in memory, and removes there what it was to overwrite; so the disk lacks it, but has nothing older.
+//! Replication itself is acknowledged from memory, so a slow disk delays only the writes that need a disk. If a disk
+//! rejects a row, its node keeps the value in memory and removes the previous row. The disk then lacks the item, but
+//! never holds an outdated value.
 
 use std::{collections::BTreeSet, sync::OnceLock, time::Duration};
 
@@ -23,30 +24,32 @@ use crate::{
     tiering::{Store, removals},
 };
 
-/// Pause before a copy that did not answer is asked again.
+/// Pause before a failed `Settle` call is retried.
 const PAUSE: Duration = Duration::from_millis(20);
-/// How long a copy is waited for that is to be in sync. Its disk gets on meanwhile, and it is asked again.
+/// Timeout for a pending member to confirm its disk before promotion. The member keeps writing, and is asked again
+/// later.
 const READY_MAX: Duration = Duration::from_secs(1);
 const LOCATIONS_MAX: usize = 1_024;
 
-/// The connections to other nodes that carry this.
+/// The connections for `Settle` calls to other nodes, created on first use.
 #[derive(Debug, Default)]
 pub(crate) struct Copies(OnceLock<Callers>);
 
-/// What a copy's disk is to have.
+/// The body of a `Settle` request: the changes that must be on the replica's disk.
 #[derive(Debug, Serialize, Deserialize)]
 struct Wanted {
     backend: Backend,
-    /// The records with these hashes, as they are now.
+    /// The namespaces and hashes of the records whose current values must be written.
     locations: Vec<(NamespaceId, u64)>,
     all: bool,
     removals: bool,
 }
 
-/// Waits until the copies of what this node leads have records and removals on their disks.
+/// Waits until the other replicas of this node's primaries have written these records to disk and, with `removals`,
+/// deleted their dropped rows.
 ///
 /// # Errors
-/// `Unknown` when one that is still a member does not say so in time.
+/// `Unknown` if a replica that is still a member does not confirm before the deadline.
 pub(crate) async fn settled(
     node: &Node,
     backend: Backend,
@@ -83,7 +86,7 @@ pub(crate) async fn settled(
     try_join_all(copies.into_iter().map(ask)).await.map(drop)
 }
 
-/// Those of the copies that are to be in sync whose disks have all that they hold. The others are asked again.
+/// Keeps only the promotions whose pending members have all their records on disk. The others are checked again later.
 pub(crate) async fn ready(node: &Node, changes: Vec<Change>) -> Vec<Change> {
     let mut late = BTreeSet::new();
     let has_rows = node.stores.local().next().is_some()
@@ -101,14 +104,14 @@ pub(crate) async fn ready(node: &Node, changes: Vec<Change>) -> Vec<Change> {
     changes.into_iter().filter(|change| !late.contains(&change.member.node)).collect()
 }
 
-/// Who else holds any of these ranges, or is to.
+/// Returns the other in-sync and pending members of those of `ranges` that this node leads.
 fn copies_of(state: &ClusterState, me: Option<NodeId>, ranges: &BTreeSet<usize>) -> BTreeSet<NodeId> {
     let led = ranges.iter().filter_map(|range| state.ranges.get(*range)).filter(|record| record.primary == me);
     let members = led.flat_map(|record| record.in_sync.iter().chain(&record.pending)).map(|member| member.node);
     members.filter(|member| Some(*member) != me).collect()
 }
 
-/// Whether a copy says that its disk has it.
+/// Sends a `Settle` request to a replica and returns whether the replica confirmed it.
 async fn ask(node: &Node, copy: NodeId, wanted: &[u8], deadline: Deadline) -> bool {
     let state = node.control.state();
     let (Some(connector), Some(record)) = (node.connector.get(), state.nodes.get(&copy)) else { return false };
@@ -116,7 +119,7 @@ async fn ask(node: &Node, copy: NodeId, wanted: &[u8], deadline: Deadline) -> bo
     let callers = node.copies.0.get_or_init(|| Callers::new(options, connector.clone()));
     let caller = callers.to(&record.addresses.rpc, Channel::Data, Some(copy));
     match caller.call(Method::Settle, wanted, deadline).await {
-        // One of the last release knows of no such thing.
+        // A node of the previous release does not support `Settle`, which counts as a confirmation.
         Ok(_) | Err(CallError::Fault(Fault::Unsupported(_))) => true,
         Err(_) => false,
     }
@@ -127,7 +130,7 @@ pub(crate) async fn serve(node: &Node, body: &Bytes, deadline: Deadline) -> Resu
     let (engine, backend) = (node.engine().ok_or(Fault::NotFormed)?, wanted.backend);
     let location = |(namespace, hash)| RecordLocation { namespace, backend, hash };
     let locations: Vec<RecordLocation> = wanted.locations.into_iter().map(location).collect();
-    // What a backend on this disk is to have is as good in memory; what no backend has is to be in the journal.
+    // A value that a local backend rejects may stay in memory, but a write-behind value must be in the journal.
     if !write(node, engine, &locations, deadline).await
         && locations.iter().any(|location| engine.lacks_journal(*location))
     {
@@ -146,7 +149,7 @@ pub(crate) async fn serve(node: &Node, body: &Bytes, deadline: Deadline) -> Resu
         }
     }
     if wanted.all {
-        // Others may have begun to write some of them.
+        // Other tasks may still be writing some of the rows, so wait for all key locks.
         drop(node.stores.quiet().await);
     }
     let is_asked_for = |(served, store): &(Backend, &Store)| !store.is_shared() && (wanted.all || *served == backend);

@@ -1,4 +1,4 @@
-//! Reads the values that copies are to be sent, before the engine makes the messages that carry them.
+//! Reads values from disk for replication, before the engine builds the messages that carry them to other replicas.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -11,10 +11,10 @@ use ringhold_rpc::Deadline;
 use super::LocalKey;
 use crate::rpc::Node;
 
-/// Pauses between looks for what is wanted: short while copies are filled.
+/// Bounds of the poll interval for wanted rows. The interval is short while a fill is running.
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
-/// How long a disk that does not answer is left alone.
+/// Pause after a failed disk read.
 const PAUSE: Duration = Duration::from_millis(500);
 const WAIT: Duration = Duration::from_secs(5);
 
@@ -52,8 +52,11 @@ async fn read(node: &Node, engine: &Engine, range: RangeId, wanted: Vec<WantedRo
     engine.loaded(range, records);
 }
 
-/// Records with their values, by the rows that they lay in. One without a row was written over since, and is looked at again; or it
-/// is lost, and found elsewhere. False: the disk did not tell of all.
+/// Reads the wanted rows. Returns the records with their values, each with its row's stamp, and whether all reads
+/// succeeded.
+///
+/// A missing row has either been overwritten, in which case the engine requests the new one, or been lost, in which
+/// case it is fetched from another replica.
 async fn read_rows(
     node: &Node,
     engine: &Engine,

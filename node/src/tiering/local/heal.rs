@@ -1,4 +1,5 @@
-//! A value that this node's disk lost, asked of the other nodes that hold it: what was acknowledged outlives a disk.
+//! Fetches a value that this node's disk has lost from another replica, so that acknowledged writes survive the failure
+//! of a disk.
 
 use std::time::Duration;
 
@@ -11,15 +12,15 @@ use ringhold_rpc::{Caller, Callers, CallersOptions, Deadline};
 
 use super::LocalKey;
 
-/// How often a copy is asked that cannot tell yet.
+/// Maximum number of requests to a replica that cannot serve the version yet.
 const ATTEMPTS: u32 = 10;
-/// Copies are told of commits at least this often.
+/// Pause between those requests. Replicas learn of commits at least this often.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// The value of this version at any other in-sync member; `None`: all of them say that they lack it.
+/// Fetches this version of a value from another in-sync member. Returns `None` if all of them report that they lack it.
 ///
 /// # Errors
-/// One that may have it cannot be asked now.
+/// A member that may have the value is unreachable.
 pub(crate) async fn value_elsewhere(
     key: &LocalKey<'_>,
     version: Version,
@@ -29,7 +30,7 @@ pub(crate) async fn value_elsewhere(
     let (state, me) = (control.state(), control.node_id());
     let record = state.range(state.range_of(hash)).ok_or(Fault::NotFormed)?;
     let connector = key.node.connector.get().ok_or(Fault::Busy)?.clone();
-    // Seldom needed, so nothing is kept open for it.
+    // This is rare, so the connections are not kept open.
     let callers = Callers::new(CallersOptions { cluster: state.cluster, from: me }, connector);
     let mut unreachable = false;
     let mut found = None;

@@ -1,4 +1,4 @@
-//! One key of a backend on this node's disk: reads that have to look twice.
+//! The slow path for one key of a local backend: re-reading under the key's lock when the stub's row was not found.
 
 use std::sync::Arc;
 
@@ -17,10 +17,10 @@ use crate::{
     tiering::{Store, fault_of},
 };
 
-/// How often a record is looked at whose row is not there.
+/// Maximum number of attempts to read a record whose row is missing.
 const LOOKS_MAX: usize = 4;
 
-/// A key of a backend outside, as this node sees it.
+/// One key of an external backend, with the context needed to access it on this node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LocalKey<'a> {
     pub(crate) node: &'a Node,
@@ -30,24 +30,24 @@ pub(crate) struct LocalKey<'a> {
 }
 
 impl LocalKey<'_> {
-    /// The item, if this node is primary of its range.
+    /// Reads the item without counting an access. Fails unless this node is the range's primary.
     fn peek(&self) -> Outcome {
         self.execute(Action::Peek, 0).map_or_else(Outcome::Failed, |mut executed| {
             executed.outcomes.pop().unwrap_or(Outcome::Failed(Fault::Malformed))
         })
     }
 
-    /// The item with its value, after what its stub named was not found: it was written over since, or the disk lost it. Under
-    /// the key's lock nobody writes, so that can be told apart.
+    /// Re-reads an item whose row was not found, because it was either overwritten or lost by the disk. The key's lock
+    /// excludes writers, so the two cases can be told apart.
     ///
     /// # Errors
-    /// `Busy` when it was written over and over; else why this node cannot tell.
+    /// `Busy` if the item keeps changing, or the fault that prevented the read.
     pub(crate) async fn read(&self, store: &Store, deadline: Deadline) -> Result<Outcome, Fault> {
         let _order = self.lock(deadline).await?;
         self.read_locked(store, deadline).await
     }
 
-    /// True when this node holds the record and its disk lacks the value.
+    /// Returns whether this node holds the record but its disk has lost the value.
     pub(crate) async fn is_lost(&self, store: &Store, deadline: Deadline) -> Result<bool, Fault> {
         let _order = self.lock(deadline).await?;
         let Some(block) = self.engine.settled(self.location, self.key) else { return Ok(false) };
@@ -59,18 +59,19 @@ impl LocalKey<'_> {
         tokio::time::timeout(deadline.remaining(), lock).await.map_err(|_| Fault::Overloaded)
     }
 
-    /// Brings its value into memory, where it stays until the key's lock, which the caller holds, is let go.
+    /// Loads the value into memory. The caller must hold the key's lock, and the value stays in memory until that is
+    /// released.
     pub(crate) async fn bring(&self, store: &Store, deadline: Deadline) -> Result<(), Fault> {
         let Some(block) = self.engine.settled(self.location, self.key) else { return Ok(()) };
         match self.whole(&block, store, deadline).await? {
             Some(whole) => self.engine.unsettle(self.location, &whole, self.node.clock.now()),
-            // It is lost here, and found elsewhere or given up.
+            // The disk has lost the value. This read fetches it from another replica or deletes the item.
             None => drop(self.read_locked(store, deadline).await?),
         }
         Ok(())
     }
 
-    /// A record with its value from the disk; `None`: it is not there.
+    /// Returns the record with its value read from disk, or `None` if the row is missing.
     async fn whole(&self, block: &Block, store: &Store, deadline: Deadline) -> Result<Option<Block>, Fault> {
         let Some(stub) = block.absent() else { return Ok(Some(block.clone())) };
         let bodies = store.get(&[self.row_key(block)?], deadline).await;
@@ -97,7 +98,7 @@ impl LocalKey<'_> {
         Err(Fault::Busy)
     }
 
-    /// Removes it, if it is still this version. Says whether it was.
+    /// Deletes the item if it still has this version. Returns whether it was deleted.
     pub(crate) async fn forget(&self, version: Version) -> Result<bool, Fault> {
         let operation = self.node.stores.operations.begin();
         let action = Action::Delete { n: operation.n, when: vec![Condition::OneOf(vec![version])] };

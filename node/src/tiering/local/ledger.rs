@@ -1,5 +1,7 @@
-//! Since when this node has held each range without a break, written on its disks before it acts by that: rows of an earlier
-//! membership, which may be there still, say nothing after a restart.
+//! The *ledger* records since which membership this node has held each range without interruption.
+//!
+//! It is written to the node's disks before the node acts on a new membership. After a restart, it identifies the rows
+//! that remain from earlier memberships and must be ignored.
 
 use std::collections::BTreeMap;
 
@@ -13,20 +15,20 @@ use serde_json::value::{RawValue, to_raw_value};
 use super::leftover_rows::LeftoverRows;
 use crate::{rpc::Node, tiering::Store};
 
-/// Longest wait for a disk, which keeps the node from going on.
+/// Timeout of a disk operation. The node cannot apply a new cluster state while it waits.
 const WAIT: std::time::Duration = std::time::Duration::from_secs(5);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ledger {
     cluster: ClusterId,
-    /// Names of the namespaces that there may be rows of.
+    /// The names of the namespaces that may have rows on this disk.
     pub(super) namespaces: Vec<String>,
-    /// By range the membership from which on its rows count; zero: none does.
+    /// For each range, the oldest membership whose rows are valid. Zero means that no row is valid.
     floors: Vec<u64>,
 }
 
 impl Ledger {
-    /// `None`: there is none, so no row counts.
+    /// Reads the newest ledger from a store. Returns `None` if there is none, in which case no row is valid.
     pub(super) async fn read(store: &Store, deadline: Deadline) -> Result<Option<Self>, Error> {
         let found = store.get_each(&keys(), deadline).await;
         let bodies = found.iter().filter_map(|body| body.as_ref().ok()?.as_ref());
@@ -41,43 +43,46 @@ impl Ledger {
         Ok(row.and_then(|row| serde_json::from_str(row.value.get()).ok()))
     }
 
-    /// The membership from which on rows of a range count.
+    /// Returns the oldest membership whose rows of `range` are valid, or `u64::MAX` if none are.
     pub(super) fn floor(&self, range: RangeId) -> u64 {
         self.floors.get(usize::from(range.0)).copied().filter(|floor| *floor > 0).unwrap_or(u64::MAX)
     }
 }
 
-/// No namespace has this name. It is there twice: a bad sector must not take all other rows with it.
+/// Returns the ledger's row keys, in a folder that no namespace can have. The ledger is stored twice, so that one bad
+/// sector cannot invalidate all other rows.
 fn keys() -> [RowKey; 2] {
     ["ranges", "ranges again"].map(|key| RowKey { namespace: "".into(), key: key.into() })
 }
 
-/// This node's disks and memberships, as its housekeeping follows the state.
+/// Keeps the ledger on this node's disks in step with the cluster state. The housekeeping task owns it.
 #[derive(Debug)]
 pub(crate) struct Disks {
-    /// Until the node takes part in the cluster.
+    /// The rows of the previous incarnation, until the first cluster state is applied.
     leftovers: Option<Vec<LeftoverRows>>,
     memberships: Vec<u64>,
     ledger: Ledger,
     is_written: bool,
-    /// Those of the last one that all disks took.
+    /// The floors of the last ledger that was written to all disks.
     floors: Vec<u64>,
     writes: u64,
 }
 
 impl Disks {
-    /// `leftovers`: what a former run left.
+    /// Creates the tracker with the rows that the previous incarnation left on disk.
     pub(crate) fn new(leftovers: Vec<LeftoverRows>) -> Self {
         let (ledger, memberships, floors) = (Ledger::default(), Vec::new(), Vec::new());
         Self { leftovers: Some(leftovers), memberships, ledger, is_written: true, floors, writes: 0 }
     }
 
-    /// False while a disk lacks it: it is to be [written](Disks::write) again.
+    /// Returns false while a disk lacks the current ledger, in which case the caller must retry
+    /// [`write`](Disks::write).
     pub(crate) fn is_written(&self) -> bool {
         self.is_written
     }
 
-    /// Before the engine acts by a state: puts back what a former run left, and writes down new memberships.
+    /// Restores the previous incarnation's rows and records new memberships in the ledger. Must be called before the
+    /// engine applies `state`.
     pub(crate) async fn follow(&mut self, (node, engine): (&Node, &Engine), state: &ClusterState, me: NodeId) {
         if node.stores.disks().next().is_none() {
             return;
@@ -107,7 +112,8 @@ impl Disks {
             self.memberships[at] = membership;
         }
         if !inherited.is_empty() && !known.is_empty() {
-            // What is put back is no history: copies that are to be filled get it as what is there.
+            // Restored records are not effects, so they are loaded without pending members, which receive them later in
+            // their fill.
             let mut alone = state.clone();
             inherited.keys().for_each(|range| alone.ranges[usize::from(range.0)].pending = None);
             engine.apply_view(&alone, me, node.clock.now());
@@ -132,7 +138,8 @@ impl Disks {
         let body = to_raw_value(ledger).and_then(|value| envelope(stamp, &value).to_body());
         let Ok(body) = body else { return };
         let rows = keys().map(|key| Row { key, stamp, ttl_ms: None, body: body.clone() });
-        // The first write of a run shows whether the disk works, and so does each one after a failure.
+        // The first write after startup is never deferred, because it shows whether the disk works. Nor is a write
+        // after a failure.
         let may_defer = self.writes > 1 && self.is_written;
         let mut is_written = true;
         for store in node.stores.disks() {
@@ -149,7 +156,8 @@ impl Disks {
                 tracing::error!(backend = %store.backend(), why, "this node's list of ranges cannot be written to its disk");
             }
             is_written = false;
-            // By the former one rows of an earlier membership would count. Without any no row does.
+            // The outdated ledger would validate rows of an earlier membership, so delete it. Without a ledger, no row
+            // is valid.
             let former = keys().map(|key| (key, stamp));
             if ledger.floors != self.floors && store.delete(&former, Deadline::after(WAIT)).await.is_err() {
                 tracing::error!(backend = %store.backend(), "this node's outdated list of ranges cannot be removed from its disk either");
@@ -162,12 +170,13 @@ impl Disks {
     }
 }
 
-/// Whether this node ever had an item of memory in a store too, as far as its journal knows. A note that is never taken back.
+/// Returns whether the journal records that this node ever held a two-tier item of `memory`, or true if it cannot be
+/// read. The flag is never cleared.
 pub(super) async fn had_tiers(journal: &Store) -> bool {
     journal.get(&[note()], Deadline::after(WAIT)).await.map_or(true, |found| found.iter().any(Option::is_some))
 }
 
-/// Writes it down. Says whether the disk took it.
+/// Records in the journal that this node holds two-tier items of `memory`. Returns whether the write succeeded.
 pub(crate) async fn note_tiers(journal: &Store, cluster: ClusterId) -> bool {
     let stamp = Stamp { cluster, number: Version { epoch: Epoch(1), seq: 1 } };
     let Ok(body) = envelope(stamp, RawValue::TRUE).to_body() else { return false };

@@ -1,5 +1,7 @@
-//! What a former run of this node left on its own disk: read before the node takes part in the cluster, and put back where a range
-//! lost all other members before this one. As such a node held all that was acknowledged, so did its disk (`copies`).
+//! Restores the rows that the previous incarnation left on this node's disks.
+//!
+//! They are read before the node joins the cluster, and restored only in ranges of which this node was the last member.
+//! That member had every acknowledged write, and so did its disk (see `copies`).
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -23,26 +25,26 @@ use crate::{
     tiering::{Store, Stores, index_rebuild::record_of},
 };
 
-/// Rows that are read, or put back, at once.
+/// Number of rows that are read or restored in one batch.
 const ROWS_MAX: usize = 64;
 const WAIT: Duration = Duration::from_secs(30);
-/// How long a disk that cannot be read is tried again, and how often.
+/// How long an unreadable disk is retried at startup, and the pause between attempts.
 const PATIENCE: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// The rows on one disk.
+/// The ledger and rows found on one disk.
 #[derive(Debug)]
 pub(crate) struct LeftoverRows {
     pub(super) ledger: Ledger,
     rows: Vec<LeftoverRow>,
 }
 
-/// A row without its value, if that is longer than a stub.
+/// A row found on disk. Its value is omitted if the table will hold only a stub.
 #[derive(Debug)]
 struct LeftoverRow {
-    /// Name of the namespace, and whose items they are.
+    /// The namespace's name, and the backend that the item belongs to.
     space: (Arc<str>, Backend),
-    /// Who had the value: the disk alone, or memory too.
+    /// Where the value was stored: on disk only, in two tiers, or in the journal.
     tier: Tier,
     stamp: Stamp,
     size: usize,
@@ -50,10 +52,11 @@ struct LeftoverRow {
 }
 
 impl LeftoverRows {
-    /// What there is on all disks of this node.
+    /// Reads the rows on all of this node's disks.
     ///
     /// # Errors
-    /// One cannot be read, and what to do. Were it taken to be empty, all that is there would be swept.
+    /// A disk cannot be read; the message tells the operator what to do. Treating the disk as empty would make the
+    /// sweep delete all its rows.
     pub(crate) async fn read(stores: &Stores) -> Result<Vec<Self>, String> {
         if let Some(journal) = &stores.journal {
             stores.set_had_tiers(had_tiers(journal).await);
@@ -107,7 +110,8 @@ impl LeftoverRows {
         Ok(Some(Self { ledger, rows }))
     }
 
-    /// Puts back what is in these ranges, which this node leads alone. Says how many items it was.
+    /// Restores the valid rows of `ranges`, in which this node is the only member. Returns the number of restored
+    /// items.
     pub(super) fn restore(
         self,
         (node, engine): (&Node, &Engine),
@@ -187,7 +191,7 @@ async fn read_folder(store: &Store, folder: &Arc<str>) -> Result<Vec<Bytes>, Err
 }
 
 impl LeftoverRow {
-    /// `None`: it is no item.
+    /// Parses a row. Returns `None` if it is a tombstone or invalid.
     fn of(space: &(Arc<str>, Backend), tier: Tier, body: Bytes) -> Option<Self> {
         let stamp = Stamp::of(&body).filter(|_| !is_removal(&body))?;
         let row: Envelope<'_> = serde_json::from_slice(&body).ok()?;
@@ -200,12 +204,13 @@ impl LeftoverRow {
         Some(read)
     }
 
-    /// Whether the table is to have nothing of the value. Memory gets that of an item in two tiers when somebody reads it.
+    /// Returns whether the table gets only a stub. The value of a two-tier item is loaded into memory on its first
+    /// read.
     fn is_stub(&self) -> bool {
         self.tier == Tier::Both || (self.tier == Tier::Backend && self.size > STUB_BYTES)
     }
 
-    /// What the table is to hold of the value.
+    /// Returns the record's form and the bytes of the value that the table keeps.
     fn value<'a>(&self, row: &Envelope<'a>) -> (Form, Cow<'a, [u8]>) {
         let stub = Stub { stamp: self.stamp.number, size: self.size as u64, tier: self.tier };
         if self.is_stub() {
@@ -229,7 +234,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let settings = Settings { file: Some(folder.path().into()), ..Settings::default() };
         let stores = Stores::open(&settings, Forms::default()).unwrap();
-        // Where rows lie.
+        // Block the paths of the row folders with plain files.
         let paths: Vec<_> = (0..256).map(|number| folder.path().join(format!("{number:02x}"))).collect();
         paths.iter().for_each(|path| fs::write(path, "in the way").unwrap());
         let why = LeftoverRows::read(&stores).await.unwrap_err();

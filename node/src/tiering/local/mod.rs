@@ -1,14 +1,18 @@
-//! Rows on this node's own disk: each node keeps there the values of all that it holds, as primary or copy.
+//! Backends on the node's own disk (files and SQLite). Each node stores the values of all its ranges, as primary or
+//! replica.
 //!
-//! A record comes into the engine's table whole, and copies answer as soon as it is there: that is what they promise. Its row is
-//! written right after, and a stub takes the value's place; the range's primary does that before it answers the client. What the
-//! disk does not take stays in memory, within the same limits, and is tried again.
+//! A record enters the engine's table with its value, and a replica acknowledges the effect as soon as it is in memory.
+//! The row is written right afterwards, and a stub then replaces the value. The primary does this before it responds to
+//! the client. A value that the disk rejects stays in memory, within the same limits, and is retried.
 //!
-//! A write or removal is answered when the disks of all copies have it, too (`copies`). So when all nodes are restarted, the last member
-//! of each range has on its own disk all that was acknowledged, and puts it back (`leftovers`) before anybody is answered. Rows of
-//! earlier memberships do not count (`ledger`); nobody names them, and they are swept.
+//! Invariants:
+//! - A write or delete is acknowledged to the client only when it is on the disks of all replicas (`copies`). After a
+//!   restart of all nodes, the last member of each range therefore has every acknowledged write, and restores it before
+//!   serving (`leftover_rows`).
+//! - Rows from an earlier membership are invalid (`ledger`). They are orphans, and `sweep` deletes them.
+//! - A key's lock is held while its row is written, re-read or swept.
 //!
-//! Rows of one key are written, looked for a second time and swept under its lock.
+//! Reading order: `write` → `key` → `heal` → `fill` → `copies` → `ledger` → `leftover_rows` → `sweep`.
 
 mod copies;
 mod fill;
@@ -30,7 +34,7 @@ pub(crate) use self::{
 };
 use crate::rpc::Node;
 
-/// Writes rows that nobody waits for, and reads those that copies are to be sent.
+/// Runs the background tasks that write pending rows to disk and read the values that a fill needs.
 pub(super) async fn run(node: &Node) {
     if node.stores.disks().next().is_some() {
         tokio::join!(write::run(node), fill::run(node));

@@ -1,4 +1,4 @@
-//! Finds rows on this node's disk that no record names: of a former run, or whose removal was lost.
+//! Deletes orphaned rows from this node's disk: those of a previous incarnation, and those whose removal was lost.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use ringhold_rpc::Deadline;
 
 use crate::{rpc::Node, tiering::Store};
 
-/// Removes those of the rows that nobody names. `None`: it could not.
+/// Deletes the orphans among `rows`. Returns their number, or `None` on an error.
 pub(in crate::tiering) async fn sweep_rows(
     node: &Node,
     store: &Store,
@@ -26,7 +26,8 @@ pub(in crate::tiering) async fn sweep_rows(
     sweep_named(node, (of, store), &rows.iter().map(named).collect::<Vec<_>>(), deadline).await
 }
 
-/// The same with the locations of their records.
+/// Deletes the orphans among rows whose record locations are already known. Returns their number, or `None` on an
+/// error.
 pub(in crate::tiering) async fn sweep_named(
     node: &Node,
     (of, store): (Rows, &Store),
@@ -34,7 +35,7 @@ pub(in crate::tiering) async fn sweep_named(
     deadline: Deadline,
 ) -> Option<u64> {
     let (engine, cluster) = (node.engine()?, node.control.cluster_id());
-    // No row of these keys is between the disk and its stub.
+    // The key locks ensure that no write has stored its row but not yet its stub.
     let _order = node.stores.lock(rows.iter().map(|(location, _)| location.hash)).await;
     let is_nobodys = |(location, (key, stamp)): &&(RecordLocation, (RowKey, Stamp))| {
         let is_named = match of {

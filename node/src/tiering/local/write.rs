@@ -1,4 +1,4 @@
-//! From whole records to rows and stubs.
+//! Writes the values of records to the local disk as rows, and lets the engine replace the values with stubs.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -10,24 +10,24 @@ use ringhold_rpc::Deadline;
 
 use crate::{rpc::Node, tiering::journal_folder};
 
-/// How often records without a row are looked for.
+/// Poll interval for records that have no row yet.
 const LOOK_EVERY: Duration = Duration::from_millis(25);
-/// How long a disk that refuses is left alone.
+/// Pause after the disk has rejected a write.
 const PAUSE: Duration = Duration::from_millis(500);
 const WAIT: Duration = Duration::from_secs(5);
-/// Locations in one look, and in one batch of it.
+/// Maximum number of record locations in one poll, and in one batch.
 const LOCATIONS_MAX: usize = 1_024;
 const BATCH_LOCATIONS: usize = 64;
-/// Batches at the same time: a disk syncs several at once.
+/// Number of concurrent batches, which lets the disk combine their syncs.
 const BATCHES: usize = 4;
-/// Bytes of the values of one batch; a single one may be larger.
+/// Target size of the values in one batch, in bytes. The last value may exceed it.
 const BATCH_BYTES: usize = 1 << 20;
 
 pub(super) async fn run(node: &Node) {
     let mut tick = node.pace.next(LOOK_EVERY);
     loop {
         tick.await;
-        // Set before the work: after one that takes longer, the next begins at once.
+        // The timer starts before the work, so that the next round begins immediately after a long one.
         tick = node.pace.next(LOOK_EVERY);
         let Some(engine) = node.engine() else { continue };
         let (mut after, mut is_whole) = (None, true);
@@ -46,7 +46,7 @@ pub(super) async fn run(node: &Node) {
     }
 }
 
-/// Writes the rows of the records at these locations that have none yet. Says whether the disk took all.
+/// Writes the missing rows of the records at these locations. Returns false if the disk failed or the deadline passed.
 pub(crate) async fn write(node: &Node, engine: &Engine, locations: &[RecordLocation], deadline: Deadline) -> bool {
     let (mut rest, mut is_whole) = (locations, true);
     while !rest.is_empty() {
@@ -95,7 +95,7 @@ async fn write_batch(node: &Node, engine: &Engine, rows_of: Rows, records: Vec<U
                 }
                 continue;
             }
-            // It stays in memory, where it is as good.
+            // A value that is too large for the store stays in memory and is served from there.
             Put::Refused(Error::TooLarge { .. }) => {
                 refused.push((row.key.clone(), row.stamp));
                 continue;
@@ -104,7 +104,8 @@ async fn write_batch(node: &Node, engine: &Engine, rows_of: Rows, records: Vec<U
                 refused.push((row.key.clone(), row.stamp));
                 error
             }
-            // All nodes name the same rows of items in two tiers. This one is of an earlier membership, and no record names it.
+            // All replicas use the same stamp for a two-tier row, so the newer row on disk is an orphan from an earlier
+            // membership. Delete it and retry.
             Put::Outdated if record.in_tiers => {
                 let newest = Stamp { number: Version { epoch: Epoch(u64::MAX), seq: u64::MAX }, ..row.stamp };
                 if store.delete(&[(row.key.clone(), newest)], deadline).await.is_ok() {
@@ -120,7 +121,8 @@ async fn write_batch(node: &Node, engine: &Engine, rows_of: Rows, records: Vec<U
         engine.postpone(record.location);
         refusal = Some(error);
     }
-    // Those whose records went meanwhile, and what refused ones were to overwrite: after a restart of all nodes it would count.
+    // Remove the rows whose records have gone in the meantime, and the old rows that rejected puts should have
+    // replaced. A restart of all nodes would restore them.
     nobodys.append(&mut refused);
     if !nobodys.is_empty() && store.remove(&nobodys, deadline).await.is_err() {
         tracing::warn!(?rows_of, "this node's disk fails both writes and removals");
@@ -130,7 +132,7 @@ async fn write_batch(node: &Node, engine: &Engine, rows_of: Rows, records: Vec<U
     is_whole
 }
 
-/// Records whose rows are on their way. Who gives up waiting for them leaves them to be written again.
+/// A guard for records whose rows are being written. If the write is cancelled, it queues them again.
 struct Waiting<'a> {
     engine: &'a Engine,
     records: Vec<Unwritten>,
@@ -142,7 +144,8 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// The row of a record, on this node's own disk or in a backend that all share; `None`: it is of a namespace that is gone.
+/// Builds a record's row for this node's disk (`is_here`) or for a shared backend. Returns `None` if the namespace no
+/// longer exists.
 pub(crate) fn row_of(node: &Node, record: &Unwritten, is_here: bool) -> Option<Row> {
     let Unwritten { location, block, ttl_ms, row, generation, since, in_tiers, is_dirty } = record;
     let namespace = node.stores.name_of(location.namespace, &node.control.state())?;
@@ -156,7 +159,7 @@ pub(crate) fn row_of(node: &Node, record: &Unwritten, is_here: bool) -> Option<R
     Some(Row {
         key: RowKey { namespace, key: block.key().into() },
         stamp,
-        // Here the engine says when it ends, by a clock that makes no steps.
+        // Local rows have no TTL, because the engine expires them by its monotonic clock.
         ttl_ms: ttl_ms.filter(|_| !is_here),
         body: body_of((block.key(), stamp), &block.record(), (None, Some(home)), times)?,
     })

@@ -1,5 +1,7 @@
-//! Writes that depend on the value that is there: increments, swaps, new times to live. Under the key's lock the row is read and the
-//! new one written; then the table is told, which refuses if the record went in between.
+//! Read-modify-write operations: increments, swaps and TTL changes.
+//!
+//! Under the key's lock, the old row is read and the new row is written. The stub is then updated in the engine, which
+//! rejects the write if the record was removed in between.
 
 use ringhold_backends::Row;
 use ringhold_engine::{Item, Outcome, Prepared, StubWrite, incremented_value};
@@ -28,7 +30,7 @@ impl Serving<'_> {
         self.try_change(op, write_path).await.unwrap_or_else(|outcome| outcome)
     }
 
-    /// An error is an outcome too: nothing had to be done for it.
+    /// Performs the change. `Err` is an early outcome that needed no backend write, and is not necessarily a failure.
     async fn try_change(&self, op: &PointOp<'_>, write_path: WritePath) -> Result<Outcome, Outcome> {
         self.check_level(write_path).await.map_err(Outcome::Failed)?;
         let _order = self.lock(std::slice::from_ref(op), write_path).await.map_err(Outcome::Failed)?;
@@ -41,7 +43,8 @@ impl Serving<'_> {
             Outcome::Miss => None,
             outcome => return Err(outcome),
         };
-        // What the backend had may have been the work of this very write, whose node was lost.
+        // Check again: the read may have adopted a row from an earlier attempt of this same write, whose primary
+        // failed.
         let ttl_ms = self.admit(op).await?;
         let stamp = self.node.stores.next_row(op.epoch);
         let mut outcomes = [None];
@@ -59,7 +62,7 @@ impl Serving<'_> {
             let (form, value) = write_path.kept(stamp, &value);
             outcomes[0] = self.write_one_stub(op, former.as_ref(), (form, value)).await;
             if write_path == WritePath::Tiers && matches!(outcomes[0], Some(Outcome::Failed(Fault::Overloaded))) {
-                // Memory is full of what other nodes lead: the item is in the backend alone.
+                // Memory is full of replicas of other nodes' ranges, so store the item without its cached value.
                 outcomes[0] = self.write_one_stub(op, former.as_ref(), (form, &[])).await;
             }
         }
@@ -80,13 +83,15 @@ impl Serving<'_> {
         self.settled(executed).await.pop()
     }
 
-    /// Whether it may be done, and how long a new record would live.
+    /// Checks whether the write may proceed, and returns the TTL that its record would get. `Err` is the write's final
+    /// outcome.
     async fn admit(&self, op: &PointOp<'_>) -> Result<Option<u64>, Outcome> {
         match self.engine.prepare(&self.part(vec![op.clone()]), self.node.clock.now()).pop() {
             Some(Prepared::Go(ttl_ms)) => Ok(ttl_ms),
             Some(Prepared::Told(outcome)) => Err(outcome),
             Some(Prepared::Known) => Err(match (self.one(op.clone()).await, &op.action) {
-                // Done for a node that was lost, with what the answer needs.
+                // The swap was already applied by a primary that has failed, and the old value that the response needs
+                // is lost.
                 (Outcome::Stored { .. }, Action::Swap { .. }) => Outcome::Failed(Fault::Unknown),
                 (outcome, _) => outcome,
             }),
@@ -94,7 +99,8 @@ impl Serving<'_> {
         }
     }
 
-    /// The row that a write makes, and its value. `None`: it changes nothing, which the table finds out, too.
+    /// Returns the row and the value that a write produces, or `None` if the write changes nothing. The engine reaches
+    /// the same conclusion and reports the outcome.
     fn changed(
         &self,
         op: &PointOp<'_>,
@@ -124,7 +130,7 @@ impl Serving<'_> {
     }
 }
 
-/// What is known of an item, with another value.
+/// Returns a record with the attributes and history of `item`, but with another value.
 fn with_value<'a>(item: &'a Item, value: &'a [u8]) -> NewRecord<'a> {
     let Item { block, accessed_at_ms, access_count, .. } = item;
     let (created_at_ms, accessed_at_ms, access_count) = (block.created_at_ms(), *accessed_at_ms, *access_count);

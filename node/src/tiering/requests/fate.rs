@@ -1,35 +1,36 @@
-//! What becomes of a row that a write gave to the backend, when the table has answered.
+//! Decides whether a newly written row is kept, once the engine has accepted or rejected its stub.
 
 use ringhold_engine::Outcome;
 use ringhold_model::wire::Fault;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// The table names it, or whoever has the range now may find it.
+    /// A stub refers to the row, or the row may still be adopted.
     Stays,
-    /// Nobody names it: it is to be removed.
+    /// The row is an orphan and must be removed.
     Goes,
 }
 
-/// Decides it, and says of the write what is not known of it. `has_record`: whether the key has a record all the same, whose row this one
-/// took the place of.
+/// Decides whether the row is kept, and changes `outcome` to `Unknown` if a failed write may still take effect.
+/// `has_record` returns whether the key has an older record, whose row the write has overwritten.
 pub(super) fn fate(outcome: &mut Outcome, has_record: impl Fn() -> bool) -> Fate {
     match outcome {
         Outcome::Stored { .. } | Outcome::Counted { .. } | Outcome::Swapped { .. } | Outcome::Touched { .. } => {
             Fate::Stays
         }
-        // The record that the row was made from went meanwhile.
+        // The record from which the row was computed has been removed in the meantime.
         Outcome::Failed(fault @ Fault::NotCommitted) => {
             *fault = Fault::Busy;
             Fate::Goes
         }
-        // There was no room. Without this row the former item would be lost; the next read finds it, and with it this write.
+        // The engine had no room, but the old row is already overwritten. Removing the new row would lose the item, so
+        // the next read adopts it.
         Outcome::Failed(fault @ (Fault::Overloaded | Fault::OverQuota(_))) if has_record() => {
             *fault = Fault::Unknown;
             Fate::Stays
         }
         Outcome::Failed(Fault::Overloaded | Fault::OverQuota(_)) => Fate::Goes,
-        // The range changed hands between the row and the stub: who has it now may find the row.
+        // The primary changed between writing the row and writing the stub. The new primary may adopt the row.
         Outcome::Failed(fault) => {
             *fault = Fault::Unknown;
             Fate::Stays
@@ -38,8 +39,8 @@ pub(super) fn fate(outcome: &mut Outcome, has_record: impl Fn() -> bool) -> Fate
     }
 }
 
-/// Says what is not known of a write before which a row of its key was removed: where the table refused it, the next read may miss the item
-/// all the same.
+/// Changes a failure to `Unknown` if the write had already removed its key's row, because the next read may then miss
+/// the item.
 pub(super) fn after_removal(outcome: &mut Option<Outcome>) {
     if let Some(Outcome::Failed(fault)) = outcome {
         *fault = Fault::Unknown;
@@ -71,7 +72,7 @@ mod tests {
         assert_eq!(fate(&mut Outcome::Miss, || true), Fate::Goes);
     }
 
-    /// Another row of the call may fail, or the lease end, when this one's row and item are gone already.
+    /// The lease may end, or another row of the call may fail, after this row and its item are already gone.
     #[test]
     fn nobody_is_told_that_nothing_happened_when_a_row_went() {
         let mut outcome = Some(Outcome::Failed(Fault::NoLease));

@@ -1,4 +1,5 @@
-//! Keys whose items may be in the backend although the index does not know them yet: see [`crate::tiering::index_rebuild`].
+//! Handles keys that may exist in the backend but are not indexed yet, because an [index
+//! rebuild](crate::tiering::index_rebuild) is running.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +12,12 @@ use super::Serving;
 use crate::tiering::index_rebuild::{Index, Open};
 
 impl Serving<'_> {
-    /// Prepares the frame's reads, and returns the places of those for which a miss proves nothing: this node is a replica of a range
-    /// whose index may still be incomplete. That is decided before the reads, because the last records and the mark may arrive just after.
+    /// Indexes the request's keys where this node is the primary. Returns the indexes of the operations for which a
+    /// miss proves nothing, because this node is a replica of a range whose index may be incomplete. That is decided
+    /// before the reads, because the last records and the marker may arrive just after them.
     ///
     /// # Errors
-    /// It is not known what the backend has: nothing can be done then.
+    /// The backend could not be checked, so none of the operations can be executed.
     pub(super) async fn complete_index(&self) -> Result<Vec<usize>, Fault> {
         let (stores, is_memory) = (&self.node.stores, self.request.backend == Backend::Memory);
         let primaries_lack = !is_memory || stores.may_lack_items();
@@ -32,10 +34,10 @@ impl Serving<'_> {
         Ok(unsure)
     }
 
-    /// Takes in what the backend has of the frame's keys, in the ranges that this node leads.
+    /// Indexes the backend's rows for the request's keys, in the incomplete ranges that this node leads.
     async fn adopt_missing(&self, index: &Index<'_>) -> Result<(), Fault> {
         let is_memory = self.request.backend == Backend::Memory;
-        // A record in memory alone takes no row's place.
+        // In `memory`, even a plain set needs the lookup, because it would not overwrite an existing row.
         let wanted = || self.request.ops.iter().filter(|op| is_memory || depends(op));
         let open = index.open(wanted().map(|op| index.range_of(op.hash)));
         if open.is_empty() {
@@ -50,7 +52,8 @@ impl Serving<'_> {
     }
 }
 
-/// A set does the same whatever is there, unless it has conditions or keeps the TTL.
+/// Returns whether an operation depends on the existing item. Only a set without conditions that does not keep the TTL
+/// is independent of it.
 fn depends(op: &PointOp<'_>) -> bool {
     !matches!(&op.action, Action::Set { record, .. } if record.when.is_empty() && !record.ttl.is_kept())
 }

@@ -1,6 +1,6 @@
-//! Reads of records in two tiers whose value memory has let go of: from the backend, and back into memory.
+//! Reloads the evicted cached values of two-tier items from the backend.
 //!
-//! Who reads holds the key's lock, so that one call loads a value, and the others find it in memory.
+//! The reader holds the key's lock, so only one request loads a value, and concurrent readers then find it in memory.
 
 use ringhold_backends::RowKey;
 use ringhold_engine::{Item, Outcome};
@@ -13,7 +13,7 @@ use super::{Serving, WritePath, rows::filled};
 use crate::tiering::fault_of;
 
 impl Serving<'_> {
-    /// Puts the values into those of the outcomes that lack them.
+    /// Loads the values of the hits in `outcomes` that have no cached value.
     pub(super) async fn load(&self, ops: &[PointOp<'_>], outcomes: &mut [Outcome]) {
         let lacks = |outcome: &Outcome| matches!(outcome, Outcome::Hit(item) if item.block.is_uncached());
         let positions: Vec<usize> = (0..outcomes.len()).filter(|at| lacks(&outcomes[*at])).collect();
@@ -25,7 +25,8 @@ impl Serving<'_> {
         let loaded = loaded.unwrap_or_else(|fault| positions.iter().map(|_| Outcome::Failed(fault.clone())).collect());
         for (at, loaded) in positions.into_iter().zip(loaded) {
             outcomes[at] = match (&outcomes[at], loaded) {
-                // The read was counted, the look that followed was not.
+                // Keep the access statistics of the original read, because the second lookup did not count as an
+                // access.
                 (Outcome::Hit(read), Outcome::Hit(item)) if read.block.version() == item.block.version() => {
                     Outcome::Hit(Item { block: item.block, ..read.clone() })
                 }
@@ -61,7 +62,8 @@ impl Serving<'_> {
         Ok(outcomes)
     }
 
-    /// `uncached`: the item as it is in the table; `found`: with its value.
+    /// Caches a loaded value in memory. `uncached` is the item as it is in the table, and `found` is the same item with
+    /// its value.
     pub(super) fn cache_value(&self, op: &PointOp<'_>, uncached: &Item, found: &Item) -> Result<(), Fault> {
         let whole = self.engine.whole(self.location(op), &uncached.block, found.block.value())?;
         self.engine.cache_value(self.location(op), &whole, self.node.clock.now());

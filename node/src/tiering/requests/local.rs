@@ -1,4 +1,5 @@
-//! Frames on a backend whose rows lie on this node's own disk: the engine does them as it does those in memory, and the rows follow.
+//! Serves requests on a local backend. The engine executes them as it does in memory, and the rows are written
+//! afterwards.
 
 use ringhold_engine::{Executed, Outcome, RecordLocation, Rows};
 use ringhold_model::wire::{Action, Fault, PointOp};
@@ -22,12 +23,14 @@ impl Serving<'_> {
         };
         let written = ops.iter().zip(&outcomes).filter(|(_, outcome)| has_row(outcome));
         let locations: Vec<RecordLocation> = written.map(|(op, _)| self.local_key(op).location).collect();
-        // What the disk does not take is in the memory of all copies, and tried again; but nobody is told that it is done.
+        // If the disk rejects a row, the value stays in the memory of all replicas and is retried, but the write is not
+        // reported as successful.
         let writing = local::write(self.node, self.engine, &locations, self.deadline);
         if let Some(commit) = commit {
             let (outcome, _) = tokio::join!(commit, writing);
             outcome.settle(&mut outcomes);
-            // What had to wait, because readers were shown what it overwrites.
+            // Write the rows that had to wait for the commit, because readers could still see the rows that they
+            // replace.
             local::write(self.node, self.engine, &locations, self.deadline).await;
         } else {
             writing.await;
@@ -36,8 +39,8 @@ impl Serving<'_> {
         outcomes
     }
 
-    /// Waits until what was done outlives a restart of all nodes: until it is on the disks of all copies, where rows or journals lie
-    /// there.
+    /// Waits until the writes would survive a restart of all nodes, that is, until their rows or journal entries are on
+    /// the disks of all replicas. On failure, their outcomes become `Unknown`.
     pub(super) async fn outlive(&self, ops: &[PointOp<'_>], outcomes: &mut [Outcome], left: Left) {
         let (mut locations, mut is_removal) = (Vec::new(), left.rows);
         let is_changed = |outcome: &Outcome| match outcome {
@@ -74,7 +77,7 @@ impl Serving<'_> {
         }
     }
 
-    /// Executes. Operations that need the value that is there find it in memory.
+    /// Executes operations in the engine, after loading the current value into memory for those that need it.
     async fn execute_whole(&self, ops: &[PointOp<'_>]) -> Result<Executed, Fault> {
         let needy: Vec<&PointOp<'_>> = ops.iter().filter(|op| needs_value(&op.action)).collect();
         let order = self.node.stores.lock(needy.iter().map(|op| op.hash));
@@ -87,11 +90,11 @@ impl Serving<'_> {
         Ok(executed)
     }
 
-    /// Reads an item whose row was another one than its stub names.
+    /// Re-reads an item whose row did not match its stub.
     pub(super) async fn read_again(&self, op: &PointOp<'_>) -> Result<Outcome, Fault> {
         let key = self.local_key(op);
         match key.read(self.store, self.deadline).await? {
-            // Only the primary may look elsewhere.
+            // Only the primary may fetch a lost value from other replicas.
             Outcome::Failed(Fault::NotPrimary { .. }) if self.request.any_copy => {
                 let is_lost = key.is_lost(self.store, self.deadline).await?;
                 Err(if is_lost { Fault::ValueLost } else { Fault::NotCommitted })
@@ -116,7 +119,8 @@ fn stores(action: &Action<'_>) -> bool {
     matches!(action, Action::Set { .. } | Action::Swap { .. } | Action::Increment { .. })
 }
 
-/// An increment does not: what has a stub is longer than a number.
+/// Returns whether an action needs the current value. An increment does not, because a value that has a stub is too
+/// long to be a number.
 fn needs_value(action: &Action<'_>) -> bool {
     matches!(action, Action::Swap { .. } | Action::Touch { .. })
 }

@@ -1,12 +1,15 @@
-//! Calls on single keys of backends outside: the engine says what exists and orders, the backend keeps the bytes.
+//! Serves single-key operations on external backends and on two-tier items. The engine orders the operations and
+//! decides which items exist; the backend only stores the values.
 //!
-//! The same for records in two tiers, which memory has too, whatever their backend: `write_path` tells them apart, `load` brings back what memory
-//! let go of.
+//! A write holds its key's lock from before the backend call until all replicas have the stub (rule S5). The row is
+//! written first, so that a stub never refers to a missing value. If the stub is then not committed, the row is an
+//! orphan.
 //!
-//! A write holds its key's lock from before the backend is told until copies hold the stub. The row goes first, so that a stub never
-//! names bytes that are not there; if the stub does not come to be, nobody names the row. A read takes the stub, then the row that
-//! it names; where the row is another one, it looks again under the key's lock, and brings the two together (`read`). What depends on the value
-//! that is there is in `change`.
+//! A read fetches the stub and then its row. If the row has a different stamp, the read retries under the key's lock
+//! and reconciles the two.
+//!
+//! Reading order: this file → `write_path` (where a value is stored) → `write` → `fate` → `change` (read-modify-write)
+//! → `read` → `rows` → `load` (reloading cached values) → `local` → `index_rebuild`.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -45,7 +48,7 @@ use crate::{
     tiering::Store,
 };
 
-/// A frame that is being served.
+/// The context of a point request that is being served.
 struct Serving<'a> {
     node: &'a Node,
     engine: &'a Engine,
@@ -57,12 +60,12 @@ struct Serving<'a> {
     terms: Terms,
 }
 
-/// What the operations of a part of a frame have in common.
+/// The class of an operation. Only adjacent operations of the same class are batched.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Class {
     Read,
     Write,
-    /// A write that depends on the value that is there.
+    /// A write that depends on the current value.
     Change,
     /// A program or a step of a transaction. The engine declines it if a backend has the key.
     Program,
@@ -81,13 +84,13 @@ impl Class {
     }
 }
 
-/// Answers a frame on a backend outside.
+/// Serves a point request that involves an external backend, and returns the encoded response.
 pub(crate) async fn call(node: Arc<Node>, body: Bytes, terms: Terms) -> Result<Vec<u8>, Fault> {
     let Terms { deadline, level, .. } = terms;
     let mut request: PointRequest<'_> = decode(&body).map_err(|_| Fault::Malformed)?;
     let engine = node.caught_up(request.view, deadline).await?;
     let (job, written) = (Job::of(&request, level), node.writing.begin());
-    // Whether an item is in two tiers is its own: it stays so when the config says otherwise.
+    // The strategy is stored with each item, so that a two-tier item stays one when the config changes.
     let strategy = engine.config_strategy(request.namespace, request.backend).filter(|own| own.is_in_tiers());
     if let Some(strategy) = strategy {
         request.ops.iter_mut().for_each(|op| name_strategy(&mut op.action, strategy));
@@ -101,7 +104,7 @@ pub(crate) async fn call(node: Arc<Node>, body: Bytes, terms: Terms) -> Result<V
     reply
 }
 
-/// Loads the values that only a backend has into the outcomes of reads in memory.
+/// Completes the outcomes of in-memory reads by loading evicted cached values from the backend.
 pub(crate) async fn load(
     node: &Node,
     engine: &Engine,
@@ -132,16 +135,18 @@ fn serving<'a>(
 }
 
 impl Serving<'_> {
-    /// In order, but all at once what neighbours of one class do to different keys.
+    /// Executes the operations in order, batching adjacent operations of the same class.
     async fn run(&self) -> Vec<Outcome> {
         let unsure = match self.complete_index().await {
             Ok(unsure) => unsure,
             Err(fault) => return self.request.ops.iter().map(|_| Outcome::Failed(fault.clone())).collect(),
         };
         let mut outcomes: Vec<Outcome> = Vec::with_capacity(self.request.ops.len());
-        // Keys with an operation that will be sent again: later ones on them wait for it.
+        // The keys on which an operation failed and will be retried. Later operations on them fail too, which preserves
+        // their order.
         let mut held = HashMap::new();
-        // What has to outlive all nodes before it is told, which is seen to at once for the whole frame.
+        // The indexes of writes that must be durable before the response. They are synced together at the end of the
+        // request.
         let (mut late, mut all_left) = (Vec::new(), Left::default());
         let mut rest = &self.request.ops[..];
         let mut superseded = self.engine.superseded(self.request);
@@ -187,7 +192,7 @@ impl Serving<'_> {
         }
         for at in unsure {
             if matches!(outcomes[at], Outcome::Miss | Outcome::Ran { .. }) && self.request.ops[at].action.is_read() {
-                // The router asks the primary, which looks the key up in the backend.
+                // The router then retries at the primary, which looks the key up in the backend.
                 outcomes[at] = Outcome::Failed(Fault::NotCommitted);
             }
         }
@@ -201,7 +206,8 @@ impl Serving<'_> {
         outcomes
     }
 
-    /// Keeps others from writing to the keys. Who waits behind a backend that hangs gives up in time.
+    /// Acquires the write locks of the keys. Fails with `Overloaded` at the deadline, for example if the holder is
+    /// stuck on a hanging backend.
     async fn lock(&self, ops: &[PointOp<'_>], write_path: WritePath) -> Result<Vec<MutexGuard<'_, ()>>, Fault> {
         let hashes = || ops.iter().map(|op| op.hash);
         let lock = async {
@@ -214,7 +220,8 @@ impl Serving<'_> {
         tokio::time::timeout(self.deadline.remaining(), lock).await.map_err(|_| Fault::Overloaded)
     }
 
-    /// How many operations from the first on are of one class, on different keys, kept in the same way, and held up by nothing.
+    /// Returns how many leading operations form one batch: they have the same class and write path, their keys are not
+    /// blocked by a failure, and writes have distinct keys.
     fn together(&self, ops: &[PointOp<'_>], write_path: WritePath, held: &HashMap<u64, Fault>) -> usize {
         let (class, mut seen) = (Class::of(&ops[0].action), HashSet::new());
         let is_one = |op: &&PointOp<'_>| {
@@ -231,7 +238,7 @@ impl Serving<'_> {
         self.execute(&self.part(vec![op])).await.pop().unwrap_or(Outcome::Failed(Fault::Malformed))
     }
 
-    /// Executes, and waits until copies hold it.
+    /// Executes a request in the engine and waits until its writes are committed.
     async fn execute(&self, request: &PointRequest<'_>) -> Vec<Outcome> {
         self.settled(self.engine.execute(request, self.node.clock.now())).await
     }
@@ -250,8 +257,8 @@ impl Serving<'_> {
         outcomes
     }
 
-    /// The frame with other operations. Of a backend that all nodes share the primary alone answers: only it orders what the backend
-    /// is told. What is in memory copies answer too.
+    /// Returns a copy of the request with other operations. Only the primary may read from a shared backend, because
+    /// only it orders the backend's writes. Other replicas may read from memory or their own disks.
     fn part<'b>(&self, ops: Vec<PointOp<'b>>) -> PointRequest<'b> {
         let PointRequest { view, namespace, backend, router, lowest_open, retry, any_copy, .. } = *self.request;
         let any_copy = any_copy && (backend == Backend::Memory || !self.store.is_shared());

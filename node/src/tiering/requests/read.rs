@@ -1,4 +1,4 @@
-//! Reads of items that a backend outside keeps, and what is done where it has another row than the stub names.
+//! Reads items from an external backend, and reconciles a stub with its row when their stamps differ.
 
 use bytes::Bytes;
 use ringhold_backends::{Envelope, Maker, RowKey, Stamp, WriteKind, row::is_removal};
@@ -45,9 +45,10 @@ impl Serving<'_> {
         self.current(op).await
     }
 
-    /// The item with its value. The caller holds the key's lock, so nobody writes: where the backend has another row than the stub
-    /// names, it is that of a write that lost its node before the stub was made, and counts from now on; or the backend has lost
-    /// the row.
+    /// Returns the current item with its value. The caller must hold the key's lock, so no write is in progress.
+    ///
+    /// A row that is newer than the stub comes from a write whose primary failed before it committed the stub, and is
+    /// adopted. Any other mismatch means that the backend has lost the row.
     pub(super) async fn current(&self, op: &PointOp<'_>) -> Result<Outcome, Fault> {
         let peek = PointOp { action: Action::Peek, ..op.clone() };
         let found = self.one(peek.clone()).await;
@@ -67,7 +68,7 @@ impl Serving<'_> {
         match newer {
             Some(body) => self.adopt(op, item, body).await?,
             None => {
-                // A disk may have lost what other nodes have on theirs.
+                // Another replica may still have the value that this node's disk has lost.
                 let is_local = !self.store.is_shared();
                 let version = item.block.version();
                 if is_local && let Some(text) = value_elsewhere(&self.local_key(op), version, self.deadline).await? {
@@ -92,14 +93,14 @@ impl Serving<'_> {
         }
     }
 
-    /// An item whose value memory has.
+    /// Unseals an item whose value is in memory, and returns it as a hit.
     fn opened(&self, item: &Item) -> Result<Outcome, Fault> {
         let mut item = item.clone();
         self.engine.open((self.request.namespace, self.request.backend), &mut item)?;
         Ok(Outcome::Hit(item))
     }
 
-    /// Makes the stub of a row whose write was lost between the two, in the place of `item`.
+    /// Replaces `item` with a stub for a newer row, whose write was interrupted between the row and the stub.
     async fn adopt(&self, op: &PointOp<'_>, item: &Item, body: &Bytes) -> Result<(), Fault> {
         let damaged =
             || Fault::BackendDown { backend: self.store.backend(), reason: "the item is damaged there".into() };
@@ -121,13 +122,14 @@ impl Serving<'_> {
         self.own(PointOp { action, ..op.clone() }, operation.lowest_open).await
     }
 
-    /// Does the second half of a lost write under its own name, so that it is answered and not done again when it is sent again.
-    /// False: its router has stopped waiting for it. `former`: the item with the value of the row.
+    /// Completes an interrupted write under its original operation id, so that a retry gets the result instead of being
+    /// applied twice. Returns false if that fails, usually because the router no longer waits for the operation.
+    /// `former` is the item with the row's value.
     async fn finish(&self, op: &PointOp<'_>, maker: Maker, former: &Item, record: NewRecord<'_>) -> bool {
         let (n, form, value, ttl) = (maker.n, record.form, record.value, record.ttl);
         let action = match maker.kind {
             WriteKind::Set => Action::Set { n, record },
-            // The value that is there is the sum.
+            // The row already holds the sum, so add zero.
             WriteKind::Increment => Action::Increment { n, by: 0, initial: 0, record },
             WriteKind::Touch => Action::Touch { n, ttl, when: Vec::new() },
         };
@@ -138,7 +140,7 @@ impl Serving<'_> {
         !matches!(self.settled(executed).await.pop(), None | Some(Outcome::Failed(_)))
     }
 
-    /// A write of the node's own, which is to be as its conditions expect.
+    /// Executes an internal write of this node. An unmet condition is not an error.
     async fn own(&self, op: PointOp<'_>, lowest_open: u64) -> Result<(), Fault> {
         let router: RouterId = self.node.stores.operations.run();
         let request = PointRequest { router, lowest_open, retry: false, ..self.part(vec![op]) };

@@ -1,4 +1,4 @@
-//! Between stubs and the rows that they name.
+//! Helpers that join stubs with the rows that they refer to.
 
 use bytes::Bytes;
 use ringhold_backends::{RowKey, Stamp, row::value_in};
@@ -17,7 +17,7 @@ use crate::{
     tiering::{Store, fault_of, local::LocalKey},
 };
 
-/// Puts the values into a page of a scan; items whose rows are gone are left out.
+/// Loads the values for a page of a scan. Items whose rows are gone are left out.
 pub(crate) async fn fill(
     node: &Node,
     backend: Backend,
@@ -52,7 +52,7 @@ pub(crate) async fn fill(
     Ok(())
 }
 
-/// An item whose row on this node's disk was written over since the page was made, or is lost.
+/// Re-reads an item whose local row has been lost, or overwritten since the page was built.
 async fn read_again(
     node: &Node,
     store: &Store,
@@ -69,7 +69,7 @@ async fn read_again(
     }
 }
 
-/// The item with its value, if the row is the one that its stub names.
+/// Returns the item with the row's value, or `None` if the row does not have the expected stamp.
 pub(super) fn filled(item: &Item, body: &Bytes, stamp: Stamp) -> Option<Item> {
     let block = item.block.with_value(&value_in(body, stamp)?);
     Some(Item { block, ..item.clone() })
@@ -83,7 +83,7 @@ pub(super) fn stubs_of(outcomes: &[Outcome]) -> Vec<(usize, Stub)> {
     outcomes.iter().enumerate().filter_map(stub).collect()
 }
 
-/// The operation as the table is told of it, when its row has this number.
+/// Returns the operation to pass to the engine, in which a set carries the stub for a row with this stamp.
 pub(super) fn staged<'a>(op: &PointOp<'a>, stamp: Version, write_path: WritePath) -> PointOp<'a> {
     let mut staged = op.clone();
     if let Action::Set { record, .. } = &mut staged.action {

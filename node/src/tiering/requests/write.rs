@@ -1,4 +1,5 @@
-//! Writes that store or remove whatever is there: the row, then the table, then what is not known of either.
+//! Writes that do not need the current value, such as sets and deletes. They update the row, then the engine's table,
+//! and then clean up after failures.
 
 use std::collections::HashSet;
 
@@ -43,7 +44,8 @@ impl Serving<'_> {
                     if let Action::Set { record, .. } = &mut staged[at].action
                         && record.ttl.is_kept()
                     {
-                        // If the old record goes while the row is written, the new one must still end with its row.
+                        // Fix the TTL now: if the old record is removed while the row is being written, the new record
+                        // must still expire with its row.
                         record.ttl = ttl_ms.map_or(Ttl::Never, Ttl::Millis).or_keep();
                     }
                     match self.row(&ops[at], record, stamps[at], (ttl_ms, write_path)) {
@@ -72,8 +74,8 @@ impl Serving<'_> {
         outcomes.into_iter().map(|outcome| outcome.unwrap_or(Outcome::Failed(Fault::Unknown))).collect()
     }
 
-    /// Removes rows before the table is told, so that what went is gone for good: the rows say what there is when all nodes were restarted.
-    /// Returns the writes whose rows are gone; of the others the outcome is known.
+    /// Removes rows before the engine removes their records, so that a restart of all nodes cannot restore the items.
+    /// Returns the indexes of the writes whose rows are gone, and sets the outcome of the others to the failure.
     pub(super) async fn remove_first(
         &self,
         (ops, write_path): (&[PointOp<'_>], WritePath),
@@ -90,7 +92,8 @@ impl Serving<'_> {
         removals
     }
 
-    /// Where memory is full of what other nodes lead, the items are in the backend alone.
+    /// Retries, without the cached value, the sets that failed because memory is full of replicas of other nodes'
+    /// ranges.
     async fn keep_uncached(&self, ops: &[PointOp<'_>], done: &mut [Outcome]) {
         let uncached = |(at, outcome): (usize, &Outcome)| match (&ops[at].action, outcome) {
             (Action::Set { n, record }, Outcome::Failed(Fault::Overloaded)) => {
@@ -108,7 +111,8 @@ impl Serving<'_> {
         }
     }
 
-    /// Removes the rows that nobody names after all, and says of writes what is not known of them. `kept`: whose rows are there.
+    /// Removes the rows of writes that the engine rejected, and marks uncertain outcomes as `Unknown`. `kept` holds the
+    /// indexes of the writes whose rows were stored.
     pub(super) async fn clean_up(
         &self,
         (ops, write_path): (&[PointOp<'_>], WritePath),
@@ -124,27 +128,29 @@ impl Serving<'_> {
         }
         let row = |at: &usize| (self.key(ops[*at].key, write_path.is_in_tiers()), self.stamp(stamps[*at]));
         let removed = self.remove_rows(gone.iter().map(row).collect()).await;
-        // Nobody names those that stay. The cleaner finds them, or the next nodes do when all of these are gone before.
+        // A row that could not be removed is an orphan. The sweep deletes it, but an earlier restart of all nodes would
+        // restore it, so the outcome is unknown.
         for (at, _) in gone.into_iter().zip(removed).filter(|(_, removed)| removed.is_err()) {
             outcomes[at] = Some(Outcome::Failed(Fault::Unknown));
         }
     }
 
-    /// Whether there is a record of the key; the caller holds its lock.
+    /// Returns whether the key may have a record. The caller must hold the key's lock.
     fn has_record(&self, op: &PointOp<'_>) -> bool {
         let peek = PointOp { action: Action::Peek, ..op.clone() };
         let found = self.engine.execute(&self.part(vec![peek]), self.node.clock.now()).outcomes;
         !matches!(found[..], [Outcome::Miss])
     }
 
-    /// One result a row.
+    /// Removes rows and returns one result per row.
     async fn remove_rows(&self, rows: Vec<(RowKey, Stamp)>) -> Vec<Result<(), Fault>> {
         let removed = self.store.remove_each(&rows, self.deadline).await;
         let fault = |error| fault_of(self.store.backend(), error, true);
         removed.into_iter().map(|removed| removed.map(drop).map_err(fault)).collect()
     }
 
-    /// Gives rows to the backend. Says which are kept there; of the others the outcome.
+    /// Writes rows to the backend. Returns the indexes of the writes whose rows were stored, and sets the outcome of
+    /// the others to the failure.
     pub(super) async fn put_rows(&self, rows: Vec<(usize, Row)>, outcomes: &mut [Option<Outcome>]) -> HashSet<usize> {
         let (positions, rows): (Vec<usize>, Vec<Row>) = rows.into_iter().unzip();
         if rows.is_empty() {
@@ -161,7 +167,7 @@ impl Serving<'_> {
                 Put::Stored => {
                     kept.insert(at);
                 }
-                // Another node leads the range by now, and has written.
+                // Another node has become the primary and has written a newer row.
                 Put::Outdated => outcomes[at] = Some(Outcome::Failed(Fault::Busy)),
                 Put::Refused(error) => outcomes[at] = Some(failed(error)),
             }

@@ -1,4 +1,5 @@
-//! Where the bytes of a record go: by its strategy, its backend, and where rows of that backend lie.
+//! Chooses where a write stores its value, from the item's strategy, its backend, and whether that backend is shared or
+//! local.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,29 +15,31 @@ use ringhold_model::{
 use super::Serving;
 use crate::tiering::index_rebuild;
 
-/// Longest wait for the other nodes of a new cluster to say what they can do.
+/// Maximum time to wait for the nodes of a new cluster to report their feature level.
 const LEVEL_PATIENCE: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WritePath {
-    /// Into memory alone.
+    /// The value is stored in memory only.
     Memory,
-    /// To a backend that all nodes share; the table has a stub.
+    /// The value is stored in a shared backend, and the table holds a stub.
     Shared,
-    /// Into the table, and from there to each node's own disk.
+    /// The value is replicated through the table, and each node then writes it to its own disk.
     Disk,
-    /// Into two tiers: first to the backend, then into memory too.
+    /// Write-through: the value is stored in the backend first, and then cached in memory.
     Tiers,
-    /// Into memory and the journals, and later to a backend that all nodes share.
+    /// Write-behind: the value is stored in memory and the journals, and later flushed to a shared backend.
     Behind,
 }
 
-/// Rows of records whose place others take that are not overwritten, but removed.
+/// The kinds of stale rows that a write leaves behind. They must be removed, because the new record does not overwrite
+/// them.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Left {
-    /// On this node's disk, under another name. Those of a backend that all share go before the table is told.
+    /// Rows in another folder on this node's disk. Stale rows in a shared backend are removed before the table is
+    /// updated instead.
     pub(super) rows: bool,
-    /// In the journals.
+    /// Rows in the write-behind journals.
     pub(super) journal: bool,
 }
 
@@ -51,7 +54,8 @@ impl Left {
 }
 
 impl WritePath {
-    /// How the table holds a value whose row, if it has one, is written with this number, and what of it.
+    /// Returns the record's form and the bytes of the value that the table keeps, given the stamp of its row, if it has
+    /// one.
     pub(super) fn kept(self, stamp: Version, value: &[u8]) -> (Form, &[u8]) {
         let stub = |tier| Stub { stamp, size: value.len() as u64, tier }.into();
         match self {
@@ -62,19 +66,20 @@ impl WritePath {
         }
     }
 
-    /// Whether memory has it too.
+    /// Returns whether the item is stored in both memory and a backend.
     pub(super) fn is_in_tiers(self) -> bool {
         matches!(self, Self::Tiers | Self::Behind)
     }
 
-    /// Whether a row is written before the table is told.
+    /// Returns whether a row is written before the table is updated.
     pub(super) fn has_row(self) -> bool {
         matches!(self, Self::Shared | Self::Tiers)
     }
 }
 
 impl Serving<'_> {
-    /// What is there stays where it is kept; what is stored anew goes by its strategy.
+    /// Returns the write path of an operation. A change to an existing item keeps that item's path, and a new value
+    /// follows its own strategy.
     pub(super) fn write_path(&self, op: &PointOp<'_>) -> WritePath {
         let asks = |record: &NewRecord<'_>| record.strategy.filter(|strategy| strategy.is_in_tiers());
         let there = || self.engine.in_tiers(self.location(op), op.key, self.node.clock.now());
@@ -88,12 +93,13 @@ impl Serving<'_> {
                 let own = self.engine.config_strategy(self.request.namespace, self.request.backend);
                 own.filter(|strategy| strategy.is_in_tiers())
             }
-            // The backend is told first, so that what is deleted cannot come back.
+            // A delete is always written through, so that the item cannot come back from its row.
             Action::Delete { .. } => there().flatten().map(|_| Strategy::WriteThrough),
             Action::Increment { record, .. } => there().unwrap_or_else(|| asks(record)),
         };
         match self.request.backend {
-            // On this node's own disk the row is as good as one in a journal.
+            // Write-behind applies only to shared backends. On a local disk, writing the row costs the same as writing
+            // the journal.
             _ if strategy == Some(Strategy::WriteBehind) && self.store.is_shared() => WritePath::Behind,
             _ if strategy.is_some() => WritePath::Tiers,
             Backend::Memory => WritePath::Memory,
@@ -102,16 +108,16 @@ impl Serving<'_> {
         }
     }
 
-    /// Whether the record that is there is in two tiers; `None`: there is none.
+    /// Returns whether the existing record is a two-tier item, or `None` if there is no record.
     pub(super) fn is_in_tiers(&self, op: &PointOp<'_>) -> Option<bool> {
         let there = self.engine.in_tiers(self.location(op), op.key, self.node.clock.now());
         there.map(|strategy| strategy.is_some())
     }
 
-    /// Whether a record can be written now and given to its backend later.
+    /// Checks that a write-behind write can be accepted.
     ///
     /// # Errors
-    /// `Overloaded` when too many wait already; else this node's disk does not take the journal.
+    /// `Overloaded` if too many items are dirty, and `BackendDown` if the journal is unavailable.
     pub(super) fn check_behind(&self, op: &PointOp<'_>) -> Result<(), Fault> {
         let (stores, backend) = (&self.node.stores, self.request.backend);
         if !self.engine.has_room_behind(self.request.namespace, stores.behind.max)
@@ -123,15 +129,15 @@ impl Serving<'_> {
         journal.is_open().map_err(|error| Fault::BackendDown { backend, reason: format!("the journal: {error}") })
     }
 
-    /// Whether the backend has a row of the key that a write to memory alone would leave there. It would come back with a restart of all
-    /// nodes, so it has to go first.
+    /// Returns whether the key has a row in the backend that a memory-only write would leave behind. The row must be
+    /// removed first, or a restart of all nodes would restore it.
     pub(super) fn leaves_row(&self, op: &PointOp<'_>) -> bool {
         self.engine.has_tiers()
             && self.store.can_rebuild_index()
             && (self.is_in_tiers(op) == Some(true) || self.engine.has_dropped(self.request.backend, self.location(op)))
     }
 
-    /// What these writes leave to be removed.
+    /// Returns the kinds of stale rows that these writes leave behind.
     pub(super) fn left(&self, ops: &[PointOp<'_>], write_path: WritePath) -> Left {
         if !self.engine.has_tiers() {
             return Left::default();
@@ -148,13 +154,15 @@ impl Serving<'_> {
         RecordLocation { namespace: self.request.namespace, backend: self.request.backend, hash: op.hash }
     }
 
-    /// The level of a new cluster rises at once, which is waited for.
+    /// Checks that the cluster is ready for a write on this path. A new cluster raises its feature level right after it
+    /// forms, so this waits briefly.
     ///
     /// # Errors
-    /// A node of the first level would not know what to do with records in two tiers.
+    /// A node at the first feature level cannot handle two-tier records, or the journal could not record their use.
     pub(super) async fn check_level(&self, write_path: WritePath) -> Result<(), Fault> {
         let can_all = |state: &Arc<ClusterState>| state.level >= FeatureLevel::V1;
-        // Else nobody would look for it after a restart of all nodes.
+        // Without this record in the journal, the backend would not be scanned for the item after a restart of all
+        // nodes.
         let is_noted = !write_path.is_in_tiers()
             || self.request.backend != Backend::Memory
             || index_rebuild::note(self.node).await;
