@@ -1,29 +1,30 @@
-//! Keeps a backend that does not answer from holding up every request for its whole deadline.
+//! A circuit breaker, which keeps an unresponsive backend from delaying every request until its deadline.
 
 use std::time::{Duration, Instant};
 
-/// Failures one after another, after which it is not asked for a while.
+/// Number of consecutive failures that opens the breaker.
 const FAILURES_MAX: u32 = 3;
-/// How long it is left alone first; it doubles with every attempt that fails.
+/// How long the breaker stays open the first time. The pause doubles with each failed probe.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// Closed: calls go through. Open: none does. Half open: one does, and decides.
+/// The state of a circuit breaker. A closed breaker admits all calls, an open one none, and a half-open one a single
+/// probe.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Breaker {
-    /// Calls go through.
+    /// Closed: all calls are admitted.
     #[default]
     Closed,
-    /// So many calls failed, none succeeded since.
+    /// Still closed, after this many consecutive failures.
     Failing(u32),
-    /// No call goes through.
+    /// Open: no call is admitted.
     Open {
         /// When the next call may probe the backend.
         until: Instant,
         /// The length of the current pause.
         pause: Duration,
     },
-    /// One call is under way; if it is lost, another may go at `until`.
+    /// Half-open: one probe is in flight. If it never completes, another is admitted at `until`.
     Probing {
         /// When another call may probe the backend.
         until: Instant,
@@ -33,7 +34,7 @@ pub enum Breaker {
 }
 
 impl Breaker {
-    /// Whether a call may go. The error says in how long one may.
+    /// Admits or rejects a call. The error is the time until the next call may be admitted.
     pub fn admit(&mut self, now: Instant) -> Result<(), Duration> {
         match *self {
             Self::Closed | Self::Failing(_) => Ok(()),
@@ -45,7 +46,7 @@ impl Breaker {
         }
     }
 
-    /// A call succeeded, or the backend said no by itself.
+    /// Records that the backend responded, even if with an error, and closes the breaker.
     pub fn succeeded(&mut self) {
         *self = Self::Closed;
     }
@@ -60,12 +61,12 @@ impl Breaker {
                 let pause = (pause * 2).min(PAUSE_MAX);
                 Self::Open { until: now + pause, pause }
             }
-            // Sent before it opened: tells nothing new.
+            // This call was sent before the breaker opened, so its failure adds no information.
             open @ Self::Open { .. } => open,
         };
     }
 
-    /// The name of the state, for status reports.
+    /// Returns the name of the state, for status reports.
     pub const fn state(self) -> &'static str {
         match self {
             Self::Closed | Self::Failing(_) => "closed",

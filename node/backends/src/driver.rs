@@ -1,4 +1,4 @@
-//! One way to keep rows.
+//! The [`Driver`] trait, which every backend implements, and its result types.
 
 use std::{fmt, pin::Pin};
 
@@ -9,31 +9,31 @@ use super::{
     row::{Row, RowKey, Stamp},
 };
 
-/// What a driver's call gives.
+/// The boxed future that a driver call returns.
 pub type Reply<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
-/// What became of one row of a batch.
+/// The result of writing one row of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Put {
-    /// It is kept.
+    /// The row was stored.
     Stored,
-    /// A newer row of its key is there and stays.
+    /// The row was not stored, because the backend has a newer row for its key.
     Outdated,
-    /// The backend refused this one; its key is as it was.
+    /// The write of this row failed. Its key is unchanged, unless the error is [`Error::Silent`].
     Refused(Error),
 }
 
 impl Put {
-    /// What became of each. Where all were lost with the backend, that is the matter, and not the rows.
+    /// Converts per-row results into `Put`s. Fails as a whole if every row failed with an outage.
     pub(super) fn each(results: Vec<Result<Self, Error>>) -> Result<Vec<Self>, Error> {
         Ok(each(results)?.into_iter().map(|result| result.unwrap_or_else(Self::Refused)).collect())
     }
 }
 
-/// The results of a batch. Where all were lost with the backend, that is the matter, and not the rows.
+/// Returns the per-row results of a batch, or a single error if every row failed with an outage.
 pub(super) fn each<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
     let errors = || results.iter().filter_map(|result| result.as_ref().err());
-    // One that did not answer may have done it.
+    // Prefer `Silent`, because a call without a response may have been applied.
     let worst = errors().max_by_key(|error| matches!(error, Error::Silent(_)));
     match worst {
         Some(error) if errors().filter(|error| error.is_outage()).count() == results.len() => Err(error.clone()),
@@ -41,53 +41,56 @@ pub(super) fn each<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Er
     }
 }
 
-/// Some rows of a namespace.
+/// One page of a scan over a namespace's rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScanPage {
-    /// Key and stamp of each. A key may come more than once while others write.
+    /// The key and stamp of each row. A scan may return a key more than once during concurrent writes.
     pub rows: Vec<(Box<str>, Stamp)>,
-    /// What to ask with for the next page; `None`: these were the last.
+    /// The cursor for the next page, or `None` if this is the last one.
     pub next: Option<String>,
 }
 
-/// Keeps rows. One implementation a file, one suite of tests for all of them.
+/// Stores rows in one kind of backend. All drivers pass the same conformance tests.
 ///
-/// Calls know no deadline: whoever calls gives up, and what was sent may then still be done. So every call may be repeated.
+/// Calls take no deadline. The caller cancels a call by dropping its future, and a request that was already sent may
+/// still be applied. Every call is therefore safe to retry.
 pub trait Driver: fmt::Debug + Send + Sync {
-    /// True when all nodes reach the same rows. Else each node has its own, which are lost with it.
+    /// Returns true if all nodes access the same rows, and false if each node has its own rows on its disk.
     fn is_shared(&self) -> bool {
         true
     }
 
-    /// The bodies of rows; `None`: there is none, its time is over, or it is damaged.
+    /// Reads the bodies of rows. A row that is missing, expired or damaged yields `None`.
     fn get<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Option<Bytes>>>;
 
-    /// The same, where one that is lost keeps nobody from the others.
+    /// Reads rows like [`get`](Self::get), but returns one result per key, so that one failed server does not fail the
+    /// other keys.
     fn get_each<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Result<Option<Bytes>, Error>>> {
         Box::pin(async move { Ok(self.get(keys).await?.into_iter().map(Ok).collect()) })
     }
 
-    /// Keeps rows, each unless a newer one of its key is there. Keys are distinct. One result a row.
+    /// Stores each row unless its key has a newer one, and returns one result per row. The keys must be distinct.
     fn put<'a>(&'a self, rows: &'a [Row]) -> Reply<'a, Vec<Put>>;
 
-    /// Removes the rows that are not newer than the stamp given for their key. One result a row; true: it was removed.
+    /// Deletes each row unless it is newer than the given stamp. Returns, for each row, whether it was deleted.
     fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> Reply<'a, Vec<Result<bool, Error>>>;
 
-    /// About `rows_max` rows of a namespace. Rows that stay through a whole scan come at least once.
+    /// Returns a page of about `rows_max` rows of a namespace. A row that exists throughout a scan is returned at least
+    /// once.
     ///
     /// # Errors
-    /// [`Error::Unlistable`] where the server cannot tell its keys.
+    /// [`Error::Unlistable`] if the server cannot list its keys.
     fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> Reply<'a, ScanPage>;
 
-    /// Whether it works.
+    /// Checks that the backend works.
     fn check(&self) -> Reply<'_, ()>;
 
-    /// What is wrong with some of its servers, while others work.
+    /// Describes a partial outage, in which some of the backend's servers are down while others work.
     fn trouble(&self) -> Option<String> {
         None
     }
 
-    /// Rows that were found damaged and set aside.
+    /// Returns the number of rows that were found damaged and quarantined.
     fn damaged(&self) -> u64 {
         0
     }

@@ -1,45 +1,47 @@
-//! Why a backend did not do what it was asked.
+//! The errors of backend calls.
 
 use thiserror::Error as ThisError;
 
-/// A variant for each reaction of the caller.
+/// The error of a backend call, with one variant for each way in which callers react.
 #[derive(Clone, Debug, PartialEq, Eq, ThisError)]
 pub enum Error {
-    /// It cannot be reached, or is not asked for a while because it could not be. Nothing was done.
+    /// The backend is unreachable, or its circuit breaker is open. Nothing was applied.
     #[error("{0}")]
     Down(String),
-    /// It was asked and did not answer in time, or the connection broke: what was asked may have been done.
+    /// The call timed out or its connection broke, so it may or may not have been applied.
     #[error("{0}")]
     Silent(String),
-    /// It works and refused, for a reason of its own such as no memory, no room on the disk, no right to write. Nothing was done.
+    /// The backend is up but rejected the call, for example because it is out of memory or disk space, or read-only.
+    /// Nothing was applied.
     #[error("{0}")]
     Refused(String),
-    /// It does not take this row: a rule of its own is against it, or it lacks the characters. Others it takes. Nothing was done.
+    /// The backend rejects this particular row, because of a constraint or an unsupported character. Nothing was
+    /// applied.
     #[error("{0}")]
     Unfit(String),
-    /// The row is larger than it takes.
+    /// The row exceeds the backend's size limit.
     #[error("the item needs {bytes} bytes in the backend, which accepts at most {max}")]
     TooLarge {
-        /// Bytes of the row.
+        /// The size of the row, in bytes.
         bytes: u64,
-        /// Most that it takes.
+        /// The backend's limit, in bytes.
         max: u64,
     },
-    /// The row is there and cannot be read.
+    /// The row exists but cannot be decoded or decrypted.
     #[error("{0}")]
     Unreadable(String),
-    /// It cannot tell which keys it holds.
+    /// The backend cannot list its keys.
     #[error("it cannot list its keys")]
     Unlistable,
 }
 
 impl Error {
-    /// It is not asked for a while, because of its trouble.
+    /// Returns the error for a call that an open circuit breaker rejects. `trouble` is the backend's last error.
     pub fn left_alone(trouble: Option<&str>) -> Self {
         Self::Down(format!("{}; it is tried again shortly", trouble.unwrap_or("it failed")))
     }
 
-    /// True when it says that the backend does not work, not only that it does not do this.
+    /// Returns true if the backend is unavailable, as opposed to rejecting this call.
     pub const fn is_outage(&self) -> bool {
         matches!(self, Self::Down(_) | Self::Silent(_))
     }

@@ -1,16 +1,16 @@
-//! Rows in files under one folder: for a node alone, because nobody else can reach them.
+//! The file backend, which stores each row as a file under a folder that belongs to one node.
 //!
 //! ```text
 //! <root>/<2 digits>/<30 digits>     a row; the digits are a hash of namespace and key, never the key itself
-//! <root>/damaged/<name>             what was found half written or changed
+//! <root>/damaged/<name>             quarantined corrupt files, and temporary files
 //!
-//! | "RINGHOLD" | format 4 | checksum of the rest 8 | wall clock of the end 8, 0: none | namespace length 4 | key length 4
-//! | namespace | key | body |        numbers big endian
+//! | "RINGHOLD" | format 4 | checksum of the rest 8 | expiry time 8, 0: none | namespace length 4 | key length 4
+//! | namespace | key | body |        sizes in bytes, numbers big endian
 //! ```
 //!
-//! A row is written beside its place, synced, and renamed; then the folder is synced. So it is there whole or not at all, and what
-//! a crash or a bad disk makes of it is found out by the checksum or by the disk, set aside, and never served. After removals the
-//! folder is synced, too.
+//! A write is atomic: the row goes to a temporary file, which is synced and renamed, and then the folder is synced.
+//! Deletes also sync the folder. A file that fails its checksum or cannot be read from the disk is quarantined and
+//! never served.
 
 use std::{
     collections::BTreeMap,
@@ -38,12 +38,12 @@ use super::{
 const MAGIC: &[u8; 8] = b"RINGHOLD";
 const FORMAT: u32 = 1;
 const HEAD_BYTES: usize = 36;
-/// Folders that rows are divided into.
+/// Number of subfolders over which the rows are spread.
 const FOLDERS: u32 = 256;
-/// Writes to rows that share one of so many locks follow each other.
+/// Number of lock stripes that serialize writes to the same file.
 const LOCKS: usize = 64;
 const DAMAGED: &str = "damaged";
-/// EIO, EISDIR, EUCLEAN: what is left of a file that the disk or the file system lost.
+/// The OS errors that mean that the disk or file system has lost a file: EIO, EISDIR and EUCLEAN.
 const LOST: [i32; 3] = [5, 21, 117];
 
 /// The driver that stores rows as files under one folder.
@@ -53,13 +53,15 @@ pub struct Files(Arc<Inner>);
 #[derive(Debug)]
 struct Inner {
     root: PathBuf,
-    /// The folder's: another node would overwrite the rows. Some file systems know no locks.
+    /// An exclusive lock on the folder, which keeps another node from overwriting the rows. `None` if the file system
+    /// does not support locks.
     _lock: Option<Lock>,
     locks: [Mutex<()>; LOCKS],
-    /// Numbers the files on their way, and those set aside.
+    /// A counter that makes the names of temporary and quarantined files unique.
     next: AtomicU64,
     damaged: AtomicU64,
-    /// Which folders of rows are in the root for good, also when the power fails. Relaxed: who does not see it yet makes sure again.
+    /// For each subfolder, whether its entry in the root is known to be durable. Relaxed ordering is enough, because a
+    /// stale value only causes another sync.
     folders: [AtomicBool; FOLDERS as usize],
 }
 
@@ -71,10 +73,10 @@ struct Found {
 }
 
 impl Files {
-    /// Makes the folder when it is missing.
+    /// Opens the backend, creating its folder if necessary.
     ///
     /// # Errors
-    /// The folder cannot be made, or another node uses it.
+    /// The folder cannot be created, or another node uses it.
     pub fn new(root: &Path) -> io::Result<Self> {
         make_folder(&root.join(DAMAGED))?;
         let root = root.canonicalize()?;
@@ -131,9 +133,9 @@ impl Driver for Files {
         self.run(|files| {
             let path = files.beside("check");
             let written = File::create(&path).and_then(|mut file| file.write_all(MAGIC));
-            // Also when only the name could be made.
+            // Remove the file even if the write failed after creating it.
             let removed = fs::remove_file(&path);
-            // What is there can be read all the same.
+            // This is a refusal, not an outage, because existing rows can still be read.
             written.and(removed).map_err(refused)
         })
     }
@@ -166,7 +168,7 @@ impl Inner {
         Ok(Put::Stored)
     }
 
-    /// What was removed is gone for good, also when the power fails then: each folder is synced once.
+    /// Deletes rows durably, syncing each affected folder once.
     fn delete_all(&self, rows: &[(RowKey, Stamp)]) -> Vec<Result<bool, Error>> {
         let mut removed: Vec<_> = rows.iter().map(|(key, stamp)| self.delete(key, *stamp)).collect();
         let mut synced = BTreeMap::new();
@@ -188,7 +190,7 @@ impl Inner {
         }
     }
 
-    /// The rows of one folder; rows whose time is over are removed on the way.
+    /// Returns the namespace's rows in one subfolder, and deletes any expired rows that it finds there.
     fn page(&self, namespace: &str, folder: u32) -> Result<ScanPage, Error> {
         let mut page = ScanPage { rows: Vec::new(), next: (folder + 1 < FOLDERS).then(|| (folder + 1).to_string()) };
         for path in self.files(folder)? {
@@ -225,7 +227,7 @@ impl Inner {
         &self.locks[xxh3_64(name) as usize % LOCKS]
     }
 
-    /// A place for a file that is not a row.
+    /// Returns a unique path for a temporary or quarantined file.
     fn beside(&self, what: &str) -> PathBuf {
         let number = self.next.fetch_add(1, Relaxed);
         self.root.join(DAMAGED).join(format!("{what}-{}-{number}", std::process::id()))
@@ -244,14 +246,14 @@ impl Inner {
         let mut file = File::create(&temporary)?;
         let written = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temporary, path));
         if written.is_err() {
-            // The row is refused; what is left of it is only in the way.
+            // The write has already failed, so the temporary file is removed on a best-effort basis.
             let _ = fs::remove_file(&temporary);
         }
         written?;
         sync(folder)
     }
 
-    /// The row of a file; a damaged one is set aside and counts as none.
+    /// Reads the row in a file. A damaged file is quarantined and treated as missing.
     fn read(&self, path: &Path) -> Result<Option<Found>, Error> {
         let mut bytes = Vec::new();
         let why = match File::open(path).and_then(|mut file| file.read_to_end(&mut bytes)) {
@@ -287,7 +289,7 @@ fn encode(row: &Row) -> Vec<u8> {
     [&MAGIC[..], &FORMAT.to_be_bytes(), &xxh3_64(&rest).to_be_bytes(), &rest].concat()
 }
 
-/// `None`: the bytes are not what was written.
+/// Decodes a row file. Returns `None` if it is corrupt.
 fn decode(bytes: Vec<u8>) -> Option<Found> {
     let rest = bytes.strip_prefix(MAGIC)?.strip_prefix(&FORMAT.to_be_bytes())?;
     let (checksum, rest) = rest.split_first_chunk::<8>()?;
@@ -313,7 +315,7 @@ fn remove(path: &Path) -> Result<bool, Error> {
     }
 }
 
-/// Makes a folder that is missing, and those above it, so that they outlive a power failure.
+/// Creates a folder and its missing parents, and syncs them so that they survive a power failure.
 pub(super) fn make_folder(folder: &Path) -> io::Result<()> {
     let above = folder.parent().filter(|above| !folder.is_dir() && !above.as_os_str().is_empty());
     above.map_or(Ok(()), make_folder)?;
@@ -321,7 +323,7 @@ pub(super) fn make_folder(folder: &Path) -> io::Result<()> {
     above.map_or(Ok(()), sync)
 }
 
-/// Makes durable which files a folder has.
+/// Syncs a folder, which makes the creation, renaming and removal of its files durable.
 fn sync(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }

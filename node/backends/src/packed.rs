@@ -1,20 +1,20 @@
-//! Rows as MessagePack instead of JSON: the same members in a map, the stamp first and at the same place.
+//! The MessagePack encoding of rows: a map with the same fields as the JSON form, and with the stamp at the same
+//! offset.
 //!
-//! Metadata and value stay JSON text in it, as strings: no number, however it was written, comes back as another.
+//! The metadata and the value stay JSON text, stored as strings, so that numbers keep their exact notation.
 
 use std::collections::BTreeMap;
 
 use serde::Serialize;
 use serde_json::{Value, value::RawValue};
 
-/// What such a row begins with after its first byte, which tells how many members it has: the name of the first one, and that a
-/// text of 48 bytes follows.
+/// The seven bytes that follow the map header of a row: the field name `ver`, and the header of a 48-byte string.
 pub(super) const HEAD_END: &[u8; 7] = b"\xa3ver\xda\x00\x30";
-/// First byte of a map, without its length.
+/// The MessagePack `fixmap` marker, whose low four bits hold the number of fields.
 const MAP: u8 = 0x80;
-/// Most members of a map whose length is in its first byte.
+/// Maximum number of fields in a `fixmap`.
 const MEMBERS_MAX: usize = 15;
-/// Members that stay text.
+/// The fields that are stored as JSON text.
 const TEXTS: [&str; 2] = ["metadata", "value"];
 
 #[derive(Serialize)]
@@ -24,19 +24,19 @@ enum Member<'a> {
     Plain(Value),
 }
 
-/// True when these eight bytes begin such a row.
+/// Returns whether these eight bytes are the start of a MessagePack row.
 pub fn is_head(head: &[u8; 8]) -> bool {
     head[0] & 0xf0 == MAP && head[1..] == HEAD_END[..]
 }
 
-/// The row that this JSON text is. `None`: it is none.
+/// Converts a JSON row to MessagePack. Returns `None` if the input is not a row.
 pub fn packed(json: &[u8]) -> Option<Vec<u8>> {
     let mut members: BTreeMap<&str, &RawValue> = serde_json::from_slice(json).ok()?;
     let stamp: &str = serde_json::from_str(members.remove("ver")?.get()).ok()?;
     let members: BTreeMap<&str, Member<'_>> =
         members.into_iter().map(|(name, raw)| Some((name, member(name, raw)?))).collect::<Option<_>>()?;
     let count = u8::try_from(members.len() + 1).ok().filter(|count| usize::from(*count) <= MEMBERS_MAX)?;
-    // All but the first byte, in which the map without the stamp says its length.
+    // Skip the first byte of `rest`, which is the header of the map without the stamp.
     let rest = rmp_serde::to_vec(&members).ok()?;
     Some([&[MAP | count][..], &HEAD_END[..], stamp.as_bytes(), &rest[1..]].concat())
 }
@@ -46,7 +46,7 @@ fn member<'a>(name: &str, raw: &'a RawValue) -> Option<Member<'a>> {
     Some(if is_text { Member::Text(raw.get()) } else { Member::Plain(serde_json::from_str(raw.get()).ok()?) })
 }
 
-/// The JSON text that was packed. `None`: the bytes are no such row.
+/// Converts a MessagePack row back to JSON. Returns `None` if the input is not a row.
 pub fn unpacked(row: &[u8]) -> Option<Vec<u8>> {
     let mut members: BTreeMap<String, Value> = rmp_serde::from_slice(row).ok()?;
     let mut json = b"{\"ver\":".to_vec();

@@ -1,4 +1,4 @@
-//! What a backend is given to keep: rows, each with a stamp that orders it among the rows of its key.
+//! Rows, the unit that a backend stores, and the stamps that order the rows of one key.
 
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
@@ -12,71 +12,74 @@ use serde_json::value::RawValue;
 
 use super::packed;
 
-/// What a row begins with, before its stamp; one in another notation with something else that is as long.
+/// The prefix of a JSON row, before its stamp. The other encodings have prefixes of the same length.
 const HEAD: &[u8; 8] = b"{\"ver\":\"";
-/// What a sealed row begins with, before its stamp.
+/// The prefix of a sealed row, before its stamp.
 pub const SEALED_HEAD: &[u8] = b"sealed1:";
-/// Digits of a stamp as text.
+/// Number of hexadecimal digits in a stamp's text form.
 pub const STAMP_DIGITS: usize = 48;
-/// Bytes of a row up to the end of its stamp.
+/// Length of a row's prefix and stamp together, in bytes.
 pub const HEAD_BYTES: usize = 8 + STAMP_DIGITS;
-/// What follows the stamp in a row that stands for a removal.
+/// The bytes that follow the stamp in a tombstone.
 const REMOVED: &[u8] = b"\",\"removed\":true}";
 
-/// Names a row's item.
+/// The namespace and key that identify a row.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct RowKey {
-    /// Name of the namespace.
+    /// The namespace's name.
     pub namespace: Arc<str>,
-    /// The key.
+    /// The item's key.
     pub key: Box<str>,
 }
 
-/// Orders the rows of one key. Of rows of different clusters neither is older: the one that is written stays.
+/// The version of a row, which orders the rows of one key. Stamps of different clusters are not ordered, so the last
+/// write wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// Who wrote it.
+    /// The cluster that wrote the row.
     pub cluster: ClusterId,
-    /// Epoch of the range, and a number that its primary gave out once.
+    /// The range's epoch, and a sequence number that its primary uses only once.
     pub number: Version,
 }
 
-/// A row to be kept.
+/// A row to be stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// Its item.
+    /// The namespace and key of the row's item.
     pub key: RowKey,
-    /// Its stamp, which the body holds too.
+    /// The row's stamp, which the body also contains.
     pub stamp: Stamp,
-    /// Milliseconds that the backend is to keep it; `None`: until it is removed.
+    /// The row's TTL in the backend, in milliseconds. `None` keeps it until it is deleted.
     pub ttl_ms: Option<u64>,
     /// JSON text that begins with the stamp; see [`Envelope`].
     pub body: Bytes,
 }
 
-/// The body of a row: an item with all that is known of it.
+/// The body of a row: an item's value and all its attributes.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Envelope<'a> {
-    /// The stamp; first, in a place that backends find without reading the rest.
+    /// The stamp. It is the first field, so that backends find it at a fixed offset without parsing the rest.
     pub ver: Box<str>,
-    /// The key.
+    /// The item's key.
     pub key: Box<str>,
-    /// What the value is.
+    /// The value's data type.
     pub data_type: Kind,
-    /// The item's own strategy.
+    /// The item's own caching strategy, if it has one.
     pub strategy: Option<Strategy>,
-    /// The write that made the row; `None`: it was made by an older version, or lies on a node's own disk.
+    /// The write that created the row. `None` for rows from an older release, and for rows that are written from a
+    /// record after the write itself.
     pub maker: Option<Maker>,
-    /// Where it belongs; `None`: it was made by an older version, and is of no use after a restart of all nodes.
+    /// The namespace id and generation of the row. `None` for rows from an older release, which are not restored after
+    /// a restart of all nodes.
     #[serde(default)]
     pub home: Option<Home>,
-    /// Wall clock, milliseconds since 1970.
+    /// The creation time, in milliseconds since the Unix epoch.
     pub created_at_ms: u64,
-    /// Wall clock at which it ends; `None`: it does not expire.
+    /// The expiry time, in milliseconds since the Unix epoch. `None` if the item does not expire.
     pub expires_at_ms: Option<u64>,
-    /// Its tags.
+    /// The item's tags.
     pub tags: Vec<Box<str>>,
-    /// JSON object.
+    /// The item's metadata, as a JSON object.
     #[serde(borrow)]
     pub metadata: Option<&'a RawValue>,
     /// The value, as JSON.
@@ -84,48 +87,50 @@ pub struct Envelope<'a> {
     pub value: &'a RawValue,
 }
 
-/// Which namespace of this name a row is of, and which generation of it: clears and deletions of namespaces are told by that.
+/// The namespace id and generation that a row belongs to. They identify rows from before a clear or from a deleted
+/// namespace of the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Home {
-    /// Id of the namespace.
+    /// The namespace's id.
     pub namespace: NamespaceId,
-    /// Generation of the record that the row was written for.
+    /// The generation of the record for which the row was written.
     pub generation: Generation,
-    /// On a node's own disk, which membership in its range the node wrote it in; else zero.
+    /// For a row on a node's own disk, the node's membership in the range when it wrote the row. Zero otherwise.
     #[serde(default)]
     pub since: MembershipId,
 }
 
-/// Names the write that made a row, so that it is known when it is sent again after its node was lost.
+/// The write that created a row. It lets a new primary recognise a retry of that write after the old primary has
+/// failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 pub struct Maker {
-    /// First half of its operation id.
+    /// The router part of the write's operation id.
     pub router: RouterId,
-    /// Second half.
+    /// The number part of the write's operation id.
     pub n: u64,
-    /// What it was.
+    /// The kind of write.
     pub kind: WriteKind,
 }
 
-/// What a write did.
+/// The kind of write that created a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WriteKind {
-    /// It stored a value that was given.
+    /// The write stored a given value.
     Set,
-    /// It added to a number.
+    /// The write incremented a number.
     Increment,
-    /// It gave a new time to live.
+    /// The write changed the TTL.
     Touch,
 }
 
 impl Stamp {
-    /// The stamp as text: digits whose order is that of the stamps of a cluster.
+    /// Formats the stamp as hexadecimal digits. Within one cluster, the texts sort in the same order as the stamps.
     pub fn to_text(self) -> String {
         format!("{:016x}{:016x}{:016x}", self.cluster.0, self.number.epoch.0, self.number.seq)
     }
 
-    /// The stamp of such a text.
+    /// Parses the output of [`to_text`](Self::to_text).
     pub fn from_text(text: &str) -> Option<Self> {
         let digits = |at: usize| u64::from_str_radix(text.get(at..at + 16)?, 16).ok();
         (text.len() == STAMP_DIGITS).then_some(())?;
@@ -133,7 +138,7 @@ impl Stamp {
         Some(Self { cluster: ClusterId(digits(0)?), number })
     }
 
-    /// The stamp of a row; `None`: the bytes are none.
+    /// Reads the stamp from a row in any encoding. Returns `None` if the bytes are not a row.
     pub fn of(body: &[u8]) -> Option<Self> {
         let (head, rest) = body.split_first_chunk()?;
         let is_row = head == HEAD || head == SEALED_HEAD || packed::is_head(head);
@@ -141,41 +146,42 @@ impl Stamp {
         Self::from_text(std::str::from_utf8(text).ok()?)
     }
 
-    /// Whether this row must not take the place of one with the stamp `there`.
+    /// Returns whether this stamp is older than `there`, in which case its row must not replace that one.
     pub fn is_older_than(self, there: Self) -> bool {
         self.cluster == there.cluster && self.number < there.number
     }
 }
 
 impl Row {
-    /// A row that only keeps older ones from coming back, for so long.
+    /// Creates a tombstone, which keeps older rows of the key from being stored until `ttl` has passed.
     pub fn removal(key: RowKey, stamp: Stamp, ttl: Duration) -> Self {
         let body = [HEAD, stamp.to_text().as_bytes(), REMOVED].concat();
         Self { key, stamp, ttl_ms: Some(ttl.as_millis() as u64), body: body.into() }
     }
 }
 
-/// Whether a row's body stands for a removal.
+/// Returns whether a row's body is a tombstone.
 pub fn is_removal(body: &[u8]) -> bool {
     body.get(HEAD_BYTES..) == Some(REMOVED)
 }
 
 impl<'a> Envelope<'a> {
-    /// The row's body.
+    /// Serializes the envelope into a row body.
     ///
     /// # Errors
-    /// The item is not what JSON can hold, which its checks exclude.
+    /// The item cannot be represented as JSON, which cannot happen for a validated item.
     pub fn to_body(&self) -> Result<Bytes, serde_json::Error> {
         serde_json::to_vec(self).map(Bytes::from)
     }
 
-    /// The value as it was stored. `None`: it is not what the row says that it is.
+    /// Returns the value in the form that the engine stores, or `None` if it does not match the row's data type.
     pub fn plain(&self) -> Option<Cow<'a, [u8]>> {
         self.data_type.from_json(self.value.get().as_bytes())
     }
 }
 
-/// The body of the row of an item that has so many milliseconds to live. `None`: it is not what JSON can hold, which its checks exclude.
+/// Builds the row body for an item with `ttl_ms` left to live. Returns `None` if it cannot be represented as JSON,
+/// which cannot happen for a validated item.
 pub fn body_of(
     (key, stamp): (&str, Stamp),
     record: &NewRecord<'_>,
@@ -199,7 +205,7 @@ pub fn body_of(
     envelope.to_body().ok()
 }
 
-/// The value in a row's body, if the row has this stamp.
+/// Returns the value in a row's body, if the row has this stamp.
 pub fn value_in(body: &[u8], stamp: Stamp) -> Option<Cow<'_, [u8]>> {
     let is_it = Stamp::of(body) == Some(stamp);
     is_it.then(|| serde_json::from_slice::<Envelope<'_>>(body).ok()?.plain()).flatten()

@@ -1,4 +1,4 @@
-//! Which backends a node has, and where.
+//! The settings that select and locate a node's backends.
 
 use std::{
     fmt,
@@ -8,30 +8,30 @@ use std::{
 
 use ringhold_model::config::Backend;
 
-/// What is `None` is not configured, and refused.
+/// A node's backend settings. Requests for a backend that is not configured are rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// A Redis server.
+    /// The Redis backend.
     pub redis: Option<RedisSettings>,
-    /// `host:port` of memcached servers, by which keys are divided.
+    /// The `host:port` addresses of the memcached servers, across which keys are sharded.
     pub memcached: Vec<String>,
-    /// An SQL database.
+    /// The SQL backend.
     pub database: Option<DatabaseSettings>,
-    /// Folder of the files.
+    /// The folder of the file backend.
     pub file: Option<PathBuf>,
-    /// Which of them has the items of memory that are in two tiers.
+    /// The backend that stores the write-through and write-behind items of the `memory` backend.
     pub write_store: Backend,
-    /// What backends that all nodes share do not have yet.
+    /// The path of the write-behind journal, which holds the items that shared backends have not received yet.
     pub journal: PathBuf,
-    /// Most items of that kind that a node holds.
+    /// Maximum number of unflushed write-behind items on a node.
     pub behind_max: usize,
-    /// Longest wait for an answer of a server; then it counts as away.
+    /// Timeout of a call to a backend server. A timeout counts as an outage.
     pub answer_max: Duration,
 }
 
-/// See [`Settings::behind_max`].
+/// The default of [`Settings::behind_max`].
 pub const BEHIND_MAX: usize = 100_000;
-/// See [`Settings::answer_max`].
+/// The default of [`Settings::answer_max`].
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 
 impl Default for Settings {
@@ -50,7 +50,7 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// The same with relative paths in a node's data folder.
+    /// Resolves relative paths against a node's data folder.
     pub fn in_folder(mut self, folder: &Path) -> Self {
         self.file = self.file.map(|path| folder.join(path));
         self.journal = folder.join(self.journal);
@@ -60,7 +60,7 @@ impl Settings {
         self
     }
 
-    /// The same for one of several nodes with the same settings, by its name: what lies outside of their folders is each one's own, too.
+    /// Adds a node's name to the absolute paths, so that several nodes with the same settings do not share files.
     pub fn apart(mut self, name: &str) -> Self {
         if let Some(files) = self.file.as_mut().filter(|path| path.is_absolute()) {
             files.push(name);
@@ -94,12 +94,13 @@ mod tests {
     }
 }
 
-/// Which SQL database.
+/// The location of an SQL database.
 #[derive(Clone, PartialEq, Eq)]
 pub enum DatabaseSettings {
-    /// SQLite in this file, which is made when it is missing.
+    /// An SQLite file, which is created if it is missing.
     Sqlite(PathBuf),
-    /// `postgres://[user[:password]@]host[:port][/database][?sslmode=…]`, or the same with `mysql://` or `mariadb://`.
+    /// A server's URL: `postgres://[user[:password]@]host[:port][/database][?sslmode=…]`, or the same with `mysql://`
+    /// or `mariadb://`.
     Server(String),
 }
 
@@ -112,17 +113,18 @@ impl fmt::Debug for DatabaseSettings {
     }
 }
 
-/// How Redis is reached.
+/// The connection settings for Redis.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RedisSettings {
-    /// `redis://[user:password@]host[:port][/db]`; `rediss://` with TLS. Several hosts with commas between are some of a cluster's.
-    /// With `redis+sentinel://`, sentinels and what they call the servers: `…@host[:port][,host[:port]…]/service[/db]`.
+    /// The URL: `redis://[user:password@]host[:port][/db]`, or `rediss://` for TLS. Several comma-separated hosts are
+    /// the seeds of a Redis Cluster. With `redis+sentinel://`, the hosts are sentinels, followed by the service name:
+    /// `…@host[:port][,host[:port]…]/service[/db]`.
     pub url: String,
-    /// Number of the database, where the URL names none.
+    /// The database number, if the URL has none.
     pub db: i64,
-    /// Password, where the URL has none.
+    /// The password, if the URL has none.
     pub password: Option<String>,
-    /// Authorities that its certificate is held against, PEM; `None`: those of the system.
+    /// A PEM file with the CAs that verify the server's certificate. `None` uses the system's CAs.
     pub ca_file: Option<PathBuf>,
 }
 

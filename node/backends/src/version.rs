@@ -1,5 +1,5 @@
-//! The oldest versions of servers that have what is asked of them. Who finds an older one is told so with the first connection, at the
-//! start of a node, and not by an error of some command later.
+//! The minimum versions of backend servers. They are checked on connecting, so that an old server gives a clear error
+//! at startup instead of an obscure command failure later.
 
 use super::error::Error;
 
@@ -7,15 +7,15 @@ use super::error::Error;
 pub(super) struct Oldest {
     pub(super) server: &'static str,
     pub(super) version: [u32; 3],
-    /// Where the server is named.
+    /// The setting that holds the server's address, for the error message.
     pub(super) setting: &'static str,
 }
 
 impl Oldest {
-    /// Whether the server may be used. `found`: its version, with anything behind it; one without numbers is not judged.
+    /// Checks the version that a server reports. Any suffix is ignored, and a version without numbers is accepted.
     ///
     /// # Errors
-    /// `Down`: it is too old.
+    /// `Down` if the server is too old.
     pub(super) fn check(&self, found: &str) -> Result<(), Error> {
         let Self { server, version, setting } = self;
         let number = |part: &str| {

@@ -1,7 +1,7 @@
-//! Connections to one database: bounded, made when needed, and given up with the first thing that goes wrong on them.
+//! A bounded pool of connections to one database. Connections are opened on demand and closed on their first error.
 //!
-//! The pool of sqlx asks the server before and after every use, and goes on trying in silence while a server refuses connections; here a
-//! call costs one exchange, and the reason is told at once.
+//! sqlx's own pool pings the server before and after every use, and retries silently while the server refuses
+//! connections. With this pool, a call costs one round trip and errors are reported immediately.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
@@ -27,28 +27,29 @@ use super::{
 use crate::error::Error;
 
 pub(super) const CONNECTIONS_MAX: usize = 8;
-/// Longest wait for one.
+/// Timeout for opening or pinging a connection.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
-/// One that was not used for longer is asked first whether it still works.
+/// A connection that has been idle for longer than this is pinged before use.
 const TRUSTED_FOR: Duration = Duration::from_secs(1);
-/// One that was not used for longer is closed.
+/// A connection that has been idle for longer than this is closed.
 const IDLE_MAX: Duration = Duration::from_secs(60);
-/// How often a statement is repeated that the database broke off in favour of another.
+/// Maximum number of retries of a statement after a deadlock or serialization failure.
 const REPEATS_MAX: u32 = 5;
 
 pub(super) struct Connections {
     pub(super) dialect: Dialect,
     options: AnyConnectOptions,
-    /// Each statement is a transaction: between two, a pooler may give the connection another server process.
+    /// Whether each statement runs in an explicit transaction, because a pooler may switch server processes between
+    /// transactions.
     in_transactions: bool,
-    /// The last one used is the next one.
+    /// The idle connections, most recently used last. That one is reused first.
     idle: Mutex<Vec<(AnyConnection, Instant)>>,
     free: Semaphore,
     writers: Semaphore,
-    /// Set once the tables are there.
+    /// Set once the tables exist.
     prepared: OnceCell<()>,
-    /// Largest statement that the database takes, in bytes; zero: not known yet. It counts from the connection on at whose beginning
-    /// it was told, and is told with each. Relaxed: who sees an older one finds out when it connects.
+    /// The database's statement size limit in bytes, or zero if it is not known yet. Each new connection refreshes it.
+    /// Relaxed ordering is enough, because a stale value is corrected on the next connection.
     bytes_max: AtomicU64,
 }
 
@@ -73,12 +74,13 @@ impl Connections {
         }
     }
 
-    /// Largest statement that the database takes, in bytes.
+    /// Returns the database's statement size limit in bytes. The first call also checks the server's version and
+    /// creates the tables.
     pub(super) async fn bytes_max(&self) -> Result<u64, Error> {
         let open = || async {
             let _free = self.free.acquire().await.map_err(|_| closed())?;
             let mut connection = self.connect().await?;
-            // Nothing was done to rows, whatever it was.
+            // No row has been touched yet, so any error here is reported as `Down`.
             let version = schema::server_version(&mut connection, self.dialect).await.map_err(down)?;
             self.dialect.check(&version)?;
             schema::prepare(&mut connection, self.dialect).await.map_err(down)?;
@@ -89,12 +91,12 @@ impl Connections {
         Ok(self.known_bytes_max())
     }
 
-    /// The same, if it is known already; else zero.
+    /// Returns the statement size limit if it is already known, and zero otherwise.
     pub(super) fn known_bytes_max(&self) -> u64 {
         self.bytes_max.load(Relaxed)
     }
 
-    /// The rows that a statement gives. The database must have been opened.
+    /// Runs a statement and returns its rows. [`bytes_max`](Self::bytes_max) must have succeeded before.
     pub(super) async fn run<'a>(
         &self,
         access: Access,
@@ -111,7 +113,7 @@ impl Connections {
             let statement = statement();
             let (bytes, max) = (statement.bytes(), self.known_bytes_max());
             if bytes > max {
-                // Sent all the same, it would end the connection.
+                // The server would close the connection if the statement were sent.
                 self.keep(connection);
                 return Err(Error::TooLarge { bytes, max });
             }
@@ -126,7 +128,7 @@ impl Connections {
                     if matches!(error, Error::Unfit(_)) {
                         self.keep(connection);
                     } else {
-                        // The others lead to the same server, which is gone, or may take no writes any more.
+                        // Close the idle connections too, because their server may be down or no longer accept writes.
                         self.forget();
                     }
                     return Err(error);
@@ -175,7 +177,7 @@ impl Connections {
     }
 }
 
-/// The semaphores are never closed.
+/// Returns the error for a closed semaphore, which cannot happen because they are never closed.
 fn closed() -> Error {
     Error::Down("it is closed".into())
 }

@@ -1,13 +1,13 @@
-//! What the databases say differently.
+//! The differences between the supported SQL databases.
 
 use crate::{error::Error, version::Oldest};
 
-/// The SQL of a database. What is asked for stands in `statement`, the tables in `schema`.
+/// An SQL dialect. The queries are in `statement`, and the table definitions in `schema`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dialect {
     Sqlite,
     Postgres,
-    /// Also MariaDB.
+    /// MySQL or MariaDB.
     MySql,
 }
 
@@ -21,23 +21,24 @@ impl Dialect {
         }
     }
 
-    /// Whether a server of this version may be used.
+    /// Checks that the server's version is supported.
     ///
     /// # Errors
-    /// `Down`: it is too old.
+    /// `Down` if the server is too old.
     pub(super) fn check(self, version: &str) -> Result<(), Error> {
         let oldest = match self {
             Self::Sqlite => return Ok(()),
-            // `ON CONFLICT`.
+            // The first version with `ON CONFLICT`.
             Self::Postgres => ("PostgreSQL", [9, 5, 0]),
             Self::MySql if version.contains("MariaDB") => ("MariaDB", [5, 5, 0]),
-            // Milliseconds.
+            // The first version with fractional seconds.
             Self::MySql => ("MySQL", [5, 6, 4]),
         };
         Oldest { server: oldest.0, version: oldest.1, setting: "DATABASE_URL" }.check(version)
     }
 
-    /// Its own wall clock in milliseconds. Rows end by it, so that the clocks of nodes do not matter.
+    /// Returns the SQL expression for the database's current time in milliseconds. Rows expire by that clock, so the
+    /// nodes' clocks do not matter.
     pub(super) const fn now_ms(self) -> &'static str {
         match self {
             Self::Sqlite => "CAST(unixepoch('subsec') * 1000 AS INTEGER)",
@@ -46,7 +47,7 @@ impl Dialect {
         }
     }
 
-    /// What stands for the value with this number, from 1 on.
+    /// Returns the placeholder for the bound parameter with this 1-based number.
     pub(super) fn placeholder(self, number: usize) -> String {
         match self {
             Self::Postgres => format!("${number}"),
@@ -54,12 +55,12 @@ impl Dialect {
         }
     }
 
-    /// Whether a change can tell which rows it met.
+    /// Returns whether the dialect supports `RETURNING`.
     pub(super) const fn has_returning(self) -> bool {
         !matches!(self, Self::MySql)
     }
 
-    /// How many may write at a time. SQLite has one writer, and lets those that wait starve.
+    /// Returns the maximum number of concurrent writers. SQLite allows only one, and would starve the others.
     pub(super) const fn writers_max(self) -> usize {
         match self {
             Self::Sqlite => 1,

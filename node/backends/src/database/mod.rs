@@ -1,7 +1,10 @@
-//! Rows in an SQL database, in a table `ringhold_items`: SQLite in a file of the node, PostgreSQL, MySQL or MariaDB.
+//! The SQL backend, which stores rows in the table `ringhold_items` of SQLite (a file on the node), PostgreSQL, MySQL
+//! or MariaDB.
 //!
-//! A batch is one statement, up to bounds. Stamps are compared by the statement that writes, so that no older row takes the place of a
-//! newer one. Rows end by the database's clock; those that have ended are removed by whoever comes by in a scan.
+//! A batch is one statement, up to a size limit. The writing statement itself compares stamps, so an older row never
+//! replaces a newer one. Rows expire by the database's clock, and scans delete the expired rows that they find.
+//!
+//! Reading order: this file → `dialect` → `schema` → `statement` → `connections` → `refusal` → `writes`.
 
 use std::{collections::HashSet, io, path::Path, str::FromStr, sync::Arc};
 
@@ -48,10 +51,11 @@ impl std::fmt::Debug for Database {
 }
 
 impl Database {
-    /// Connects with the first call. A missing SQLite file is made then, its folder now.
+    /// Creates the driver, which connects on its first call. For SQLite, the folder is created now and the file on that
+    /// first call.
     ///
     /// # Errors
-    /// The folder cannot be made, or the URL is not one that is understood.
+    /// The folder cannot be created, or the URL is invalid.
     pub fn new(settings: &DatabaseSettings) -> io::Result<Self> {
         let bad = |error: sqlx::Error| io::Error::new(io::ErrorKind::InvalidInput, error.to_string());
         let (dialect, options) = match settings {
@@ -89,7 +93,8 @@ impl Database {
         named.sort_unstable_by_key(|(id, _)| *id);
         let mut gone = Vec::new();
         if !dialect.has_returning() {
-            // Others may remove them meanwhile; then they went all the same.
+            // Without `RETURNING`, select the rows first. If another caller deletes them in between, they are gone
+            // either way.
             gone = self.connections.run(Access::Read, || Statement::deletable(dialect, &named)).await?;
         }
         gone.extend(self.connections.run(Access::Write, || Statement::delete(dialect, &named)).await?);
@@ -154,7 +159,7 @@ impl Driver for Database {
                 match self.delete_some(some).await {
                     Ok(some) => gone.extend(some.into_iter().map(Ok)),
                     Err(error) if gone.is_empty() => return Err(error),
-                    // What went before it is gone.
+                    // The earlier chunks are already deleted, so only the remaining rows fail.
                     Err(error) => {
                         gone.resize(rows.len(), Err(error));
                         break;
@@ -177,20 +182,21 @@ impl Driver for Database {
     }
 }
 
-/// Whether a URL says that statements are not to be kept, as behind PgBouncer in transaction mode.
+/// Returns whether a URL disables the statement cache, as is required behind PgBouncer in transaction mode.
 fn is_pooled(url: &str) -> bool {
     url.split_once('?')
         .is_some_and(|(_, options)| options.split('&').any(|option| option == "statement-cache-capacity=0"))
 }
 
-/// Options for a file that is made when it is missing.
+/// Returns the connection options for an SQLite file, which is created if it is missing.
 fn sqlite(file: &Path) -> io::Result<AnyConnectOptions> {
     let file = std::path::absolute(file)?;
     if let Some(folder) = file.parent() {
         make_folder(folder)?;
     }
     let options = |file: &Path| SqliteConnectOptions::new().filename(file).create_if_missing(true);
-    // Whoever reads the URL takes `%41` for `A`. So did the first version, which may have left the database there.
+    // sqlx percent-decodes the path, so `%` must be escaped. An older release did not escape it, so a database at the
+    // decoded path is still used.
     let read = SqliteConnectOptions::from_url(&options(&file).to_url_lossy());
     let is_read = !file.exists() && read.is_ok_and(|read| read.get_filename().exists());
     let file = match file.to_str() {

@@ -1,17 +1,18 @@
-//! What an error of a database means.
+//! Classifies database errors: an outage, a refusal of all statements, or a rejection of particular rows.
 
 use sqlx::{error::DatabaseError, mysql::MySqlDatabaseError};
 
 use super::dialect::Dialect;
 use crate::error::Error;
 
-/// Beginnings of SQLSTATE: no statement of this kind would do now. The user may not, the tables are not there, the disk is full, the server
-/// is a replica.
+/// The SQLSTATE classes that affect every statement, such as a missing permission, a missing table, a full disk or a
+/// read-only replica.
 const OF_ALL: [&str; 12] = ["0A", "25", "28", "3D", "3F", "40", "42", "53", "55", "57", "58", "70"];
-/// The same of MySQL and MariaDB, where SQLSTATE does not tell: no room on the disk (1021, 1114), an error of the disk (1030), too long a
-/// wait for others (1205), read-only (1290, 1836).
+/// The MySQL and MariaDB error numbers that affect every statement but have no specific SQLSTATE: disk full (1021,
+/// 1114), disk error (1030), lock wait timeout (1205) and read-only (1290, 1836).
 const OF_ALL_IN_MYSQL: [u16; 6] = [1021, 1030, 1114, 1205, 1290, 1836];
-/// SQLITE_TOOBIG, SQLITE_CONSTRAINT and SQLITE_MISMATCH: all others are of the file.
+/// The SQLite errors that are caused by a row: SQLITE_TOOBIG, SQLITE_CONSTRAINT and SQLITE_MISMATCH. All others concern
+/// the whole file.
 const OF_ROWS_IN_SQLITE: [u32; 3] = [18, 19, 20];
 
 pub(super) fn failed(error: sqlx::Error, dialect: Dialect) -> Error {
@@ -26,7 +27,7 @@ pub(super) fn failed(error: sqlx::Error, dialect: Dialect) -> Error {
     }
 }
 
-/// What the database says, without what sqlx puts around it.
+/// Returns the database's own message, without sqlx's prefix.
 pub(super) fn text(error: sqlx::Error) -> String {
     match error {
         sqlx::Error::Database(refusal) => refusal.message().to_owned(),
@@ -36,18 +37,19 @@ pub(super) fn text(error: sqlx::Error) -> String {
     }
 }
 
-/// SQLSTATE: of statements that waited for each other one was rolled back whole.
+/// Returns whether the statement was rolled back because of a deadlock or serialization failure.
 pub(super) fn was_broken_off(error: &sqlx::Error) -> bool {
     let code = error.as_database_error().and_then(|refusal| refusal.code());
     matches!(code.as_deref(), Some("40001" | "40P01"))
 }
 
-/// SQLSTATE: the server ends, or ends the connection.
+/// Returns whether an SQLSTATE means that the server is shutting down or closing the connection.
 fn is_end_of_connection(code: Option<&str>) -> bool {
     code.is_some_and(|code| code.starts_with("08") || code.starts_with("57P"))
 }
 
-/// Whether others than the rows of the statement would be taken. What is not known counts as that: then each row is tried alone.
+/// Returns whether the error is caused by the statement's rows, so that other rows would be accepted. Unknown errors
+/// count as such, so each row is then tried alone.
 fn is_of_rows(refusal: &dyn DatabaseError, dialect: Dialect) -> bool {
     let code = refusal.code().unwrap_or_default();
     if dialect == Dialect::Sqlite {

@@ -1,4 +1,4 @@
-//! The tables, made and changed in numbered steps. Nodes that start together take turns.
+//! Creates and migrates the tables in numbered steps. A lock serializes nodes that start at the same time.
 
 use sqlx::{AnyConnection, Executor, Row, raw_sql};
 
@@ -19,7 +19,8 @@ const MYSQL: &[&str] = &["CREATE TABLE IF NOT EXISTS ringhold_items (
     ) ENGINE = InnoDB"];
 
 impl Dialect {
-    /// One statement a step, which bears being done again: MySQL keeps a half of what was interrupted.
+    /// Returns the migration steps. Each is one idempotent statement, because MySQL does not roll back an interrupted
+    /// migration.
     const fn steps(self) -> &'static [&'static str] {
         match self {
             Self::Sqlite => SQLITE,
@@ -28,7 +29,7 @@ impl Dialect {
         }
     }
 
-    /// Keeps others from changing the tables until `unlock`, or until the connection ends.
+    /// Returns the SQL that takes the migration lock, which is held until `unlock` or the end of the connection.
     const fn lock(self) -> &'static str {
         match self {
             Self::Sqlite => "PRAGMA journal_mode = WAL; BEGIN IMMEDIATE",
@@ -45,7 +46,7 @@ impl Dialect {
     }
 }
 
-/// Brings the tables to what this version needs. Where they are, no right to make tables is wanted.
+/// Migrates the tables to the current version. If they are already current, no privilege to create tables is needed.
 pub(super) async fn prepare(connection: &mut AnyConnection, dialect: Dialect) -> sqlx::Result<()> {
     let steps = dialect.steps();
     if version(connection).await.is_ok_and(|version| version == steps.len()) {
@@ -66,7 +67,7 @@ pub(super) async fn prepare(connection: &mut AnyConnection, dialect: Dialect) ->
     connection.execute(raw_sql(dialect.unlock())).await.map(drop)
 }
 
-/// How many steps were done.
+/// Returns the number of migration steps that have been applied.
 async fn version(connection: &mut AnyConnection) -> sqlx::Result<usize> {
     let row = connection.fetch_one("SELECT COALESCE(MAX(version), 0) FROM ringhold_schema").await?;
     let version: i64 = row.try_get(0)?;
@@ -82,13 +83,13 @@ pub(super) async fn server_version(connection: &mut AnyConnection, dialect: Dial
     connection.fetch_one(ask).await?.try_get(0)
 }
 
-/// Begins a connection. Gives the largest statement with its values that it takes, in bytes.
+/// Initializes a new connection. Returns the server's size limit for a statement with its parameters, in bytes.
 pub(super) async fn begin(connection: &mut AnyConnection, dialect: Dialect) -> sqlx::Result<u64> {
     if dialect != Dialect::MySql {
-        // SQLite's own limit of a value, and near that of PostgreSQL.
+        // This is SQLite's limit for a value, and close to that of PostgreSQL.
         return Ok(1_000_000_000);
     }
-    // Where the server's configuration says otherwise, it would take all back when the connection ends.
+    // If the server disables autocommit by default, all writes would be rolled back when the connection closes.
     connection.execute("SET autocommit = 1").await?;
     let row = connection.fetch_one("SELECT CAST(@@max_allowed_packet AS SIGNED)").await?;
     let bytes: i64 = row.try_get(0)?;

@@ -1,4 +1,5 @@
-//! What the database is asked for. Only numbers of rows make the text; everything else is a bound value.
+//! Builds the SQL statements. Their text depends only on the number and shape of the rows; all data is passed as bound
+//! parameters.
 
 use sqlx::{Any, AssertSqlSafe, any::AnyArguments, query, query::Query};
 use xxhash_rust::xxh3::xxh3_128;
@@ -6,7 +7,8 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::dialect::Dialect;
 use crate::row::{Row, RowKey, Stamp};
 
-/// Names a row: the hashes of its namespace and of its key, so that any key fits into an index, and a namespace lies together.
+/// A row's primary key: the hash of its namespace, followed by the hash of its key. Keys of any length thus fit into
+/// the index, and a namespace's rows are adjacent.
 pub(super) type Id = [u8; 32];
 
 #[derive(Debug)]
@@ -36,7 +38,7 @@ pub(super) fn id_of(namespace: &str, hash: u128) -> Id {
 }
 
 impl<'a> Statement<'a> {
-    /// `id, body` of the rows whose time is not over.
+    /// Selects `id, body` of the given rows that have not expired.
     pub(super) fn get(dialect: Dialect, ids: &[Id]) -> Self {
         let mut get = Self::new(dialect, "SELECT id, body FROM ringhold_items WHERE id IN (");
         get.ids(ids);
@@ -44,7 +46,7 @@ impl<'a> Statement<'a> {
         get
     }
 
-    /// `id, stamp` of the rows.
+    /// Selects `id, stamp` of the given rows.
     pub(super) fn stamps(dialect: Dialect, ids: &[Id]) -> Self {
         let mut get = Self::new(dialect, "SELECT id, stamp FROM ringhold_items WHERE id IN (");
         get.ids(ids);
@@ -52,7 +54,8 @@ impl<'a> Statement<'a> {
         get
     }
 
-    /// Keeps rows, each unless a newer one of the same cluster is there. Gives the `id` of each that is kept, where it can.
+    /// Upserts each row unless a newer one of the same cluster exists. With `RETURNING`, the statement yields the `id`
+    /// of each stored row.
     pub(super) fn put(dialect: Dialect, rows: &[(Id, &'a Row)]) -> Self {
         let mut put =
             Self::new(dialect, "INSERT INTO ringhold_items (id, namespace, item_key, stamp, expires_at, body) VALUES ");
@@ -62,7 +65,7 @@ impl<'a> Statement<'a> {
             put.text(", ").value(Value::Text(row.key.key.as_ref().into()));
             put.text(", ").value(Value::Text(row.stamp.to_text()));
             match row.ttl_ms {
-                // Its beginning would mean for ever.
+                // `expires_at` is the database's current time plus the TTL. Zero means that the row never expires.
                 Some(ttl_ms) => {
                     put.text(", ").text(dialect.now_ms()).text(" + ");
                     put.value(Value::Number(i64::try_from(ttl_ms).unwrap_or(i64::MAX / 2)));
@@ -77,7 +80,8 @@ impl<'a> Statement<'a> {
         put
     }
 
-    /// Removes those of the rows that are not newer. Gives the `id` of each that went, where it can.
+    /// Deletes each row unless it is newer than its given stamp. With `RETURNING`, the statement yields the `id` of
+    /// each deleted row.
     pub(super) fn delete(dialect: Dialect, rows: &[(Id, Stamp)]) -> Self {
         let mut delete = Self::new(dialect, "DELETE FROM ringhold_items WHERE ");
         delete.not_newer(rows);
@@ -87,18 +91,19 @@ impl<'a> Statement<'a> {
         delete
     }
 
-    /// The `id` of each row that [`Self::delete`] would remove.
+    /// Selects the `id` of each row that [`Self::delete`] would remove.
     pub(super) fn deletable(dialect: Dialect, rows: &[(Id, Stamp)]) -> Self {
         let mut get = Self::new(dialect, "SELECT id FROM ringhold_items WHERE ");
         get.not_newer(rows);
         get
     }
 
-    /// `id, item_key, stamp, expires_at` and the time, of rows of a namespace in the order of their ids.
+    /// Selects `id, item_key, stamp, expires_at` and the current time for one page of a namespace's rows, ordered by
+    /// id.
     pub(super) fn page(dialect: Dialect, namespace: &str, after: Option<u128>, rows_max: usize) -> Self {
         let mut page = Self::new(dialect, "SELECT id, item_key, stamp, expires_at, ");
         page.text(dialect.now_ms()).text(" FROM ringhold_items WHERE id ");
-        // The first one has none before it, also when its hash is zero.
+        // The first page uses `>=`, so that it includes a key whose hash is zero.
         page.text(if after.is_some() { "> " } else { ">= " }).value(Value::Id(id_of(namespace, after.unwrap_or(0))));
         page.text(" AND id <= ").value(Value::Id(id_of(namespace, u128::MAX)));
         page.text(" AND namespace = ").value(Value::Text(namespace.into()));
@@ -106,7 +111,7 @@ impl<'a> Statement<'a> {
         page
     }
 
-    /// What it takes on its way, rounded up.
+    /// Returns an upper estimate of the statement's size on the wire, in bytes.
     pub(super) fn bytes(&self) -> u64 {
         let value = |value: &Value<'_>| match value {
             Value::Bytes(bytes) => bytes.len(),
@@ -119,7 +124,7 @@ impl<'a> Statement<'a> {
     }
 
     pub(super) fn query(self) -> Query<'a, Any, AnyArguments> {
-        // Texts of many rows are seldom the same twice.
+        // Only single-row statements are cached, because the text of a larger one rarely repeats.
         let is_common = self.values.len() <= VALUES_OF_ONE_ROW_MAX;
         let query = query(AssertSqlSafe(self.text)).persistent(is_common);
         self.values.into_iter().fold(query, |query, value| match value {
@@ -160,7 +165,8 @@ impl<'a> Statement<'a> {
         }
     }
 
-    /// Newer is what the same cluster stamped later; its stamps end before the one with a `g` in place of the number.
+    /// Appends a condition that matches each row unless it has a newer stamp of the same cluster. All stamps of a
+    /// cluster sort before its id followed by `g`.
     fn not_newer(&mut self, rows: &[(Id, Stamp)]) {
         self.separated(rows, " OR ", |delete, (id, stamp)| {
             delete.text("(id = ").value(Value::Id(*id));
@@ -170,19 +176,20 @@ impl<'a> Statement<'a> {
     }
 }
 
-/// Bytes that a value takes besides its own.
+/// Estimated protocol overhead of one bound parameter, in bytes.
 const VALUE_BYTES: usize = 16;
 
-/// More than any statement has that names one row.
+/// Upper bound on the number of parameters in a single-row statement.
 const VALUES_OF_ONE_ROW_MAX: usize = 6;
 
-/// The first 16 digits of a stamp name the cluster.
+/// The upsert clause of SQLite and PostgreSQL. The first 16 digits of a stamp are the cluster's id.
 const UPSERT: &str = " ON CONFLICT (id) DO UPDATE SET stamp = excluded.stamp, \
     expires_at = excluded.expires_at, body = excluded.body \
     WHERE substr(ringhold_items.stamp, 1, 16) <> substr(excluded.stamp, 1, 16) OR ringhold_items.stamp <= excluded.stamp \
     RETURNING id";
 
-/// It sets columns one after another, and reads what it has set: so the stamp, which decides, is the last.
+/// The upsert clause of MySQL. MySQL assigns columns in order and sees its own assignments, so `stamp`, which the
+/// conditions read, is set last.
 const UPSERT_OF_MYSQL: &str = " ON DUPLICATE KEY UPDATE \
     body = IF(LEFT(stamp, 16) <> LEFT(VALUES(stamp), 16) OR stamp <= VALUES(stamp), VALUES(body), body), \
     expires_at = IF(LEFT(stamp, 16) <> LEFT(VALUES(stamp), 16) OR stamp <= VALUES(stamp), VALUES(expires_at), expires_at), \

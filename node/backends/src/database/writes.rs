@@ -1,4 +1,5 @@
-//! Writes that wait for their turn go together, in one statement: a disk syncs and a server answers once for all of them.
+//! Group commit: puts that are queued at the same time are combined into one statement, so that they share one round
+//! trip and one disk sync.
 
 use std::{
     collections::{HashSet, VecDeque},
@@ -23,27 +24,27 @@ use crate::{
     row::Row,
 };
 
-/// Rows in one statement. SQLite takes 32,766 values, and conditions with 1,000 parts.
+/// Maximum number of rows in one statement. SQLite allows 32,766 parameters and conditions with 1,000 terms.
 pub(super) const ROWS_MAX: usize = 500;
 const BYTES_MAX: u64 = 4 << 20;
-/// What a row takes in a statement besides key and body, rounded up.
+/// Upper estimate of a row's size in a statement besides its key and body, in bytes.
 const ROW_BYTES: u64 = 512;
 
 pub(super) struct Writes {
     connections: Arc<Connections>,
     waiting: Mutex<VecDeque<Waiting>>,
-    /// As many statements at a time as the database has writers.
+    /// Limits concurrent statements to the number of writers that the database allows.
     turns: Semaphore,
     tasks: TaskTracker,
 }
 
-/// The rows of one call, and who waits for what becomes of them.
+/// A queued put: its rows, and the channel for its results.
 struct Waiting {
     rows: Vec<Row>,
     caller: oneshot::Sender<Result<Vec<Put>, Error>>,
 }
 
-/// The same where the rows lie among others.
+/// The result channel of one put, and the positions of its rows in the combined batch.
 type Caller = (oneshot::Sender<Result<Vec<Put>, Error>>, Range<usize>);
 
 impl Writes {
@@ -52,12 +53,13 @@ impl Writes {
         Self { connections, waiting: Mutex::default(), turns, tasks: TaskTracker::new() }
     }
 
-    /// Keeps rows. Who gives up waiting before their turn has them not written.
+    /// Queues rows and waits for their results. If the caller cancels before its batch starts, the rows are not
+    /// written.
     pub(super) async fn put(self: &Arc<Self>, rows: &[Row]) -> Result<Vec<Put>, Error> {
         let (caller, outcome) = oneshot::channel();
         self.waiting.lock().push_back(Waiting { rows: rows.to_vec(), caller });
-        // A task, which no caller ends that gives up: it has others' rows too. Each call starts one, and each of them does one call
-        // at least, so that none is left over.
+        // The batch runs in its own task, so that one caller's cancellation does not affect the rows of others. Every
+        // put spawns a task and every task takes at least one queued put, so none is left behind.
         let writes = self.clone();
         self.tasks.spawn(async move { writes.turn().await });
         outcome.await.unwrap_or_else(|_| Err(Error::Silent("the node ended meanwhile".into())))
@@ -76,19 +78,19 @@ impl Writes {
             let mut caller = [(caller, range.clone())];
             let puts = match &puts {
                 Ok(puts) => Some(Ok(puts[range].to_vec())),
-                // Perhaps only one of them is refused.
+                // The error may be caused by only one caller's rows, so retry each caller separately.
                 Err(error) if !error.is_outage() && !is_alone => self.put_for(&mut caller, &rows[range]).await,
                 Err(error) => Some(Err(error.clone())),
             };
             let [(caller, _)] = caller;
             if let Some(puts) = puts {
-                // Who does not wait any more needs no answer.
+                // The caller may have stopped waiting, in which case the result is dropped.
                 let _ = caller.send(puts);
             }
         }
     }
 
-    /// `None`: nobody waited any more. Then the connection ends, on which perhaps nothing ever comes.
+    /// Writes a batch. Returns `None` if all callers cancel first, which also closes the connection in case it hangs.
     async fn put_for(&self, callers: &mut [Caller], rows: &[Row]) -> Option<Result<Vec<Put>, Error>> {
         let given_up = join_all(callers.iter_mut().map(|(caller, _)| caller.closed()));
         tokio::select! {
@@ -97,9 +99,10 @@ impl Writes {
         }
     }
 
-    /// The calls that go into one statement next, in their order and with no key twice. A larger one goes alone.
+    /// Takes the queued puts for the next batch, in order and without duplicate keys. A put that exceeds the limits
+    /// forms a batch of its own.
     fn next(&self) -> Vec<Waiting> {
-        // What it takes is known after the first call.
+        // The limit is zero until the first connection is open, so the first put runs alone.
         let bytes_max = self.connections.known_bytes_max().min(BYTES_MAX);
         let (mut calls, mut ids, mut bytes) = (Vec::new(), HashSet::<Id>::new(), 0);
         let mut waiting = self.waiting.lock();
@@ -131,14 +134,15 @@ impl Writes {
             match self.put_some(some).await {
                 Ok(some) => puts.extend(some),
                 Err(error) if puts.is_empty() => return Err(error),
-                // What was kept before it is kept.
+                // The earlier rows are already stored, so only the remaining ones fail.
                 Err(error) => puts.resize(rows.len(), Put::Refused(error)),
             }
         }
         Ok(puts)
     }
 
-    /// A statement is refused whole. Its rows are tried in smaller groups then, until each that is the matter is alone.
+    /// Writes rows in one statement. If a row makes it fail, retries in ever smaller groups until each offending row is
+    /// isolated.
     fn put_some<'a>(&'a self, rows: &'a [Row]) -> Reply<'a, Vec<Put>> {
         Box::pin(async move {
             match self.put_together(rows).await {
@@ -161,7 +165,7 @@ impl Writes {
     async fn put_together(&self, rows: &[Row]) -> Result<Vec<Put>, Error> {
         let (connections, dialect) = (&self.connections, self.connections.dialect);
         let mut named: Vec<(Id, &Row)> = rows.iter().map(|row| (id(&row.key), row)).collect();
-        // Statements that take rows in one order do not wait for each other in a circle.
+        // Locking rows in a consistent order avoids deadlocks between statements.
         named.sort_unstable_by_key(|(id, _)| *id);
         let told = connections.run(Access::Write, || Statement::put(dialect, &named)).await?;
         let kept: HashSet<Id> = if dialect.has_returning() {
@@ -177,7 +181,7 @@ impl Writes {
     }
 }
 
-/// So many of the rows as go into one statement, at least one.
+/// Returns the longest prefix of `rows` that fits into one statement, but at least one row.
 fn first(rows: &[Row], bytes_max: u64) -> &[Row] {
     let mut bytes = 0;
     let fits = |row: &&Row| {

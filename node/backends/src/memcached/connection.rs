@@ -1,6 +1,7 @@
-//! A connection to a memcached server, and its meta protocol.
+//! A connection to a memcached server, which speaks the meta protocol.
 //!
-//! No driver that is kept gives each item of a batch its own CAS token and its own result, in one exchange; this needs both.
+//! The driver needs a CAS token and a result for each item of a batch, in one round trip. No maintained client library
+//! offers both.
 
 use std::{io, sync::Arc};
 
@@ -17,30 +18,30 @@ use tokio::{
 
 use crate::{error::Error, version::Oldest};
 
-/// Since then the meta commands are as they are used here.
+/// The oldest version whose meta commands behave as this driver expects.
 const OLDEST: Oldest = Oldest { server: "memcached", version: [1, 6, 13], setting: "MEMCACHED_URL" };
-/// Longest line of the protocol that is read.
+/// Maximum length of a response line, in bytes.
 const LINE_BYTES_MAX: u64 = 4_096;
-/// Largest value that is read: more than values may have here.
+/// Maximum size of a value in a response, in bytes. It is above the largest value that Ringhold stores.
 const VALUE_BYTES_MAX: usize = 256 << 20;
 
-/// One connection; dropped when anything went wrong on it.
+/// A connection to one server. It must be dropped after any error.
 #[derive(Debug)]
 pub(super) struct Connection {
     reader: BufReader<OwnedReadHalf>,
     writer: OwnedWriteHalf,
-    /// What is to be sent.
+    /// The commands that the next exchange will send.
     buffer: Vec<u8>,
-    /// Largest item that the server takes, in bytes.
+    /// The server's item size limit, in bytes.
     pub(super) item_max: u64,
-    /// While somebody uses it.
+    /// The pool's permit, which is held while the connection is in use.
     pub(super) turn: Option<OwnedSemaphorePermit>,
     _count: Arc<()>,
 }
 
 #[derive(Debug, ThisError)]
 pub(super) enum NotMade {
-    /// The server has as many as it allows.
+    /// The server has reached its connection limit.
     #[error("it has too many open connections; it allows more with `-c`")]
     TooMany,
     #[error("{0}")]
@@ -55,18 +56,18 @@ pub(super) enum Answer {
     Value {
         value: Bytes,
         cas: u64,
-        /// Seconds that remain; `None`: it stays, or nobody asked.
+        /// The remaining TTL in seconds. `None` if the item does not expire or the TTL was not requested.
         ttl: Option<u64>,
     },
     Missing,
     NotStored,
-    /// The item is no longer the one with the CAS token given.
+    /// The item's CAS token no longer matches.
     Changed,
     Refused(String),
 }
 
 impl Connection {
-    /// `count` is held from now on until the connection ends.
+    /// Opens a connection. It holds `count` until it closes, so that the pool can count its open connections.
     pub(super) async fn make(address: &str, count: Arc<()>) -> Result<Self, NotMade> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
@@ -76,20 +77,21 @@ impl Connection {
         Ok(Self { reader, writer, buffer: Vec::new(), item_max, turn: None, _count: count })
     }
 
-    /// Adds a command to what is sent next.
+    /// Queues a command for the next exchange.
     pub(super) fn command(&mut self, command: &str) {
         self.buffer.extend_from_slice(command.as_bytes());
         self.buffer.extend_from_slice(b"\r\n");
     }
 
-    /// Adds a value to what is sent next.
+    /// Queues a set command with its value for the next exchange.
     pub(super) fn set(&mut self, name: &str, value: &[u8], flags: &str) {
         self.command(&format!("ms {name} {} {flags}", value.len()));
         self.buffer.extend_from_slice(value);
         self.buffer.extend_from_slice(b"\r\n");
     }
 
-    /// Sends what was added and reads so many answers. Both at once: either alone could fill the buffers between.
+    /// Sends the queued commands and reads `count` responses. It writes and reads concurrently, because full socket
+    /// buffers could otherwise cause a deadlock.
     pub(super) async fn exchange(&mut self, count: usize) -> Result<Vec<Answer>, Error> {
         let buffer = std::mem::take(&mut self.buffer);
         let Self { reader, writer, .. } = self;
@@ -105,7 +107,8 @@ impl Connection {
     }
 }
 
-/// Asks for the server's version, and for the largest item that it takes: another process at the same place may have others.
+/// Checks the server's version and returns its item size limit. Every connection does this, because a restarted server
+/// may have other settings.
 async fn begin(reader: &mut BufReader<OwnedReadHalf>, writer: &mut OwnedWriteHalf) -> Result<u64, NotMade> {
     let sent = writer.write_all(b"version\r\nstats settings\r\n").await;
     let version = line(reader).await?;
@@ -146,7 +149,7 @@ async fn answer(reader: &mut BufReader<OwnedReadHalf>) -> io::Result<Answer> {
             Answer::Value { value: value.into(), cas, ttl }
         }
         "SERVER_ERROR" => Answer::Refused(line.clone()),
-        // The rest of what was sent may be read as commands now.
+        // The stream may be out of sync, with the server reading value bytes as commands, so fail the connection.
         _ => return Err(strange(&line)),
     };
     Ok(answer)

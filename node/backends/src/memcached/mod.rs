@@ -1,8 +1,10 @@
-//! Rows in memcached servers: each key has its server, by rendezvous hashing.
+//! The memcached backend, which assigns each key to a server by rendezvous hashing.
 //!
-//! Names are `ringhold:<namespace>:<key>`; a key that a name cannot carry stands there as a hash. An older row never takes the place
-//! of a newer one: what is there is read with its CAS token, and replaced only while it still has it. memcached tells nobody which keys
-//! it holds, forgets what it wants, and takes items up to its own limit (`-I`) only.
+//! Rows are stored under `ringhold:<namespace>:<key>`, with a hash in place of a key that memcached does not allow. An
+//! older row never replaces a newer one, because each write reads the current row with its CAS token and replaces it
+//! only if the token is unchanged. memcached cannot list its keys, may evict any row, and limits the item size (`-I`).
+//!
+//! Reading order: this file → `server` → `connection`.
 
 mod connection;
 mod server;
@@ -23,20 +25,20 @@ use super::{
     row::{Row, RowKey, Stamp},
 };
 
-/// Longest name that the protocol carries.
+/// Maximum length of a memcached key, in bytes.
 const NAME_BYTES_MAX: usize = 250;
-/// How often a row is tried again whose place was taken by another just then.
+/// Maximum number of compare-and-swap attempts for a row that is changed concurrently.
 const ROUNDS_MAX: usize = 64;
-/// What an item takes besides name and value, rounded up.
+/// Upper estimate of memcached's overhead per item, in bytes.
 const ITEM_BYTES: u64 = 128;
-/// Longest time that is counted from now; longer ones are given as a date.
+/// The longest TTL that memcached reads as relative. It reads larger values as Unix timestamps.
 const RELATIVE_SECONDS_MAX: u64 = 30 * 24 * 3_600;
 
 /// The driver for memcached.
 #[derive(Debug)]
 pub struct Memcached(Vec<Server>);
 
-/// What is to become of the row of one name.
+/// A change to one row.
 #[derive(Clone, Copy)]
 enum Change<'a> {
     Put(&'a Row),
@@ -44,12 +46,13 @@ enum Change<'a> {
 }
 
 impl Memcached {
-    /// Connects with the first call. `servers`: `host:port`, the same list on every node.
+    /// Creates the driver, which connects on its first call. `servers` are `host:port` addresses, and must be the same
+    /// on every node.
     pub fn new(servers: &[String]) -> Self {
         Self(servers.iter().map(|address| Server::new(address)).collect())
     }
 
-    /// Does something with the items of each server, all at once; the results in the order of the names.
+    /// Groups items by server and runs `work` on all groups concurrently. Returns the results in the order of `items`.
     async fn by_server<T, R: Send, F: Future<Output = Vec<R>>>(
         &self,
         items: Vec<(String, T)>,
@@ -79,7 +82,7 @@ impl Memcached {
         best.map_or(0, |(at, _)| at)
     }
 
-    /// Changes rows of one server. A name that others change at the same time is tried again.
+    /// Applies changes on one server, retrying those that lose a compare-and-swap race.
     async fn change(&self, server: usize, items: Vec<(String, Change<'_>)>) -> Vec<Result<Put, Error>> {
         let server = &self.0[server];
         let mut results: Vec<Option<Result<Put, Error>>> = items.iter().map(|_| None).collect();
@@ -97,7 +100,8 @@ impl Memcached {
     }
 }
 
-/// One attempt: what is there is looked at, and replaced while it stays; a row is added where none is.
+/// Makes one attempt at the changes in `open`: reads each current row, and then replaces or deletes it with its CAS
+/// token, or adds the row if none exists.
 async fn change_once(
     server: &Server,
     items: &[(String, Change<'_>)],
@@ -150,7 +154,8 @@ async fn change_once(
         let is_refused = matches!(answer, Answer::Refused(_));
         results[*at] = settled(answer);
         if let Some((value, ttl)) = former.as_ref().filter(|_| is_refused) {
-            // Without room for a new item memcached lets go of the old one. Its place is free now.
+            // When memcached has no room for a new value, it drops the old one too. Put the old one back into the freed
+            // space.
             connection.set(&items[*at].0, value, &format!("T{} ME", seconds(ttl.map(|ttl| ttl * 1_000))));
             lost.push(*at);
         }
@@ -164,7 +169,7 @@ async fn change_once(
     Ok(())
 }
 
-/// What an answer to a change says; `None`: try again.
+/// Converts the response to a change into its result. Returns `None` if the change must be retried.
 fn settled(answer: Answer) -> Option<Result<Put, Error>> {
     match answer {
         Answer::Done => Some(Ok(Put::Stored)),
@@ -243,18 +248,19 @@ async fn read(server: &Server, items: &[(String, ())]) -> Result<Vec<Option<Byte
     answers.into_iter().map(body).collect()
 }
 
-/// The name of a row: the key itself where the protocol can carry it, so that a person finds it.
+/// Returns a row's memcached key. It contains the item's key where memcached allows that, so that operators can find
+/// the row.
 fn name(key: &RowKey) -> String {
     let plain = format!("ringhold:{}:{}", key.namespace, key.key);
     let is_plain = plain.len() <= NAME_BYTES_MAX && plain.bytes().all(|byte| byte.is_ascii_graphic());
     if is_plain && !key.key.starts_with('#') {
         return plain;
     }
-    // Who finds two keys with one hash gains nothing: a stub names the row that it means.
+    // A hash collision cannot return another key's value, because a read checks the row's stamp against the stub.
     format!("ringhold:{}:#{:032x}", key.namespace, xxh3_128(key.key.as_bytes()))
 }
 
-/// How long memcached is to keep an item; it may keep it longer than the table does, never shorter.
+/// Converts a TTL into memcached's expiration time, rounded up so that the row never expires before its record.
 fn seconds(ttl_ms: Option<u64>) -> u64 {
     let Some(ttl_ms) = ttl_ms else { return 0 };
     let seconds = ttl_ms.div_ceil(1_000).max(1) + 1;

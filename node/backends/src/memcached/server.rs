@@ -1,4 +1,4 @@
-//! One memcached server as a node uses it: with a breaker of its own, and a few connections that calls share.
+//! One memcached server, with its own circuit breaker and a small connection pool.
 
 use std::{
     sync::{
@@ -15,39 +15,42 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::connection::{Connection, NotMade};
 use crate::{breaker::Breaker, error::Error};
 
-/// Most connections of a node to one server.
+/// Maximum number of connections from a node to one server.
 const CONNECTIONS_MAX: usize = 16;
-/// Longest wait for a connection, also for one that others use.
+/// Timeout for obtaining a connection, including the wait for a busy one.
 const CONNECT_MAX: Duration = Duration::from_secs(1);
-/// Longest wait for all answers of a call; shorter than others wait for all servers.
+/// Timeout of a call to one server. It is shorter than the timeout of the whole backend call, so that the other
+/// servers' results are still returned.
 const ANSWER_MAX: Duration = Duration::from_millis(1_500);
-/// One that was not used for longer is asked first whether it still works: the server may have closed it, or something between.
+/// A connection that has been idle for longer than this is pinged before use, because the server or a middlebox may
+/// have closed it.
 const TRUSTED_FOR: Duration = Duration::from_secs(1);
-/// Longest wait for that.
+/// Timeout of that ping.
 const PING_MAX: Duration = Duration::from_millis(300);
-/// One that was not used for longer is closed: other nodes may want it.
+/// A connection that has been idle for longer than this is closed, which frees it for other nodes.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 
-/// One server; cheap to clone.
+/// A handle to one server, which is cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct Server {
     address: Arc<str>,
-    /// Its own order of all names.
+    /// The server's seed for rendezvous hashing.
     pub(super) seed: u64,
     pool: Arc<Pool>,
-    /// With what was wrong last; `None`: it answered.
+    /// The circuit breaker, and the current outage if the last call failed with one.
     health: Arc<Mutex<(Breaker, Option<String>)>>,
 }
 
 #[derive(Debug)]
 struct Pool {
-    /// Who uses a connection, or makes one, has a turn.
+    /// One permit for each connection that may be in use or being opened.
     turns: Arc<Semaphore>,
-    /// The last one used is the next one.
+    /// The idle connections, most recently used last. That one is reused first.
     idle: Mutex<Vec<(Connection, Instant)>>,
-    /// Turns that are held back because the server allows no more connections. Relaxed: a mere count.
+    /// The number of permits that are withheld because the server allows no more connections. It is only a counter, so
+    /// relaxed ordering is enough.
     withheld: AtomicUsize,
-    /// Each connection holds it.
+    /// Cloned into each connection, so that its reference count gives the number of open connections.
     count: Arc<()>,
 }
 
@@ -63,7 +66,7 @@ impl Server {
         self.health.lock().1.clone()
     }
 
-    /// Has it asked something, unless it is left alone for now.
+    /// Runs a call with a timeout and records its result, unless the circuit breaker is open.
     pub(super) async fn ask<T>(&self, question: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         {
             let (breaker, trouble) = &mut *self.health.lock();
@@ -81,7 +84,7 @@ impl Server {
         *trouble = outcome.as_ref().err().filter(|error| error.is_outage()).map(ToString::to_string);
         if trouble.is_some() {
             breaker.failed(Instant::now());
-            // One connection broke: the others are most likely dead too.
+            // If one connection has broken, the idle ones are most likely dead too.
             self.pool.idle.lock().clear();
             self.pool.allow_all();
         } else {
@@ -90,7 +93,7 @@ impl Server {
         outcome
     }
 
-    /// A connection without anything under way. Nothing was asked when it fails.
+    /// Returns an idle or new connection. An error means that no command was sent.
     pub(super) async fn connect(&self) -> Result<Connection, Error> {
         let down = |reason: String| Error::Down(format!("{}: {reason}", self.address));
         let connect = async {
@@ -105,7 +108,8 @@ impl Server {
                         connection.turn = Some(turn);
                         return Ok(connection);
                     }
-                    // The server allows fewer than this node may have; those that are open, or being made, do.
+                    // The server allows fewer connections than the pool does. Shrink the pool and wait for one of the
+                    // existing connections.
                     Err(NotMade::TooMany) if Arc::strong_count(&self.pool.count) > 1 => {
                         self.pool.withheld.fetch_add(1, Relaxed);
                         turn.forget();
@@ -118,7 +122,7 @@ impl Server {
         connected.unwrap_or_else(|_| Err(down(format!("no connection within {} ms", CONNECT_MAX.as_millis()))))
     }
 
-    /// One that is open and works.
+    /// Takes a working idle connection from the pool, if there is one.
     async fn idle(&self) -> Option<Connection> {
         loop {
             let (mut connection, since) = self.pool.idle.lock().pop()?;
@@ -130,12 +134,12 @@ impl Server {
             if matches!(timeout(PING_MAX, connection.exchange(1)).await, Ok(Ok(_))) {
                 return Some(connection);
             }
-            // The others were not used for longer.
+            // The remaining connections have been idle even longer, so close them too.
             self.pool.idle.lock().clear();
         }
     }
 
-    /// Keeps a connection whose answers were all read.
+    /// Returns a connection to the pool. All its responses must have been read.
     pub(super) fn keep(&self, mut connection: Connection) {
         let turn = connection.turn.take();
         let are_some_over = {
@@ -154,7 +158,7 @@ impl Server {
 }
 
 impl Pool {
-    /// Has as many connections tried again as a node may have.
+    /// Releases the withheld permits, so that the pool may grow to its full size again.
     fn allow_all(&self) {
         self.turns.add_permits(self.withheld.swap(0, Relaxed));
     }

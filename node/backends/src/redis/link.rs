@@ -1,4 +1,5 @@
-//! The connection that carries all calls of a node, made anew when it broke or leads to a server that takes no writes any more.
+//! The multiplexed connection that carries all of a node's Redis calls. It is replaced when it breaks or its server
+//! becomes read-only.
 
 use std::{
     sync::{
@@ -25,22 +26,25 @@ use super::{
 };
 use crate::{error::Error, version::Oldest};
 
-/// Longest wait for a connection, with all that has to be asked before.
+/// Timeout for connecting, including the discovery of the servers.
 pub(super) const CONNECT_MAX: Duration = Duration::from_millis(1_500);
-/// How long a connection is kept on which a call was given up: others may be answered, on a cluster by other servers.
+/// Minimum age at which a connection is replaced because of an abandoned call. Other calls may still succeed, on a
+/// cluster through other servers.
 const KEPT_MIN: Duration = Duration::from_secs(3);
-/// As `docs/backends.md` says.
+/// The minimum Redis version, as documented in `docs/backends.md`.
 const OLDEST: Oldest = Oldest { server: "Redis", version: [4, 0, 0], setting: "REDIS_URL" };
-/// Longest wait for a server of a cluster that is only asked whether it is there.
+/// Timeout of a health check on the servers of a Redis Cluster.
 const PING_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Link {
     servers: Servers,
     state: Mutex<State>,
-    /// What is wrong with some servers of a cluster, while others serve their slots. Known by the last check.
+    /// The partial outage that the last health check found: some servers of a cluster are down while others serve their
+    /// slots.
     partial: parking_lot::Mutex<Option<String>>,
-    /// How many were made to processes that do not say who they are. Relaxed: a mere number.
+    /// A counter that names connections to servers that do not report a `run_id`. Only uniqueness matters, so relaxed
+    /// ordering is enough.
     connections: AtomicU64,
 }
 
@@ -55,18 +59,20 @@ enum State {
 #[derive(Clone)]
 struct Made {
     connection: Connection,
-    /// Which process answers on it, by a name that no other one has. Of a cluster there are several, and it says nothing.
+    /// A unique id of the server process, normally its `run_id`. It is not used for a cluster, which has several
+    /// processes.
     process: Arc<str>,
     at: Instant,
-    /// Another one is to be made. Relaxed: who does not see it yet finds out by itself.
+    /// Set when the connection must be replaced. Relaxed ordering is enough, because a caller that misses it gets an
+    /// error of its own.
     is_over: Arc<AtomicBool>,
 }
 
-/// Cheap to clone; clones share what is under way.
+/// A connection to one server or to a cluster. Clones are cheap and share the underlying sockets.
 #[derive(Clone)]
 pub(super) enum Connection {
     One(MultiplexedConnection),
-    /// Finds the server of each key, and follows it when slots move or a primary is replaced.
+    /// A cluster connection, which routes each key to its server and follows slot migrations and failovers.
     Cluster(ClusterConnection),
 }
 
@@ -86,12 +92,12 @@ impl Link {
         }
     }
 
-    /// What the last check found wrong with some servers of a cluster that serves the others' slots.
+    /// Returns the partial outage of a cluster that the last health check found.
     pub(super) fn partial_trouble(&self) -> Option<String> {
         self.partial.lock().clone()
     }
 
-    /// Asks whether it works. A cluster does as long as it serves any slots.
+    /// Runs a health check. A cluster passes as long as it serves any slots.
     pub(super) async fn check(&self) -> Result<(), Error> {
         let checked = self.check_servers().await;
         let (partial, checked) = match checked {
@@ -102,7 +108,7 @@ impl Link {
         checked
     }
 
-    /// `Some`: what is wrong with some of its servers.
+    /// Pings the servers. Returns `Some` with a description if only some of them are down.
     async fn check_servers(&self) -> Result<Option<String>, Error> {
         let ping = redis::cmd("PING");
         let Connection::Cluster(mut everyone) = self.connection().await?.connection else {
@@ -117,7 +123,7 @@ impl Link {
         let (pinged, info) = asked.await;
         let silent = || Error::Silent(format!("no answer within {} ms", PING_MAX.as_millis()));
         let pinged = pinged.map_or_else(|_| Err(silent()), |reply| reply.map_err(failed));
-        // Who may not ask for it is told only what holds for all.
+        // If the user may not run `CLUSTER INFO`, one failed server counts as an outage of the whole cluster.
         let info = info.ok().and_then(Result::ok).and_then(|info| String::from_redis_value(info).ok());
         let serves = info.as_ref().is_some_and(|info| info.contains("cluster_state:ok"));
         let lacks_slots = |info: &String| {
@@ -132,7 +138,7 @@ impl Link {
         }
     }
 
-    /// One reply a command, in their order.
+    /// Sends commands and returns one reply per command, in order.
     pub(super) async fn all(&self, commands: Vec<Cmd>) -> Result<Vec<RedisResult<Value>>, Error> {
         if commands.is_empty() {
             return Ok(Vec::new());
@@ -140,7 +146,7 @@ impl Link {
         self.connection().await?.all(commands).await
     }
 
-    /// Some of the names that match. `after`: what the page before said.
+    /// Returns one page of the matching keys. `after` is the cursor from the previous page.
     pub(super) async fn scan(&self, after: Option<&str>, search: Search<'_>) -> Result<Names, Error> {
         let made = self.connection().await?;
         if let Connection::Cluster(connection) = &made.connection {
@@ -151,7 +157,7 @@ impl Link {
         reply.and_then(|reply| walk::found_in(&made.process, reply)).map_err(failed)
     }
 
-    /// Who waits for an attempt that fails has its answer by that.
+    /// Returns the current connection, or opens a new one. Callers that waited during a failed attempt share its error.
     async fn connection(&self) -> Result<Made, Error> {
         let asked_at = Instant::now();
         let mut state = self.state.lock().await;
@@ -167,7 +173,7 @@ impl Link {
         let at = Instant::now();
         let made = connected.and_then(|(connection, info)| {
             OLDEST.check(info_of(&info, "redis_version").unwrap_or_default())?;
-            // Who is not told takes each connection for one to another process.
+            // Without a `run_id`, assume that each connection reaches a different process.
             let nameless = || format!("connection-{}", self.connections.fetch_add(1, Relaxed));
             let process = info_of(&info, "run_id").map_or_else(nameless, str::to_owned).into();
             Ok(Made { connection, process, at, is_over: Arc::default() })
@@ -189,7 +195,7 @@ impl Made {
                     async move { connection.req_packed_command(&command).await.map_err(told_by) }
                 };
                 let replies = self.answer(join_all(commands.into_iter().map(ask))).await;
-                // Which names the servers have is asked for at the beginning.
+                // The servers' host names are discovered only on connecting, so reconnect to learn the new one.
                 if self.at.elapsed() >= KEPT_MIN
                     && replies.iter().flat_map(|reply| reply.as_ref().err()).any(is_unnamed)
                 {
@@ -229,7 +235,8 @@ impl Made {
     }
 }
 
-/// A call that was given up, unless it is taken out. Its server may be gone without a word, and another one have its place.
+/// A guard that retires the connection if its call is cancelled, because the server may have died silently and been
+/// replaced. Setting it to `None` disarms it.
 struct GivenUp<'a>(Option<&'a Made>);
 
 impl Drop for GivenUp<'_> {
@@ -240,17 +247,18 @@ impl Drop for GivenUp<'_> {
     }
 }
 
-/// Another server was made the primary since.
+/// Returns whether the error means that the server is no longer the primary.
 fn is_replica(error: &RedisError) -> bool {
     matches!(error.kind(), ErrorKind::Server(ServerErrorKind::ReadOnly | ServerErrorKind::MasterDown))
 }
 
-/// A server that came to the cluster later was reached by an address that its certificate does not name.
+/// Returns whether a TLS certificate was rejected, as happens when a server that joined the cluster later is reached by
+/// its IP address.
 fn is_unnamed(error: &RedisError) -> bool {
     error.is_io_error() && error.to_string().contains("certificate")
 }
 
-/// A member of what `INFO` says.
+/// Returns the value of a field in the output of `INFO`.
 pub(super) fn info_of<'a>(info: &'a str, name: &str) -> Option<&'a str> {
     let mut members = info.lines().filter_map(|line| line.split_once(':'));
     members.find(|(found, _)| *found == name).map(|(_, value)| value.trim()).filter(|value| !value.is_empty())

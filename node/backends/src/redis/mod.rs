@@ -1,7 +1,10 @@
-//! Rows in Redis: strings under `ringhold:<namespace>:<key>`, so that a person with `redis-cli` sees what is there.
+//! The Redis backend, which stores rows as strings under `ringhold:<namespace>:<key>`, so that they can be inspected
+//! with `redis-cli`.
 //!
-//! A batch is one pipeline; on a Redis Cluster each row goes to the server of its slot. Scripts on the server compare stamps, so that no
-//! older row takes the place of a newer one however calls overtake each other.
+//! A batch is one pipeline; on a Redis Cluster, each row goes to the server of its slot. Lua scripts compare stamps on
+//! the server, so an older row never replaces a newer one, even if calls are reordered.
+//!
+//! Reading order: this file → `script` → `servers` → `names` → `link` → `walk`.
 
 mod link;
 mod names;
@@ -31,10 +34,10 @@ use super::{
 pub struct Redis(Link);
 
 impl Redis {
-    /// Connects with the first call.
+    /// Creates the driver, which connects on its first call.
     ///
     /// # Errors
-    /// The URL is not one that is understood, or the file of authorities cannot be read.
+    /// The URL is invalid, or the CA file cannot be read.
     pub fn new(settings: &RedisSettings) -> io::Result<Self> {
         Ok(Self(Link::new(servers::Servers::new(settings)?)))
     }
@@ -56,9 +59,9 @@ impl Redis {
         for (name, head) in names.into_iter().zip(heads) {
             let head: Vec<u8> = match head.and_then(|head| Ok(FromRedisValue::from_redis_value(head)?)) {
                 Ok(head) => head,
-                // A list or a hash that somebody else keeps under such a name.
+                // Skip a list or hash that another application has stored under our prefix.
                 Err(error) if error.code() == Some("WRONGTYPE") => continue,
-                // It is there all the same: who is told of the others only would take it for gone.
+                // Fail the page, because omitting the row would make the caller believe that it does not exist.
                 Err(error) => return Err(failed(error)),
             };
             let key = String::from_utf8(name).ok().and_then(|name| Some(name.strip_prefix(&prefix)?.into()));
@@ -80,7 +83,7 @@ impl Driver for Redis {
 
     fn put<'a>(&'a self, rows: &'a [Row]) -> Reply<'a, Vec<Put>> {
         let put = |row: &Row| {
-            // Zero would mean for ever.
+            // The script reads zero as "no TTL", so a real TTL is at least 1 ms.
             let ttl_ms = row.ttl_ms.map_or(0, |ttl| ttl.max(1));
             redis::cmd("EVAL").arg(PUT).arg(1).arg(name(&row.key)).arg(&row.body[..]).arg(ttl_ms).take()
         };
@@ -122,7 +125,7 @@ fn name(key: &RowKey) -> String {
 fn failed(error: RedisError) -> Error {
     let text = error.to_string();
     match error.kind() {
-        // It begins, or has no primary just now.
+        // The server is still loading its data, or currently has no primary.
         ErrorKind::Server(
             ServerErrorKind::BusyLoading | ServerErrorKind::ClusterDown | ServerErrorKind::MasterDown,
         )

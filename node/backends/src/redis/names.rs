@@ -1,4 +1,5 @@
-//! By which names the servers of a cluster are to be reached that announces addresses, where certificates name hosts.
+//! Finds the host names of a Redis Cluster's servers, for when the cluster announces IP addresses but the TLS
+//! certificates contain names.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -10,10 +11,11 @@ use redis::{
 };
 use tokio::net::lookup_host;
 
-/// An address with a port, and the name that the server announces besides.
+/// A server's announced address and port, and its announced host name, if any.
 type Announced = (IpAddr, u16, Option<String>);
 
-/// The names, by the addresses that the cluster announces. A server may say its own; else it is the one in the URL that leads to it alone.
+/// Maps announced addresses to host names. A server's own announced name is preferred; otherwise, the host in the URL
+/// that resolves to only that server is used.
 pub(super) async fn names(
     connection: &mut impl ConnectionLike,
     servers: &[ConnectionInfo],
@@ -41,7 +43,8 @@ pub(super) async fn names(
     Ok(announced.into_iter().filter_map(name).collect())
 }
 
-/// `[address, port, id, [name, value, …]]`; `None`: it announces a name.
+/// Parses a `CLUSTER SLOTS` entry, `[address, port, id, [name, value, …]]`. Returns `None` if the server announces a
+/// name instead of an IP address.
 fn server(server: Value) -> Option<Announced> {
     let mut parts = Vec::<Value>::from_redis_value(server).ok()?.into_iter();
     let address = String::from_redis_value(parts.next()?).ok()?.parse().ok()?;

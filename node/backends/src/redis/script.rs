@@ -1,10 +1,12 @@
-//! The scripts that compare stamps on the server, and what it says when a command in one of them fails.
+//! The Lua scripts that compare stamps on the server, and the decoding of their errors.
 
 use redis::{RedisError, Value, parse_redis_value};
 
-/// A script that first gives 0 where a newer row of the same cluster is there than `new`, the stamp that is given. Whatever the form of a row,
-/// its stamp is in the bytes 8 to 55; the first 16 digits are the cluster's. They are compared as bytes: `>` has texts in the order of the
-/// server's language, where `aa` may come after `b`.
+/// Builds a script that returns 0 if the key holds a row of the same cluster with a newer stamp than `$new`, and
+/// otherwise runs `$rest`.
+///
+/// In every encoding, the stamp is in bytes 8 to 55, and its first 16 digits are the cluster's id. Stamps are compared
+/// byte by byte, because Lua's `>` uses the server's locale, in which `aa` may sort after `b`.
 macro_rules! unless_newer {
     ($new:literal, $rest:literal) => {
         concat!(
@@ -22,7 +24,7 @@ macro_rules! unless_newer {
     };
 }
 
-/// Stores a row. KEYS: the key. ARGV: the body, its milliseconds or 0.
+/// The script that stores a row. KEYS: the key. ARGV: the body, and the TTL in milliseconds or 0.
 pub(super) const PUT: &str = unless_newer!(
     "string.sub(ARGV[1], 9, 56)",
     "if ARGV[2] == '0' then redis.call('SET', KEYS[1], ARGV[1])
@@ -30,11 +32,12 @@ pub(super) const PUT: &str = unless_newer!(
     return 1"
 );
 
-/// Removes a row. KEYS: the key. ARGV: the stamp.
+/// The script that deletes a row. KEYS: the key. ARGV: the stamp.
 pub(super) const DELETE: &str = unless_newer!("ARGV[1]", "return redis.call('DEL', KEYS[1])");
 
-/// The error that a command in a script had. Up to 6.2 Redis puts it into another one:
-/// `ERR Error running script (call to f_…): @user_script:3: @user_script: 3: -READONLY You can't write against a read only replica.`
+/// Extracts the error of the command that failed inside a script. Redis up to 6.2 wraps it in another error: `ERR Error
+/// running script (call to f_…): @user_script:3: @user_script: 3: -READONLY You can't write against a read only
+/// replica.`
 pub(super) fn told_by(error: RedisError) -> RedisError {
     let text = error.detail().filter(|text| text.starts_with("Error running script"));
     let Some((_, own)) = text.and_then(|text| text.split_once(": -")) else { return error };

@@ -1,4 +1,4 @@
-//! Which servers a URL means, and how the one is found that is to be asked.
+//! Parses a Redis URL and connects to the single server, cluster or sentinel-managed primary that it names.
 
 use std::{io, path::PathBuf, time::Duration};
 
@@ -18,17 +18,17 @@ use super::{
 };
 use crate::settings::RedisSettings;
 
-/// How often a command is sent on when slots moved or a primary was replaced; what is more is up to the next call.
+/// Maximum number of retries of a command after a slot migration or failover. Further ones are left to the next call.
 const REDIRECTIONS_MAX: u32 = 4;
-/// Longest wait for a connection to a server of a cluster. It is waited for twice where one is gone without a word.
+/// Timeout for connecting to one server of a cluster. A server that has died silently costs this wait twice.
 const MEMBER_CONNECT_MAX: Duration = Duration::from_millis(500);
-/// Longest wait for a server of a cluster. Calls end earlier, so it only clears away what nobody waits for.
+/// Response timeout on a cluster. Callers time out earlier, so this only cleans up abandoned requests.
 const RESPONSE_MAX: Duration = Duration::from_secs(5);
 
 pub(super) enum Servers {
-    /// One server, or some of those of a cluster.
+    /// A single server, or the seeds of a cluster.
     Named(Vec<ConnectionInfo>, Option<TlsCertificates>),
-    /// Sentinels, which know the primary.
+    /// Sentinels, which are asked for the current primary.
     Watched(Box<Mutex<SentinelClient>>),
 }
 
@@ -42,7 +42,7 @@ impl Servers {
     pub(super) fn new(settings: &RedisSettings) -> io::Result<Self> {
         let authorities = |path: &PathBuf| {
             let file = PemFile { setting: "REDIS_CA_FILE", path };
-            // It says what is wrong with the file; the client does not.
+            // Validate the file here, because the Redis client does not report what is wrong with it.
             let text = file.certificates().and_then(|_| file.text()).map_err(io::Error::other)?;
             Ok::<_, io::Error>(TlsCertificates { client_tls: None, root_cert: Some(text.into_bytes()) })
         };
@@ -55,9 +55,10 @@ impl Servers {
         servers.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))
     }
 
-    /// Also gives what the server, or one of those of a cluster, says of itself; nothing where the user may not ask.
+    /// Connects, and also returns the `INFO` output of the server or of any one cluster member. It is empty if the user
+    /// may not run `INFO`.
     pub(super) async fn connect(&self) -> RedisResult<(Connection, String)> {
-        // Whoever calls has a deadline for the answer.
+        // No response timeout is set, because every caller has its own deadline.
         let config = AsyncConnectionConfig::new().set_connection_timeout(Some(CONNECT_MAX)).set_response_timeout(None);
         let (servers, certificates) = match self {
             Self::Named(servers, certificates) => (servers, certificates),
@@ -77,7 +78,8 @@ impl Servers {
         };
         if let [server] = &servers[..] {
             let mut connection = connect(server).await?;
-            // Services give one name for a whole cluster. Who may not ask is taken for a user of a single server.
+            // Managed services give a whole cluster one host name, so detect a cluster with `INFO`. If that is denied,
+            // assume a single server.
             let info: String = redis::cmd("INFO").query_async(&mut connection).await.unwrap_or_default();
             if info_of(&info, "cluster_enabled") != Some("1") {
                 return Ok((Connection::One(connection), info));
@@ -91,7 +93,7 @@ impl Servers {
             cluster = cluster.certs(certificates.clone());
         }
         for server in servers.iter().filter(|server| matches!(server.addr(), ConnectionAddr::TcpTls { .. })) {
-            // Any of them knows all.
+            // Every server knows the whole cluster, so the first reachable one is enough.
             let Ok(Ok(mut connection)) = timeout(MEMBER_CONNECT_MAX, connect(server)).await else { continue };
             cluster = cluster.node_address_map(names(&mut connection, servers).await?);
             break;
@@ -108,10 +110,10 @@ impl Servers {
 #[derive(Debug, PartialEq, Eq)]
 struct UrlParts<'a> {
     scheme: &'a str,
-    /// With the `@`.
+    /// The user and password, including the trailing `@`.
     user: &'a str,
     hosts: &'a str,
-    /// What the sentinels call the servers.
+    /// The sentinels' name for the monitored primary.
     service: Option<&'a str>,
     rest: &'a str,
 }
@@ -141,7 +143,7 @@ impl<'a> UrlParts<'a> {
     }
 }
 
-/// The server with what its URL leaves out.
+/// Fills in the database and password from the settings where the URL has none.
 fn filled(server: ConnectionInfo, settings: &RedisSettings) -> ConnectionInfo {
     let mut redis = server.redis_settings().clone();
     if redis.db() == 0 {
@@ -153,7 +155,8 @@ fn filled(server: ConnectionInfo, settings: &RedisSettings) -> ConnectionInfo {
     server.set_redis_settings(redis)
 }
 
-/// The URL's user and password are told to the sentinels, and to the servers where `REDIS_PASSWORD` is not set.
+/// Builds the sentinel client. The URL's credentials are sent to the sentinels, and also to the servers unless
+/// `REDIS_PASSWORD` overrides the password.
 fn watched(
     sentinels: &[ConnectionInfo],
     service: &str,

@@ -1,8 +1,8 @@
-//! A walk through all names of a server, or of all servers of a cluster.
+//! Scans all keys of a Redis server or of a Redis Cluster.
 //!
-//! Each process of Redis has an order of its own, so that a place in the walk means nothing to the next one: there, names would be left
-//! out. And on a cluster names move with their slots. Therefore the text that says where a walk goes on names what it goes through, and
-//! where that is no longer so it begins anew. Names come more than once then, but none is missing.
+//! A `SCAN` cursor is valid only in the process that issued it; in another process, it would skip keys. In a cluster,
+//! keys also move with their slots. The cursor of a page therefore identifies the process or cluster layout, and the
+//! scan restarts when that has changed. Keys may then be returned twice, but none is missed.
 
 use futures_util::future::join;
 use redis::{
@@ -17,37 +17,37 @@ use crate::error::Error;
 
 const SLOTS: u32 = 16_384;
 
-/// Names that were found, and where it goes on.
+/// A page of keys, and the cursor for the next page.
 pub(super) type Names = (Vec<Vec<u8>>, Option<String>);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Search<'a> {
     pub(super) pattern: &'a str,
-    /// About so many names at a time, of each server.
+    /// The `COUNT` hint: the approximate number of keys per page and server.
     pub(super) count: usize,
 }
 
 impl Search<'_> {
-    /// Asks for the names from a place on; `0`: from the beginning.
+    /// Builds the `SCAN` command for a cursor. `0` starts a new scan.
     pub(super) fn from(&self, place: &str) -> Cmd {
         redis::cmd("SCAN").arg(place).arg("MATCH").arg(self.pattern).arg("COUNT").arg(self.count).take()
     }
 }
 
-/// Where to go on in this process. What was begun in another one begins anew.
+/// Returns the `SCAN` cursor to continue with, or `0` if `after` was issued by another process.
 pub(super) fn place_in<'a>(process: &str, after: Option<&'a str>) -> &'a str {
     let after = after.and_then(|after| after.split_once(' '));
     after.filter(|(begun_in, _)| *begun_in == process).map_or("0", |(_, place)| place)
 }
 
-/// What a process says to a `SCAN`.
+/// Parses a `SCAN` reply, and tags its cursor with the process that issued it.
 pub(super) fn found_in(process: &str, reply: Value) -> RedisResult<Names> {
     let (place, names): (String, Vec<Vec<u8>>) = FromRedisValue::from_redis_value(reply)?;
     Ok((names, (place != "0").then(|| format!("{process} {place}"))))
 }
 
-/// Goes through all primaries at once. Where it goes on is `<round> <layout> <host:port=place>,…`. While slots are being moved there are
-/// two rounds: who went from one server to another between two looks of the first is found in the second.
+/// Scans one page on all primaries of a cluster. The cursor has the form `<round> <layout> <host:port=cursor>,…`. While
+/// slots are migrating, a second round finds the keys that moved between servers during the first.
 pub(super) async fn walk(
     connection: &ClusterConnection,
     after: Option<&str>,
@@ -72,7 +72,7 @@ pub(super) async fn walk(
             open.push(format!("{address}={place}"));
         }
     }
-    // What answered is known only now: a server may have been replaced just before.
+    // Check the layout again, because a server may have been replaced just before it replied.
     let next = if Layout::of(connection).await? != layout {
         Some("1  ".to_owned())
     } else if !open.is_empty() {
@@ -99,26 +99,26 @@ async fn look_on(
     Ok(replies)
 }
 
-/// What each primary says, with its address.
+/// Sends a command to every primary, and returns each reply with the server's address.
 async fn everywhere(connection: &ClusterConnection, command: Cmd) -> RedisResult<Vec<(String, Value)>> {
     let all = RoutingInfo::MultiNode((MultipleNodeRoutingInfo::AllMasters, None));
     let Value::Map(servers) = connection.clone().route_command(command, all).await? else { return Ok(Vec::new()) };
     servers.into_iter().map(|(address, reply)| Ok((FromRedisValue::from_redis_value(address)?, reply))).collect()
 }
 
-/// Which processes have which slots of a cluster.
+/// The assignment of a cluster's slots to server processes.
 #[derive(Debug, PartialEq, Eq)]
 struct Layout {
-    /// The same for the same layout.
+    /// A hash that is equal for equal layouts.
     text: String,
     is_moving: bool,
 }
 
 impl Layout {
-    /// What the user may not ask for is left out.
+    /// Queries the current layout. Parts that the user may not query are left out.
     ///
     /// # Errors
-    /// `Refused`: slots are not served, so that nobody knows which names they have.
+    /// `Refused` if some slots are not served, because their keys cannot be listed.
     async fn of(connection: &ClusterConnection) -> Result<Self, Error> {
         let info = redis::cmd("INFO").arg("server").take();
         let nodes = redis::cmd("CLUSTER").arg("NODES").take();
@@ -126,7 +126,7 @@ impl Layout {
         Self::from_texts(texts(info, |info| info_of(info, "run_id"))?, texts(nodes, own_slots)?)
     }
 
-    /// By the run ids and slots of the servers, each with its address.
+    /// Builds the layout from the servers' run ids and slots, each paired with the server's address.
     fn from_texts(processes: Vec<(String, String)>, slots: Vec<(String, String)>) -> Result<Self, Error> {
         let served: u32 = slots.iter().map(|(_, slots)| slots.split(' ').map(slots_in).sum::<u32>()).sum();
         if !slots.is_empty() && served != SLOTS {
@@ -140,7 +140,7 @@ impl Layout {
     }
 }
 
-/// A part of what each server says, with its address; nothing where the user may not ask.
+/// Extracts `part` from each server's reply, with the server's address. Returns an empty list if the command is denied.
 fn texts(
     replies: RedisResult<Vec<(String, Value)>>,
     part: fn(&str) -> Option<&str>,
@@ -153,7 +153,8 @@ fn texts(
     }
 }
 
-/// The slots of the server that gave this list of all servers: `0-5460 5470`, and `[93->-<id>]` for one that is being moved.
+/// Returns a server's own slots from its `CLUSTER NODES` output, such as `0-5460 5470`, with `[93->-<id>]` for a
+/// migrating slot.
 fn own_slots(nodes: &str) -> Option<&str> {
     let own = nodes.lines().find(|line| line.split(' ').nth(2).is_some_and(|flags| flags.contains("myself")))?;
     Some(own.splitn(9, ' ').nth(8).unwrap_or_default())
