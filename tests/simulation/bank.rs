@@ -1,7 +1,8 @@
-//! Clients that run Redis transactions on accounts, through the router's own front end.
+//! Clients that run Redis transactions on bank accounts, through the router's Redis front end.
 //!
-//! An account is a string to which entries such as `-17,` are appended, and its balance is their sum. Every write uses an amount of its own
-//! and books it once with each sign. So all balances add up to zero, and a read shows exactly which writes came before it, in which order.
+//! An account is a string to which entries such as `-17,` are appended, and its balance is their sum. Each write uses a
+//! unique amount and books it once with each sign. So all balances add up to zero, and a read shows exactly which
+//! writes came before it, and in which order.
 
 use std::{
     collections::BTreeMap,
@@ -16,7 +17,7 @@ use ringhold_router::simulated::Client as Router;
 
 use crate::{chance::now_ms, client::Work};
 
-/// Few enough for transactions to meet all the time.
+/// The number of accounts. It is small, so that transactions conflict often.
 pub(crate) const ACCOUNTS: usize = 5;
 
 pub(crate) fn name(account: usize) -> String {
@@ -26,14 +27,14 @@ pub(crate) fn name(account: usize) -> String {
 /// A transaction or a single command, with its result.
 #[derive(Clone, Debug)]
 pub(crate) struct Operation {
-    /// Accounts and the entries appended to them, in order.
+    /// The entries that the operation appended, in order, each with its account.
     pub(crate) writes: Vec<(usize, i64)>,
-    /// Accounts and all their entries, as read after the writes.
+    /// The accounts that the operation read after its writes, each with all of its entries.
     pub(crate) reads: Vec<(usize, Vec<i64>)>,
-    /// An account and its entries just after `WATCH`.
+    /// The watched account, and its entries as read just after `WATCH`.
     pub(crate) watched: Option<(usize, Vec<i64>)>,
     pub(crate) outcome: Outcome,
-    /// The places of its start and end among the starts and ends of all operations.
+    /// The logical time at which the operation began. The clock ticks whenever any operation begins or ends.
     pub(crate) begin: u64,
     pub(crate) end: u64,
     pub(crate) began_ms: u64,
@@ -44,12 +45,12 @@ pub(crate) struct Operation {
 pub(crate) enum Outcome {
     Done,
     WatchLost,
-    /// Any error that does not say "unknown".
+    /// An error reply other than one that reports an unknown outcome.
     Refused(String),
     Unknown(String),
 }
 
-/// The operations of all clients.
+/// The history of all clients' bank operations.
 #[derive(Clone, Default)]
 pub(crate) struct Bank(Arc<Mutex<Book>>);
 
@@ -77,7 +78,7 @@ impl Bank {
     }
 }
 
-/// The commands of an operation. More than one make a `MULTI`.
+/// The commands of one operation. Several commands are wrapped in `MULTI` and `EXEC`.
 #[derive(Debug, Default)]
 struct Request {
     watch: Option<usize>,
@@ -112,7 +113,7 @@ pub(crate) async fn ask_any(router: &Router, work: &Work, random: &mut StdRng) {
     ask(router, work, request).await;
 }
 
-/// Reads all accounts in one transaction when the cluster is at rest, and complains if that fails.
+/// Reads all accounts in one transaction once the cluster has converged. Returns a violation if the read fails.
 pub(crate) async fn read_all(router: &Router, work: &Work) -> Option<String> {
     let outcome = ask(router, work, Request { reads: (0..ACCOUNTS).collect(), ..Request::default() }).await;
     (outcome != Outcome::Done).then(|| format!("at rest: a read of all accounts ended with {outcome:?}"))

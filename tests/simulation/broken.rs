@@ -1,4 +1,5 @@
-//! Runs in which one rule is switched off, and in which there is trouble of the kind that the rule is for.
+//! Scenarios for the fail points. Each disables one safety rule and injects the faults that the rule protects against,
+//! to prove that the simulation would detect the bug.
 
 use ringhold_model::fail_point::FailPoint::{self, *};
 
@@ -13,18 +14,18 @@ use crate::{
     strike::{Step, Victim},
 };
 
-/// Those that hardly any seed finds: what has to go wrong beside them is made by a test in this file.
+/// The fail points that hardly any seed detects, each with the file of the unit test that covers it instead.
 const ELSEWHERE: [(FailPoint, &str); 2] = [
     (WriteWithoutLease, "node/engine/src/tests/cluster/leases.rs"),
     (TakeLeaseGivenUp, "raft/src/lease/tests/needed.rs"),
 ];
 
-/// Those that the first seeds find.
+/// Returns the fail points that the simulation detects within its first seeds.
 pub(crate) fn found() -> impl Iterator<Item = FailPoint> {
     all().filter(|point| elsewhere(*point).is_none())
 }
 
-/// All but the one that does no harm alone.
+/// Returns all fail points except `SkipDigests`, which causes no violation on its own.
 fn all() -> impl Iterator<Item = FailPoint> {
     FailPoint::ALL.iter().copied().filter(|point| *point != SkipDigests)
 }
@@ -33,13 +34,15 @@ fn elsewhere(point: FailPoint) -> Option<&'static str> {
     ELSEWHERE.into_iter().find(|(other, _)| *other == point).map(|(_, file)| file)
 }
 
-/// The run of this seed with the fail point of this name; with a `+` before it the same run with nothing broken.
+/// Returns the scenario for a seed and the named fail point. A `+` before the name gives the same scenario with the
+/// fail point off.
 pub(crate) fn scenario(seed: u64, named: &str) -> Scenario {
     let name = named.trim_start_matches('+');
     let point = all().find(|known| format!("{known:?}") == name);
     let point = point.unwrap_or_else(|| panic!("there is no fail point {name}"));
     let mut scenario = of(seed, point);
-    // What goes wrong then is found by digests, and put right. So there are none, whether it is set or not.
+    // Replica digests would detect and repair the damage from these fail points, so digests are off in the control run
+    // too.
     if matches!(point, IgnoreMembershipIds | SkipWipe | AcceptWhileWiping | ApplyMisplacedChunks) {
         scenario.broken.push(SkipDigests);
     }
@@ -49,7 +52,7 @@ pub(crate) fn scenario(seed: u64, named: &str) -> Scenario {
     scenario
 }
 
-/// The table of `checker/README.md`: what is switched off, and the trouble in which it is found.
+/// Returns the rows of the table in `checker/README.md`, which lists each fail point and the faults that reveal it.
 pub(crate) fn markdown() -> String {
     let row = |point: FailPoint| {
         let ((rule, wrong), scenario) = (point.about(), of(0, point));
@@ -62,7 +65,8 @@ pub(crate) fn markdown() -> String {
     all().map(row).collect()
 }
 
-/// Others are found in any.
+/// Returns whether the fail point needs specific faults to be detected. The other fail points show in any random
+/// scenario.
 fn has_trouble_of_its_own(point: FailPoint) -> bool {
     !matches!(
         point,
@@ -80,20 +84,20 @@ fn has_trouble_of_its_own(point: FailPoint) -> bool {
 fn of(seed: u64, point: FailPoint) -> Scenario {
     let mut scenario = Scenario::drawn(seed, false);
     scenario.replication_factor = scenario.replication_factor.max(2);
-    // Most fail points are found by clients that ask for plain keys all the time.
+    // Most fail points are detected fastest when clients use only plain keys.
     scenario.commands = 0.0;
     if point == OverwriteUnseen {
-        // `WATCH` on a single key is a conditional write.
+        // The bank's transactions exercise conditional writes, because `WATCH` on a single key becomes one.
         (scenario.transactions, scenario.max_items) = (0.9, 0);
     }
     let troubles: &[Trouble] = match point.about().0 {
         _ if !has_trouble_of_its_own(point) => return scenario,
-        // The first crash point is before the leader's snapshot is stored.
+        // Crash point 0 is just before a node stores the leader's snapshot.
         _ if point == PurgeBeforeSnapshot => return Scenario::crash_points(seed, 0),
         _ if point == DemoteBeforeCommit => return Scenario::removal(seed),
         "slow" => {
             scenario = Scenario::grey(seed);
-            // The leader does not get through to one node, and a majority hears it.
+            // For `StandUnasked`, the leader cannot reach one node but still reaches a majority.
             scenario.keeps_leader = point == StandUnasked;
             if scenario.keeps_leader { &[CutOneWay] } else { &[Deaf] }
         }
@@ -137,7 +141,8 @@ fn of(seed: u64, point: FailPoint) -> Scenario {
     scenario
 }
 
-/// About leases: a node is cut off from the others, and the leader hears it again first.
+/// Adjusts the scenario for a lease rule and returns its faults. By default a node is isolated, and its link to the
+/// leader recovers first.
 fn of_leases(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
     (scenario.lease_ms, scenario.late_ms, scenario.commit_ms) = (600, 50, (1, 5));
     (scenario.is_one_by_one, scenario.pause_ms, scenario.lasts_ms) = (true, (50, 400), Some((1_200, 2_400)));
@@ -146,7 +151,7 @@ fn of_leases(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
         GrantUnconfirmed | LeadBeforeCaughtUp | ForgetFormerLeases => return &[Isolate, LeaderChange],
         IgnoreStandstill => return &[Standstill],
         RenewWhileTaking => scenario.commit_ms = (200, 600),
-        // The leader takes long to make sure that it leads, and what was asked first may be answered last.
+        // The leader confirms its leadership slowly, so that responses to lease renewals can arrive out of order.
         CountLastAnswer => (scenario.lease_ms, scenario.round_ms) = (1_500, Some((5, 600))),
         ForgetAdmissions => {
             (scenario.lease_ms, scenario.round_ms, scenario.lasts_ms) = (1_500, Some((400, 700)), Some((1_600, 2_000)));
@@ -165,8 +170,8 @@ fn of_data(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
     scenario.pause_ms = (100, 800);
     match point {
         AcceptOtherEpochs => {
-            // The deposed primary's last effects arrive before the next one of its successor: few writes to many keys, and cuts
-            // that end just when the others have promised.
+            // The deposed primary's last effects must arrive before its successor's next effect. That needs few writes
+            // per range, and partitions that heal just after the other members have made their promises.
             (scenario.nodes, scenario.replication_factor, scenario.range_bits) = (4, 3, 6);
             (scenario.routers, scenario.clients, scenario.keys) = (2, 4, 80);
             (scenario.lease_ms, scenario.latency_ms, scenario.commit_ms) = (500, (3, 40), (1, 5));
@@ -175,8 +180,8 @@ fn of_data(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
             &[Split]
         }
         IgnoreMembershipIds => {
-            // A copy starts anew while its source, which has just filled it, is not heard: what that proposes comes when the
-            // node is another member, and empty.
+            // A new replica restarts while the primary that has just filled it cannot reach the leader. The primary's
+            // proposal to promote it then arrives when the node is a new, empty member.
             few_keys(scenario);
             (scenario.late_ms, scenario.commit_ms, scenario.lease_ms) = (20, (1, 5), 2_000);
             (scenario.pause_ms, scenario.lasts_ms) = ((2_000, 2_600), Some((1_300, 1_800)));
@@ -201,7 +206,8 @@ fn of_data(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
             &[Crash, Weights, Slow]
         }
         ServeBeforeResending => {
-            // Effects that one copy has and another does not yet when the primary changes, and reads until it does.
+            // At a change of primary, one replica must have effects that another still lacks, and reads must arrive
+            // before that replica catches up.
             few_keys(scenario);
             (scenario.replication_factor, scenario.latency_ms) = (3, (5, 150));
             (scenario.lease_ms, scenario.late_ms, scenario.commit_ms) = (2_000, 50, (1, 5));
@@ -209,14 +215,16 @@ fn of_data(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
             &[Weights, Slow]
         }
         ReadFromRetiredCopy => {
-            // All others write on without the copy that goes.
+            // Nodes learn of new states late, so the other members keep writing while the retired replica still serves
+            // reads.
             few_keys(scenario);
             (scenario.lease_ms, scenario.late_ms, scenario.commit_ms) = (2_000, 300, (1, 5));
             &[Weights]
         }
         ReadCopiesDuringClear | SkipBarrier => {
             few_keys(scenario);
-            // Who is primary of anything is asked what it cleared, and so acts by the clear: only nodes that are none may be late.
+            // A clear asks every primary for its count, which makes that node apply the clear. Only a node without any
+            // primary can lag, so there are just two ranges.
             (scenario.nodes, scenario.replication_factor, scenario.range_bits) = (4, 3, 1);
             (scenario.lease_ms, scenario.late_ms, scenario.clears, scenario.tags) = (2_000, 600, 4, 0);
             &[Slow]
@@ -225,11 +233,12 @@ fn of_data(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
     }
 }
 
-/// About how a copy is filled and becomes a member.
+/// Adjusts the scenario for a rule about filling and promoting a replica, and returns its faults.
 fn of_filling(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
     match point {
         CommitWithoutFilledCopy => {
-            // One copy moves, so that only the former primary has what was written while the new member was being promoted.
+            // With a single replica, only the former primary has the writes that were made while the new member was
+            // being promoted.
             few_keys(scenario);
             (scenario.replication_factor, scenario.commit_ms, scenario.lease_ms) = (1, (300, 900), 500);
             (scenario.pause_ms, scenario.lasts_ms) = ((20, 300), Some((1_000, 1_800)));
@@ -242,19 +251,21 @@ fn of_filling(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
             &[Isolate, Weights]
         }
         AcceptWhileWiping => {
-            // A copy hears at once that it goes and that it comes again.
+            // A node must learn in one step that its replica was removed and added again.
             few_keys(scenario);
             (scenario.lease_ms, scenario.commit_ms, scenario.late_ms) = (2_000, (1, 5), 300);
             scenario.pause_ms = (20, 200);
             &[Weights]
         }
         ApplyMisplacedChunks => {
-            // Records that a cut held back arrive after it, behind the effects of the meantime, which were sent again at once. The
-            // pace does not allow the records themselves so soon, and nobody hears that the copy was not reached.
+            // A chunk that a partition has held back must arrive after later effects, which are resent immediately. The
+            // low fill rate keeps the chunk from being resent as soon, and the leader never learns that the replica was
+            // unreachable.
             (scenario.routers, scenario.clients, scenario.keys, scenario.range_bits) = (2, 4, 60, 1);
             (scenario.replication_factor, scenario.fill_rate, scenario.lease_ms) = (2, 600, 3_000);
             (scenario.tags, scenario.clears, scenario.chaos_ms) = (0, 0, 15_000);
-            // A full node would never be filled at that pace: until room is made and records are sent again, there are new ones.
+            // At this fill rate a node at its item limit would never be filled, because new records arrive before it
+            // has made room and been resent the old ones.
             scenario.max_items = 0;
             (scenario.latency_ms, scenario.late_ms, scenario.commit_ms) = ((1, 5), 20, (1, 5));
             (scenario.pause_ms, scenario.lasts_ms) = ((2_600, 3_200), Some((2_010, 2_300)));
@@ -268,7 +279,7 @@ fn of_filling(point: FailPoint, scenario: &mut Scenario) -> &'static [Trouble] {
     }
 }
 
-/// Many clients on few keys.
+/// Makes many clients contend for a few keys.
 fn few_keys(scenario: &mut Scenario) {
     (scenario.routers, scenario.clients, scenario.keys, scenario.range_bits) = (2, 4, 3, 2);
 }

@@ -1,15 +1,15 @@
-//! Time and randomness of a simulation: what the C library says of both is said here while a simulated thread asks.
+//! Deterministic time and randomness. This module replaces libc's `clock_gettime` and `getrandom` for simulated
+//! threads.
 //!
-//! Everything in the process that wants to know the time or a random number ends at `clock_gettime` or `getrandom`: the standard
-//! library's `Instant`, `SystemTime` and the keys of its hash maps, the order in which tokio's `select!` and `watch` look at
-//! things, the random generators. So these two are all that has to be replaced, and the code under test is the real one, with
-//! nothing injected. Other threads get the real answers.
+//! All time and randomness in the process come from these two functions: `Instant`, `SystemTime`, the keys of hash
+//! maps, the polling order of tokio's `select!` and `watch`, and the seeds of random generators. Replacing them lets
+//! the production code run unchanged, with no injected clock. Other threads get the real system calls.
 
 #![expect(unsafe_code, reason = "two functions of the C library are replaced")]
 
 use std::cell::Cell;
 
-/// A moment of the wall clock at which all simulations begin, in seconds since 1970; also of the monotonic clocks.
+/// The time at which every simulation starts, in seconds since 1970. The monotonic clocks start at the same value.
 const BEGIN_S: u64 = 1_700_000_000;
 
 thread_local! {
@@ -19,34 +19,34 @@ thread_local! {
     static RANDOM: Cell<u64> = const { Cell::new(0) };
 }
 
-/// From now on this thread lives in a simulation, at its beginning.
+/// Switches the current thread to simulated time and randomness, starting at time zero.
 pub(crate) fn simulate_this_thread(seed: u64) {
     RANDOM.set(seed ^ 0x9e37_79b9_7f4a_7c15);
     NOW_MS.set(0);
     IS_SIMULATED.set(true);
 }
 
-/// Milliseconds since the simulation began.
+/// Returns the milliseconds since the simulation began.
 pub(crate) fn now_ms() -> u64 {
     NOW_MS.get()
 }
 
-/// It is so late now.
+/// Sets the simulated time.
 pub(crate) fn set_now_ms(now_ms: u64) {
     NOW_MS.set(now_ms);
 }
 
-/// So far the wall clock is ahead of the others, until it is set again.
+/// Sets the offset of the wall clock from the monotonic clocks.
 pub(crate) fn set_wall_ahead_ms(ahead_ms: i64) {
     WALL_AHEAD_MS.set(ahead_ms);
 }
 
-/// The simulation's own clock, as the clock of leases shows it.
+/// Returns the simulated time as the monotonic clock for leases reports it.
 pub(crate) fn lease_clock_ms() -> u64 {
     BEGIN_S * 1_000 + now_ms()
 }
 
-/// Splitmix64.
+/// Returns the next random number, using SplitMix64.
 fn next() -> u64 {
     let state = RANDOM.get().wrapping_add(0x9e37_79b9_7f4a_7c15);
     RANDOM.set(state);
@@ -55,12 +55,14 @@ fn next() -> u64 {
     mixed ^ (mixed >> 31)
 }
 
+/// Returns the simulated time on simulated threads, and the real time on others.
+///
 /// # Safety
-/// As the C library's.
+/// `time` must be valid for writes, as for libc's `clock_gettime`.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::timespec) -> libc::c_int {
     if !IS_SIMULATED.get() {
-        // SAFETY: the arguments are the caller's.
+        // SAFETY: The caller's arguments are passed on unchanged.
         return unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) } as libc::c_int;
     }
     let is_wall = matches!(clock, libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE);
@@ -69,21 +71,23 @@ unsafe extern "C" fn clock_gettime(clock: libc::clockid_t, time: *mut libc::time
         tv_sec: (now_ms / 1_000) as libc::time_t,
         tv_nsec: ((now_ms % 1_000) * 1_000_000) as libc::c_long,
     };
-    // SAFETY: the caller gave a place for it.
+    // SAFETY: The caller guarantees that `time` is valid for writes.
     unsafe { time.write(now) };
     0
 }
 
+/// Returns seeded random bytes on simulated threads, and real ones on others.
+///
 /// # Safety
-/// As the C library's.
+/// `to` must be valid for writes of `bytes` bytes, as for libc's `getrandom`.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(to: *mut libc::c_void, bytes: libc::size_t, flags: libc::c_uint) -> libc::ssize_t {
     if !IS_SIMULATED.get() {
-        // SAFETY: the arguments are the caller's.
+        // SAFETY: The caller's arguments are passed on unchanged.
         return unsafe { libc::syscall(libc::SYS_getrandom, to, bytes, flags) } as libc::ssize_t;
     }
     for at in 0..bytes {
-        // SAFETY: the caller gave a place for so many bytes.
+        // SAFETY: The caller guarantees that `to` is valid for writes of `bytes` bytes.
         unsafe { to.cast::<u8>().add(at).write(next() as u8) };
     }
     bytes as libc::ssize_t

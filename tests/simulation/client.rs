@@ -1,4 +1,4 @@
-//! Clients: each asks one thing after the other, and never the same twice.
+//! The simulated clients. Each makes one random call at a time and never retries.
 
 use std::{
     sync::{
@@ -23,21 +23,21 @@ use crate::{
     trace::Trace,
 };
 
-/// Tags: a key's records all carry the same one.
+/// The number of tags. Every write of a key uses the same tag.
 pub(crate) const TAGS: usize = 2;
-/// Who takes longer to load something gives way.
+/// The duration of a claim. If a client takes longer to load the value, another client can claim the key.
 const LEASE_MS: u64 = 1_000;
-/// Keys of one page of a listing: fewer than there are, so that listings have several.
+/// The page size of a listing. It is small, so that listings need several pages.
 const PAGE: usize = 3;
 
-/// What all clients share.
+/// The workload's parameters and histories, which all clients share.
 #[derive(Clone)]
 pub(crate) struct Work {
     pub(crate) items: NamespaceId,
-    /// Not cleared, so that counters can be followed.
+    /// The namespace of the counters. It is never cleared, so that their values can be checked.
     pub(crate) counters: NamespaceId,
     pub(crate) keys: usize,
-    /// The last ones of the keys.
+    /// The number of counters. Their key numbers follow those of the plain keys.
     pub(crate) counter_keys: usize,
     pub(crate) history: History,
     pub(crate) places: Places,
@@ -46,21 +46,21 @@ pub(crate) struct Work {
     pub(crate) trace: Trace,
     pub(crate) values: Arc<AtomicU64>,
     pub(crate) is_over: Arc<AtomicBool>,
-    /// Set while clients only read.
+    /// Set while the clients may only read.
     pub(crate) is_idle: Arc<AtomicBool>,
-    /// Clients that have not ended yet.
+    /// The number of clients that are still running.
     pub(crate) running: Arc<AtomicU64>,
     pub(crate) increments: f64,
-    /// The share of calls that are made as clients of Redis.
+    /// The fraction of calls that are Redis commands.
     pub(crate) commands: f64,
-    /// Of a hundred calls.
+    /// The number of clears per 100 calls on plain keys. `tags` is the same for invalidations by tag.
     pub(crate) clears: u32,
     pub(crate) tags: u32,
-    /// The share of calls that load what is missing.
+    /// The fraction of calls that claim a missing key and then store a value.
     pub(crate) loads: f64,
-    /// The share of calls that use the accounts.
+    /// The fraction of calls that use the bank accounts.
     pub(crate) transactions: f64,
-    /// The share of calls that move an item while it is cleared.
+    /// The fraction of calls that rename an item during a clear.
     pub(crate) moves: f64,
 }
 
@@ -82,7 +82,7 @@ pub(crate) fn tag_of(key: usize) -> usize {
     key % TAGS
 }
 
-/// One client, until the work is over.
+/// Runs one client until `work.is_over` is set.
 pub(crate) async fn run(router: Arc<Router>, work: Work, id: usize, seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     while router.state().applied == 0 && !work.is_over.load(Relaxed) {
@@ -95,7 +95,8 @@ pub(crate) async fn run(router: Arc<Router>, work: Work, id: usize, seed: u64) {
             ask(&router, &work, id, read, Duration::from_secs(1)).await;
             continue;
         }
-        // Where there are none, nothing is drawn, so that runs stay what they are.
+        // No random number is drawn for a disabled kind of call, so that adding a kind does not change the runs of
+        // existing seeds.
         if work.commands > 0.0 && random.random_bool(work.commands) {
             places::ask_any(&router, &work, id, &mut random).await;
             continue;
@@ -119,7 +120,7 @@ pub(crate) async fn run(router: Arc<Router>, work: Work, id: usize, seed: u64) {
     work.running.fetch_sub(1, Relaxed);
 }
 
-/// Claims a key, takes its time, and stores what it has loaded.
+/// Claims a key, sleeps to simulate computing the value, and stores the value with the claim's token.
 async fn load(router: &Router, work: &Work, id: usize, random: &mut StdRng) {
     let (key, patience) = (Some(random.random_range(0..work.keys)), Duration::from_secs(3));
     if let Answer::Claimed(Some(token)) = ask(router, work, id, (key, Call::Claim), patience).await {
@@ -158,7 +159,7 @@ fn key_call(at: u32, key: Option<usize>, random: &mut StdRng, value: impl Fn() -
     }
 }
 
-/// Asks once and writes down what came of it.
+/// Makes one call and records it in the history.
 pub(crate) async fn ask(
     router: &Router,
     work: &Work,

@@ -1,4 +1,4 @@
-//! Who decides, as the simulation sees it: an authority in one place, or the nodes themselves by Raft.
+//! The simulated control plane: either a central [`Authority`] that stands in for Raft, or real Raft on the nodes.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -29,36 +29,37 @@ use crate::{
     world::World,
 };
 
-/// Where clients count. To clients of Redis it is their database 1.
+/// The namespace of the counters. Redis clients see it as database 1.
 pub(crate) const COUNTERS: &str = "db1";
-/// How long an order is brought to whoever leads.
+/// The timeout for delivering an operator's command to the leader.
 pub(crate) const ORDER_MAX: Duration = Duration::from_secs(2);
-/// Nodes that are switched on together have formed a cluster by then.
+/// The time within which nodes that start together must have formed a cluster.
 const FORMED_MAX_MS: u64 = 20_000;
-/// Between orders that have to be given again until they are seen to be followed.
+/// The interval at which an operator's command is repeated until its effect is visible.
 pub(crate) const AGAIN_MS: u64 = 500;
-/// States that are remembered.
+/// The number of recent cluster states that are kept.
 const STATES_MAX: usize = 16;
 /// In runs with crash points, a node that misses a few entries needs the leader's snapshot.
 const COMPACTION: Compaction = Compaction { snapshot_after: 4, keep: 1 };
 
-/// See the module.
+/// The control plane of a run.
 pub(crate) enum Control {
     Authority(Authority, HostId),
     Members(Members),
 }
 
-/// Nodes that decide together.
+/// The control plane of a run in which the nodes run Raft.
 pub(crate) struct Members {
     founders: Vec<Seed>,
     founding: Founding,
     compaction: Option<Compaction>,
-    /// The last that any of them had applied, the newest last.
+    /// The most recent states that any node has applied, oldest first.
     states: VecDeque<Arc<ClusterState>>,
 }
 
 impl Control {
-    /// Nothing is decided yet where the nodes decide: see [`World::form`].
+    /// Creates the control plane. An authority forms the cluster immediately; with Raft, that happens in
+    /// [`World::form`].
     pub(crate) fn new(scenario: &Scenario, nodes: &[HostId], (hosts, net): (&mut Hosts, &Net), trace: &Trace) -> Self {
         let founder = |(host, id): (&HostId, u64)| Seed {
             id: NodeId(id),
@@ -90,7 +91,7 @@ impl Control {
         Self::Authority(authority, host)
     }
 
-    /// For the next process on this machine.
+    /// Returns the control plane's configuration for the next process on this machine.
     pub(crate) fn deciders(&self, machine: &NodeMachine) -> Deciders {
         match self {
             Self::Authority(_, host) => Deciders::Authority(AUTHORITY, address(*host)),
@@ -103,7 +104,7 @@ impl Control {
         }
     }
 
-    /// The authority's machine, if there is one.
+    /// Returns the authority's host, or `None` if the nodes run Raft.
     pub(crate) const fn host(&self) -> Option<HostId> {
         match self {
             Self::Authority(_, host) => Some(*host),
@@ -113,7 +114,7 @@ impl Control {
 }
 
 impl World {
-    /// The newest committed state.
+    /// Returns the newest committed state.
     pub(crate) fn state(&self) -> Arc<ClusterState> {
         match &self.control {
             Control::Authority(authority, _) => authority.state(),
@@ -121,7 +122,7 @@ impl World {
         }
     }
 
-    /// The states that were committed since, the oldest first; of many only the last are remembered.
+    /// Returns the states committed after the index `applied`, oldest first. Only the most recent states are kept.
     pub(crate) fn states_since(&self, applied: u64) -> Vec<Arc<ClusterState>> {
         match &self.control {
             Control::Authority(authority, _) => authority.states_since(applied),
@@ -131,7 +132,7 @@ impl World {
         }
     }
 
-    /// What is proposed and not committed, as far as that can be seen.
+    /// Returns the commands that are proposed but not yet committed. They are visible only with an authority.
     pub(crate) fn under_way(&self) -> Vec<Command> {
         match &self.control {
             Control::Authority(authority, _) => authority.under_way(),
@@ -139,7 +140,7 @@ impl World {
         }
     }
 
-    /// Proposes in the name of an operator, who does not wait for the answer.
+    /// Proposes a command on behalf of an operator, without waiting for the outcome.
     pub(crate) fn order(&self, command: Command) {
         match &self.control {
             Control::Authority(authority, _) => drop(authority.order(command)),
@@ -157,7 +158,7 @@ impl World {
         }
     }
 
-    /// The machine of whoever leads, by its own account.
+    /// Returns the authority's host, or that of the node that claims to lead in the highest term.
     pub(crate) fn leader_host(&self) -> Option<HostId> {
         self.control.host().or_else(|| {
             let led = self.nodes.iter().filter_map(|machine| {
@@ -168,7 +169,7 @@ impl World {
         })
     }
 
-    /// Waits until the nodes have formed a cluster, and sets it up.
+    /// Waits until the nodes have formed a cluster, and applies the scenario's settings.
     pub(crate) fn form(&mut self) {
         // No scenario keeps the default fill rate, so it shows that the settings were applied.
         let fill_rate = self.scenario.fill_rate;
@@ -184,7 +185,7 @@ impl World {
         assert!(is_done(&self.state()), "the cluster did not form within {FORMED_MAX_MS} ms");
     }
 
-    /// Takes in what the nodes have applied.
+    /// Records the newest state that any node has applied.
     pub(crate) fn learn(&mut self) {
         let Control::Members(members) = &mut self.control else { return };
         let states = self.nodes.iter().filter_map(|machine| Some(machine.process.as_ref()?.control.state()));
@@ -198,7 +199,7 @@ impl World {
     }
 }
 
-/// What is new in the second.
+/// Formats the differences from the first state to the second, for the trace.
 struct Change<'a>(&'a ClusterState, &'a ClusterState);
 
 impl std::fmt::Debug for Change<'_> {

@@ -1,4 +1,4 @@
-//! Makes trouble, and ends it.
+//! The director injects the scenario's faults and operator actions at random times, and ends them again.
 
 mod crash_points;
 mod isolated;
@@ -20,38 +20,39 @@ use crate::{
     world::World,
 };
 
-/// How long one trouble lasts.
+/// The duration of a short fault and, below, of a long fault.
 const SHORT_MS: (u64, u64) = (50, 1_500);
 const LONG_MS: (u64, u64) = (500, 5_000);
-/// Longer than ranges are waited for.
+/// The duration of a leader's standstill, which is longer than the `reset_after_s` of most scenarios.
 const STANDSTILL_MS: (u64, u64) = (2_500, 4_000);
-/// How long some nodes follow a leader that was replaced: less than it takes until ranges begin again.
+/// How long some nodes keep following a deposed leader. It is shorter than the timeout after which ranges are reset.
 const DEPOSED_MS: (u64, u64) = (200, 1_400);
-/// When a copy starts anew whose source the leader does not hear: it was filled by then. And how long that takes.
+/// The delay before a [`Victim::Unheard`] strike restarts the new replica, by which time it has been filled. `DOWN_MS`
+/// is the restart's duration.
 const RESTART_MS: (u64, u64) = (200, 600);
 const DOWN_MS: (u64, u64) = (10, 60);
-/// After a strike that cut somebody off, until the next one: what was held back arrives meanwhile.
+/// The pause between healing a strike's partition and the next strike, in which held-back messages arrive.
 const RECOVERY_MS: u64 = 500;
 
-/// Nodes that are far from each other know by then how far.
+/// The delay of the first fault in multi-region runs, so that the nodes have measured their latencies.
 const ACQUAINTED_MS: u64 = 8_000;
 
-/// What ends a trouble.
+/// A scheduled action, which usually ends a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ending {
     Heal(HostId, HostId),
-    /// A link.
+    /// Restores a link's normal latency.
     Quicken(HostId, HostId),
-    /// A processor.
+    /// Restores a host's normal processor speed.
     Hasten(HostId),
-    /// A disk; `None`: the authority's.
+    /// Ends the stall of a node's disk, or of the authority's disk for `None`.
     Flow(Option<usize>),
     Start(usize),
     /// The second fault of [`Trouble::Overlap`].
     Crash(usize),
     Resume(HostId),
     ChangeLeader,
-    /// It is followed by others: a node starts anew, and hears nothing of this machine until then.
+    /// Restarts the node at index `at`, and blocks messages from `unheard` to it until `until_ms`.
     Restart {
         at: usize,
         unheard: HostId,
@@ -59,26 +60,26 @@ enum Ending {
     },
 }
 
-/// See the module.
+/// The fault injector of a run.
 pub(crate) struct Director {
     random: StdRng,
     troubles: Vec<Trouble>,
     pause_ms: (u64, u64),
     pairs: (f64, f64),
     lasts_ms: Option<(u64, u64)>,
-    /// No trouble begins before the one before it has ended.
+    /// Whether each fault must end before the next one begins.
     is_one_by_one: bool,
     next_ms: u64,
-    /// Waits for a step of a move.
+    /// Whether a strike is waiting for a range move to reach the scenario's step.
     is_armed: bool,
-    /// What the last strike cut was healed a while ago by then.
+    /// The earliest time of the next strike, shortly after the last strike's partition has healed.
     struck_until_ms: u64,
     endings: Vec<(u64, Ending)>,
-    /// The machine and the birth of a node that is to be registered and then switched on.
+    /// The host and birth id of a node that will be started once it is registered.
     joining: Option<(HostId, u64)>,
-    /// [`Trouble::RemoveLeader`] has happened.
+    /// Whether [`Trouble::RemoveLeader`] has happened.
     has_removed: bool,
-    /// Nodes that are leaving by their own will, and whether they are done.
+    /// The nodes that are shutting down gracefully, each with a channel that signals the end of its handover.
     leaving: Vec<(usize, oneshot::Receiver<()>)>,
 }
 
@@ -101,7 +102,7 @@ impl Director {
         }
     }
 
-    /// Does what is due.
+    /// Starts and ends the faults that are due.
     pub(crate) fn act(&mut self, world: &mut World) {
         self.crash_frozen_nodes(world);
         self.kill_removed_node(world);
@@ -120,7 +121,8 @@ impl Director {
         self.next_ms = ended_ms.unwrap_or_else(now_ms) + self.draw(self.pause_ms);
     }
 
-    /// Ends everything; what was ordered is still to be [seen through](Self::see_through).
+    /// Ends all faults and restarts the stopped nodes. Operator commands may still need to be
+    /// [repeated](Self::see_through).
     pub(crate) fn heal(&mut self, world: &mut World) {
         world.trace.tell(now_ms(), "heals", &());
         world.nodes.iter().for_each(|machine| machine.disk.set_crash_point(None));
@@ -189,7 +191,7 @@ impl Director {
         of[self.random.random_range(0..of.len())]
     }
 
-    /// Whoever is on the side of the authority, or of most nodes, goes on.
+    /// Partitions the hosts into two random groups. The group with the authority, or with most nodes, keeps serving.
     fn split(&mut self, world: &World) {
         let (here, there): (Vec<HostId>, Vec<HostId>) =
             world.all_hosts().into_iter().partition(|_| self.random.random_bool(0.6));
@@ -279,7 +281,8 @@ impl Director {
         }
     }
 
-    /// Mostly no more at a time than copies can bear.
+    /// Crashes a node and schedules its restart. Usually does nothing if the replication factor cannot tolerate another
+    /// crash.
     fn crash(&mut self, world: &mut World, at: usize) {
         let running = world.nodes.iter().filter(|machine| machine.process.is_some()).count();
         let down = world.nodes.len() - running;
@@ -293,7 +296,7 @@ impl Director {
         self.later(range_ms, Ending::Start(at));
     }
 
-    /// Nodes elect another one when theirs stands still.
+    /// Replaces the leader. With Raft, it pauses the leader, so that the nodes elect another.
     fn change_leader(&mut self, world: &mut World) {
         let Control::Authority(authority, _) = &world.control else { return self.stop_leader(world, LONG_MS) };
         let kept = self.random.random_range(0..4);
@@ -308,7 +311,7 @@ impl Director {
         self.later(range_ms, Ending::Resume(leader));
     }
 
-    /// If a move is at the step that is waited for.
+    /// Injects the scenario's strike, if a range move has reached the step that it waits for.
     fn strike(&mut self, world: &mut World) {
         let (step, victim) = world.scenario.strike;
         let Some((source, target)) = step.find(world) else { return };

@@ -1,5 +1,5 @@
-//! Many runs, each in a process of its own: what a process counts by itself (the numbers of tokio's tasks and seeds) begins anew
-//! then, so that a run follows from its seed alone, whatever ran before it.
+//! Runs many seeds, each in its own process. Process-wide counters, such as tokio's task ids and seeds, then start from
+//! scratch, so that a run depends only on its seed and not on earlier runs.
 
 use std::{
     env,
@@ -13,9 +13,9 @@ use std::{
 
 use crate::{broken, logs, run, scenario::Scenario};
 
-/// Names the run to a process, as `seed` or `seed:rule`.
+/// The environment variable that tells a child process what to run, as `seed` or `seed:rule`.
 const RUN: &str = "RINGHOLD_SIMULATED";
-/// In the place of a rule: the [`Scenario`] of the same name.
+/// The names that can replace a rule in [`RUN`], to select the [`Scenario`] of the same name.
 pub(crate) const LOADS: &str = "loads";
 pub(crate) const REGIONS: &str = "regions";
 pub(crate) const DEAF: &str = "deaf";
@@ -27,20 +27,20 @@ pub(crate) const TRANSACTIONS: &str = "transactions";
 pub(crate) const PLANNED: &str = "planned";
 pub(crate) const MIRRORS: &str = "mirrors";
 pub(crate) const PLANNED_MIRRORS: &str = "planned-mirrors";
-/// Before what a process has to say in the end.
+/// The prefix of the line in which a child process prints its result.
 const MARK: &str = "outcome of the run: ";
 
-/// One run, as another process tells of it.
+/// The result of a run in a child process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Report {
     pub(crate) seed: u64,
-    /// The hash of the trace and the figures.
+    /// The run's summary line: the hash of its trace, and its statistics.
     pub(crate) figures: String,
-    /// All it printed, if something was wrong.
+    /// The child's complete output, if the run failed.
     pub(crate) complaint: Option<String>,
 }
 
-/// What the test `one_run` does, if another process asked for it.
+/// Performs the run that the parent process has requested in [`RUN`], if any. This is the body of the test `one_run`.
 pub(crate) fn one_run() {
     let Ok(asked) = env::var(RUN) else { return };
     let mut parts = asked.split(':');
@@ -72,7 +72,7 @@ pub(crate) fn one_run() {
     assert!(outcome.violations.is_empty(), "{} things were wrong", outcome.violations.len());
 }
 
-/// One run in a process of its own, with a rule broken or none.
+/// Runs one seed in a child process. `rule` names a fail point or a scenario.
 pub(crate) fn report(seed: u64, rule: Option<&str>) -> Report {
     let asked = rule.map_or_else(|| seed.to_string(), |rule| format!("{seed}:{rule}"));
     let program = env::current_exe().expect("a test knows its program");
@@ -84,8 +84,8 @@ pub(crate) fn report(seed: u64, rule: Option<&str>) -> Report {
     Report { seed, figures, complaint: (!output.status.success()).then_some(said) }
 }
 
-/// Runs all seeds, as many at a time as there are processors; ends early when `until` says so. Returns the reports in the order of
-/// their end.
+/// Runs the seeds in parallel, one per processor, and stops early once `until` returns `true`. Returns the reports in
+/// order of completion.
 pub(crate) fn reports(
     seeds: std::ops::Range<u64>,
     rule: Option<&str>,

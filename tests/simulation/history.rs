@@ -1,4 +1,4 @@
-//! What clients asked, and what they were answered.
+//! The history of the clients' calls and their responses.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -6,20 +6,20 @@ use parking_lot::Mutex;
 use ringhold_model::{RangeId, Version};
 use ringhold_router::simulated::Answer;
 
-/// What was asked for.
+/// A client's request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Call {
     Get {
         is_strict: bool,
     },
-    /// Values are never used twice.
+    /// Stores a value. Each value is used only once in a run.
     Set {
         value: u64,
         if_absent: bool,
     },
-    /// Ask to be the one who loads what is missing.
+    /// Requests the right to load a missing value.
     Claim,
-    /// Store what was loaded since the claim was answered.
+    /// Stores a loaded value with the token of the claim that was granted at `claimed_ms`.
     Load {
         value: u64,
         token: Version,
@@ -34,11 +34,11 @@ pub(crate) enum Call {
     Keys,
 }
 
-/// One call of one client. Times in milliseconds.
+/// One call of one client, with its response.
 #[derive(Clone, Debug)]
 pub(crate) struct Event {
     pub(crate) client: usize,
-    /// `None`: about all.
+    /// The key's number, or `None` for a call on the whole namespace.
     pub(crate) key: Option<usize>,
     pub(crate) call: Call,
     pub(crate) answer: Answer,
@@ -46,7 +46,7 @@ pub(crate) struct Event {
     pub(crate) ended_ms: u64,
 }
 
-/// Everything, in the order in which the calls ended.
+/// All calls, in the order in which they ended.
 #[derive(Clone, Default)]
 pub(crate) struct History(Arc<Mutex<Vec<Event>>>);
 
@@ -64,7 +64,7 @@ impl History {
     }
 }
 
-/// When a range lost what it held, as must be: nobody was left who had it.
+/// The times at which each range legitimately lost its data, because none of its replicas survived.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Losses(BTreeMap<RangeId, Vec<u64>>);
 
@@ -73,7 +73,7 @@ impl Losses {
         self.0.entry(range).or_default().push(at_ms);
     }
 
-    /// Whether it lost something after `since_ms` and before `until_ms`.
+    /// Returns whether the range lost its data between `since_ms` and `until_ms`.
     pub(crate) fn any_between(&self, range: RangeId, since_ms: u64, until_ms: u64) -> bool {
         self.0.get(&range).is_some_and(|all| all.iter().any(|at| (since_ms..=until_ms).contains(at)))
     }
@@ -88,7 +88,7 @@ impl Losses {
     }
 }
 
-/// The value that an answer shows.
+/// Returns the integer value and the version of a hit.
 pub(crate) fn value_of(answer: &Answer) -> Option<(u64, Version)> {
     match answer {
         Answer::Hit(bytes, version) => Some((std::str::from_utf8(bytes).ok()?.parse().ok()?, *version)),

@@ -1,8 +1,8 @@
-//! The machines: each has a runtime of its own with a clock of its own that only goes on when the simulation says so.
+//! The simulated hosts. Each has its own tokio runtime, whose paused clock advances only when the simulation runs it.
 //!
-//! One thread runs them one after the other, a millisecond each, so that the order of everything follows from the seed. A machine
-//! whose turn is left out stands still while time goes on (what SIGSTOP does); one that gets few turns has a slow or busy processor; one
-//! whose runtime is dropped has crashed.
+//! One thread runs the hosts in turn, for one millisecond each, so that the order of all events depends only on the
+//! seed. Skipping a host's turns pauses it, as SIGSTOP does. Giving it few turns simulates a slow or busy processor,
+//! and dropping its runtime simulates a crash.
 
 use std::{cell::Cell, future::Future, time::Duration};
 
@@ -13,47 +13,47 @@ use tokio::{
 
 use crate::chance::set_wall_ahead_ms;
 
-/// How long a machine runs before it is another's turn. Messages take at least as long, so the order of turns cannot be seen.
+/// The length of a host's turn. Messages take at least this long, so the order of turns is not observable.
 pub(crate) const TURN_MS: u64 = 1;
 
 thread_local! {
     static TURN: Cell<HostId> = const { Cell::new(HostId(0)) };
 }
 
-/// The machine that runs now.
+/// Returns the host that is currently running.
 pub(crate) fn whose_turn() -> HostId {
     TURN.get()
 }
 
-/// Its place in the list of machines.
+/// A host's index in [`Hosts`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct HostId(pub(crate) usize);
 
 #[derive(Default)]
 struct Host {
-    /// `None`: it does not run.
+    /// The host's runtime, or `None` while the host is down.
     runtime: Option<Runtime>,
-    /// Until when it has run.
+    /// The simulated time up to which the host has run.
     ran_until_ms: u64,
     is_paused: bool,
-    /// It waits so long for its next turn.
+    /// The delay before each of the host's turns, which simulates a slow processor.
     late_ms: u64,
-    /// How far its wall clock is ahead.
+    /// The offset of the host's wall clock.
     wall_ahead_ms: i64,
 }
 
-/// See the module.
+/// All hosts of a run.
 #[derive(Default)]
 pub(crate) struct Hosts(Vec<Host>);
 
 impl Hosts {
-    /// One more machine, which does not run yet.
+    /// Adds a host without starting it.
     pub(crate) fn add(&mut self) -> HostId {
         self.0.push(Host::default());
         HostId(self.0.len() - 1)
     }
 
-    /// Starts `software` on a machine that does not run.
+    /// Starts a host that is down, with `software` as its first task.
     pub(crate) fn start(&mut self, id: HostId, now_ms: u64, software: impl Future<Output = ()> + Send + 'static) {
         let runtime = Builder::new_current_thread().enable_time().start_paused(true).build();
         let runtime = runtime.expect("a runtime without threads and files can be made");
@@ -61,14 +61,14 @@ impl Hosts {
         self.0[id.0] = Host { runtime: Some(runtime), ran_until_ms: now_ms, ..Host::default() };
     }
 
-    /// Starts something more on a machine that runs.
+    /// Spawns another task on a host. Does nothing if the host is down.
     pub(crate) fn spawn(&self, id: HostId, software: impl Future<Output = ()> + Send + 'static) {
         if let Some(runtime) = &self.0[id.0].runtime {
             runtime.spawn(software);
         }
     }
 
-    /// Everything in the machine's memory is gone.
+    /// Drops the host's runtime and all of its tasks.
     pub(crate) fn crash(&mut self, id: HostId) {
         self.0[id.0] = Host::default();
     }
@@ -77,12 +77,12 @@ impl Hosts {
         self.0[id.0].is_paused = is_paused;
     }
 
-    /// From now on it gets to run so late, every time.
+    /// Delays each of the host's turns by `late_ms`.
     pub(crate) fn set_late_ms(&mut self, id: HostId, late_ms: u64) {
         self.0[id.0].late_ms = late_ms;
     }
 
-    /// Its wall clock jumps.
+    /// Makes the host's wall clock jump to the given offset.
     pub(crate) fn set_wall_ahead_ms(&mut self, id: HostId, ahead_ms: i64) {
         self.0[id.0].wall_ahead_ms = ahead_ms;
     }
@@ -91,13 +91,13 @@ impl Hosts {
         self.0[id.0].is_paused
     }
 
-    /// Whether it runs, and whenever there is something to do.
+    /// Returns whether the host is up and neither paused nor slow.
     pub(crate) fn is_fine(&self, id: HostId) -> bool {
         let host = &self.0[id.0];
         host.runtime.is_some() && !host.is_paused && host.late_ms == 0
     }
 
-    /// Gives every machine its turn, until `until_ms`. One that stood still finds that so much later all at once.
+    /// Gives every host its turn, up to `until_ms`. A host that has missed turns sees its clock jump forward.
     pub(crate) fn run_until(&mut self, until_ms: u64) {
         let has_turn = |host: &&mut Host| !host.is_paused && until_ms > host.ran_until_ms + host.late_ms;
         let all = self.0.iter_mut().enumerate();

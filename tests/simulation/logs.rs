@@ -1,4 +1,4 @@
-//! What nodes and routers log, in the simulation's time: wanted by `RUST_LOG`, for whoever looks at one run.
+//! Prints the logs of nodes and routers with simulated timestamps, for debugging a single run. `RUST_LOG` enables it.
 
 use std::{env, fmt, io};
 
@@ -9,17 +9,17 @@ use tracing_subscriber::{
 
 use crate::{chance::now_ms, hosts::whose_turn};
 
-/// Shows them from now on, if they are wanted.
+/// Installs the log subscriber if `RUST_LOG` is set.
 pub(crate) fn show() {
     if env::var(EnvFilter::DEFAULT_ENV).is_ok() {
         let filter = EnvFilter::from_default_env();
         let shown = tracing_subscriber::fmt().with_env_filter(filter).with_timer(Clock).with_writer(io::stdout);
-        // It is there already when several runs share a process.
+        // A subscriber is already installed if several runs share a process.
         drop(shown.with_ansi(false).try_init());
     }
 }
 
-/// Milliseconds, and whose turn it is.
+/// Formats a log line's timestamp as the simulated time and the running host.
 struct Clock;
 
 impl FormatTime for Clock {

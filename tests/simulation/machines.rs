@@ -1,4 +1,4 @@
-//! What runs on machines: nodes and routers, each process built from the real parts.
+//! Assembles the node and router processes that run on the simulated hosts, from the production code.
 
 use std::sync::Arc;
 
@@ -23,35 +23,35 @@ use crate::{
     net::{Net, SimulatedListener},
 };
 
-/// A peer has so long to introduce itself.
+/// The timeout for a peer's handshake.
 const HELLO_MAX: Duration = Duration::from_secs(2);
 
-/// Where a machine is reached; its number is part of it.
+/// Returns a host's network address, which contains its index.
 pub(crate) fn address(host: HostId) -> String {
     format!("machine:{}", host.0)
 }
 
-/// One process of a node, from outside.
+/// The handles through which the simulation inspects a node's process.
 #[derive(Clone)]
 pub(crate) struct Process {
     pub(crate) control: Handle,
     pub(crate) node: NodeProcess,
 }
 
-/// A node's machine and what is on its disk.
+/// A node's host, and the state that survives its restarts.
 pub(crate) struct NodeMachine {
     pub(crate) host: HostId,
-    /// Its id, which it keeps.
+    /// The node's id, which stays the same across restarts.
     pub(crate) id: NodeId,
     pub(crate) birth: u64,
     pub(crate) boot: u64,
-    /// Of its Raft log, if it has one.
+    /// The disk for the node's Raft log. It is unused in runs with an authority.
     pub(crate) disk: Disk,
-    /// While it runs.
+    /// The node's process, or `None` while the node is down.
     pub(crate) process: Option<Process>,
 }
 
-/// A process of a node and what its machine has to run for it.
+/// Creates a node's process. Returns its handles and the future that its host must run.
 pub(crate) fn node(
     machine: &NodeMachine,
     net: &Net,
@@ -113,17 +113,17 @@ async fn connection(stream: BoxedStream, id: NodeId, control: Arc<dyn Service>, 
         Channel::Data => data,
         Channel::Control => control,
     };
-    // Why a connection ended is seen by its other end.
+    // The error is ignored, because the peer notices the closed connection.
     drop(serve_connection(stream, hello, service, ServeLimits::default(), CancellationToken::new()).await);
 }
 
-/// A router's machine.
+/// A router's host, and the handle through which clients call it.
 pub(crate) struct RouterMachine {
     pub(crate) host: HostId,
     pub(crate) client: Arc<Client>,
 }
 
-/// A router, and what its machine has to run for it. `seeds` are addresses of nodes.
+/// Creates a router. Returns its handle and the future that its host must run. `seeds` are node addresses.
 pub(crate) fn router(
     host: HostId,
     number: u64,

@@ -1,16 +1,17 @@
-//! The simulation: real nodes and routers, in a time and on a network that follow from a seed.
+//! A deterministic simulation: real nodes and routers run with a clock and a network that depend only on a seed.
 //!
 //! ```text
-//! one thread ── hosts (a runtime each, their turns) ── machines: node (with Raft, or under an authority) │ router + clients
-//!      │             net (delays, cuts, breaks)              │
-//!      └── chance (clock, randomness)                  invariants (each turn, of the answers, at rest)
+//! one thread ── hosts (a runtime each, run in turn) ── machines: node (with Raft or an authority) │ router + clients
+//!      │             net (delays, partitions, resets)        │
+//!      └── chance (clock, randomness)                  invariants (during the run, on the history, after convergence)
 //! ```
 //!
-//! The same seed gives the same run, to the last byte that arrives. Why not turmoil: a machine must be able to stand still while
-//! time goes on, and what a cut held back must arrive afterwards, as TCP sees to. How to run it: docs/testing.md.
+//! The same seed reproduces a run byte for byte. The simulation does not use turmoil, because it must be able to pause
+//! a host while time advances, and to deliver held-back data after a partition heals, as TCP does. docs/testing.md
+//! explains how to run it.
 //!
-//! Reading order: `chance` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` → `client`, `places`, `bank`, `movers`, `mirror` → `director` → `rest` →
-//! `invariants` → `run`.
+//! Reading order: `chance` → `hosts` → `net` → `machines` → `authority` → `control` → `scenario` → `world` → `client`,
+//! `places`, `bank`, `movers`, `mirror` → `director` → `rest` → `invariants` → `run`.
 #![cfg(target_os = "linux")]
 
 mod authority;
@@ -47,14 +48,14 @@ use std::{env, fs};
 
 use scenario::Scenario;
 
-/// Seeds of a plain `cargo test`.
+/// The number of random seeds that run by default.
 const SEEDS: u64 = 200;
-/// Of one kind of trouble.
+/// The number of seeds for each special scenario.
 const KIND_SEEDS: u64 = 24;
-/// A broken rule is found by one of so many seeds; most by one of the first.
+/// The number of seeds within which each fail point must be detected. Most need only the first few.
 const FOUND_WITHIN: u64 = 40;
 
-/// Nothing goes wrong, so nothing may be wrong.
+/// A run without faults has no violations.
 #[test]
 fn calm() {
     let outcome = run::run(Scenario::calm(1), false);
@@ -62,7 +63,7 @@ fn calm() {
     assert!(outcome.events > 100, "clients were at work: {outcome:?}");
 }
 
-/// Everything goes wrong: `RINGHOLD_SEEDS` runs, or the one of `RINGHOLD_SEED`, with its trace.
+/// Runs `RINGHOLD_SEEDS` seeds with random faults, or only `RINGHOLD_SEED`, with its trace.
 #[test]
 fn seeds() {
     let first = number("RINGHOLD_FIRST_SEED").unwrap_or(0);
@@ -82,20 +83,21 @@ fn seeds() {
     assert!(failed.is_empty(), "{} of {} seeds failed: {failed:?}", failed.len(), reports.len());
 }
 
-/// Nodes 150 ms from each other go on without their leader.
+/// A cluster whose nodes are 150 ms apart keeps serving when its leader crashes.
 #[test]
 fn a_cluster_over_regions_survives_its_leaders() {
     all_serve(fleet::REGIONS);
 }
 
-/// What a node hears, or says, is lost for some seconds, and nobody has crashed. Of two nodes that are left to elect one of them the one with
-/// less log once stood again and again, and the other one after it in the same terms.
+/// A node's incoming or outgoing messages are lost for some seconds, without any crash. The remaining two nodes must
+/// elect a leader, even though the one with the shorter log may keep starting elections in the same terms as the other.
 #[test]
 fn nodes_that_are_deaf_or_not_heard_hold_up_no_range() {
     all_serve(fleet::DEAF);
 }
 
-/// Whatever goes wrong, nobody stores what was loaded before a change of the key, or while somebody else had the right to load it.
+/// Under any faults, a loaded value is rejected if the key has changed, or another client has claimed it, since its own
+/// claim.
 #[test]
 fn one_client_at_a_time_may_store_what_it_loaded() {
     all_serve(fleet::LOADS);
@@ -125,31 +127,32 @@ fn a_removed_leader_that_dies_while_the_voters_change_has_a_successor() {
     all_serve(fleet::REMOVAL);
 }
 
-/// While ranges are handed over as planned, no client sees a part of a transaction, and none fails.
+/// During planned handovers, no client sees a partial transaction, and no transaction fails.
 #[test]
 fn transactions_are_serializable_through_drains_joins_and_restarts() {
     all_serve(fleet::PLANNED);
 }
 
-/// Whatever goes wrong, each key is linearizable, a part stays only after "unknown", and no key stays held.
+/// Under any faults, each key is linearizable and no key stays held. A transaction is applied partially only if its
+/// outcome was reported as unknown.
 #[test]
 fn transactions_under_faults_are_applied_once_or_reported_as_unknown() {
     all_serve(fleet::TRANSACTIONS);
 }
 
-/// Whatever goes wrong, the change feed skips nothing without a reset, and no local copy stays stale.
+/// Under any faults, the change feed skips no event without a reset, and no client-side copy stays stale.
 #[test]
 fn copies_that_are_kept_by_the_change_feed_never_stay_stale() {
     all_serve(fleet::MIRRORS);
 }
 
-/// Moves, drains and restarts cause a connected listener no reset.
+/// Range moves, drains and restarts do not reset a connected listener.
 #[test]
 fn planned_changes_do_not_reset_the_change_feed() {
     all_serve(fleet::PLANNED_MIRRORS);
 }
 
-/// Runs of one kind; shows for how long a range stood in each.
+/// Runs the seeds of one special scenario, prints each run's summary, and asserts that none has a violation.
 fn all_serve(kind: &str) {
     let reports = fleet::reports(0..KIND_SEEDS, Some(kind), |report| {
         println!("{kind}, seed {}: {}", report.seed, report.figures);
@@ -159,7 +162,7 @@ fn all_serve(kind: &str) {
     assert!(reports.iter().all(|report| report.complaint.is_none()), "see above what was wrong");
 }
 
-/// A failure can be looked at again: the same seed gives the same trace, to the last byte that arrives.
+/// Failures are reproducible: the same seed produces the same trace, byte for byte.
 #[test]
 fn the_same_seed_is_the_same_run() {
     for seed in 0..4 {
@@ -167,8 +170,8 @@ fn the_same_seed_is_the_same_run() {
     }
 }
 
-/// A simulation that finds nothing would find nothing when something is wrong. The fail points of `RINGHOLD_RULE` (a comma between), or all. The same
-/// runs find nothing while the rule is in force.
+/// Checks that the simulation can detect bugs: each fail point must cause a violation, and the same runs must pass
+/// without it. `RINGHOLD_RULE` can select a comma-separated list of fail points.
 #[test]
 fn each_broken_rule_is_found() {
     let rules: Vec<String> = match env::var("RINGHOLD_RULE") {
@@ -201,14 +204,14 @@ fn the_documentation_says_in_which_trouble_each_broken_rule_is_found() {
     assert!(missing.is_empty(), "checker/README.md lacks these rows:\n{}", missing.join("\n"));
 }
 
-/// What other tests start as a process of its own.
+/// The entry point of the child processes that the other tests start.
 #[test]
 #[ignore = "a part of the others"]
 fn one_run() {
     fleet::one_run();
 }
 
-/// The lowest seed with a violation, and its first one.
+/// Returns the lowest seed that has a violation, and that seed's first violation.
 fn first_complaint(reports: &[fleet::Report]) -> Option<(u64, &str)> {
     let complaints = reports.iter().filter_map(|report| Some((report.seed, report.complaint.as_deref()?)));
     let (seed, complaint) = complaints.min_by_key(|(seed, _)| *seed)?;

@@ -1,7 +1,8 @@
-//! Clients that keep local copies by the change feed, and check what it tells them.
+//! Clients that keep a local cache up to date from the change feed, and check the feed's events.
 //!
-//! Within one period between `Ready` and a reset, the events of a key must come in order, no acknowledged write may be skipped, and a read
-//! after an event must not return anything older. At rest, no copy may be stale.
+//! Between a `Ready` notice and the next reset, a key's events must arrive in order, no acknowledged write may be
+//! skipped, and a read after an event must not return an older version. Once the cluster has converged, no cached entry
+//! may be stale.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,18 +23,18 @@ use crate::{
     history::{Call, Event},
 };
 
-/// A healed cluster's feed has delivered everything, or has been reset, after this long.
+/// The time within which a healed cluster's change feed must have delivered all events or been reset.
 const SETTLED_AFTER: Duration = Duration::from_secs(5);
 
-/// One router's listener.
+/// A client with a local cache, which listens to one router's change feed.
 #[derive(Clone, Default)]
 pub(crate) struct Mirror(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    /// The version of each copy; `None` for a key that is known to be missing.
+    /// The version of each cached key, or `None` for a key that is known to be missing.
     copies: BTreeMap<String, Option<Version>>,
-    /// The key that is being read, until an event makes the result useless.
+    /// The key whose read is in flight. An event for the key clears this, so that the outdated result is not cached.
     reading: Option<String>,
     periods: Vec<Period>,
     is_ready: bool,
@@ -49,7 +50,8 @@ struct Period {
 }
 
 impl Mirror {
-    /// Listens and reads for ever. With `reconnects` it goes away now and then, and resumes from the text of its position.
+    /// Listens to the change feed and refills the cache, forever. With `reconnects`, it disconnects at random and
+    /// resumes from its serialised position.
     pub(crate) async fn run(self, router: Arc<Router>, work: Work, reconnects: bool, seed: u64) {
         let mut random = StdRng::seed_from_u64(seed);
         let listening = async {
@@ -95,7 +97,8 @@ impl Mirror {
         }
     }
 
-    /// Compares the copies with the cluster, once nobody has written for a while.
+    /// Waits for the change feed to catch up, and then compares the cache with the cluster. The clients must have
+    /// stopped writing.
     pub(crate) async fn check_at_rest(&self, router: &Router, work: &Work) -> Vec<String> {
         sleep(SETTLED_AFTER).await;
         let (copies, is_ready) = {
@@ -113,7 +116,7 @@ impl Mirror {
         found
     }
 
-    /// Holds what was heard against the acknowledged writes.
+    /// Checks the received events against the acknowledged writes, and returns the violations.
     pub(crate) fn judge(&self, history: &[Event], allows_resets: bool) -> Vec<String> {
         let state = self.0.lock();
         let mut found = state.violations.clone();
@@ -124,7 +127,7 @@ impl Mirror {
             let (Some(key), Answer::Stored(version)) = (write.key.map(name), &write.answer) else { continue };
             let Some(period) = state.periods.iter().rfind(|period| period.began_ms < write.began_ms) else { continue };
             let Some(heard) = period.versions.get(&key) else { continue };
-            // A clear stands for the writes that it overtakes.
+            // A clear event replaces the events of the writes that it overtakes.
             if !heard.contains(version) && heard.last() > Some(version) && period.cleared_ms < Some(write.began_ms) {
                 found.push(format!("the change feed has skipped version {version} of {key} without a reset"));
             }
@@ -167,7 +170,7 @@ impl State {
     }
 }
 
-/// The version of a key, or `Some(None)` if it is missing. `None`: the read has failed.
+/// Returns a key's version, `Some(None)` if the key is missing, or `None` if the read fails.
 async fn read(router: &Router, work: &Work, key: &str, is_strict: bool) -> Option<Option<Version>> {
     match router.get(work.items, key, is_strict, Deadline::after(Duration::from_secs(2))).await {
         Answer::Hit(_, version) => Some(Some(version)),

@@ -1,4 +1,5 @@
-//! Clients that rename an item back and forth while its database is cleared. Whichever comes first, nothing may be left.
+//! Clients that rename an item back and forth while its database is cleared. In any interleaving, the item must be gone
+//! afterwards.
 
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -11,7 +12,7 @@ use ringhold_router::simulated::Client as Router;
 
 use crate::{chance::now_ms, client::Work};
 
-/// The complaints of all clients.
+/// The violations that these clients have found.
 #[derive(Clone, Default)]
 pub(crate) struct Movers(Arc<Mutex<Vec<String>>>);
 
@@ -21,7 +22,7 @@ impl Movers {
     }
 }
 
-/// Plays one round, in a database that the first round creates.
+/// Runs one race between `RENAME` and `FLUSHDB`, in a database that the first call creates.
 pub(crate) async fn move_during_clear(router: &Router, work: &Work, random: &mut StdRng) {
     let say = async |commands: String| router.say(&format!("SELECT 2\r\n{commands}\r\n")).await;
     let (round, is_cleared) = (work.values.fetch_add(1, Relaxed), Mutex::new(None));

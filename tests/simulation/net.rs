@@ -1,7 +1,9 @@
-//! The network: ordered byte streams between machines, over links that are slow, cut in one direction or in both, or break.
+//! The simulated network: ordered byte streams between hosts, over links that can be slow, cut in either direction, or
+//! broken.
 //!
-//! A cut is what a lost cable does to TCP: nothing arrives and nothing fails, and what was under way arrives after healing. A
-//! break is what a crash does: both ends find out. A machine that vanishes says nothing, and its peers hear nothing.
+//! A *cut* behaves like TCP over an unplugged cable: nothing arrives and nothing fails, and the data in flight arrives
+//! after healing. A *break* resets the connection, and both ends get an error. A host that *vanishes* stops without
+//! closing its connections, so its peers notice nothing.
 
 mod stream;
 
@@ -21,12 +23,12 @@ use ringhold_rpc::{BoxedStream, Connector, Listener};
 use self::stream::SimulatedStream;
 use crate::{chance::now_ms, hosts::HostId, trace::Trace};
 
-/// What a link may take, one way, without anyone being taken for dead.
+/// The highest one-way latency that the cluster must tolerate without declaring a node dead.
 pub(crate) const BEARABLE_MS: u64 = 300;
-/// What arrives after healing takes up to so long, because it has to be sent again.
+/// The maximum delay after a cut heals before held-back data arrives. It models TCP retransmission.
 const SENT_AGAIN_MS: u64 = 200;
 
-/// The network. Cheap to clone.
+/// A shared handle to the simulated network.
 #[derive(Clone)]
 pub(crate) struct Net(Arc<Mutex<State>>);
 
@@ -34,19 +36,19 @@ struct State {
     random: StdRng,
     trace: Trace,
     links: BTreeMap<(HostId, HostId), Link>,
-    /// Milliseconds that a message takes where the link does not say otherwise.
+    /// The minimum and maximum latency of links that have no latency of their own.
     latency_ms: (u64, u64),
     listeners: BTreeMap<String, Listening>,
     dials: Vec<Dial>,
     pipes: BTreeMap<u64, Pipe>,
-    /// Those in which something is under way.
+    /// The ids of the pipes with data in flight.
     busy: BTreeSet<u64>,
     pipes_made: u64,
-    /// Machines that say nothing when they end.
+    /// The hosts that stopped without closing their connections.
     vanished: BTreeSet<HostId>,
 }
 
-/// One direction between two machines.
+/// One direction of the link between two hosts.
 #[derive(Clone, Copy, Debug, Default)]
 struct Link {
     is_cut: bool,
@@ -59,7 +61,7 @@ struct Listening {
     waker: Option<Waker>,
 }
 
-/// Someone who wants a connection.
+/// A pending connection attempt.
 struct Dial {
     from: HostId,
     address: String,
@@ -77,10 +79,10 @@ struct Slot {
 struct Pipe {
     from: HostId,
     to: HostId,
-    /// When each arrives; `None`: the end.
+    /// The data in flight, with its arrival times. `None` marks the end of the stream.
     flying: VecDeque<(u64, Option<Bytes>)>,
     arrived: VecDeque<Bytes>,
-    /// Bytes in both.
+    /// The total size of `flying` and `arrived`.
     bytes: usize,
     has_ended: bool,
     is_broken: bool,
@@ -106,19 +108,19 @@ impl Net {
         })))
     }
 
-    /// Listens at `address`.
+    /// Creates a listener at `address` on the given host.
     pub(crate) fn listen(&self, host: HostId, address: &str) -> SimulatedListener {
         let listening = Listening { host, queue: VecDeque::new(), waker: None };
         self.0.lock().listeners.insert(address.to_owned(), listening);
         SimulatedListener { net: self.clone(), address: address.to_owned() }
     }
 
-    /// Connects in the name of `from`.
+    /// Returns the connector that the host `from` uses to open connections.
     pub(crate) fn connector(&self, from: HostId) -> Arc<dyn Connector> {
         Arc::new(SimulatedConnector { net: self.clone(), from })
     }
 
-    /// Nothing passes from one to the other; or everything does again.
+    /// Cuts or heals the link from one host to another.
     pub(crate) fn set_cut(&self, from: HostId, to: HostId, is_cut: bool) {
         let mut state = self.0.lock();
         state.links.entry((from, to)).or_default().is_cut = is_cut;
@@ -132,44 +134,45 @@ impl Net {
         }
     }
 
-    /// Messages from one to the other take so long; `None`: as usual.
+    /// Sets the latency range of the link from one host to another. `None` restores the default.
     pub(crate) fn set_latency(&self, from: HostId, to: HostId, latency_ms: Option<(u64, u64)>) {
         self.0.lock().links.entry((from, to)).or_default().latency_ms = latency_ms;
     }
 
-    /// Whether messages pass from one to the other, and as fast as usual.
+    /// Returns whether the link from one host to another is intact and has the default latency.
     pub(crate) fn is_fine(&self, from: HostId, to: HostId) -> bool {
         let state = self.0.lock();
         state.links.get(&(from, to)).is_none_or(|link| !link.is_cut && link.latency_ms.is_none())
     }
 
-    /// Whether messages pass from one to the other, and in a time that has to be borne.
+    /// Returns whether the link from one host to another is intact and no slower than [`BEARABLE_MS`].
     pub(crate) fn is_bearable(&self, from: HostId, to: HostId) -> bool {
         let state = self.0.lock();
         let is_late = |link: &Link| link.latency_ms.is_some_and(|(_, most)| most > BEARABLE_MS);
         state.links.get(&(from, to)).is_none_or(|link| !link.is_cut && !is_late(link))
     }
 
-    /// Bytes that are under way from one to the other.
+    /// Returns the number of bytes in flight from one host to another.
     pub(crate) fn flying_bytes(&self, from: HostId, to: HostId) -> usize {
         let state = self.0.lock();
         let pipes = state.pipes.values().filter(|pipe| (pipe.from, pipe.to) == (from, to));
         pipes.flat_map(|pipe| &pipe.flying).filter_map(|(_, what)| what.as_ref()).map(Bytes::len).sum()
     }
 
-    /// All connections between the two break.
+    /// Resets all connections between two hosts.
     pub(crate) fn break_between(&self, one: HostId, other: HostId) {
         self.0.lock().break_where(|pipe| (pipe.from, pipe.to) == (one, other) || (pipe.from, pipe.to) == (other, one));
     }
 
-    /// The machine is about to end; `says_so`: its system still tells its peers.
+    /// Records that a host's process is about to stop. With `says_so`, its OS still closes the connections, so that
+    /// peers notice.
     pub(crate) fn ends(&self, host: HostId, says_so: bool) {
         let mut state = self.0.lock();
         state.listeners.retain(|_, listening| listening.host != host);
         if !says_so {
             state.vanished.insert(host);
         }
-        // What a cut held back would have had to be sent again, and there is nobody to do it.
+        // Data that a cut has held back is lost, because the sender can no longer retransmit it.
         let cut: BTreeSet<HostId> = state
             .links
             .iter()
@@ -181,14 +184,14 @@ impl Net {
         }
     }
 
-    /// The machine is there again: what its former run had open is found out.
+    /// Records that a host has restarted, which resets the connections of its previous process.
     pub(crate) fn begins(&self, host: HostId) {
         let mut state = self.0.lock();
         state.vanished.remove(&host);
         state.break_where(|pipe| pipe.from == host || pipe.to == host);
     }
 
-    /// Lets arrive what is due.
+    /// Delivers the data and connection attempts that are due.
     pub(crate) fn deliver(&self) {
         self.0.lock().deliver();
     }
@@ -279,7 +282,7 @@ impl State {
         }
     }
 
-    /// Both ends, without the network that they belong to: see [`SimulatedStream::attach`].
+    /// Creates both ends of a connection. They cannot be used before [`SimulatedStream::attach`].
     fn open(&mut self, from: HostId, to: HostId) -> (SimulatedStream, SimulatedStream) {
         let (there, back) = (self.pipe(from, to), self.pipe(to, from));
         (SimulatedStream::new(back, there), SimulatedStream::new(there, back))
@@ -292,7 +295,7 @@ impl State {
     }
 }
 
-/// Where an address is, when nobody listens there: machines are named by number, `node-3:1`.
+/// Returns the host of an address, from the index after its colon, even if nothing listens there.
 fn host_of(address: &str) -> Option<HostId> {
     address.split(':').nth(1)?.parse().ok().map(HostId)
 }
@@ -350,7 +353,7 @@ impl Connector for SimulatedConnector {
     }
 }
 
-/// Where a machine is reached.
+/// A host's listening socket.
 pub(crate) struct SimulatedListener {
     net: Net,
     address: String,

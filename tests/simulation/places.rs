@@ -1,4 +1,5 @@
-//! What clients of Redis do: with members of structures, with locks and with scripts, through the router's own front for them.
+//! Clients that use structure members, locks and scripts through the router's Redis front end, for the linearizability
+//! check.
 
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
@@ -15,10 +16,10 @@ use crate::{
     },
 };
 
-/// A place, and what was asked of it.
+/// A place and the history of its operations.
 type Asked = (Place, Vec<Operation>);
 
-/// All of them.
+/// The histories of all places.
 #[derive(Clone)]
 pub(crate) struct Places(Arc<Mutex<Vec<Asked>>>);
 
@@ -33,7 +34,7 @@ impl Places {
         self.0.lock().clone()
     }
 
-    /// Any of them, unless it has had as many operations as can be judged.
+    /// Picks a random place. Returns `None` if its history is already close to the length that the checker can handle.
     fn any(&self, random: &mut StdRng) -> Option<Place> {
         let all = self.0.lock();
         let (place, operations) = &all[random.random_range(0..all.len())];
@@ -47,23 +48,24 @@ impl Places {
     }
 }
 
-/// Asks something of any place.
+/// Performs a random operation on a random place.
 pub(crate) async fn ask_any(router: &Router, work: &Work, client: usize, random: &mut StdRng) {
     let Some(place) = work.places.any(random) else { return };
-    // No sum of increments is another one's value.
+    // Values are far apart, so that increments cannot turn one written value into another.
     let number = work.values.fetch_add(1, Relaxed) as i64 * 1_000_000;
     let input = place.draw(random, (client as i64, number));
     ask(router, work, &place, input).await;
 }
 
-/// Asks once and writes down what came of it. Answers what was said if it was refused, or nobody knows.
+/// Performs one operation and records it in the history. Returns the reply if the operation was rejected or its outcome
+/// is unknown.
 pub(crate) async fn ask(router: &Router, work: &Work, place: &Place, input: Input) -> Option<String> {
     let (began_ms, command) = (now_ms(), place.command(input));
     work.trace.note(began_ms, "says", &command);
     let reply = router.say(&format!("SELECT 1\r\n{command}\r\n")).await;
     let (ended_ms, reply) = (now_ms(), reply.strip_prefix("+OK\r\n").unwrap_or(&reply));
     work.trace.tell(ended_ms, "hears", &(&command, reply, began_ms));
-    // What ended in the millisecond in which another began may have come after it.
+    // An operation that ends in the millisecond in which another begins counts as concurrent with it.
     let (begin, end) = (2 * began_ms, 2 * ended_ms + 1);
     let output = match place.answer(input, reply) {
         Answer::Known(output) => Some(output),
@@ -75,7 +77,7 @@ pub(crate) async fn ask(router: &Router, work: &Work, place: &Place, input: Inpu
     output.is_none().then(|| reply.to_owned())
 }
 
-/// Reads all of them, when everything is at rest.
+/// Reads every place once the cluster has converged. Returns a violation for each read that fails.
 pub(crate) async fn read(router: &Router, work: &Work) -> Vec<String> {
     let mut found = Vec::new();
     for (place, _) in work.places.all() {

@@ -1,4 +1,5 @@
-//! Whether the cluster has come to rest: everything is where the plan wants it, and all copies are equal.
+//! Checks whether the cluster has converged ("is at rest"): every range is placed as planned, and its replicas are
+//! identical.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +8,8 @@ use ringhold_node::{engine::range_status::RangeStatus, replica::Role};
 
 use crate::{invariants::excess, world::World};
 
-/// Why it is not at rest; empty when it is. `are_equal`: copies have to be equal, which they are only while nobody writes.
+/// Returns the reasons why the cluster has not converged, if any. With `are_equal`, the replicas' contents must also
+/// match, which is possible only while no client writes.
 pub(crate) fn unrest(world: &World, are_equal: bool) -> Vec<String> {
     let state = world.state();
     let mut why = Vec::new();
@@ -28,7 +30,7 @@ pub(crate) fn unrest(world: &World, are_equal: bool) -> Vec<String> {
             why.push(format!("{:?} has no lease", machine.id));
         }
         let engine = machine.process.as_ref().and_then(|process| process.node.engine());
-        // A clear whose client gave up may still be on its way to some.
+        // A clear whose client has timed out may not have reached every node yet.
         if are_equal && engine.is_some_and(|engine| engine.applied_index() < state.applied) {
             why.push(format!("{:?} does not act by the newest state", machine.id));
         }
@@ -53,7 +55,7 @@ pub(crate) fn unrest(world: &World, are_equal: bool) -> Vec<String> {
     why
 }
 
-/// How the copies of a range differ.
+/// Describes how the replicas of a range differ, or why the range is not served. Returns `None` if all is well.
 fn difference(world: &World, range: RangeId, owners: &[NodeId], are_equal: bool) -> Option<String> {
     let statuses: Vec<Option<RangeStatus>> = owners.iter().map(|owner| status(world, *owner, range)).collect();
     let Some(first) = statuses.first().copied().flatten() else {

@@ -1,4 +1,4 @@
-//! One run: begin, trouble, healing, rest, judgement.
+//! The phases of one run: start the cluster, inject faults, heal, wait for convergence, and check the history.
 
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -22,24 +22,24 @@ use crate::{
     world::World,
 };
 
-/// A cluster that was just switched on is at rest after so long.
+/// The time within which a newly started cluster must converge.
 const BEGIN_MAX_MS: u64 = 20_000;
 /// In an idle run, clients write for this long first, and their last writes get as long to complete.
 const SETTLE_MS: u64 = 1_500;
-/// No range of a healed cluster stands for longer.
+/// The longest time for which a range may be unavailable after healing.
 const SERVED_MAX_MS: u64 = 8_000;
-/// And one that was healed. Longer than anyone waits for anything.
+/// The time within which a healed cluster must converge. It is longer than any timeout in the cluster.
 const HEAL_MAX_MS: u64 = 60_000;
-/// The longest that a client waits for an answer, and a little.
+/// The time within which every client's last call must end. It exceeds the longest request timeout.
 const ANSWERS_MAX_MS: u64 = 10_000;
-/// Who writes and reads at the end.
+/// The client id of the final reads and writes.
 const LAST_CLIENT: usize = 1_000;
-/// How often it counts again what did not agree.
+/// How often the final check counts the items again if reads, listing and statistics disagree.
 const ROUNDS_MAX: u32 = 20;
-/// A write at rest takes no longer.
+/// The timeout of the final reads and writes.
 const LAST_PATIENCE: Duration = Duration::from_secs(5);
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) trace_hash: u64,
@@ -47,13 +47,13 @@ pub(crate) struct Outcome {
     pub(crate) events: usize,
     pub(crate) losses: usize,
     pub(crate) ended_ms: u64,
-    /// The longest time that a range did not work while it was to.
+    /// The longest time for which a range was unavailable while it was required to serve.
     pub(crate) stood_ms: u64,
-    /// From healing to rest.
+    /// The time from healing to convergence.
     pub(crate) healing_ms: u64,
 }
 
-/// Runs it on a thread of its own, in its own time.
+/// Runs a scenario on a new thread with simulated time. With `is_shown`, the trace is printed.
 pub(crate) fn run(scenario: Scenario, is_shown: bool) -> Outcome {
     let run = move || {
         simulate_this_thread(scenario.seed);
@@ -83,7 +83,7 @@ impl Run {
         let (violations, stood_ms) = invariants::judge(&self.world);
         self.outcome.violations.extend(violations);
         for (at, mirror) in self.world.mirrors.iter().enumerate() {
-            // Only the first one stays connected.
+            // Only the first mirror stays connected. The others reconnect, and may be reset then.
             let allows_resets = at > 0 || !self.world.scenario.is_faultless;
             self.outcome.violations.extend(mirror.judge(&self.world.work.history.events(), allows_resets));
         }
@@ -130,7 +130,7 @@ impl Run {
         if !self.step_until(ANSWERS_MAX_MS, |_| work.running.load(Relaxed) == 0) {
             self.outcome.violations.push("a client was not answered within its deadline".to_owned());
         }
-        // The last answers may have changed something.
+        // The clients' last calls may have changed data, so wait for the replicas to be identical.
         if self.rests_within("the end", HEAL_MAX_MS, true) {
             self.last_words();
         }
@@ -160,7 +160,8 @@ impl Run {
         rests
     }
 
-    /// Reads everything, compares listings and figures, writes everything, reads it again: through every router.
+    /// Performs the final checks through every router: reads all keys, compares them with a listing and the statistics,
+    /// and then writes and reads them again.
     fn last_words(&mut self) {
         let complaints: Arc<Mutex<Option<Vec<String>>>> = Arc::default();
         for at in 0..self.world.routers.len() {
@@ -197,7 +198,8 @@ async fn read_and_write(router: &Router, work: &Work) -> Vec<String> {
             found.push(format!("at rest: {what} was answered with {answer:?}"));
         }
     };
-    // Room that the last writes asked for may still be made, and a range that changes hands meanwhile is counted by both, or by nobody.
+    // The counts can disagree briefly: evictions for the last writes may still be running, and a range that changes its
+    // primary can be counted twice or not at all.
     let mut rounds = 0..ROUNDS_MAX;
     let differ = loop {
         let mut held = 0;
@@ -237,8 +239,8 @@ async fn read_and_write(router: &Router, work: &Work) -> Vec<String> {
     found
 }
 
-/// A full node whose records others order the end of has to ask them for room, and says so meanwhile. Each attempt has a value of
-/// its own: one that was refused must never be seen.
+/// Writes a key, retrying on `Overloaded`, which a full replica causes until primaries have evicted records for it.
+/// Each attempt uses a new value, because a rejected value must never be read.
 async fn write_at_last(router: &Router, work: &Work, key: usize) -> Answer {
     let deadline = Deadline::after(LAST_PATIENCE);
     loop {

@@ -1,4 +1,4 @@
-//! What one run is like, all of it drawn from its seed.
+//! The parameters of a run, which are all derived from its seed.
 
 mod raft;
 
@@ -11,40 +11,42 @@ use ringhold_raft::simulated::CrashPoint;
 
 use crate::strike::{Step, Victim};
 
-/// As by default: nodes that decide by Raft need the time for long ways.
+/// The default lease duration. Runs with Raft need it to tolerate slow links.
 const LEASE_MS: u64 = 1_500;
-/// What is promised of clusters in which nobody is dead, and the pauses of the clients.
+/// The longest time for which a range may be unavailable while no node is dead. It is the documented bound plus the
+/// clients' pauses.
 const STANDS_MAX_MS: u64 = 3_500;
-/// What a dead leader may cost where all nodes are far from each other.
+/// The longest time for which a leader's crash may make a range unavailable in a multi-region cluster.
 const BEHEADED_MAX_MS: u64 = 3_000;
 /// Time per fsync of a healthy disk.
 const FAST_SYNC_MS: u64 = 2;
 
-/// What may go wrong. Of each run only some do, so that they meet in all combinations and none hides another.
+/// A fault or operator action that the director can inject. Each run uses a random subset, so that all combinations
+/// occur and no fault always masks another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Trouble {
     Cut,
     CutOneWay,
-    /// Machines fall into two groups that do not hear of each other.
+    /// The hosts are partitioned into two groups.
     Split,
     Break,
-    /// Links: of two machines, of one or of all nodes, in one direction or in both.
+    /// The latency rises on one link, on all links to one host, or between all nodes, in one or both directions.
     Slow,
-    /// A machine gets to run late.
+    /// A host's processor becomes slow.
     Lag,
-    /// A disk does not sync. The authority commits nothing meanwhile.
+    /// A node's disk stops completing fsyncs. In runs with an authority, the authority stops committing.
     Stall,
-    /// A machine hears nobody, or nobody hears it.
+    /// All messages to a host, or all messages from it, are held back.
     Deaf,
-    /// No node hears a machine, though routers do; the leader does again before the others.
+    /// A node is cut off from the other nodes but not from routers. Its link to the leader heals first.
     Isolate,
     Crash,
-    /// Somebody fails at a certain step of a move, as soon as one is there.
+    /// A participant of a range move fails as soon as a move reaches the scenario's [`Step`].
     Strike,
-    /// A copy that is being filled hears no more of its primary.
+    /// The link from a primary to a replica that it is filling is cut.
     Starve,
     Pause,
-    /// A machine's wall clock jumps, by more than anything is stored for.
+    /// A host's wall clock jumps by up to two days, which is longer than any TTL.
     ClockStep,
     LeaderChange,
     Drain,
@@ -52,25 +54,27 @@ pub(crate) enum Trouble {
     Leave,
     Settings,
     Weights,
-    /// The leader crashes. Only where it is asked for.
+    /// The leader crashes. Only in scenarios that select it explicitly.
     Behead,
-    /// Who leads stands still for longer than ranges are waited for. Only where it is asked for: everyone is refused meanwhile.
+    /// The leader is paused for longer than `reset_after_s`. Only in scenarios that select it explicitly, because all
+    /// requests fail meanwhile.
     Standstill,
     /// One node is paused, and another one crashes as the first returns. Only in [`Scenario::idle`].
     Overlap,
     /// Some nodes are killed when they next reach the scenario's crash point. Only in [`Scenario::crash_points`].
     CrashAtWrite,
-    /// The leader is cut off from the other nodes, and appends an entry that it cannot commit. Only where it is asked for.
+    /// The leader is cut off from the other nodes, and appends an entry that it cannot commit. Only in scenarios that
+    /// select it explicitly.
     Depose,
     /// The leader is removed by force, and killed while the voters change. Only in [`Scenario::removal`].
     RemoveLeader,
 }
 
 impl Trouble {
-    /// Nobody is dead. Part of every run.
+    /// The grey failures, which slow a component down without stopping it. Every random scenario includes them.
     pub(crate) const GREY: [Self; 3] = [Self::Slow, Self::Lag, Self::Stall];
 
-    /// Those that are drawn from.
+    /// The faults from which a random scenario draws its subset.
     pub(crate) const ALL: [Self; 17] = [
         Self::Cut,
         Self::CutOneWay,
@@ -92,16 +96,16 @@ impl Trouble {
     ];
 }
 
-/// See the module.
+/// The cluster, workload and faults of one run. Pairs of milliseconds are the bounds of a random duration.
 #[derive(Clone, Debug)]
 pub(crate) struct Scenario {
     pub(crate) seed: u64,
-    /// The nodes decide by Raft; else an authority does in their place.
+    /// Whether the nodes run Raft. Otherwise a simulated authority is the control plane.
     pub(crate) has_raft: bool,
     pub(crate) nodes: usize,
     pub(crate) nodes_max: usize,
     pub(crate) routers: usize,
-    /// Of each router.
+    /// The number of clients per router.
     pub(crate) clients: usize,
     pub(crate) keys: usize,
     pub(crate) counters: usize,
@@ -109,54 +113,57 @@ pub(crate) struct Scenario {
     pub(crate) replication_factor: u8,
     pub(crate) lease_ms: u64,
     pub(crate) latency_ms: (u64, u64),
-    /// What every message from node to node takes instead.
+    /// A fixed latency between nodes that overrides `latency_ms`, to simulate regions.
     pub(crate) apart_ms: Option<u64>,
     pub(crate) commit_ms: (u64, u64),
-    /// What the authority takes to make sure that it leads; `None`: a fraction of a lease.
+    /// The time that the authority takes to confirm its leadership. `None` selects a fraction of the lease duration.
     pub(crate) round_ms: Option<(u64, u64)>,
-    /// Most that a node hears late of a new state.
+    /// The maximum delay with which a node receives a new state from the authority.
     pub(crate) late_ms: u64,
     pub(crate) troubles: BTreeSet<Trouble>,
-    /// How often trouble between two machines is between a router and a node, and how often between two nodes; else between any.
+    /// The probabilities that a link fault is between a router and a node, and between two nodes. Otherwise it is
+    /// between any two hosts.
     pub(crate) pairs: (f64, f64),
-    /// Between troubles.
+    /// The pause between two faults.
     pub(crate) pause_ms: (u64, u64),
-    /// How long cuts and crashes last; `None`: short or long, by chance.
+    /// The duration of cuts and crashes. With `None`, each is randomly short or long.
     pub(crate) lasts_ms: Option<(u64, u64)>,
-    /// Only one at a time.
+    /// Whether each fault must end before the next one begins.
     pub(crate) is_one_by_one: bool,
-    /// No range may stand for longer, whatever the trouble. `None`: in this run it may, until all is healed.
+    /// The longest time for which a range may be unavailable during the faults. With `None`, availability is checked
+    /// only after healing.
     pub(crate) stands_max_ms: Option<u64>,
-    /// Whatever the trouble, the leader is heard by a majority, and leads on.
+    /// Whether the leader must stay the same throughout, because it always reaches a majority.
     pub(crate) keeps_leader: bool,
-    /// How long there is trouble.
+    /// The duration of the phase in which faults are injected.
     pub(crate) chaos_ms: u64,
-    /// Records that a node may hold; 0: no limit.
+    /// The maximum number of records per node, or 0 for no limit.
     pub(crate) max_items: u64,
-    /// Bytes a second that a node fills copies with; 0: no bound.
+    /// The rate at which a node fills replicas, in bytes per second, or 0 for no limit.
     pub(crate) fill_rate: u64,
-    /// Bytes that a copy is sent at once while it is being filled.
+    /// The size of a fill's chunks, in bytes.
     pub(crate) chunk_bytes: usize,
-    /// The share of calls that count up.
+    /// The fraction of calls that use the counters.
     pub(crate) increments: f64,
-    /// The share of calls that are made as clients of Redis.
+    /// The fraction of calls that are Redis commands.
     pub(crate) commands: f64,
-    /// Of a hundred calls, so many are clears, and so many remove by a tag.
+    /// The number of clears per 100 calls on plain keys. `tags` is the same for invalidations by tag.
     pub(crate) clears: u32,
     pub(crate) tags: u32,
-    /// The share of calls that load what is missing.
+    /// The fraction of calls that claim a missing key and then store a value.
     pub(crate) loads: f64,
-    /// The share of calls that use the accounts, mostly in transactions.
+    /// The fraction of calls that use the bank accounts, mostly in transactions.
     pub(crate) transactions: f64,
-    /// The share of calls that move an item while it is cleared. Only runs without faults judge them.
+    /// The fraction of calls that rename an item during a clear. Their results are checked only in runs without faults.
     pub(crate) moves: f64,
-    /// Each router has a client that keeps copies by the change feed.
+    /// Whether each router has a client that keeps a local cache from the change feed.
     pub(crate) has_mirrors: bool,
-    /// Only operators move ranges and nothing fails or stalls, so transactions must be isolated.
+    /// Whether ranges move only through operator actions and nothing fails or stalls. Transactions must then be
+    /// serializable.
     pub(crate) is_faultless: bool,
-    /// Rules that are switched off.
+    /// The active fail points, each of which disables a safety rule.
     pub(crate) broken: Vec<FailPoint>,
-    /// What [`Trouble::Strike`] is.
+    /// The step of a move at which [`Trouble::Strike`] happens, and the participant that it hits.
     pub(crate) strike: (Step, Victim),
     /// Time per fsync of every node's disk.
     pub(crate) sync_ms: u64,
@@ -164,14 +171,15 @@ pub(crate) struct Scenario {
     pub(crate) reset_after_s: u32,
     /// The cluster setting `rehome_after_s`.
     pub(crate) rehome_after_s: u32,
-    /// Clients only read during the trouble, and no range may lose its data.
+    /// Whether clients only read during the faults. No range may lose its data then.
     pub(crate) is_idle: bool,
     /// Where [`Trouble::CrashAtWrite`] kills nodes. If it is set, the nodes take a snapshot every few entries.
     pub(crate) crash_point: Option<CrashPoint>,
 }
 
 impl Scenario {
-    /// Everything at random. In every other run the nodes decide, and in some of those nobody is dead.
+    /// Returns the scenario for a seed. Odd seeds use Raft, and a third of those are special scenarios, such as grey
+    /// failures only.
     pub(crate) fn of(seed: u64) -> Self {
         match seed % 6 {
             1 if seed % 18 == 7 => Self::idle(seed),
@@ -183,7 +191,7 @@ impl Scenario {
         }
     }
 
-    /// The same, but for who decides.
+    /// Draws a random scenario from the seed, with the given kind of control plane.
     pub(crate) fn drawn(seed: u64, has_raft: bool) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
         let troubles = Trouble::ALL.into_iter().filter(|_| random.random_bool(0.45)).chain(Trouble::GREY).collect();
@@ -236,7 +244,8 @@ impl Scenario {
         }
     }
 
-    /// Nobody crashes, and one thing at a time is slow, or not heard, or hears nothing: a cluster goes on.
+    /// Returns a scenario with grey failures only: one slow component or one-way cut at a time, and no crashes. The
+    /// cluster must keep serving.
     pub(crate) fn grey(seed: u64) -> Self {
         let drawn = Self::drawn(seed, true);
         Self {
@@ -251,14 +260,16 @@ impl Scenario {
             chaos_ms: 20_000,
             max_items: 0,
             clears: 0,
-            // A range seems to stand until somebody asks for it.
+            // A range looks unavailable until its next request, so all calls go to the keys whose availability is
+            // measured.
             commands: 0.0,
             sync_ms: FAST_SYNC_MS,
             ..drawn
         }
     }
 
-    /// A pause overlaps with a crash while nobody writes, under the default timeouts. The paused node still has everything.
+    /// Returns a scenario in which a pause overlaps with a crash while no client writes, under the default timeouts.
+    /// The paused node must keep its replicas.
     pub(crate) fn idle(seed: u64) -> Self {
         Self {
             nodes: 5,
@@ -276,7 +287,8 @@ impl Scenario {
         }
     }
 
-    /// Every disk is equally slow, as throttled cloud volumes are, while ranges move. The leader stays and every range is served.
+    /// Returns a scenario in which ranges move while all disks are equally slow, like throttled cloud volumes. The
+    /// leader must stay, and every range must be served.
     pub(crate) fn throttled(seed: u64) -> Self {
         let mut random = StdRng::seed_from_u64(seed ^ 5);
         let nodes = *choose(&mut random, &[2, 3, 5]);
@@ -290,12 +302,12 @@ impl Scenario {
         }
     }
 
-    /// Clients load what is missing, and remove it soon.
+    /// Returns a scenario in which clients claim and load missing keys, and frequently invalidate them.
     pub(crate) fn loads(seed: u64) -> Self {
         Self { loads: 0.5, clears: 2, tags: 4, max_items: 0, ..Self::of(seed) }
     }
 
-    /// Clients run transactions, whatever goes wrong.
+    /// Returns a scenario in which clients run transactions under random faults.
     pub(crate) fn transactions(seed: u64) -> Self {
         let mut drawn = Self::drawn(seed, seed % 2 == 1);
         // Fewer replicas would lose most accounts early, and leave little to check.
@@ -304,7 +316,7 @@ impl Scenario {
         Self { transactions: 0.6, commands: 0.0, routers: 2, replication_factor, max_items: 0, ..drawn }
     }
 
-    /// Clients run transactions while operators add, drain, reweight and restart nodes.
+    /// Returns a scenario in which clients run transactions while operators add, drain, reweight and restart nodes.
     pub(crate) fn planned(seed: u64) -> Self {
         let drawn = Self::transactions(seed);
         Self {
@@ -323,27 +335,27 @@ impl Scenario {
         }
     }
 
-    /// Clients keep copies by the change feed, whatever goes wrong.
+    /// Returns a scenario in which clients keep local caches from the change feed under random faults.
     pub(crate) fn mirrors(seed: u64) -> Self {
         Self { has_mirrors: true, routers: 2, commands: 0.0, ..Self::drawn(seed, seed % 2 == 1) }
     }
 
-    /// The same while operators add, drain, reweight and restart nodes.
+    /// Like [`Self::mirrors`], but with operator actions instead of faults.
     pub(crate) fn planned_mirrors(seed: u64) -> Self {
         Self { has_mirrors: true, transactions: 0.0, moves: 0.0, clears: (seed % 3) as u32, ..Self::planned(seed) }
     }
 
-    /// What a node hears, or says, is lost for some seconds.
+    /// Returns a scenario in which a node's incoming or outgoing messages are held back for some seconds.
     pub(crate) fn deaf(seed: u64) -> Self {
         Self { troubles: BTreeSet::from([Trouble::CutOneWay, Trouble::Deaf]), ..Self::grey(seed) }
     }
 
-    /// Five nodes that are far from each other, and their leaders die, one after the other.
+    /// Returns a scenario with five nodes in distant regions, whose leaders crash one after another.
     pub(crate) fn regions(seed: u64) -> Self {
         Self {
             nodes: 5,
             nodes_max: 5,
-            // Somebody always asks for each range: else it would seem to stand until somebody does.
+            // Many clients use few ranges, because a range looks unavailable until its next request.
             routers: 2,
             clients: 6,
             keys: 4,
@@ -352,14 +364,15 @@ impl Scenario {
             apart_ms: Some(150),
             troubles: BTreeSet::from([Trouble::Behead]),
             stands_max_ms: Some(BEHEADED_MAX_MS),
-            // Who was started again has its copies by then, and leads what it is to lead: no range changes hands when a leader dies.
+            // The pause lets a restarted node regain its replicas and primaries, so that no handover is running when
+            // the next leader crashes.
             pause_ms: (11_000, 12_000),
             chaos_ms: 42_000,
             ..Self::grey(seed)
         }
     }
 
-    /// Nothing goes wrong.
+    /// Returns a scenario without faults.
     pub(crate) fn calm(seed: u64) -> Self {
         Self { troubles: BTreeSet::new(), chaos_ms: 3_000, max_items: 0, ..Self::of(seed) }
     }

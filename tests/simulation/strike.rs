@@ -1,4 +1,5 @@
-//! Who fails at which step of a move: a copy is added, filled and promoted, takes over as primary, and the former copy retires.
+//! A *strike* is a fault that is timed to one step of a range move. In a move, a new replica is added, filled and
+//! promoted, it takes over as primary, and the old replica retires.
 
 use ringhold_model::{
     NodeId, RangeId,
@@ -7,42 +8,43 @@ use ringhold_model::{
 
 use crate::{hosts::HostId, world::World};
 
-/// Bytes under way to a copy that is being filled, when records are among them. Single effects are smaller.
+/// If this many bytes are in flight to a pending member, they include a chunk. Single effects are smaller.
 const CHUNK_BYTES_MIN: usize = 600;
 
-/// How far a move is.
+/// A step of a range move.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// A copy is to be added.
+    /// Adding a pending member has been proposed.
     Adding,
-    /// It is being filled.
+    /// The pending member is being filled.
     Filling,
-    /// Records for it are under way.
+    /// A chunk is in flight to the pending member.
     Sending,
-    /// It is complete, and its promotion is proposed.
+    /// The fill is complete, and the member's promotion has been proposed.
     Promoting,
-    /// All that the plan wants are in sync, and more than that, or under another primary.
+    /// All planned replicas are in sync, but a surplus replica or the old primary remains.
     Promoted,
-    /// Another primary is proposed.
+    /// A change of the primary has been proposed.
     HandingOver,
-    /// It is to serve and does not yet.
+    /// The new primary has been appointed but does not serve yet.
     TakingOver,
-    /// A copy serves no longer, and its end as a member is proposed.
+    /// The old replica has stopped serving, and its removal has been proposed.
     Retiring,
 }
 
-/// Who fails.
+/// The participant of a move that a strike hits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Victim {
-    /// Who has the data.
+    /// The node that has the data crashes.
     Source,
-    /// Who gets it, or goes.
+    /// The node that receives the data, or that retires its replica, crashes.
     Target,
-    /// Another leads from then on.
+    /// The leader is replaced.
     Leader,
-    /// The leader hears nothing of who has the data for a while, in which who gets it starts anew and hears nothing of it either.
+    /// The source's messages to the leader are held back for a while. Meanwhile the target restarts, and from then on
+    /// receives nothing from the source either.
     Unheard,
-    /// Neither the leader nor who gets the data hears of who has it for a while.
+    /// The source's messages to both the leader and the target are held back for a while.
     Muffled,
 }
 
@@ -58,7 +60,7 @@ impl Step {
         Self::Retiring,
     ];
 
-    /// Source and target of a move that is at this step now.
+    /// Returns the source and target of a move that is currently at this step, if there is one.
     pub(crate) fn find(self, world: &World) -> Option<(NodeId, NodeId)> {
         let state = world.state();
         let places = || (0..).map(RangeId).zip(&state.ranges);
@@ -94,7 +96,7 @@ impl Step {
 impl Victim {
     pub(crate) const ALL: [Self; 5] = [Self::Source, Self::Target, Self::Leader, Self::Unheard, Self::Muffled];
 
-    /// Who is not heard by whom from then on.
+    /// Returns the links that this strike cuts, as pairs of sender and receiver.
     pub(crate) fn cuts(self, world: &World, (source, target): (HostId, HostId)) -> Vec<(HostId, HostId)> {
         let to_leader = || world.leader_host().map(|leader| (source, leader)).into_iter();
         match self {
@@ -105,7 +107,7 @@ impl Victim {
     }
 }
 
-/// Every direction from one group to the other and back.
+/// Returns all links between two groups of hosts, in both directions.
 pub(crate) fn both_ways(here: &[HostId], there: &[HostId]) -> Vec<(HostId, HostId)> {
     here.iter().flat_map(|one| there.iter().flat_map(|other| [(*one, *other), (*other, *one)])).collect()
 }
@@ -120,7 +122,8 @@ fn is_sending(world: &World, (source, target): (NodeId, NodeId)) -> bool {
     hosts.is_some_and(|(source, target)| world.net.flying_bytes(source, target) >= CHUNK_BYTES_MIN)
 }
 
-/// The newest member is the last.
+/// Returns the primary and the newest member of a range that is at [`Step::Promoted`]. The newest member is the last in
+/// `in_sync`.
 fn promoted(record: &RangeRecord, wanted: &[NodeId]) -> Option<(NodeId, NodeId)> {
     let is_there = |node: &NodeId| record.in_sync.iter().any(|member| member.node == *node);
     let is_settled = record.in_sync.len() == wanted.len() && record.primary == wanted.first().copied();

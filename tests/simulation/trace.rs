@@ -1,11 +1,12 @@
-//! What happened, in its order: a hash of all of it, and the lines that are worth reading.
+//! The trace of a run: a hash of all events, which shows whether two runs were identical, and printed lines for the
+//! important events.
 
 use std::{fmt, fmt::Write as _, sync::Arc};
 
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::Xxh3;
 
-/// Shared by everyone in one simulation.
+/// A shared handle to a run's trace.
 #[derive(Clone, Default)]
 pub(crate) struct Trace(Arc<Mutex<State>>);
 
@@ -13,22 +14,22 @@ pub(crate) struct Trace(Arc<Mutex<State>>);
 struct State {
     hash: Xxh3,
     line: String,
-    /// `None`: nobody wants to read.
+    /// Whether important events are printed.
     is_shown: bool,
 }
 
 impl Trace {
-    /// `is_shown`: lines are printed as they come.
+    /// Creates a trace. With `is_shown`, important events are printed as they happen.
     pub(crate) fn new(is_shown: bool) -> Self {
         Self(Arc::new(Mutex::new(State { is_shown, ..State::default() })))
     }
 
-    /// Something happened; too much of it to be shown.
+    /// Adds a frequent event to the hash, without printing it.
     pub(crate) fn note(&self, now_ms: u64, what: &str, details: &impl fmt::Debug) {
         self.0.lock().take(now_ms, what, details);
     }
 
-    /// Something happened that is worth a line.
+    /// Adds an important event to the hash, and prints it if the trace is shown.
     pub(crate) fn tell(&self, now_ms: u64, what: &str, details: &impl fmt::Debug) {
         let mut state = self.0.lock();
         state.take(now_ms, what, details);
@@ -37,7 +38,7 @@ impl Trace {
         }
     }
 
-    /// Equal for equal traces.
+    /// Returns the hash of all events so far.
     pub(crate) fn hash(&self) -> u64 {
         self.0.lock().hash.digest()
     }
@@ -46,7 +47,7 @@ impl Trace {
 impl State {
     fn take(&mut self, now_ms: u64, what: &str, details: &impl fmt::Debug) {
         self.line.clear();
-        // A string takes everything.
+        // Writing to a `String` cannot fail.
         let _ = write!(self.line, "{now_ms:>6} {what} {details:?}");
         self.hash.update(self.line.as_bytes());
     }

@@ -1,4 +1,4 @@
-//! All machines, what is between them, and the clock.
+//! The simulated world, which ties together the hosts, the network, the clients and the clock.
 
 use std::{
     sync::{
@@ -29,7 +29,7 @@ use crate::{
     trace::Trace,
 };
 
-/// See the module.
+/// The complete state of a run.
 pub(crate) struct World {
     pub(crate) scenario: Scenario,
     pub(crate) hosts: Hosts,
@@ -39,18 +39,18 @@ pub(crate) struct World {
     pub(crate) nodes: Vec<NodeMachine>,
     pub(crate) routers: Vec<RouterMachine>,
     pub(crate) work: Work,
-    /// One for each router, if the scenario has them.
+    /// The change feed clients, one per router, if the scenario has them.
     pub(crate) mirrors: Vec<Mirror>,
     pub(crate) losses: Losses,
-    /// Since when no range may stand for long, and for how long.
+    /// The time from which availability is checked, and the longest outage of a range that is allowed from then on.
     pub(crate) serves_since: Option<(u64, u64)>,
-    /// When nodes crashed, in order.
+    /// The times of all node crashes, in order.
     pub(crate) crashes_ms: Vec<u64>,
     watch: Watch,
 }
 
 impl World {
-    /// A formed cluster all of whose machines have just been switched on.
+    /// Starts the nodes, waits until they have formed a cluster, and then starts the routers and clients.
     pub(crate) fn new(scenario: Scenario, trace: Trace) -> Self {
         let mut hosts = Hosts::default();
         let net = Net::new(scenario.seed ^ 1, scenario.latency_ms, trace.clone());
@@ -113,7 +113,7 @@ impl World {
         world
     }
 
-    /// One turn of everybody.
+    /// Advances time by one turn: delivers messages, runs every host, and checks the invariants.
     pub(crate) fn step(&mut self) {
         set_now_ms(now_ms() + TURN_MS);
         self.net.deliver();
@@ -124,24 +124,24 @@ impl World {
         self.watch = watch;
     }
 
-    /// What was seen that must not be.
+    /// Returns the invariant violations that were found during the run.
     pub(crate) fn violations(&self) -> &[String] {
         self.watch.violations()
     }
 
-    /// What nodes showed all the time.
+    /// Returns the values that were sampled directly from the nodes, as reads.
     pub(crate) fn shown(&self) -> impl Iterator<Item = Event> + '_ {
         self.watch.shown()
     }
 
-    /// All machines.
+    /// Returns the hosts of all nodes and routers, and of the authority.
     pub(crate) fn all_hosts(&self) -> Vec<HostId> {
         let nodes = self.nodes.iter().map(|node| node.host);
         let routers = self.routers.iter().map(|router| router.host);
         nodes.chain(routers).chain(self.control.host()).collect()
     }
 
-    /// A node's place in the list of machines; `None`: it was registered and never switched on.
+    /// Returns a node's index in `nodes`, or `None` if it was registered but never started.
     pub(crate) fn place(&self, id: NodeId) -> Option<usize> {
         self.nodes.iter().position(|machine| machine.id == id)
     }
@@ -160,7 +160,7 @@ impl World {
         self.hosts.start(host, now_ms(), running);
     }
 
-    /// Ends a node's process at once; `says_so`: its machine goes on and tells its peers.
+    /// Kills a node's process. With `says_so`, its host stays up and closes the connections, so that peers notice.
     pub(crate) fn crash_node(&mut self, at: usize, says_so: bool) {
         let machine = &mut self.nodes[at];
         self.trace.tell(now_ms(), "crashes", &(machine.id, says_so));
@@ -170,7 +170,7 @@ impl World {
         self.hosts.crash(machine.host);
     }
 
-    /// Switches one more machine on, registered as `id`.
+    /// Adds and starts a node that has been registered as `id`.
     pub(crate) fn add_node(&mut self, host: HostId, id: NodeId, birth: u64) {
         let disk = Disk::with_sync_time(Duration::from_millis(self.scenario.sync_ms));
         self.nodes.push(NodeMachine { host, id, birth, boot: 0, disk, process: None });
@@ -201,7 +201,7 @@ impl World {
 
     fn timings(&self) -> Timings {
         let lease = Duration::from_millis(self.scenario.lease_ms);
-        // As often as by default.
+        // Leases are renewed at the same fraction of their duration as with the default timings.
         Timings { lease, renew_every: lease * 2 / 15, ..Timings::default() }
     }
 }

@@ -1,4 +1,4 @@
-//! What the leader proposes, one command after the other.
+//! Runs the leader's duties, and proposes the resulting commands one at a time.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -13,9 +13,9 @@ use tokio::time::sleep;
 use super::{AUTHORITY, Authority, CLUSTER};
 use crate::chance::{lease_clock_ms, now_ms};
 
-/// Between looks.
+/// The interval at which the duties are evaluated.
 const LOOK_EVERY: Duration = Duration::from_millis(25);
-/// What changed nothing is not proposed again for so long.
+/// A command that had no effect is not proposed again for this long.
 const FUTILE_PAUSE_MS: u64 = 1_000;
 
 pub(super) async fn run(authority: Authority, connector: Arc<dyn Connector>) {

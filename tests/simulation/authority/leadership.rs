@@ -1,4 +1,4 @@
-//! Leaderships: the present one, and one that is over without knowing it.
+//! The state of the authority's current leader, and of a deposed leader that still believes that it leads.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -12,17 +12,18 @@ use ringhold_raft::{
 use super::{AUTHORITY, Manners};
 use crate::chance::lease_clock_ms;
 
-/// A leadership.
+/// A leader's state during one term.
 pub(super) struct Leadership {
     pub(super) term: u64,
     pub(super) book: LeaseBook,
     pub(super) duties: Duties,
     pub(super) handovers: Handovers,
-    /// When the last round began that a majority confirmed, on the clock of leases.
+    /// The start of the last heartbeat round that a majority confirmed, on the lease clock.
     pub(super) confirmed_ms: u64,
-    /// When the round before that of its predecessor began.
+    /// The previous leader's final `confirmed_ms`.
     predecessor_ms: u64,
-    /// Until when it has applied no more than this.
+    /// While the leader lags behind the log: the time at which it catches up, and the outdated state that it sees until
+    /// then.
     behind: Option<(u64, Arc<ClusterState>)>,
 }
 
@@ -41,7 +42,7 @@ impl Leadership {
         }
     }
 
-    /// The next leadership, by another node or another process.
+    /// Creates the state of the next term's leader.
     pub(super) fn successor(
         &self,
         manners: &Manners,
@@ -60,7 +61,7 @@ impl Leadership {
         }
     }
 
-    /// It says itself how long it did not follow an earlier leader (rule L6).
+    /// Records the new leader's own report of how long ago it last followed an earlier leader (rule L6).
     pub(super) fn hear_itself(&mut self, now: u64) {
         self.book.heard(AUTHORITY, now, now.saturating_sub(self.predecessor_ms));
     }
@@ -73,19 +74,19 @@ impl Leadership {
         self.book.look(clock, applied, &state);
     }
 
-    /// What this leader has applied, and what came of it.
+    /// Returns the applied index and the state that this leader sees.
     pub(super) fn seen(&self, newest: &Arc<ClusterState>) -> (u64, Arc<ClusterState>) {
         let state = self.behind.as_ref().map_or(newest, |(_, state)| state);
         (state.applied, Arc::clone(state))
     }
 }
 
-/// A leader that another has replaced: no majority confirms it any more.
+/// A leader that has been replaced, and that no majority confirms any more.
 pub(super) struct Deposed {
     pub(super) leadership: Leadership,
     state: Arc<ClusterState>,
     pub(super) until_ms: u64,
-    /// Who still takes it for the leader.
+    /// The nodes that still send it their lease renewals.
     pub(super) nodes: BTreeSet<NodeId>,
 }
 

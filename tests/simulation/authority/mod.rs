@@ -1,8 +1,9 @@
-//! The control plane in one place: the real rule book, the real book of leases and the real duties of the leader, without Raft.
+//! The *authority*: a central control plane that replaces Raft in half of the runs. It uses the production state
+//! machine, lease book and leader duties.
 //!
-//! It commits entries in their order, a little after they were proposed; tells states late, every node at another moment; and
-//! changes its leader: what was under way may be lost, the book of leases is opened anew, the new leader may not have applied
-//! yet what is committed, and the former one may go on for a while without knowing.
+//! It commits entries in order, shortly after they are proposed, and each node receives new states with its own delay.
+//! It also simulates leader changes: uncommitted entries may be lost, the lease book starts empty, the new leader may
+//! lag behind the committed log, and the old leader may keep acting for a while.
 
 mod duties;
 mod leadership;
@@ -34,26 +35,26 @@ use crate::{
     trace::Trace,
 };
 
-/// It has an id that no node ever gets.
+/// The authority's node id, which no real node gets.
 pub(crate) const AUTHORITY: NodeId = NodeId(1_000_000);
-/// The one cluster there is.
+/// The id of the simulated cluster.
 pub(crate) const CLUSTER: ClusterId = ClusterId(0x51);
-/// States that are remembered for a new leader that has not applied everything.
+/// The number of recent states that are kept, so that a new leader can start from an outdated one.
 const FORMER_STATES: usize = 16;
 
-/// How it behaves.
+/// The authority's timings. Pairs of milliseconds are the bounds of a random duration.
 #[derive(Clone, Debug)]
 pub(crate) struct Manners {
     pub(crate) lease_ms: u64,
-    /// From when an entry is proposed until it is committed.
+    /// The time from proposing an entry to committing it.
     pub(crate) commit_ms: (u64, u64),
-    /// A round that confirms the leader.
+    /// The duration of a heartbeat round that confirms the leadership.
     pub(crate) round_ms: (u64, u64),
-    /// How late a node hears of a new state.
+    /// The delay with which each node receives a new state.
     pub(crate) tell_ms: BTreeMap<NodeId, (u64, u64)>,
 }
 
-/// See the module. Cheap to clone.
+/// A shared handle to the authority.
 #[derive(Clone)]
 pub(crate) struct Authority {
     core: Arc<Mutex<Core>>,
@@ -64,21 +65,21 @@ struct Core {
     manners: Manners,
     random: StdRng,
     trace: Trace,
-    /// Everything committed applied.
+    /// The state after all committed entries.
     state: Arc<ClusterState>,
     news: News,
-    /// The last ones, newest last.
+    /// The most recent states, oldest first.
     former: VecDeque<Arc<ClusterState>>,
     under_way: VecDeque<Entry>,
-    /// Nothing is committed: the disk does not answer.
+    /// Whether the leader's disk is stalled, so that nothing is committed.
     is_stalled: bool,
     last_index: u64,
     leadership: Leadership,
-    /// A former leader that does not know it yet.
+    /// A former leader that does not yet know that it has been replaced.
     deposed: Option<Deposed>,
 }
 
-/// Proposed and not committed.
+/// A log entry that has been proposed but not yet committed.
 struct Entry {
     index: u64,
     at_ms: u64,
@@ -86,12 +87,12 @@ struct Entry {
     done: oneshot::Sender<(u64, Outcome)>,
 }
 
-/// Why nothing was proposed.
+/// The reason why a proposal was not appended to the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Hindrance {
-    /// Somebody from whom it takes something may hold a lease.
+    /// The command takes a role from a node that may still hold a lease.
     Holds,
-    /// Another leads, or this one does not know enough yet.
+    /// The leader has changed, or has not yet applied its whole log.
     NotNow,
 }
 
@@ -115,59 +116,61 @@ impl Authority {
         Self { core: Arc::new(Mutex::new(core)), states: watch::Sender::new(state) }
     }
 
-    /// The newest committed state.
+    /// Returns the newest committed state.
     pub(crate) fn state(&self) -> Arc<ClusterState> {
         Arc::clone(&self.core.lock().state)
     }
 
-    /// The states after each entry that was committed since, the oldest first; of many only the last are remembered.
+    /// Returns the state after each entry committed after the index `applied`, oldest first. Only the most recent
+    /// states are kept.
     pub(crate) fn states_since(&self, applied: u64) -> Vec<Arc<ClusterState>> {
         self.core.lock().former.iter().filter(|state| state.applied > applied).cloned().collect()
     }
 
-    /// Applies a command at once, before anything runs.
+    /// Applies a command immediately, to set up the cluster before the run starts.
     pub(crate) fn begin_with(&self, command: Command) -> Outcome {
         let mut core = self.core.lock();
         core.last_index += 1;
         let index = core.last_index;
         let outcome = core.apply(index, &Proposal { request: RequestId::default(), command });
-        // All nodes are of this release.
+        // All simulated nodes run the current release.
         Arc::make_mut(&mut core.state).level = FeatureLevel::CURRENT;
         self.publish(&mut core);
         outcome
     }
 
-    /// Proposes in the name of an operator.
+    /// Proposes a command on behalf of an operator.
     pub(crate) fn order(&self, command: Command) -> Result<oneshot::Receiver<(u64, Outcome)>, Hindrance> {
         self.core.lock().propose(Proposal { request: RequestId::default(), command }, None)
     }
 
-    /// What is proposed and not committed.
+    /// Returns the commands that are proposed but not yet committed.
     pub(crate) fn under_way(&self) -> Vec<Command> {
         self.core.lock().under_way.iter().map(|entry| entry.proposal.command.clone()).collect()
     }
 
-    /// Nothing is committed for a while, or everything is again.
+    /// Stops or resumes committing entries.
     pub(crate) fn set_stalled(&self, is_stalled: bool) {
         self.core.lock().is_stalled = is_stalled;
     }
 
-    /// Whether the leader reckons with a lease of this node's.
+    /// Returns whether the leader assumes that this node may hold a lease.
     pub(crate) fn may_hold(&self, node: NodeId) -> bool {
         self.core.lock().leadership.book.may_hold(node, lease_clock_ms())
     }
 
-    /// The node hears of nothing new until then, though the leader answers it.
+    /// Withholds new states from a node until `until_ms`. The leader still responds to its other requests.
     pub(crate) fn keep_uninformed(&self, node: NodeId, until_ms: u64) {
         self.core.lock().news.withhold(node, until_ms);
     }
 
-    /// Changes the leader. Of what is under way, the first `kept` entries survive.
+    /// Replaces the leader. Only the first `kept` uncommitted entries survive. The new leader lags behind the log for
+    /// `behind_ms`, and the old one keeps acting for `deposed_ms`.
     pub(crate) fn change_leader(&self, kept: usize, behind_ms: u64, deposed_ms: u64) {
         self.core.lock().change_leader(kept, behind_ms, deposed_ms);
     }
 
-    /// What the machine runs.
+    /// Runs the authority's tasks on its host.
     pub(crate) async fn run(self, listener: crate::net::SimulatedListener, connector: Arc<dyn Connector>) {
         let (doing, serving) = (self.clone(), self.clone());
         tokio::join!(
@@ -186,7 +189,7 @@ impl Authority {
             while !core.is_stalled && core.under_way.front().is_some_and(|entry| entry.at_ms <= now_ms()) {
                 let Some(entry) = core.under_way.pop_front() else { break };
                 let outcome = core.apply(entry.index, &entry.proposal);
-                // Whoever proposed it may have stopped waiting.
+                // The proposer may have stopped waiting for the outcome.
                 drop(entry.done.send((entry.index, outcome)));
                 is_news = true;
             }
@@ -227,7 +230,7 @@ impl Core {
         self.random.random_range(least..=most)
     }
 
-    /// `by`: the leadership that decided it; `None`: whichever it is.
+    /// Appends a proposal to the log. If `by` is set, the proposal is rejected unless that term is still current.
     fn propose(&mut self, proposal: Proposal, by: Option<u64>) -> Result<oneshot::Receiver<(u64, Outcome)>, Hindrance> {
         self.look();
         if by.is_some_and(|by| by != self.leadership.term) || !self.leadership.book.is_caught_up() {
@@ -256,7 +259,7 @@ impl Core {
         let lost = self.under_way.split_off(kept.min(self.under_way.len()));
         self.last_index -= lost.len() as u64;
         let (now, clock) = (now_ms(), lease_clock_ms());
-        // The new leader commits what it found a little later.
+        // The new leader starts from an older state, and commits the surviving entries only after `behind_ms`.
         let behind = (behind_ms > 0).then(|| (now + behind_ms, Arc::clone(&self.former[self.former.len() / 2])));
         for entry in &mut self.under_way {
             entry.at_ms = entry.at_ms.max(now + behind_ms);

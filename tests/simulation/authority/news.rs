@@ -1,4 +1,4 @@
-//! How late each node hears of new states. As with a log, they come in their order, and none is lost on the way.
+//! Delays the delivery of new cluster states to each node. As with a Raft log, states arrive in order and none is lost.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -7,14 +7,14 @@ use std::{
 
 use ringhold_model::{NodeId, cluster::ClusterState};
 
-/// See the module.
+/// The cluster states that are in flight to each node.
 pub(super) struct News {
-    /// Least and most, by node; others hear at once.
+    /// The minimum and maximum delay for each node. Nodes that are not listed have no delay.
     late_ms: BTreeMap<NodeId, (u64, u64)>,
-    /// When each state gets there, ascending; the first may have done so.
+    /// Each node's states with their arrival times, in order. The first one may already have arrived.
     on_way: BTreeMap<NodeId, VecDeque<(u64, Arc<ClusterState>)>>,
     newest: Arc<ClusterState>,
-    /// Nodes that hear of nothing until then.
+    /// The nodes that receive no state until the given time.
     withheld: BTreeMap<NodeId, u64>,
 }
 
@@ -23,7 +23,7 @@ impl News {
         Self { late_ms, on_way: BTreeMap::new(), newest: Arc::default(), withheld: BTreeMap::new() }
     }
 
-    /// A state is committed at `now_ms`.
+    /// Schedules the delivery of a state that was committed at `now_ms` to every node.
     pub(super) fn tell(&mut self, now_ms: u64, state: &Arc<ClusterState>, mut draw: impl FnMut((u64, u64)) -> u64) {
         self.newest = Arc::clone(state);
         for (node, range_ms) in &self.late_ms {
@@ -40,7 +40,8 @@ impl News {
         self.withheld.insert(node, until_ms);
     }
 
-    /// What `node` has heard by `now_ms`, if that is newer than `since`; else when it hears more, if anything is under way.
+    /// Returns the newest state that has reached `node`, if its index is above `since`. Otherwise returns the time of
+    /// the next arrival, if any state is in flight.
     pub(super) fn heard(&self, node: NodeId, since: u64, now_ms: u64) -> Result<Arc<ClusterState>, Option<u64>> {
         if let Some(until_ms) = self.withheld.get(&node).filter(|until_ms| now_ms < **until_ms) {
             return Err(Some(*until_ms));

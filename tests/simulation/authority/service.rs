@@ -1,4 +1,4 @@
-//! What nodes ask of the authority.
+//! The authority's RPC service, which handles lease renewals, proposals and state polls.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ use crate::{
     net::SimulatedListener,
 };
 
-/// Between looks whether a lease has ended.
+/// The interval at which a blocked proposal is retried, for example while it waits for a lease to end.
 const LOOK: Duration = Duration::from_millis(25);
 
 pub(super) async fn serve(authority: Authority, listener: SimulatedListener) {
@@ -86,7 +86,7 @@ impl Authority {
                 Err(refusal) => return RenewReply::Refused(refusal),
             }
         };
-        // The round begins a little after the request came.
+        // The heartbeat round starts shortly after the request has arrived.
         sleep(Duration::from_millis(round / 3)).await;
         let round_ms = lease_clock_ms();
         sleep(Duration::from_millis(round - round / 3)).await;
@@ -99,7 +99,7 @@ impl Authority {
             return core.leadership.book.renew(renewal, admission, (round_ms, clock), &state);
         }
         match &mut core.deposed {
-            // Its last round is long over: nobody follows it any more.
+            // No majority follows a deposed leader, so it can only use its last confirmed round.
             Some(deposed) if deposed.leadership.term == term => {
                 let (state, confirmed_ms) = (deposed.state(), deposed.leadership.confirmed_ms);
                 deposed.leadership.book.renew(renewal, admission, (confirmed_ms, clock), &state)
@@ -138,7 +138,7 @@ impl Authority {
         nodes.into_iter().for_each(|node| core.leadership.book.turn_away(node, lease_clock_ms()));
     }
 
-    /// Late, as it takes its time from node to node.
+    /// Handles a state poll. New states are returned only after the polling node's simulated delay.
     async fn watched(&self, request: WatchRequest, from: Option<NodeId>) -> WatchReply {
         let mut states = self.states.subscribe();
         let until = Deadline::after(Duration::from_millis(request.timeout_ms.into()));
@@ -153,7 +153,7 @@ impl Authority {
                 break None;
             }
             let next = next_ms.map_or(Duration::MAX, |at_ms| Duration::from_millis(at_ms.saturating_sub(now)));
-            // Whichever comes first.
+            // Wake up at the next scheduled delivery, at a new commit, or at the poll's deadline.
             drop(timeout(next.min(until.remaining()), states.changed()).await);
         };
         let status = NodeStatus { leader: Some(AUTHORITY), ..NodeStatus::default() };

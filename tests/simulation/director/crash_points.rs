@@ -27,7 +27,7 @@ impl Director {
         }
     }
 
-    /// See [`Trouble::Depose`](crate::scenario::Trouble::Depose).
+    /// Cuts the leader off from the other nodes, and has it append an entry that it cannot commit.
     pub(super) fn depose(&mut self, world: &World) {
         let Some(leader) = world.nodes.iter().find(|machine| Some(machine.host) == world.leader_host()) else { return };
         let Some(control) = leader.process.as_ref().map(|process| process.control.clone()) else { return };

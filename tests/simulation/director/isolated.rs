@@ -1,5 +1,6 @@
-//! A node that no other node hears, though routers do, one of them perhaps it alone. It learns nothing new, and the leader hears it again before
-//! the others. Where leaders change, another one leads by the end.
+//! Isolates a node from the other nodes while routers can still reach it, and sometimes leaves one router able to reach
+//! only that node. The node receives no new states, and its link to the leader heals first. If the scenario has leader
+//! changes, one happens during the isolation.
 
 use rand::Rng as _;
 

@@ -1,4 +1,4 @@
-//! What operators do meanwhile.
+//! The operator actions that the director injects: drains, joins, graceful restarts and changes of settings.
 
 use std::collections::BTreeSet;
 
@@ -30,7 +30,8 @@ impl Director {
         }
     }
 
-    /// Orders again what may have been lost on its way to a leader: a node that joins, and, when there is no more trouble, that moves go on.
+    /// Repeats operator commands that may have been lost on their way to the leader: the registration of a joining node
+    /// and, after healing, the resumption of range moves.
     pub(crate) fn see_through(&mut self, world: &mut World, is_healed: bool) {
         if !now_ms().is_multiple_of(AGAIN_MS) {
             return;
@@ -53,7 +54,7 @@ impl Director {
         }
     }
 
-    /// A node is asked to stop, and started again some time later.
+    /// Shuts a random node down gracefully. It is restarted some time after its handover has finished.
     pub(super) fn leave(&mut self, world: &mut World) {
         let at = self.random.random_range(0..world.nodes.len());
         let machine = &world.nodes[at];
@@ -66,7 +67,7 @@ impl Director {
         let (done, waiting) = oneshot::channel();
         world.hosts.spawn(machine.host, async move {
             process.node.leave().await;
-            // Nobody waits any more when it crashed meanwhile.
+            // The receiver is gone if the director has crashed the node meanwhile.
             let _ = done.send(());
         });
         self.leaving.push((at, waiting));

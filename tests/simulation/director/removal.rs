@@ -1,4 +1,4 @@
-//! Removes the leader by force, and kills it for good while the voters change.
+//! Removes the leader by force, and kills it permanently during the change of voters.
 
 use rand::Rng as _;
 use ringhold_model::cluster::{Command, NodeState};
@@ -8,11 +8,12 @@ use crate::{machines::NodeMachine, world::World};
 
 /// The latency from the leader to one of the other nodes, which therefore gets each membership later than the third node.
 const LATE_MS: (u64, u64) = (100, 200);
-/// The slow link recovers after the change of voters.
+/// How long the link stays slow, which is longer than the change of voters takes.
 const SLOW_MS: (u64, u64) = (3_000, 4_000);
 
 impl Director {
-    /// Does nothing if a node was removed already.
+    /// Slows the leader's link to one node and removes the leader by force. Does nothing if a node has already been
+    /// removed.
     pub(super) fn remove_leader(&mut self, world: &World) {
         let Some(leader) = world.nodes.iter().find(|machine| Some(machine.host) == world.leader_host()) else { return };
         if std::mem::replace(&mut self.has_removed, true) {
@@ -25,8 +26,8 @@ impl Director {
         world.order(Command::RemoveNode { node: leader.id, force: true });
     }
 
-    /// Kills the removed node as soon as another node has the membership that ends the joint configuration. What it has sent to the late
-    /// node by then is lost.
+    /// Kills the removed node as soon as another node has received the membership that ends the joint configuration.
+    /// Its messages that are still in flight to the slow node are lost.
     pub(super) fn kill_removed_node(&mut self, world: &mut World) {
         let runs_on =
             |machine: &NodeMachine| self.has_removed && machine.process.is_some() && is_removed(world, machine);

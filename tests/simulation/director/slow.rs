@@ -1,22 +1,24 @@
-//! What is slow or half dead and has not crashed: links, processors, disks.
+//! Grey failures: links, processors and disks that are slow or partly broken, without a crash.
 
 use rand::Rng as _;
 
 use super::{Director, Ending, LONG_MS};
 use crate::{control::Control, hosts::HostId, net::BEARABLE_MS, world::World};
 
-/// What a link may take, one way: most of the time no more than a cluster has to bear.
+/// The one-way latency of most slow links, which the cluster must tolerate. `FAR_LINK_MS` is for the rare slower links.
 const LINK_MS: (u64, u64) = (20, BEARABLE_MS);
 const FAR_LINK_MS: (u64, u64) = (BEARABLE_MS, 800);
-/// How late a machine gets to run, every time.
+/// The delay before each turn of a host with a slow processor.
 const LATE_MS: (u64, u64) = (5, 200);
-/// What one sync takes.
+/// The duration of a stall of a node's disk.
 const SYNC_MS: (u64, u64) = (200, 10_000);
-/// For so long nothing is committed because of the leader's disk: then nodes would have another leader.
+/// The duration of a stall of the authority's disk. It is short, because real nodes would elect another leader after
+/// that.
 const COMMIT_MS: (u64, u64) = (200, 1_500);
 
 impl Director {
-    /// A link, the links of a node or those between all nodes; in one direction or in both, always by as much or not.
+    /// Slows one link, the links to one host, or all links between nodes. It randomly picks one or both directions, and
+    /// a constant or varying latency.
     pub(super) fn slow_links(&mut self, world: &World, (one, other): (HostId, HostId)) {
         let range_ms = if self.is_one_by_one || self.random.random_bool(0.8) { LINK_MS } else { FAR_LINK_MS };
         let most = self.draw(range_ms);
@@ -36,14 +38,14 @@ impl Director {
         }
     }
 
-    /// A machine that others keep busy.
+    /// Slows a host's processor, as if other processes kept it busy.
     pub(super) fn slow_processor(&mut self, world: &mut World, host: HostId) {
         let late_ms = self.draw(LATE_MS);
         world.hosts.set_late_ms(host, late_ms);
         self.later(LONG_MS, Ending::Hasten(host));
     }
 
-    /// It hears nobody, or nobody hears it.
+    /// Cuts all links to a host, or all links from it.
     pub(super) fn deafen(&mut self, world: &World, host: HostId) {
         let others = world.all_hosts().into_iter().filter(|other| *other != host);
         let is_deaf = self.random.random_bool(0.5);
@@ -51,7 +53,7 @@ impl Director {
         self.cut(world, &directions.collect::<Vec<_>>());
     }
 
-    /// That of any node, or of the authority.
+    /// Stalls the disk of a random node, or of the authority.
     pub(super) fn slow_disk(&mut self, world: &World) {
         let disk = world.control.host().is_none().then(|| self.random.random_range(0..world.nodes.len()));
         set_stalled(world, disk, true);

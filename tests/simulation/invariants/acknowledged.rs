@@ -1,4 +1,4 @@
-//! What was acknowledged is there until something removes it, unless all that had it died.
+//! An acknowledged write stays readable until it is overwritten or removed, unless all replicas of its range are lost.
 
 use super::writes::Story;
 

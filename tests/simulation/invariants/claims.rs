@@ -1,4 +1,4 @@
-//! What somebody has loaded is stored only if nothing happened to the key since the claim was answered.
+//! A loaded value is stored only if the key was not written, removed or claimed again since the claim was granted.
 
 use ringhold_router::simulated::Answer;
 

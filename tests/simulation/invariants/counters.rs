@@ -1,5 +1,5 @@
-//! Every increment is done exactly once: sums are all different, never below what was acknowledged before, never above that and
-//! what is unknown.
+//! Every increment is applied exactly once. All returned sums differ, and each lies between the number of increments
+//! acknowledged before it and the number that may have been applied.
 
 use ringhold_router::simulated::Answer;
 
@@ -15,7 +15,7 @@ pub(super) fn check(story: &Story<'_>) -> Vec<String> {
 }
 
 fn of_one(story: &Story<'_>, key: usize) -> Vec<String> {
-    // After a loss or an eviction it begins again, and nothing can be said.
+    // A loss or an eviction resets the counter, so its values cannot be checked.
     if story.has_evictions || story.losses.any_between(range_of(story.world, key), 0, u64::MAX) {
         return Vec::new();
     }

@@ -1,4 +1,4 @@
-//! The epoch of a range never goes back, neither at a process nor in the replicated state.
+//! The epoch of a range never decreases, either within a node's process or in the replicated state.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use ringhold_model::{Epoch, NodeId, RangeId};
 use super::Running;
 use crate::{chance::now_ms, world::World};
 
-/// The highest so far; of a node in its present process.
+/// The highest epoch of each range so far, for each node incarnation and, under `None`, for the replicated state.
 #[derive(Default)]
 pub(super) struct Epochs {
     seen: BTreeMap<(Option<(NodeId, u64)>, RangeId), Epoch>,

@@ -21,7 +21,7 @@ struct Hold {
     owner: (RouterId, u64),
 }
 
-/// The holds of the last look, and since when each has existed.
+/// The holds that existed at the last check, each with the time at which it was first seen.
 #[derive(Default)]
 pub(super) struct Seen(BTreeMap<Hold, u64>);
 

@@ -1,4 +1,5 @@
-//! A term has one leader that a majority follows, and nobody takes its place who was not needed.
+//! In each term, a majority follows at most one leader. In scenarios where the leader always reaches a majority, no new
+//! term begins.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,9 +9,9 @@ use crate::{chance::now_ms, world::World};
 
 #[derive(Default)]
 pub(super) struct Seen {
-    /// Who has followed whom, by term.
+    /// For each term, the followers of each leader.
     followed: BTreeMap<u64, BTreeMap<NodeId, BTreeSet<NodeId>>>,
-    /// The term that is to last.
+    /// The term that must last until the end of the run.
     lasting: Option<u64>,
 }
 
@@ -23,7 +24,7 @@ impl Seen {
         let told =
             world.nodes.iter().filter_map(|machine| Some((machine.id, machine.process.as_ref()?.control.status())));
         let told: Vec<(NodeId, NodeStatus)> = told.collect();
-        // A node may hear a leader before it is in its term.
+        // A node can learn of a leader before it has entered that leader's term, so check the leader's own status.
         let leads = |id: NodeId, term| {
             told.iter().any(|(of, status)| (*of, status.leader, status.term) == (id, Some(id), term))
         };

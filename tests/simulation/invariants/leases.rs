@@ -1,4 +1,4 @@
-//! Whoever has a lease, the leader reckons with it: else it could take roles from a node that serves.
+//! The leader knows of every lease that a node holds. Otherwise it could take a role from a node that is still serving.
 
 use super::Running;
 use crate::{chance::now_ms, control::Control, world::World};

@@ -1,4 +1,5 @@
-//! No node holds more than it may; but for what a new primary had to take in so that its range opens, until that is evicted.
+//! No node exceeds its limits, except by the records that a new primary had to accept during a takeover and has not yet
+//! evicted.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,8 @@ use ringhold_model::NodeId;
 
 use crate::{chance::now_ms, world::World};
 
-/// What each process had taken in beyond its limits when it was last within them: records and bytes.
+/// For each node incarnation, the engine's `overdrawn` totals (records and bytes) from when it was last within its
+/// limits.
 #[derive(Default)]
 pub(super) struct Seen(BTreeMap<(NodeId, u64), (u64, u64)>);
 
@@ -28,7 +30,7 @@ impl Seen {
     }
 }
 
-/// Records and bytes beyond the limits, of which 0 is none.
+/// Returns the number of records and bytes above the limits. A limit of 0 means unlimited.
 pub(crate) fn excess(held: (u64, u64), most: (u64, u64)) -> (u64, u64) {
     let of = |held: u64, most: u64| if most == 0 { 0 } else { held.saturating_sub(most) };
     (of(held.0, most.0), of(held.1, most.1))

@@ -1,5 +1,5 @@
-//! A listing that says that it is complete has no key twice, none that was never stored, and misses none that was there all the
-//! time.
+//! A complete listing contains no key twice and no key that was never stored, and it includes every key that existed
+//! throughout the listing.
 
 use std::collections::BTreeSet;
 

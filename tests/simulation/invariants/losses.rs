@@ -7,7 +7,7 @@ use ringhold_model::{NodeId, RangeId, cluster::RangeRecord};
 
 use crate::{chance::now_ms, world::World};
 
-/// How often each range began again, and whether it is held by anyone.
+/// For each range, its number of resets and whether a running node had its data at the last check.
 #[derive(Default)]
 pub(super) struct Seen {
     ranges: BTreeMap<RangeId, (u32, bool)>,
@@ -29,7 +29,7 @@ pub(super) fn look(seen: &mut Seen, world: &mut World) -> Vec<String> {
     found
 }
 
-/// Whether any member runs in the process in which it became one.
+/// Returns whether any in-sync member of the range is running and has not restarted since it became a member.
 fn is_held(world: &World, record: &RangeRecord) -> bool {
     record.in_sync.iter().any(|member| runs(world, member.node))
 }

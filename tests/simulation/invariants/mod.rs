@@ -1,4 +1,7 @@
-//! What must hold, one a file: some at every moment, some of what clients were answered, some when all is at rest.
+//! The invariants, one per file. Some are checked on the nodes' state throughout the run, and the others on the
+//! clients' history afterwards.
+//!
+//! Start with `writes`, which arranges the history by key for most of the history checks.
 
 mod acknowledged;
 mod claims;
@@ -30,7 +33,7 @@ use ringhold_node::{engine::range_status::RangeStatus, simulated::Simulated};
 pub(crate) use self::limits::excess;
 use crate::{chance::now_ms, history::Event, machines::NodeMachine, world::World};
 
-/// A process that runs and does not stand still, at one moment.
+/// A snapshot of a node whose process is running and not paused.
 struct Running<'a> {
     machine: &'a NodeMachine,
     node: &'a Simulated,
@@ -51,7 +54,7 @@ impl<'a> Running<'a> {
     }
 }
 
-/// What is looked at after every turn.
+/// The state of the invariants that are checked throughout the run.
 #[derive(Default)]
 pub(crate) struct Watch {
     epochs: epochs::Epochs,
@@ -65,9 +68,10 @@ pub(crate) struct Watch {
     violations: Vec<String>,
 }
 
-/// Between looks; what must not be lasts longer, because messages take as long.
+/// The interval between checks. A violation lasts longer than this, because the messages that could end it take at
+/// least as long.
 const LOOK_EVERY_MS: u64 = 3;
-/// More would not tell more.
+/// The maximum number of violations that a run reports. More would add no information.
 const VIOLATIONS_MAX: usize = 20;
 
 impl Watch {
@@ -96,13 +100,13 @@ impl Watch {
         &self.violations
     }
 
-    /// What nodes showed all the time.
+    /// Returns the values that were sampled directly from the nodes, as reads.
     pub(crate) fn shown(&self) -> impl Iterator<Item = Event> + '_ {
         self.shown.events()
     }
 }
 
-/// What the answers say, and for how long a range stood, the worst of all.
+/// Checks the history of a finished run. Returns the violations, and the longest outage of any range in milliseconds.
 pub(crate) fn judge(world: &World) -> (Vec<String>, u64) {
     let mut events = world.work.history.events();
     events.extend(world.shown());

@@ -1,4 +1,4 @@
-//! What one client has seen, no client sees an older version of afterwards.
+//! Reads are monotonic: after any client has read a version of a key, no client reads an older one.
 
 use super::writes::Story;
 

@@ -1,5 +1,5 @@
-//! Without faults, the primaries never show a part of a transfer. They are all asked at the same moment, so a violation is found even if
-//! no client happens to read two accounts in quick succession.
+//! Without faults, the primaries never expose half of a transfer. All primaries are inspected at the same instant, so a
+//! violation is found even if no client happens to read both accounts in quick succession.
 
 use ringhold_model::key::key_hash;
 use ringhold_node::replica::Role;
@@ -17,7 +17,7 @@ pub(super) fn look(world: &World, running: &[Running<'_>]) -> Option<String> {
     }
     let shown: Vec<Option<String>> = (0..ACCOUNTS).map(|account| shown(world, running, account)).collect();
     for (account, entries) in shown.iter().enumerate() {
-        // Earlier entries were checked when they were the last.
+        // Only the last entry is checked, because each earlier entry was checked while it was the last.
         let last = entries.as_ref().and_then(|entries| entries.split_terminator(',').next_back()?.parse::<i64>().ok());
         let Some((entry, other)) = last.and_then(|entry| Some((entry, world.work.bank.account_of(-entry)?))) else {
             continue;

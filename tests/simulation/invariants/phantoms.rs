@@ -1,4 +1,5 @@
-//! Nobody sees what nobody stored, nor one value under two versions: then some copies have it where others have another one.
+//! No read returns a value that was never stored. A value always has the same version, since otherwise replicas would
+//! disagree about its place in the history.
 
 use super::writes::Story;
 

@@ -1,4 +1,4 @@
-//! Each member, lock and counter of Redis' clients is linearizable: one order explains all that was answered.
+//! Each structure member, lock and counter that the Redis clients use is linearizable.
 
 use super::writes::{Story, range_of_name};
 use crate::linear::judge::{Verdict, check as judge};
@@ -7,7 +7,7 @@ pub(super) fn check(story: &Story<'_>) -> Vec<String> {
     let (world, mut found) = (story.world, Vec::new());
     for (place, operations) in world.work.places.all() {
         let range = range_of_name(world, world.work.counters, &place.key);
-        // After a loss or an eviction it begins again, and nothing can be said.
+        // A loss or an eviction resets the value, so its history cannot be checked.
         if story.has_evictions || story.losses.any_between(range, 0, u64::MAX) {
             continue;
         }

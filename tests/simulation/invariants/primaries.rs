@@ -1,5 +1,5 @@
-//! At no moment two nodes serve a range as its primary, or one answers for it that is no member: whoever was taken out does not serve, or has
-//! no lease.
+//! At most one node serves a range as its primary at any moment, and only members serve reads for it. A node that was
+//! removed from a range has either stopped serving it or has no lease.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What was removed does not come back.
+//! A removed value never comes back.
 
 use super::writes::Story;
 
@@ -7,7 +7,7 @@ pub(super) fn check(story: &Story<'_>) -> Vec<String> {
     for tale in &story.tales {
         for look in &tale.looks {
             let Some(write) = look.value.and_then(|value| tale.writes.get(&value)) else { continue };
-            // The moment by which it had been stored, as known without this look.
+            // Find the earliest time by which the value is known to have been stored, without using this read.
             let others = tale.looks.iter().filter(|other| other.value == look.value && other.ended_ms < look.began_ms);
             let acknowledged = write.done_ms.filter(|_| write.is_acknowledged);
             let Some(stored_ms) = others.map(|other| other.ended_ms).chain(acknowledged).min() else { continue };

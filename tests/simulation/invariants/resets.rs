@@ -1,5 +1,5 @@
-//! A range begins again only when nobody who held it could be asked for a while (rule L7): nobody loses memory that was never lost,
-//! least of all because the leader stood still.
+//! A range is reset only if none of its members has been reachable for the whole of `reset_after_s` (rule L7). In
+//! particular, a paused leader must not cause the loss of data that live nodes still have.
 
 use std::collections::BTreeMap;
 
@@ -10,20 +10,20 @@ use ringhold_model::{
 
 use crate::{chance::now_ms, machines::NodeMachine, world::World};
 
-/// Which nodes could have a lease if only whoever leads gave it, and the records as they were.
+/// The nodes that the leader could grant a lease, and each range's record at the last check.
 #[derive(Default)]
 pub(super) struct Seen {
     reached: BTreeMap<NodeId, Reached>,
     records: BTreeMap<RangeId, RangeRecord>,
-    /// The last entry of the log that was looked at.
+    /// The index of the last log entry that was checked.
     applied: u64,
 }
 
-/// A node's process runs, and it and the authority hear each other; where nodes decide, it and all others.
+/// A running node that can reach the authority or, with Raft, all other nodes.
 struct Reached {
-    /// What was committed when that began.
+    /// The committed index at the time when the node became reachable.
     missed: u64,
-    /// Since when it acts by that: before, nobody may give it a lease (rule L5).
+    /// The time at which the node had applied `missed`. It cannot be granted a lease before that (rule L5).
     well_since_ms: Option<u64>,
 }
 
@@ -40,7 +40,8 @@ impl Seen {
             let acts = process.node.engine().is_some_and(|engine| engine.applied_index() >= reached.missed);
             reached.well_since_ms = reached.well_since_ms.or_else(|| acts.then(now_ms));
         }
-        // One entry may take a copy out and the next, in the same moment, the only other one.
+        // Check every state, because two entries that commit at the same instant can each remove one of a range's two
+        // replicas.
         let states = world.states_since(self.applied);
         self.applied = states.last().map_or(self.applied, |state| state.applied);
         let patience_ms = u64::from(world.scenario.reset_after_s) * 1_000;
@@ -69,7 +70,8 @@ impl Seen {
     }
 }
 
-/// Over long ways, too, where nodes decide: the authority gives shorter leases.
+/// Returns whether a node is healthy and reachable. With Raft, tolerably slow links count as reachable; with an
+/// authority they do not, because its leases are shorter.
 fn is_heard(world: &World, machine: &NodeMachine) -> bool {
     let (near, net) = (machine.host, &world.net);
     let is_fine = match world.control.host() {

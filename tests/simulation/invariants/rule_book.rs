@@ -1,8 +1,8 @@
-//! Every replicated state is sound by the rule book's own account.
+//! Every replicated state satisfies the state machine's own invariants.
 
 use crate::{chance::now_ms, world::World};
 
-/// The state that was looked at last.
+/// The applied index of the last state that was checked.
 #[derive(Default)]
 pub(super) struct Seen(u64);
 

@@ -1,4 +1,5 @@
-//! No range stands for longer than is promised: from healing on, or all the time where there is only trouble that a cluster bears.
+//! No range is unavailable for longer than the scenario allows. This is checked after healing, or throughout if the
+//! scenario has only faults that a cluster must tolerate.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +13,7 @@ use crate::{
     world::World,
 };
 
-/// A range that did not work for a while.
+/// A period in which a range was unavailable.
 pub(super) struct Gap {
     pub(super) longest_ms: u64,
     from_ms: u64,
@@ -28,8 +29,8 @@ pub(super) fn check(story: &Story<'_>, worst: Option<&Gap>) -> Vec<String> {
     told.into_iter().collect()
 }
 
-/// The longest time that any range stood: from a request that did not get its answer, or got it late, to the first good answer to one
-/// that came after it, or that was still waiting when this one had ended.
+/// Returns the longest outage of any range. An outage runs from the start of a request to the first successful response
+/// to that request, to a later one, or to one that was still in flight when it ended.
 pub(super) fn worst(story: &Story<'_>) -> Option<Gap> {
     let (since_ms, _) = story.world.serves_since?;
     let mut asked: BTreeMap<RangeId, Vec<&Event>> = BTreeMap::new();
@@ -50,8 +51,8 @@ pub(super) fn worst(story: &Story<'_>) -> Option<Gap> {
     gaps.max_by_key(|gap| gap.longest_ms)
 }
 
-/// Between regions a write takes up to two round trips even when nothing is wrong. If a node crashes within that time, the range stands
-/// from the crash on.
+/// Returns the start of an outage. Between regions, even a healthy write takes up to two round trips, so if a node
+/// crashes within that time, the outage starts at the crash.
 fn stands_from(world: &World, began_ms: u64) -> u64 {
     let usual_ms = began_ms..began_ms + 4 * world.scenario.apart_ms.unwrap_or(0);
     world.crashes_ms.iter().copied().find(|at_ms| usual_ms.contains(at_ms)).unwrap_or(began_ms)
@@ -61,7 +62,7 @@ const fn needs_primary(call: &Call) -> bool {
     matches!(call, Call::Get { is_strict: true } | Call::Set { .. } | Call::Delete | Call::Increment)
 }
 
-/// A full node that refuses serves all the same.
+/// Returns whether a response shows that the range is served. That includes `Overloaded` from a full node.
 fn is_good(answer: &Answer) -> bool {
     match answer {
         Answer::Refused(why) => why == "Overloaded",

@@ -1,5 +1,5 @@
-//! What every node would show of every key, looked at again and again, whoever asks: a wrong answer is found without a client that asks for it
-//! just then. Judged as the answers that clients got.
+//! Regularly samples the value that each node would serve for each key. The samples are checked like client reads, so a
+//! wrong value is found even if no client reads it at that moment.
 
 use std::collections::BTreeMap;
 
@@ -14,12 +14,13 @@ use crate::{
     world::World,
 };
 
-/// Between looks.
+/// The interval between samples.
 const LOOK_EVERY_MS: u64 = 12;
-/// Whoever looks is no client.
+/// The base of the client ids of samples, which no real client uses.
 const LOOKER: usize = 2_000;
 
-/// Of equal answers in a row only the first and the last are kept: nothing else could be older, or newer, than it may be.
+/// The samples so far. Of a series of equal samples only the first and last are kept, because those between them cannot
+/// reveal another violation.
 #[derive(Default)]
 pub(super) struct Seen {
     last: BTreeMap<(NodeId, u64, usize), Event>,

@@ -1,4 +1,4 @@
-//! Nobody sees anything older than what was acknowledged before they asked.
+//! No read returns a version older than a write that was acknowledged before the read began.
 
 use super::writes::Story;
 

@@ -1,7 +1,8 @@
-//! Transactions keep their guarantees. In every run each account is linearizable, a write is applied at most once, and only a client that
-//! was told "unknown" leaves a part behind. In runs without faults, one serial order of whole transactions explains everything.
+//! Transactions keep their guarantees. In every run each account is linearizable, a write is applied at most once, and
+//! a transaction is applied partially only if its outcome was reported as unknown. In runs without faults, whole
+//! transactions are strictly serializable.
 //!
-//! Accounts only grow, so the longest read of one gives the order of its writes, and no search is needed.
+//! Accounts are append-only, so the longest read of an account gives the order of its writes, and no search is needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +46,8 @@ pub(super) fn check(story: &Story<'_>) -> Vec<String> {
     found
 }
 
-/// An account begins again when its range is lost, so results from then on say nothing about what came before.
+/// Returns the operations with all results from `lost_ms` on marked as unknown, because the loss of its range resets an
+/// account.
 fn before(lost_ms: u64, operations: &[Operation]) -> Vec<Operation> {
     let mut operations = operations.to_vec();
     for operation in operations.iter_mut().filter(|operation| operation.ended_ms >= lost_ms) {
@@ -79,7 +81,7 @@ fn order_of(account: usize, operations: &[Operation]) -> Result<Order, String> {
         let stored: Vec<i64> = places.iter().map(|place| log[*place]).collect();
         let is_right = match operation.outcome {
             Outcome::Done => stored == own || (stored.is_empty() && last_read < operation.end),
-            // A transaction that writes one key has no reason to care about a hold once it has written that key.
+            // A transaction that writes only one key can report a lost hold only before it has written that key.
             Outcome::Unknown(ref error) if own.len() == operation.writes.len() && error.contains("lost its hold") => {
                 stored.is_empty()
             }

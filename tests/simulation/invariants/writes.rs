@@ -1,4 +1,4 @@
-//! The answers, told key by key: what was written, what was removed and what was seen, and when each can have been.
+//! Arranges the history by key: each key's writes, removals and reads, with the bounds on when each took effect.
 
 use std::collections::BTreeMap;
 
@@ -11,38 +11,38 @@ use crate::{
     world::World,
 };
 
-/// A value that was, or may have been, stored.
+/// A write that was, or may have been, applied.
 #[derive(Clone, Debug)]
 pub(super) struct Write {
     pub(super) began_ms: u64,
-    /// By when it had surely happened: it was acknowledged, or seen.
+    /// The time by which the write had certainly been applied, because it was acknowledged or read.
     pub(super) done_ms: Option<u64>,
     pub(super) is_acknowledged: bool,
-    /// Known when it was acknowledged or seen.
+    /// The write's version, which is known if it was acknowledged or read.
     pub(super) version: Option<Version>,
 }
 
-/// Something that removes the record of a key.
+/// A delete, clear or invalidation that covers the key.
 #[derive(Clone, Debug)]
 pub(super) struct Removal {
     pub(super) began_ms: u64,
-    /// `None`: perhaps later, perhaps never.
+    /// The time of the acknowledgement. With `None`, the removal may take effect at any later time, or never.
     pub(super) done_ms: Option<u64>,
 }
 
-/// What somebody saw.
+/// An observation of a key's state, by a read or through the response to a conditional write or a delete.
 #[derive(Clone, Debug)]
 pub(super) struct Look {
     pub(super) began_ms: u64,
     pub(super) ended_ms: u64,
-    /// `None`: there was nothing.
+    /// The observed version, or `None` if the key was missing.
     pub(super) version: Option<Version>,
-    /// When it was a value of which that is known.
+    /// The observed value, if the response contained it.
     pub(super) value: Option<u64>,
     pub(super) told: String,
 }
 
-/// One key's.
+/// The history of one key.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tale {
     pub(super) name: String,
@@ -50,18 +50,18 @@ pub(super) struct Tale {
     pub(super) writes: BTreeMap<u64, Write>,
     pub(super) removals: Vec<Removal>,
     pub(super) looks: Vec<Look>,
-    /// Values that were surely not stored.
+    /// The values of writes that certainly had no effect.
     pub(super) refused: Vec<u64>,
 }
 
-/// Of all keys.
+/// The history of all keys.
 pub(super) struct Story<'a> {
     pub(super) world: &'a World,
     pub(super) events: &'a [Event],
-    /// The plain keys, in their order.
+    /// The histories of the plain keys, indexed by key number.
     pub(super) tales: Vec<Tale>,
     pub(super) losses: &'a Losses,
-    /// Records may go by themselves.
+    /// Whether the scenario has an item limit, so that records can be evicted.
     pub(super) has_evictions: bool,
 }
 
@@ -102,7 +102,7 @@ fn tale(world: &World, events: &[Event], key: usize) -> Tale {
     tale
 }
 
-/// A removal that failed may have been done in part, however its failure was told.
+/// Converts a call to a removal. A failed removal may have been applied partially, whatever error it returned.
 fn removal(event: &Event) -> Removal {
     let is_done = matches!(event.answer, Answer::Removed(_) | Answer::Deleted(_));
     Removal { began_ms: event.began_ms, done_ms: is_done.then_some(event.ended_ms) }

@@ -1,4 +1,4 @@
-//! One end of a connection.
+//! One end of a simulated connection.
 
 use std::{
     io,
@@ -12,12 +12,12 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use super::Net;
 use crate::chance::now_ms;
 
-/// Bytes under way in one direction before a writer has to wait.
+/// The number of unread bytes in one direction at which the writer blocks.
 const WINDOW_BYTES: usize = 1 << 20;
 
-/// Reads from one pipe and writes to another.
+/// A stream that reads from one pipe and writes to another.
 pub(super) struct SimulatedStream {
-    /// `None` until someone holds the end.
+    /// The network, or `None` until the stream is handed to its user.
     net: Option<Net>,
     reads: u64,
     writes: u64,
@@ -29,7 +29,7 @@ impl SimulatedStream {
         Self { net: None, reads, writes, has_ended: false }
     }
 
-    /// It is in use from now on.
+    /// Connects the stream to the network, when it is handed to its user.
     pub(super) fn attach(mut self, net: &Net) -> Self {
         self.net = Some(net.clone());
         self
