@@ -1,7 +1,11 @@
-//! The command line: what can be typed, and nothing of what it does.
+//! Defines the syntax of the command line. The commands are implemented in `commands` and `roles`.
 //!
-//! Flags of settings are not written down here; `cli/flags.rs` makes them from the table of variables. They stay text
-//! until all layers are gathered, so that every wrong one is named at once.
+//! The flags for settings are not declared here: `cli/flags.rs` generates them from the table of variables. Their
+//! values stay unparsed until all sources of settings are merged, so that all errors can be reported at once.
+//!
+//! Doc comments on the clap types become the `--help` text and `docs/cli.md`.
+//!
+//! Reading order: this file → `parse` → `flags` → the arguments of each command.
 
 mod access;
 mod backup;
@@ -101,7 +105,7 @@ pub(crate) struct Global {
 
 const CLIENT: &str = "Client options";
 
-/// A word as it is typed, which is how the API has it, too.
+/// Returns an enum value's name on the command line, which is also its name in the API.
 pub(crate) fn word(value: &impl ValueEnum) -> String {
     value.to_possible_value().map_or_else(String::new, |value| value.get_name().to_owned())
 }

@@ -1,4 +1,6 @@
-//! The REST API as the commands call it.
+//! The REST client that the command-line commands use.
+//!
+//! Reading order: this file → `answer` → `explain` (error messages) → `retry` → `tls`.
 
 mod answer;
 mod explain;
@@ -27,35 +29,35 @@ use crate::{
     output::{describe, print_line},
 };
 
-/// A router's API.
+/// A client of one router's REST API.
 #[derive(Clone, Debug)]
 pub(crate) struct Client {
     http: reqwest::Client,
     base: String,
     namespace: Option<String>,
-    /// Marked as sensitive, so that it is shown nowhere.
+    /// The API key header, marked as sensitive so that it never appears in debug output.
     api_key: Option<HeaderValue>,
-    /// Longest wait for an answer.
+    /// The timeout for a response.
     pub(crate) timeout: Duration,
-    /// How answers are printed.
+    /// The format in which responses are printed.
     pub(crate) output: Output,
 }
 
-/// Letters of a path segment or query value that need no escape.
+/// The characters to percent-encode in a path segment or query value: all but RFC 3986's unreserved ones.
 const PLAIN: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 impl Client {
-    /// A client as the global options say. Opens no connection yet.
+    /// Creates a client from the global options, without connecting yet.
     pub(crate) fn new(global: &Global) -> Result<Self, Failure> {
         let timeout = Duration::from_secs(global.timeout);
         let http = http_client(global, global.url.starts_with("https:"))?;
-        // An empty variable is as good as none.
+        // An empty `CACHE_API_KEY` is treated as unset.
         let api_key = global.api_key.as_ref().filter(|key| !key.0.is_empty()).map(header).transpose()?;
         let (base, namespace, output) = (global.url.clone(), global.namespace.clone(), global.output);
         Ok(Self { http, base, namespace, api_key, timeout, output })
     }
 
-    /// A client of a router that this process runs, without TLS.
+    /// Creates a plain HTTP client for a router that runs in this process.
     pub(crate) fn of_own_router(address: SocketAddr, api_key: Secret) -> Result<Self, Failure> {
         Self::new(&Global {
             url: format!("http://{address}"),
@@ -69,7 +71,7 @@ impl Client {
         })
     }
 
-    /// Prints an answer: as it came, or what `text` makes of it for people.
+    /// Prints a response: its raw JSON with `--output json`, and otherwise the result of `text`.
     pub(crate) fn show(&self, answer: &Answer, text: impl FnOnce() -> Result<String, Failure>) -> Result<(), Failure> {
         match self.output {
             Output::Json => print_line(answer.text()),
@@ -77,7 +79,8 @@ impl Client {
         }
     }
 
-    /// The same of one that may amount to a failure: that stands in the place of the text.
+    /// Like [`Self::show`], but returns `failure`, if there is one, instead of printing the text. JSON output is
+    /// printed in either case.
     pub(crate) fn show_or(
         &self,
         answer: &Answer,
@@ -91,7 +94,7 @@ impl Client {
         Err(failure)
     }
 
-    /// Prints all of an answer but the words that only say that it is one.
+    /// Prints all fields of a response except its envelope fields, such as `success`.
     pub(crate) fn show_all(&self, answer: &Answer) -> Result<(), Failure> {
         self.show(answer, || {
             answer.warn_of_gap();
@@ -99,12 +102,12 @@ impl Client {
         })
     }
 
-    /// Calls the API and reads the whole answer; an answer that is no success is a failure.
+    /// Calls the API and reads the whole response. An HTTP error status becomes a [`Failure`].
     pub(crate) async fn call(&self, method: Method, path: &Path) -> Result<Answer, Failure> {
         self.answer(self.request(method, path).timeout(self.timeout)).await
     }
 
-    /// The same; `None` when the backend that `path` names is not configured.
+    /// Like [`Self::call`], but returns `None` if the backend named in `path` is not configured.
     pub(crate) async fn call_configured(&self, method: Method, path: &Path) -> Result<Option<Answer>, Failure> {
         let request = self.request(method, path).timeout(self.timeout);
         let response = request.send().await.map_err(|error| self.explain(&error))?;
@@ -117,13 +120,13 @@ impl Client {
         }
     }
 
-    /// The same with a JSON body.
+    /// Like [`Self::call`], with a JSON body.
     pub(crate) async fn call_with(&self, method: Method, path: &Path, body: String) -> Result<Answer, Failure> {
         let request = self.request(method, path).header(CONTENT_TYPE, "application/json").body(body);
         self.answer(request.timeout(self.timeout)).await
     }
 
-    /// Sends a request and gives the answer's body as it streams in; an answer that is no success is a failure.
+    /// Sends a request and returns the response for streaming. An HTTP error status becomes a [`Failure`].
     pub(crate) async fn open(&self, request: RequestBuilder) -> Result<Response, Failure> {
         let response = request.send().await.map_err(|error| explain::transport(&error, &self.base))?;
         if response.status().is_success() {
@@ -134,8 +137,8 @@ impl Client {
         Err(explain::refusal(status, &body))
     }
 
-    /// Waits for a long `call` as long as `progress` changes within each timeout. (reqwest's own read timeout would also
-    /// count the time of sending, and so end a long upload.)
+    /// Awaits a long `call`, and times out only if `progress` does not change for a whole timeout period. reqwest's own
+    /// read timeout would include the time spent sending, and so abort a long upload.
     pub(crate) async fn patiently<T>(
         &self,
         progress: impl Fn() -> u64,
@@ -152,7 +155,7 @@ impl Client {
         }
     }
 
-    /// The next piece of a streaming answer; `None` at its end.
+    /// Returns the next chunk of a streaming response, or `None` at its end.
     pub(crate) async fn next_piece(
         &self,
         response: &mut Response,
@@ -160,7 +163,7 @@ impl Client {
         self.patiently(|| 0, async { response.chunk().await.map_err(|error| self.explain(&error)) }).await
     }
 
-    /// A request to be filled and opened.
+    /// Starts building a request, with the API key and namespace headers set.
     pub(crate) fn request(&self, method: Method, path: &Path) -> RequestBuilder {
         let mut request = self.http.request(method, format!("{}{}", self.base, path.0));
         if let Some(key) = &self.api_key {
@@ -172,12 +175,12 @@ impl Client {
         }
     }
 
-    /// What became of the connection, for people.
+    /// Converts a transport error into a message for the user.
     pub(crate) fn explain(&self, error: &reqwest::Error) -> Failure {
         explain::transport(error, &self.base)
     }
 
-    /// Sends a request and reads the whole answer, however long it takes.
+    /// Sends a request and reads the whole response, without adding a timeout.
     pub(crate) async fn answer(&self, request: RequestBuilder) -> Result<Answer, Failure> {
         let response = self.open(request).await?;
         let text = response.text().await.map_err(|error| self.explain(&error))?;
@@ -185,7 +188,7 @@ impl Client {
     }
 }
 
-/// A body of what was given: nulls and empty fields are left out, so that the API's defaults hold.
+/// Serialises a request body without its null and empty fields, so that the API's defaults apply.
 pub(crate) fn given(mut body: Value) -> String {
     let is_given = |value: &Value| !matches!(value, Value::Null) && *value != json!([]) && *value != json!({});
     if let Value::Object(fields) = &mut body {
@@ -201,29 +204,30 @@ fn header(key: &Secret) -> Result<HeaderValue, Failure> {
     Ok(value)
 }
 
-/// Path and query of a call.
+/// A builder for the path and query string of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Path(String);
 
 impl Path {
-    /// A fixed path.
+    /// Starts with a literal path, which is not escaped.
     pub(crate) fn new(path: &str) -> Self {
         Self(path.to_owned())
     }
 
-    /// With a segment that may hold anything.
+    /// Appends a path segment, percent-encoding it.
     pub(crate) fn segment(mut self, segment: &str) -> Self {
         self.0.push('/');
         self.0.extend(utf8_percent_encode(segment, PLAIN));
         self
     }
 
-    /// With the name of a namespace. URLs cannot hold the segments `.` and `..`, so the API takes them with a tilde in front.
+    /// Appends a namespace as a path segment. URLs cannot contain the segments `.` and `..`, so the API expects those
+    /// with a tilde in front.
     pub(crate) fn namespace(self, name: &str) -> Self {
         if matches!(name, "." | "..") { self.segment(&format!("~{name}")) } else { self.segment(name) }
     }
 
-    /// With a query value, if there is one.
+    /// Appends a query parameter, unless its value is `None`.
     pub(crate) fn query<V: ToString>(mut self, name: &str, value: Option<V>) -> Self {
         if let Some(value) = value {
             self.0.push(if self.0.contains('?') { '&' } else { '?' });

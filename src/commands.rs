@@ -1,4 +1,8 @@
-//! The commands that call the API of a running router, and `settings`.
+//! Implements the client commands, which call the API of a running router, and the offline commands such as `settings`
+//! and `certs`.
+//!
+//! Each file or folder holds one command or a group of related ones, apart from a few shared helpers. Start with
+//! `point` for a simple command, and with `backup` or `migrate` for a large one.
 
 mod access;
 mod atomic;
@@ -38,10 +42,10 @@ use crate::{
     failure::Failure,
 };
 
-/// Runs a client command to its end. The commands of processes are not for here.
+/// Runs a client command to completion. Commands that need no router are dispatched in `main` instead.
 pub(crate) fn run(command: Command, global: &Global) -> Result<(), Failure> {
     let mut builder = match command {
-        // As much of the cluster is asked for as this machine can ask.
+        // The benchmark uses all cores, to generate as much load as this machine can.
         Command::Bench(_) => tokio::runtime::Builder::new_multi_thread(),
         _ => tokio::runtime::Builder::new_current_thread(),
     };

@@ -1,13 +1,14 @@
-//! How many files and connections the process may have open.
+//! The process's limit on open file descriptors.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// How many it may have at most.
+/// Returns the hard limit on open file descriptors.
 pub(crate) fn limit() -> usize {
     getrlimit(Resource::Nofile).maximum.map_or(usize::MAX, |maximum| usize::try_from(maximum).unwrap_or(usize::MAX))
 }
 
-/// Takes all that the system allows. It lets most processes begin with 1,024, which is fewer than clients may connect.
+/// Raises the soft limit to the hard limit. Most systems start processes with 1,024, which is fewer than a router's
+/// connection limit.
 pub(crate) fn raise_limit() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {

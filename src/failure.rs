@@ -1,4 +1,4 @@
-//! How a command ends, and the exit code that says so.
+//! The ways in which a command can fail, and their exit codes.
 
 use std::{fmt::Display, io, process::ExitCode};
 
@@ -6,18 +6,19 @@ use crate::terminal::print_note;
 
 #[derive(Debug)]
 pub(crate) enum Failure {
-    /// It was asked for wrongly, or a setting is wrong.
+    /// The command line or a setting is invalid.
     Usage(anyhow::Error),
     NotFound(String),
-    /// The answer to a question is no.
+    /// A check such as `safe-to-stop` ran correctly, and its result is negative.
     No(String),
     Failed(anyhow::Error),
-    /// Whoever read the output has gone, as `head` does; nothing to say.
+    /// The reader of standard output has closed the pipe, as `head` does. Nothing is printed.
     ReaderGone,
 }
 
 impl Failure {
-    /// 1 failed, or no; 2 usage, 3 not found; a reader that has gone is no failure.
+    /// Returns the exit code: 1 for a failure or a negative result, 2 for wrong usage, 3 for not found, and 0 for a
+    /// closed pipe.
     pub(crate) const fn code(&self) -> u8 {
         match self {
             Self::ReaderGone => 0,
@@ -27,7 +28,7 @@ impl Failure {
         }
     }
 
-    /// Says it on standard error.
+    /// Prints the message to standard error and returns the exit code.
     pub(crate) fn report(&self) -> ExitCode {
         match self {
             Self::Usage(_) | Self::Failed(_) => print_note(&format!("error: {}", self.text())),
@@ -37,7 +38,7 @@ impl Failure {
         ExitCode::from(self.code())
     }
 
-    /// In words.
+    /// Returns the error message.
     pub(crate) fn text(&self) -> String {
         match self {
             Self::Usage(error) | Self::Failed(error) => with_causes(error),
@@ -73,7 +74,7 @@ impl Failure {
     }
 }
 
-/// An error and its causes, each of them once: many errors end with what caused them.
+/// Formats an error with its causes. A cause is skipped if the message already ends with it, as many do.
 fn with_causes(error: &anyhow::Error) -> String {
     let mut causes = error.chain().map(ToString::to_string);
     let first = causes.next().unwrap_or_default();

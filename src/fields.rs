@@ -1,4 +1,5 @@
-//! JSON objects whose fields keep their order and the text of their values, so that what is printed is what was sent.
+//! A view of a JSON object that preserves the order of its fields and the raw text of their values, so that they print
+//! exactly as they were sent.
 
 use std::{borrow::Cow, fmt};
 
@@ -12,7 +13,7 @@ use serde_json::value::RawValue;
 pub(crate) struct Fields<'a>(pub(crate) Vec<(Cow<'a, str>, &'a RawValue)>);
 
 impl<'a> Fields<'a> {
-    /// The fields of `raw`; `None` when it is no object.
+    /// Parses the fields of `raw`. Returns `None` if it is not an object.
     pub(crate) fn of(raw: &'a RawValue) -> Option<Self> {
         serde_json::from_str(raw.get()).ok()
     }
@@ -52,7 +53,7 @@ impl<'de> Deserialize<'de> for Fields<'de> {
     }
 }
 
-/// Borrowed where no escape stands in it; serde's own `Cow` always copies.
+/// A field name that borrows from the input unless it contains escapes. A bare `Cow` would always be copied by serde.
 #[derive(Deserialize)]
 struct Name<'a>(#[serde(borrow)] Cow<'a, str>);
 

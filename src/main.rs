@@ -1,11 +1,11 @@
-//! The one binary of Ringhold: a whole cluster, one node, one router, or a client of them.
+//! Ringhold's only binary. It runs a whole cluster, one node or one router, and is also the command-line client.
 //!
-//! Here meet the command line, settings, logs and signals; what a node or a router is stands in their crates. The only
-//! place with `anyhow` and `clap`.
+//! This crate handles the command line, settings, logging and signals. Nodes and routers are implemented in their own
+//! crates. No other crate of the product uses `anyhow` or `clap`.
 //!
 //! Reading order: `cli` → `settings` → `roles` → `commands` → `client`.
 
-// These macros panic on a closed pipe. `output::print` and `terminal::print_note` do not.
+// `println!` and `eprintln!` panic on a closed pipe. Use `output::print` and `terminal::print_note`, which do not.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
 mod build_info;
@@ -42,7 +42,7 @@ fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
     match cli::parse(&arguments) {
         Ok(cli) => run(cli).map_or_else(|failure| failure.report(), |()| ExitCode::SUCCESS),
-        // Prints help and version as well; 2 for what is wrong.
+        // This also handles `--help` and `--version`. Usage errors exit with code 2.
         Err(error) => error.exit(),
     }
 }

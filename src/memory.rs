@@ -1,5 +1,5 @@
-//! The allocator of the process: mimalloc, which soon gives back what it does not need, on pages of the usual size, and whose
-//! threads share what they can.
+//! The global allocator: mimalloc, tuned for a small resident set. It returns freed pages to the system quickly, uses
+//! no huge pages, and keeps few pages private to each thread.
 
 #![expect(unsafe_code, reason = "an allocator is unsafe by its interface")]
 
@@ -13,68 +13,74 @@ use std::{
 
 use libmimalloc_sys as mi;
 
-/// Milliseconds after which freed pages go back to the system.
+/// The index of mimalloc's `purge_delay` option: the milliseconds after which freed pages are returned to the system.
 const PURGE_DELAY: mi::mi_option_t = 15;
-/// Options, which the bindings do not name, and what they are set to.
+/// The mimalloc options to set, with their values. They are given by index, because the bindings do not name them.
 const OPTIONS: [(mi::mi_option_t, c_long); 4] = [
-    // Freed pages go back to the system after a tenth of a second. At once, the buffers of each batch would come with faults; after a
-    // second, as by mimalloc's own number, a cache whose sizes shift would need both the old pages and the new ones.
+    // Return freed pages after 100 ms. With no delay, the buffers of every batch would cause page faults. With
+    // mimalloc's default of one second, a cache whose value sizes shift would hold both the old pages and the new ones.
     (PURGE_DELAY, 100),
-    // The others are about what a thread keeps to itself: of each size class a few pages, which others cannot fill. 64 threads that
-    // fill a cache whose sizes shift keep 90 MiB that way, and 300 MiB by mimalloc's own numbers.
-    // generic_collect: it looks for empty pages among its own after so many slow allocations (else 10,000).
+    // The other options limit the pages that each thread keeps per size class, which other threads cannot fill. With
+    // them, 64 threads that fill a cache with shifting value sizes retain 90 MiB, against 300 MiB with the defaults.
+    //
+    // generic_collect: a thread frees its empty pages after this many slow-path allocations (default 10,000).
     (34, 1_000),
-    // page_reclaim_on_free: pages that it once filled do not come back to it when it frees a block in them.
+    // page_reclaim_on_free: a thread does not reclaim an abandoned page when it frees a block in it.
     (35, -1),
-    // page_full_retain: it keeps no full pages (else 2).
+    // page_full_retain: a thread retains no full pages (default 2).
     (36, 0),
 ];
-/// How often freed pages go back to the system when nothing else happens.
+/// The interval at which an otherwise idle process returns freed pages to the system.
 const PURGE_EVERY: Duration = Duration::from_secs(1);
-/// What every block is aligned to, if it is at least as large.
+/// The alignment in bytes that mimalloc guarantees for every block of at least this size.
 const ALIGNED: usize = 16;
 
-/// Asks for plain blocks where these are aligned enough. The bindings' own `MiMalloc` always asks for aligned ones, for which
-/// mimalloc takes seven bytes more before it chooses the size class: an item of 192 bytes would cost 224.
+/// A mimalloc wrapper that uses the plain allocation functions whenever their alignment suffices. The bindings'
+/// `MiMalloc` always uses the aligned ones, which add seven bytes before choosing the size class, so an item of 192
+/// bytes would take 224.
 #[derive(Debug)]
 pub(crate) struct Allocator;
 
-/// To be called before any thread is started.
+/// Configures the allocator. Must be called before any thread is started.
 pub(crate) fn prepare() {
     for (option, value) in OPTIONS {
-        // SAFETY: sets a number; the option exists (a test says that it is the one that is meant).
+        // SAFETY: this only sets a number, and a test checks that each index is the intended option.
         unsafe { mi::mi_option_set(option, value) }
     }
     use_small_pages();
 }
 
-/// For a process that holds items. mimalloc sees that the time of freed pages is over only when it frees others, so a node that is quiet
-/// after a clear would keep them all. The thread ends with the process.
+/// Starts a thread that periodically returns freed pages to the system, for a process that holds items. mimalloc checks
+/// the purge delay only when it frees other pages, so a node that is idle after a clear would keep them all. The thread
+/// ends with the process.
 pub(crate) fn purge_while_quiet() -> io::Result<()> {
     let purge = || {
-        // Only a thread that has allocated is listened to.
+        // mimalloc ignores `mi_collect` on a thread that has never allocated.
         drop(black_box(Box::new(0)));
         loop {
             thread::sleep(PURGE_EVERY);
-            // SAFETY: any thread may ask for this at any time.
+            // SAFETY: `mi_collect` may be called from any thread at any time.
             unsafe { mi::mi_collect(true) }
         }
     };
     thread::Builder::new().name("purge".into()).spawn(purge).map(drop)
 }
 
-/// For a process that holds no items: what a request frees the next one needs again, and each page that comes back costs a fault.
+/// Keeps freed pages for longer, for a process that holds no items. The next request reuses them, and each purged page
+/// would cost a page fault.
 pub(crate) fn keep_freed_pages() {
-    // SAFETY: as above.
+    // SAFETY: this only sets a number, and a test checks that the index is the intended option.
     unsafe { mi::mi_option_set(PURGE_DELAY, 1_000) }
 }
 
-/// mimalloc asks for huge pages wherever the system gives them when asked: then the first byte in each 2 MiB of its arenas takes
-/// all of them, 47 MiB in an idle node that uses 4, and what is purged of one is filled up again later. By its own option that
-/// could be turned off from outside only, because it is read before `main`.
+/// Disables transparent huge pages for this process.
+///
+/// mimalloc requests them where the system allows it. Touching one byte then commits 2 MiB, so an idle node that uses 4
+/// MiB takes 47, and the kernel later refills purged parts of a huge page. mimalloc's own option for this is read
+/// before `main`, so it can only be set from outside.
 fn use_small_pages() {
     #[cfg(target_os = "linux")]
-    // A system that cannot do that has none either.
+    // An error is ignored, because a kernel without this call has no transparent huge pages either.
     let _ = rustix::thread::disable_transparent_huge_pages(true);
 }
 
@@ -82,11 +88,12 @@ const fn is_plain(size: usize, align: usize) -> bool {
     align <= ALIGNED && align <= size
 }
 
-// SAFETY: mimalloc is an allocator; blocks of at least 16 bytes are aligned to 16, of at least 8 to 8.
+// SAFETY: mimalloc meets the `GlobalAlloc` contract. It aligns plain blocks of at least 16 bytes to 16, and those of at
+// least 8 to 8.
 unsafe impl GlobalAlloc for Allocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the size is not zero, which the caller promises.
+        // SAFETY: the caller guarantees that the size is not zero.
         unsafe {
             if is_plain(layout.size(), layout.align()) {
                 mi::mi_malloc(layout.size()).cast()
@@ -98,7 +105,7 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: as above.
+        // SAFETY: the caller guarantees that the size is not zero.
         unsafe {
             if is_plain(layout.size(), layout.align()) {
                 mi::mi_zalloc(layout.size()).cast()
@@ -110,13 +117,13 @@ unsafe impl GlobalAlloc for Allocator {
 
     #[inline]
     unsafe fn dealloc(&self, block: *mut u8, _: Layout) {
-        // SAFETY: the block came from here, which the caller promises.
+        // SAFETY: the caller guarantees that the block came from this allocator.
         unsafe { mi::mi_free(block.cast()) }
     }
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        // SAFETY: as above.
+        // SAFETY: the caller guarantees that the block came from this allocator and that the new size is not zero.
         unsafe {
             if is_plain(size, layout.align()) {
                 mi::mi_realloc(block.cast(), size).cast()
@@ -169,8 +176,8 @@ mod tests {
 
     #[test]
     fn the_options_are_those_that_are_meant() {
-        // Their neighbours are known by name or by their defaults.
-        // SAFETY: reads a number.
+        // The options have no names in the bindings, so check their neighbours, by name or by default value.
+        // SAFETY: this only reads a number.
         let default = |option| unsafe { mi::mi_option_get(option) };
         assert_eq!(mi::mi_option_use_numa_nodes, 16, "follows purge_delay");
         assert_eq!((default(32), default(33)), (0, 0), "those of guarded pages, before generic_collect");

@@ -1,4 +1,4 @@
-//! Prints answers: tables for people, or the JSON as it came.
+//! Writes to standard output, and formats JSON responses as human-readable tables.
 
 use std::io::{self, Write};
 
@@ -11,12 +11,12 @@ use crate::{
     terminal::{Escaping, steers},
 };
 
-/// Writes to standard output, escaped if that is a terminal. A reader that has gone ends the command quietly.
+/// Writes to standard output, escaping control characters if it is a terminal. A closed pipe ends the command quietly.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
     write(Escaping::new(io::stdout().lock()), text)
 }
 
-/// Writes one of our own control sequences to standard output.
+/// Writes a terminal control sequence to standard output, without escaping it.
 pub(crate) fn print_control(sequence: &'static str) -> Result<(), Failure> {
     write(io::stdout().lock(), sequence)
 }
@@ -29,7 +29,8 @@ pub(crate) fn print_line(text: &str) -> Result<(), Failure> {
     print(&format!("{text}\n"))
 }
 
-/// An object for people: its plain fields as a table of two columns, each list of objects as a table of its own.
+/// Formats an object for display: its scalar fields as a two-column table, and each list of objects as a table of its
+/// own.
 pub(crate) fn describe(object: &Fields<'_>) -> String {
     let mut rows = Vec::new();
     let mut lists = Vec::new();
@@ -63,13 +64,14 @@ fn flatten<'a>(
     }
 }
 
-/// The objects of a list; `None` when it is anything else, an empty list among them.
+/// Parses a non-empty list of objects. Returns `None` for any other value.
 fn objects(value: &RawValue) -> Option<Vec<Fields<'_>>> {
     let items: Vec<Fields<'_>> = serde_json::from_str(value.get()).ok()?;
     (!items.is_empty()).then_some(items)
 }
 
-/// A list of objects with a column for each path of `columns` that any of them has; none named: for each path.
+/// Formats a list of objects as a table. `columns` selects fields by their dotted paths, and an empty slice selects
+/// all. Columns that no object has are omitted.
 pub(crate) fn list(items: &[Fields<'_>], columns: &[&str]) -> String {
     let rows: Vec<Vec<(String, String)>> = items.iter().map(row).collect();
     let mut paths: Vec<&str> = Vec::new();
@@ -88,7 +90,7 @@ pub(crate) fn list(items: &[Fields<'_>], columns: &[&str]) -> String {
     table(&header, rows.iter().map(cells).collect())
 }
 
-/// Path and text of each field; lists as JSON.
+/// Returns the dotted path and the text of each field. Lists of objects are omitted, and other lists are shown as JSON.
 fn row(object: &Fields<'_>) -> Vec<(String, String)> {
     let (mut rows, mut lists) = (Vec::new(), Vec::new());
     flatten("", object, &mut rows, &mut lists);
@@ -114,14 +116,14 @@ fn plain_table() -> Table {
     table
 }
 
-/// Without the blanks that pad the last column.
+/// Renders a table without the spaces that pad its last column.
 fn trimmed(table: &Table) -> String {
     let lines: Vec<_> = table.lines().map(|line| line.trim_end().to_owned()).collect();
     lines.join("\n")
 }
 
-/// A value for people: strings bare, null as a dash, the rest as JSON. Control characters are written as escapes, because
-/// what others stored must not steer the terminal.
+/// Formats a value for a table cell: strings without quotes, null as a dash, and anything else as JSON. Control
+/// characters are escaped, so that stored data cannot control the terminal.
 pub(crate) fn cell(value: &RawValue) -> String {
     match value.get() {
         "null" => "-".to_owned(),
@@ -132,7 +134,7 @@ pub(crate) fn cell(value: &RawValue) -> String {
     }
 }
 
-/// `text` without anything that steers the terminal.
+/// Returns `text` with all terminal control characters escaped.
 pub(crate) fn escaped(text: &str) -> String {
     text.chars().flat_map(|c| if steers(c) { c.escape_default().collect() } else { vec![c] }).collect()
 }

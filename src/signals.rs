@@ -1,7 +1,8 @@
-//! Signals that ask the process to stop: the first one drains, and a second SIGINT or SIGTERM ends the process at once.
+//! Handles stop signals: the first one starts a graceful shutdown, and a second SIGINT or SIGTERM ends the process at
+//! once.
 //!
-//! SIGHUP starts a clean stop too, but is never counted. A closing terminal sends it more than once, and a closing session sends it
-//! together with SIGTERM. Neither means that the user wants to give up the data.
+//! SIGHUP starts a graceful shutdown too, but never counts towards the two signals. A closing terminal sends it more
+//! than once, and a closing session sends it together with SIGTERM. Neither means that the user wants to lose the data.
 
 use std::{fs, io, process, thread};
 
@@ -12,14 +13,14 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Exit code after the second signal: 128 plus the number of SIGINT, as shells expect.
+/// The exit code after the second signal: 128 plus the number of SIGINT, as shells expect.
 const INTERRUPTED: i32 = 130;
 const HANGUP: &str = "SIGHUP";
 
-/// A token that is cancelled by the first SIGINT, SIGTERM or SIGHUP.
+/// Returns a token that is cancelled by the first SIGINT, SIGTERM or SIGHUP.
 ///
-/// The waiting thread has its own runtime, so that a second signal is obeyed whatever the others are busy with. It lives
-/// as long as the process and is joined by nobody.
+/// The signal thread has its own runtime, so that a second signal works however busy the other threads are. It lives as
+/// long as the process and is never joined.
 pub(crate) fn watch() -> anyhow::Result<CancellationToken> {
     let cancel = CancellationToken::new();
     let runtime =
@@ -56,7 +57,7 @@ pub(crate) struct Signals {
 }
 
 impl Signals {
-    /// Installs the handlers. It must be called within a runtime.
+    /// Installs the handlers. Must be called within a Tokio runtime.
     pub(crate) fn install() -> io::Result<Self> {
         Ok(Self {
             interrupt: signal(SignalKind::interrupt())?,
@@ -83,7 +84,7 @@ impl Signals {
     }
 }
 
-/// Whether the process ignores a signal. Linux lists the ignored signals as a bit mask.
+/// Returns whether the process ignores a signal, from the `SigIgn` bit mask that Linux reports.
 fn is_ignored(kind: SignalKind) -> bool {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());

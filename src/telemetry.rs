@@ -1,4 +1,4 @@
-//! Logs: text for people, JSON lines for machines, both on standard error; a panic is logged like everything else.
+//! Sets up logging to standard error, as text or as JSON lines. Panics are logged in the same format.
 
 mod thread_exit;
 
@@ -14,7 +14,7 @@ use tracing_subscriber::{EnvFilter, layer::SubscriberExt as _, util::SubscriberI
 use self::thread_exit::UntilThreadExit;
 use crate::settings::{LogFormat, LogSettings, Role};
 
-/// Opens the log of a process; once only.
+/// Installs the global logger and the panic hook. May be called only once.
 pub(crate) fn init(settings: &LogSettings, role: Role) -> anyhow::Result<()> {
     let filter = EnvFilter::builder().parse(quieted(settings, role)).context("RUST_LOG cannot be read")?;
     let is_terminal = io::stderr().is_terminal();
@@ -33,8 +33,9 @@ pub(crate) fn init(settings: &LogSettings, role: Role) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The default without the libraries that tell of each of their steps, and warn of what is no fault (a vote that came
-/// late); and for `dev`, whose reader wants to try something, only what matters. Whoever names anything else gets what was named.
+/// Returns the effective log filter. The default `info` silences libraries that log every step and warn about harmless
+/// events, such as a late vote. In `dev` it shows little more than warnings, unless it was set explicitly. Any other
+/// filter is used unchanged.
 fn quieted(settings: &LogSettings, role: Role) -> &str {
     match settings.filter.as_str() {
         "info" if role == Role::Dev && !settings.is_given => "warn,ringhold::signals=info,openraft=off",
@@ -43,7 +44,7 @@ fn quieted(settings: &LogSettings, role: Role) -> &str {
     }
 }
 
-/// `auto`: text on a terminal and for `dev`, which a person watches; JSON for what collects logs.
+/// Resolves the format `auto`: text on a terminal and for `dev`, and otherwise JSON for log collectors.
 fn resolved(format: LogFormat, role: Role, is_terminal: bool) -> LogFormat {
     match format {
         LogFormat::Auto if is_terminal || role == Role::Dev => LogFormat::Text,
@@ -59,7 +60,7 @@ fn log_panic(panic: &PanicHookInfo<'_>) {
     let message = message.unwrap_or("no message");
     let thread = std::thread::current();
     let thread = thread.name().unwrap_or("unnamed");
-    // Captured only when RUST_BACKTRACE asks for it.
+    // The backtrace is captured only if `RUST_BACKTRACE` is set.
     let backtrace = Backtrace::capture();
     if backtrace.status() == BacktraceStatus::Captured {
         tracing::error!(thread, place, %backtrace, "a thread panicked: {message}");

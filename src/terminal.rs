@@ -1,8 +1,8 @@
-//! Keeps stored text from steering the operator's terminal.
+//! Prevents stored data from injecting escape sequences into the operator's terminal.
 //!
-//! Keys, values, field names and tags are written by other people, and a terminal obeys the control characters in them. All output of the
-//! client commands therefore passes through here. On a terminal, those characters are written as JSON escapes, so JSON output stays valid
-//! and means the same. Files and pipes get the bytes unchanged.
+//! Keys, values, field names and tags are written by other people, and a terminal obeys the control characters in them.
+//! All output of the client commands therefore passes through here. On a terminal, those characters are written as JSON
+//! escapes, so JSON output stays valid and means the same. Files and pipes get the bytes unchanged.
 
 use std::{
     fmt::Write as _,
@@ -29,7 +29,7 @@ impl<W: Write> Write for Escaping<W> {
             return self.stream.write(bytes);
         }
         self.pending.extend_from_slice(bytes);
-        // Invalid bytes at the very end may be the start of a character; there are at most three.
+        // Hold back up to three invalid bytes at the end, because they may be the start of a UTF-8 character.
         let complete = self.pending.len() - self.pending.utf8_chunks().last().map_or(0, |chunk| chunk.invalid().len());
         let mut text = String::with_capacity(complete);
         for character in String::from_utf8_lossy(&self.pending[..complete]).chars() {
@@ -48,12 +48,13 @@ impl<W: Write> Write for Escaping<W> {
     }
 }
 
-/// Whether a terminal acts on this character instead of showing it: a control character, or one that reorders the text after it.
+/// Returns whether a terminal acts on this character instead of showing it: a control character or a bidirectional
+/// override.
 pub(crate) fn steers(character: char) -> bool {
     character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Writes a line to standard error. If that fails, there is nowhere left to report it.
+/// Writes a line to standard error. A write error is ignored, because there is nowhere left to report it.
 pub(crate) fn print_note(text: &str) {
     let _ = Escaping::new(io::stderr().lock()).write_all(format!("{text}\n").as_bytes());
 }

@@ -1,8 +1,8 @@
-//! Keeps spans and sends them to a collector: OpenTelemetry's OTLP over HTTP, in JSON.
+//! Records spans and exports them to an OpenTelemetry collector, as OTLP over HTTP in JSON.
 //!
-//! Written by hand, because the few members that a span has here are not worth the dozen crates of the official exporter. Spans
-//! leave in batches from a thread of their own. What the collector does not take, or not soon enough, is lost and said in the log:
-//! traces never hold up a request.
+//! The exporter is hand-written, because the few span fields used here do not justify the dozen crates of the official
+//! one. A dedicated thread sends the spans in batches. Tracing never delays a request: spans that the collector rejects
+//! or cannot keep up with are dropped, and a failed export is logged.
 
 mod batch;
 
@@ -18,10 +18,10 @@ use crate::{
     settings::{Role, Sampler, TraceSettings, unsupported_of_traces},
 };
 
-/// Spans that wait to be sent; more are lost.
+/// The maximum number of spans waiting to be exported. Further spans are dropped.
 const WAITING_MAX: usize = 8_192;
 
-/// The thread that sends; when this is dropped, it sends what is left and ends.
+/// The handle of the export thread. Dropping it flushes the remaining spans and joins the thread.
 pub(crate) struct Traces {
     spans: Sender<Message>,
     thread: Option<JoinHandle<()>>,
@@ -29,11 +29,11 @@ pub(crate) struct Traces {
 
 enum Message {
     Ended(Ended),
-    /// There will be no more.
+    /// The process is stopping, so the thread must flush and exit.
     Last,
 }
 
-/// A span that is over.
+/// The recorded data of a span.
 #[derive(Debug)]
 struct Ended {
     context: TraceContext,
@@ -43,11 +43,11 @@ struct Ended {
     begun: SystemTime,
     ended: SystemTime,
     notes: Vec<(&'static str, Value)>,
-    /// Why what it was for has failed.
+    /// The error message, if the traced operation failed.
     failure: Option<String>,
 }
 
-/// Keeps spans from now on, if there is a collector.
+/// Starts recording and exporting spans, if a collector is configured.
 pub(crate) fn start(settings: &TraceSettings, role: Role) -> anyhow::Result<Option<Traces>> {
     let Some(endpoint) = &settings.endpoint else { return Ok(None) };
     let text = |(name, value): (OsString, OsString)| Some((name.into_string().ok()?, value.into_string().ok()?));
@@ -62,7 +62,7 @@ pub(crate) fn start(settings: &TraceSettings, role: Role) -> anyhow::Result<Opti
     Ok(Some(Traces { spans: sender, thread: Some(thread) }))
 }
 
-/// What is said of this process: what was given, and what it knows of itself where nothing was.
+/// Returns the resource attributes: the configured ones, plus defaults for the service name and version.
 fn resource(given: &[(String, String)], role: Role) -> Vec<(String, String)> {
     let known = [("service.name", format!("ringhold-{role}")), ("service.version", build_info::VERSION.to_owned())];
     let is_given = |name: &str| given.iter().any(|(other, _)| other == name);
@@ -72,16 +72,16 @@ fn resource(given: &[(String, String)], role: Role) -> Vec<(String, String)> {
 
 impl Drop for Traces {
     fn drop(&mut self) {
-        // Fails only when the thread has ended.
+        // This fails only if the thread has already ended.
         let _ = self.spans.blocking_send(Message::Last);
         if let Some(thread) = self.thread.take() {
-            // A panic there was reported by its own hook.
+            // If the thread panicked, the panic hook has already logged it.
             let _ = thread.join();
         }
     }
 }
 
-/// Begins the spans that the sampler wants.
+/// The tracer, which starts the spans that the sampler selects.
 struct Begins {
     sampler: Sampler,
     spans: Sender<Message>,
@@ -109,15 +109,16 @@ impl Keeper for Begins {
     }
 }
 
-/// The same for everybody who looks at this trace.
+/// Returns whether a trace is within the sampled fraction. It depends only on the trace id, so all processes decide
+/// alike.
 fn is_in_share(trace: u128, share: f64) -> bool {
     let place = (trace as u64 >> 1) as f64 / (1u64 << 63) as f64;
     place < share
 }
 
-/// A span that is under way.
+/// A span in progress. Dropping it ends the span and queues it for export.
 struct Begun {
-    /// Taken when it ends.
+    /// The span's data, which is moved out on drop.
     span: Option<Ended>,
     spans: Sender<Message>,
 }
@@ -139,7 +140,7 @@ impl Kept for Begun {
 impl Drop for Begun {
     fn drop(&mut self) {
         if let Some(span) = self.span.take() {
-            // A full queue: the collector does not keep up, which its thread says.
+            // Drop the span if the queue is full, because the collector is not keeping up.
             let _ = self.spans.try_send(Message::Ended(Ended { ended: SystemTime::now(), ..span }));
         }
     }

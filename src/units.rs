@@ -1,12 +1,13 @@
-//! Sizes and times with units: parsing what people type, and formatting what they read.
+//! Parses and formats sizes and durations with units.
 //!
-//! A number without a unit keeps the meaning that its setting or flag gives it. Sizes follow `redis.conf`, so that a limit can be copied
-//! from there: `1k` is 1,000 bytes and `1kb` is 1,024. The binary prefixes (`1Ki`, `1KiB`) mean what they do everywhere.
+//! A number without a unit has the unit of its setting or flag. Sizes follow `redis.conf`, so that a limit can be
+//! copied from there: `1k` is 1,000 bytes and `1kb` is 1,024. The binary prefixes (`1Ki`, `1KiB`) have their standard
+//! meaning.
 
 use std::time::Duration;
 
 const SIZE_PREFIXES: [&str; 4] = ["k", "m", "g", "t"];
-/// More decimal places than this would be less than a byte even in terabytes.
+/// The maximum number of decimal places in a size. Further places would amount to less than a byte, even in terabytes.
 const DECIMAL_PLACES_MAX: usize = 13;
 
 /// Parses a number of bytes, such as `1048576`, `512mb` or `1.5 GiB`. A fraction of a byte is dropped.

@@ -1,4 +1,4 @@
-//! Arguments of the commands that work on items.
+//! The arguments of the commands that work on items, and of `health`, `doctor` and `bench`.
 
 use std::{path::PathBuf, time::Duration};
 

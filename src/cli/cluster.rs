@@ -127,7 +127,8 @@ pub(crate) struct WeightArgs {
     pub(crate) weight: Weight,
 }
 
-/// A weight that is set, or that of the node itself. (clap would take an `Option` for an argument that may be left out.)
+/// An explicit weight, or `None` for the weight that the node was started with. It is a newtype because clap would
+/// treat a bare `Option` as an optional argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Weight(pub(crate) Option<u32>);
 

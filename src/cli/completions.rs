@@ -1,4 +1,4 @@
-//! `ringhold completions`: scripts with which shells complete commands and options.
+//! `ringhold completions`: generates shell completion scripts.
 
 use clap::{Args, ValueEnum};
 use clap_complete::aot;

@@ -1,12 +1,13 @@
-//! What `--help` shows below the options of each command.
+//! The examples and exit codes that `--help` shows below each command's options.
 
 use clap::Command;
 
-/// The path of each command, and its examples.
+/// Blocks separated by blank lines, each with a command's full name followed by its examples.
 const EXAMPLES: &str = include_str!("examples.txt");
 const EXIT_CODES: &str = "EXIT CODES:\n  0 done   1 failed   2 wrong usage or settings   3 not found (a key, a node)";
 
-/// The command that is typed as `path`, and all within it, with their examples.
+/// Adds the examples to the help of a command and all its subcommands. `path` is the command's full name, such as
+/// `ringhold cluster`.
 pub(super) fn with_examples(command: Command, path: &str) -> Command {
     let own = EXAMPLES.split("\n\n").find_map(|block| block.strip_prefix(path)?.strip_prefix('\n'));
     let help = own.map(|own| format!("EXAMPLES:\n{}\n\n{EXIT_CODES}", own.trim_end()));

@@ -1,4 +1,4 @@
-//! Flags of settings, made from the table of variables.
+//! Generates a command-line flag for each setting in the table of variables.
 
 use std::{collections::BTreeMap, fmt, marker::PhantomData};
 
@@ -6,17 +6,17 @@ use clap::{Arg, ArgMatches, Args, Command, FromArgMatches, error::Error};
 
 use crate::settings::{Role, VARIABLES, Variable};
 
-/// The flags that a role has, as given: by variable name, not yet parsed.
+/// The setting flags that were passed to the command of role `R`.
 #[derive(Clone)]
 pub(crate) struct SettingFlags<R> {
-    /// Text by variable name.
+    /// The unparsed values, by variable name.
     pub(crate) given: BTreeMap<&'static str, String>,
     role: PhantomData<R>,
 }
 
-/// Says at compile time whose flags are meant.
+/// Ties a marker type to a [`Role`], because clap selects the flags by type.
 pub(crate) trait HasRole {
-    /// The role.
+    /// The role whose settings become flags.
     const ROLE: Role;
 }
 
@@ -32,13 +32,13 @@ macro_rules! roles {
 }
 
 roles! {
-    /// `ringhold dev`.
+    /// The marker for `ringhold dev`.
     ForDev => Dev,
-    /// `ringhold node`.
+    /// The marker for `ringhold node`.
     ForNode => Node,
-    /// `ringhold router`.
+    /// The marker for `ringhold router`.
     ForRouter => Router,
-    /// `ringhold settings`.
+    /// The marker for `ringhold settings`.
     ForShow => Show,
 }
 
@@ -50,7 +50,7 @@ impl<R> Default for SettingFlags<R> {
 
 impl<R> fmt::Debug for SettingFlags<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Values may be secrets.
+        // Print only the names, because values may be secrets.
         f.debug_set().entries(self.given.keys()).finish()
     }
 }

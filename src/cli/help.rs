@@ -1,14 +1,14 @@
-//! Help that names every word that the API takes, from where the words are defined.
+//! Help texts that list the allowed values. They are built from the model's enums, so that they cannot become outdated.
 
 use ringhold_model::config::{Backend, DataType, Strategy};
 
-/// Of `--strategy`.
+/// Returns the help text of `--strategy`.
 pub(super) fn strategies() -> String {
     let words = any_of(Strategy::ALL.iter().map(|word| word.as_str()));
     format!("Strategy of this item: {words} [default: the configured one]")
 }
 
-/// Of what `cluster config set` takes.
+/// Returns the help text of the fields of `cluster config set`.
 pub(super) fn fields() -> String {
     let strategies = any_of(Strategy::ALL.iter().map(|word| word.as_str()));
     format!(
@@ -17,12 +17,12 @@ pub(super) fn fields() -> String {
     )
 }
 
-/// Of `--type`.
+/// Returns the help text of `--type`.
 pub(super) fn types() -> String {
     format!("Required data type: {}", any_of(DataType::ALL.iter().map(|word| word.as_str())))
 }
 
-/// Of `--backend`.
+/// Returns the help text of `--backend`.
 pub(super) fn backends() -> String {
     let words = any_of(Backend::ALL.iter().map(|word| word.as_str()));
     format!("Backend to work on: {words} [default: the cluster's]")

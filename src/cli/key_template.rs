@@ -1,9 +1,9 @@
 //! The argument of `import --key`, such as `user:{id}`.
 
-/// A key with the names of columns in braces. `{{` and `}}` stand for the braces themselves.
+/// A template for keys, with column names in braces. `{{` and `}}` are literal braces.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyTemplate {
-    /// The text before each column, and then the text after the last.
+    /// The literal text before each column, followed by the text after the last one.
     texts: Vec<String>,
     columns: Vec<String>,
 }
@@ -25,7 +25,8 @@ impl KeyTemplate {
                 continue;
             }
             let (column, after) = rest.strip_prefix('{').and_then(|rest| rest.split_once('}')).ok_or_else(hint)?;
-            // A number would match a cell of a file without a header, whose first row would then be lost.
+            // Reject column numbers. A number could match a cell in a file without a header, whose first row would then
+            // be lost.
             if column.trim().bytes().all(|byte| byte.is_ascii_digit()) {
                 return Err(
                     "give a column's name, such as 'user:{id}', not its number; a CSV file needs a header row".into()

@@ -1,4 +1,4 @@
-//! From arguments to a [`Cli`], and the checks of single arguments.
+//! Parses the command line into a [`Cli`], and provides the value parsers for single arguments.
 
 use std::{ffi::OsString, time::Duration};
 
@@ -12,16 +12,16 @@ use crate::units;
 
 const SECONDS_PER_DAY: u64 = 86_400;
 
-/// Parses the arguments of a process, its name first. Flags without a command are those of `dev`.
+/// Parses the process's arguments, starting with the program name. Flags without a command are passed to `dev`.
 pub(crate) fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
-    // An error quotes the argument that caused it, so it is made from arguments without passwords.
+    // clap's errors quote the offending argument, so parse again with URL passwords masked to get the message.
     read_or_dev(arguments).map_err(|error| {
         let masked: Vec<_> = arguments.iter().map(mask_login).collect();
         read_or_dev(&masked).err().unwrap_or(error)
     })
 }
 
-/// Replaces the user name and password of a URL.
+/// Masks the user name and password if the argument is a URL.
 fn mask_login(argument: &OsString) -> OsString {
     let text = argument.to_string_lossy();
     let parts = text.split_once("://").and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?.1)));
@@ -41,7 +41,7 @@ fn read_or_dev(arguments: &[OsString]) -> Result<Cli, clap::Error> {
     read(&as_dev)
 }
 
-/// All that can be typed.
+/// Returns the clap definition of the whole command line, with examples.
 pub(super) fn command() -> Command {
     with_examples(Cli::command(), "ringhold")
 }
@@ -57,7 +57,7 @@ fn names_command(arguments: &[OsString]) -> bool {
     arguments.iter().skip(1).any(|argument| command.find_subcommand(argument).is_some())
 }
 
-/// The base of the API, without a slash at its end.
+/// Parses the API's base URL and removes any trailing slash.
 pub(super) fn url(text: &str) -> Result<String, String> {
     let url =
         reqwest::Url::parse(text).map_err(|error| format!("{error}; give something like http://localhost:8000"))?;
@@ -70,13 +70,13 @@ pub(super) fn url(text: &str) -> Result<String, String> {
     }
 }
 
-/// Anything: what is wrong with a secret must not be said with the secret in the message.
+/// Accepts any text as a secret. It is not validated here, because clap would print it in the error message.
 #[expect(clippy::unnecessary_wraps, reason = "clap asks for a result")]
 pub(super) fn secret(text: &str) -> Result<Secret, String> {
     Ok(Secret(text.to_owned()))
 }
 
-/// A name that the API takes as a namespace.
+/// Validates a namespace name.
 pub(super) fn namespace(text: &str) -> Result<String, String> {
     if is_namespace(text) {
         Ok(text.to_owned())
@@ -85,12 +85,12 @@ pub(super) fn namespace(text: &str) -> Result<String, String> {
     }
 }
 
-/// The store of a Raft log.
+/// Parses the name of the Raft log's storage engine.
 pub(super) fn store(text: &str) -> Result<StoreKind, String> {
     StoreKind::named(&text.to_ascii_lowercase()).ok_or_else(|| "give sled or redb".to_owned())
 }
 
-/// A cluster's name as it stands in certificates.
+/// Validates a cluster name for use in certificates.
 pub(super) fn trust_domain(text: &str) -> Result<String, String> {
     let is_good = |letter: u8| letter.is_ascii_lowercase() || letter.is_ascii_digit() || b".-_".contains(&letter);
     if (1..=64).contains(&text.len()) && text.bytes().all(is_good) {
@@ -100,7 +100,7 @@ pub(super) fn trust_domain(text: &str) -> Result<String, String> {
     }
 }
 
-/// `name=value`.
+/// Parses `name=value`.
 pub(super) fn pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) if !name.is_empty() => Ok((name.to_owned(), value.to_owned())),
@@ -108,7 +108,7 @@ pub(super) fn pair(text: &str) -> Result<(String, String), String> {
     }
 }
 
-/// The separator of a CSV file.
+/// Parses the column separator of a CSV file.
 pub(super) fn separator(text: &str) -> Result<u8, String> {
     match text.as_bytes() {
         b"\\t" | b"tab" => Ok(b'\t'),
@@ -117,7 +117,7 @@ pub(super) fn separator(text: &str) -> Result<u8, String> {
     }
 }
 
-/// A weight, or `default`.
+/// Parses a node weight, or the word `default`.
 pub(super) fn weight(text: &str) -> Result<Weight, String> {
     match (text, text.parse()) {
         ("default", _) => Ok(Weight(None)),
@@ -126,7 +126,7 @@ pub(super) fn weight(text: &str) -> Result<Weight, String> {
     }
 }
 
-/// `node=weight`.
+/// Parses `node=weight`.
 pub(super) fn node_weight(text: &str) -> Result<(u64, Option<u32>), String> {
     let hint = || "give node=weight, such as 4=200 or 4=default".to_owned();
     let (node, given) = text.split_once('=').ok_or_else(hint)?;
@@ -134,14 +134,14 @@ pub(super) fn node_weight(text: &str) -> Result<(u64, Option<u32>), String> {
     weight(given).map(|Weight(weight)| (node, weight)).map_err(|_| hint())
 }
 
-/// A duration with units, such as `30m` or `1h30m`.
+/// Parses a duration with units, such as `30m` or `1h30m`.
 pub(super) fn period(text: &str) -> Result<Duration, String> {
     let allowed = Duration::from_secs(1)..=Duration::from_secs(365 * SECONDS_PER_DAY);
     let period = units::parse_duration(text).filter(|period| allowed.contains(period));
     period.ok_or_else(|| "give a time from 1s to 365d, such as 90s, 30m, 6h or 1d".to_owned())
 }
 
-/// Whole seconds: a number of them, or a duration such as `10m` or `1h30m`.
+/// Parses a number of seconds, or a duration such as `10m` or `1h30m`, into whole seconds.
 pub(super) fn ttl(text: &str) -> Result<u64, String> {
     let hint = || "give seconds, such as 600, or a time such as 90s, 10m, 1h30m or 7d".to_owned();
     text.parse().ok().or_else(|| units::parse_seconds(text)).ok_or_else(hint)
@@ -157,7 +157,7 @@ pub(super) fn seconds_up_to<const MAX: u64>(text: &str) -> Result<u64, String> {
     Some(ttl(text)?).filter(|seconds| (1..=MAX).contains(seconds)).ok_or_else(|| format!("give 1 to {MAX} seconds"))
 }
 
-/// The time between two refreshes: seconds, or a duration such as `500ms`.
+/// Parses a refresh interval: seconds, or a duration such as `500ms`.
 pub(super) fn interval(text: &str) -> Result<Duration, String> {
     match text.parse().ok().or_else(|| units::parse_duration(text).map(|time| time.as_secs_f64())) {
         Some(seconds) if (0.1..=3_600.0).contains(&seconds) => Ok(Duration::from_secs_f64(seconds)),
@@ -165,7 +165,7 @@ pub(super) fn interval(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// The lifetime of a certificate: a number of days, or whole days such as `90d` or `52w`.
+/// Parses the lifetime of a certificate: a number of days, or a duration in whole days such as `90d` or `52w`.
 pub(super) fn days(text: &str) -> Result<u32, String> {
     let with_unit = || {
         let seconds = units::parse_seconds(text).filter(|seconds| seconds.is_multiple_of(SECONDS_PER_DAY))?;
@@ -175,19 +175,19 @@ pub(super) fn days(text: &str) -> Result<u32, String> {
     days.ok_or_else(|| "give 1 to 3650 days, such as 365, 90d or 52w".to_owned())
 }
 
-/// A number of bytes, or a size such as `512mb`.
+/// Parses a number of bytes, or a size such as `512mb`.
 pub(super) fn size(text: &str) -> Result<u64, String> {
     let hint = || "give bytes, such as 1048576, or a size such as 64kb, 512mb or 1GiB".to_owned();
     text.parse().ok().or_else(|| units::parse_size(text)).ok_or_else(hint)
 }
 
-/// Like [`size`], within the bounds of one value.
+/// Like [`size`], but limited to the possible size of one value.
 pub(super) fn value_size(text: &str) -> Result<u32, String> {
     let bytes = u32::try_from(size(text)?).ok().filter(|bytes| (1..=64 << 20).contains(bytes));
     bytes.ok_or_else(|| "give a size from 1 byte to 64MiB".to_owned())
 }
 
-/// The name of a strategy, backend or data type, in the lower case that the API expects. The API checks it.
+/// Converts the name of a strategy, backend or data type to the lower case that the API expects. The API validates it.
 #[expect(clippy::unnecessary_wraps, reason = "clap asks for a result")]
 pub(super) fn name(text: &str) -> Result<String, String> {
     Ok(text.to_ascii_lowercase())

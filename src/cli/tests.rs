@@ -1,4 +1,4 @@
-//! What can be typed, and that help shows how.
+//! Tests the parsing of the command line, and the examples in its help.
 
 use std::ffi::OsString;
 
@@ -55,7 +55,7 @@ fn examples_in_help(command: clap::Command) -> Vec<Vec<String>> {
     all
 }
 
-/// As a shell would split it, up to a comment, pipe or redirection.
+/// Splits a line into words as a shell would, up to a comment, pipe or redirection.
 fn words(line: &str) -> Vec<String> {
     let mut words = vec![String::new()];
     let mut is_quoted = false;

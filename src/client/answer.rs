@@ -1,17 +1,17 @@
-//! A successful answer.
+//! The body of a successful API response.
 
 use serde_json::value::RawValue;
 
 use crate::{failure::Failure, fields::Fields, terminal::print_note};
 
-/// The text of an answer, which is a JSON object.
+/// The body of a successful response, which is a JSON object.
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
     text: String,
 }
 
 impl Answer {
-    /// Checks that `text` is a JSON object, as everything else comes from another server than a router.
+    /// Checks that `text` is a JSON object. Anything else means that the server is not a router.
     pub(super) fn new(text: String) -> Result<Self, Failure> {
         if serde_json::from_str::<Fields<'_>>(&text).is_err() {
             return Err(Failure::failed("the response is not a JSON object; does --url name a ringhold router?"));
@@ -19,49 +19,50 @@ impl Answer {
         Ok(Self { text })
     }
 
-    /// As it came.
+    /// Returns the body exactly as it was received.
     pub(crate) fn text(&self) -> &str {
         &self.text
     }
 
-    /// Its fields.
+    /// Returns the top-level fields.
     pub(crate) fn fields(&self) -> Fields<'_> {
         serde_json::from_str(&self.text).unwrap_or_default()
     }
 
-    /// One field, which every router of this version sends.
+    /// Returns a required field. If it is missing, the error suggests a version mismatch.
     pub(crate) fn field(&self, name: &str) -> Result<&RawValue, Failure> {
         self.fields().get(name).ok_or_else(|| missing(name))
     }
 
-    /// One field that is an object.
+    /// Returns a required field that is an object.
     pub(crate) fn object(&self, name: &str) -> Result<Fields<'_>, Failure> {
         Fields::of(self.field(name)?).ok_or_else(|| missing(name))
     }
 
-    /// One field that is a list of objects.
+    /// Returns a required field that is a list of objects.
     pub(crate) fn list(&self, name: &str) -> Result<Vec<Fields<'_>>, Failure> {
         serde_json::from_str(self.field(name)?.get()).map_err(|_| missing(name))
     }
 
-    /// Whether it is about something that is there.
+    /// Returns the `found` field, which says whether the item exists.
     pub(crate) fn is_found(&self) -> Result<bool, Failure> {
         Ok(self.field("found")?.get() == "true")
     }
 
-    /// All fields but those that only say that it is an answer, and a whole one ([`Answer::warn_of_gap`] tells of others).
+    /// Returns all fields except the envelope: `success`, `message`, and the coverage, which [`Self::warn_of_gap`]
+    /// reports.
     pub(crate) fn substance(&self) -> Fields<'_> {
         let mut fields = self.fields();
         fields.0.retain(|(name, _)| !matches!(name.as_ref(), "success" | "message" | "coverage" | "complete"));
         fields
     }
 
-    /// What the API says to people.
+    /// Returns the API's human-readable message.
     pub(crate) fn message(&self) -> String {
         self.fields().text("message").unwrap_or_else(|| "done".to_owned())
     }
 
-    /// Says on standard error that a part of the cluster did not contribute, if so.
+    /// Prints a warning to standard error if part of the cluster did not contribute to the response.
     pub(crate) fn warn_of_gap(&self) {
         if let Some(coverage) = gap(&self.fields()) {
             print_note(&format!("warning: incomplete, only {coverage} answered; see `ringhold cluster status`"));
@@ -69,7 +70,7 @@ impl Answer {
     }
 }
 
-/// What contributed, when it was not the whole cluster; of any object with a `coverage`.
+/// Describes an object's `coverage`, such as "2 of 3 nodes", if it is incomplete. Returns `None` otherwise.
 pub(crate) fn gap(fields: &Fields<'_>) -> Option<String> {
     let coverage = fields.get("coverage")?;
     let is_whole = match Fields::of(coverage) {

@@ -1,4 +1,4 @@
-//! Failures of a call in words that say what to do next.
+//! Turns failed API calls into error messages that tell the user what to do next.
 
 use anyhow::anyhow;
 use reqwest::{StatusCode, Url};
@@ -7,10 +7,10 @@ use serde_json::value::RawValue;
 use super::tls::handshake_failure;
 use crate::{failure::Failure, fields::Fields, output::cell};
 
-/// Longest part of an answer that is not ours to show, in characters.
+/// The maximum number of characters shown of an error body that does not come from a router.
 const FOREIGN_CHARS_MAX: usize = 200;
 
-/// The call did not get through.
+/// Explains a transport error: a TLS failure, an unreachable router, a timeout or a broken connection.
 pub(super) fn transport(error: &reqwest::Error, base: &str) -> Failure {
     let (cause, base) = (root_cause(error), shown(base));
     Failure::Failed(if let Some(cause) = handshake_failure(error) {
@@ -26,7 +26,7 @@ pub(super) fn transport(error: &reqwest::Error, base: &str) -> Failure {
     })
 }
 
-/// Nothing came in time.
+/// Returns the error for a request that timed out.
 pub(super) fn silence(base: &str) -> Failure {
     let base = shown(base);
     Failure::failed(format!(
@@ -34,17 +34,17 @@ pub(super) fn silence(base: &str) -> Failure {
     ))
 }
 
-/// An address without the password that it may have.
+/// Returns a URL for display, with its password masked.
 pub(crate) fn shown(address: &str) -> String {
     let Some(mut url) = Url::parse(address).ok().filter(|url| url.password().is_some()) else {
         return address.to_owned();
     };
-    // Only an address without a host can have no password.
+    // This fails only for a URL without a host, which cannot have had a password.
     let _ = url.set_password(Some("****"));
     url.as_str().trim_end_matches('/').to_owned()
 }
 
-/// What an error began with, which says the most.
+/// Returns the message of the innermost cause of an error, which is the most specific one.
 pub(crate) fn root_cause(error: &reqwest::Error) -> String {
     let mut deepest: &dyn std::error::Error = error;
     while let Some(source) = deepest.source() {
@@ -53,7 +53,7 @@ pub(crate) fn root_cause(error: &reqwest::Error) -> String {
     deepest.to_string()
 }
 
-/// The router answered, but not with success.
+/// Explains a response with an HTTP error status.
 pub(super) fn refusal(status: StatusCode, body: &str) -> Failure {
     let Ok(fields) = serde_json::from_str::<Fields<'_>>(body) else {
         let shown: String = body.chars().take(FOREIGN_CHARS_MAX).collect();
@@ -72,21 +72,22 @@ pub(super) fn refusal(status: StatusCode, body: &str) -> Failure {
     Failure::failed(format!("{detail}{version} (HTTP {}{code}){id}{hint}", status.as_u16()))
 }
 
-/// Whether the refusal is that a backend is not configured.
+/// Returns whether an error body says that the requested backend is not configured.
 pub(super) fn is_unconfigured(body: &str) -> bool {
     let fields: Fields<'_> = serde_json::from_str(body).unwrap_or_default();
     let faults = fields.get("detail").and_then(|detail| serde_json::from_str::<Vec<Fields<'_>>>(detail.get()).ok());
     faults.is_some_and(|faults| faults.iter().any(|fault| fault.text("type").as_deref() == Some("not_available")))
 }
 
-/// Why one item of many failed.
+/// Returns the error message for one failed item of a batch.
 pub(crate) fn reason(error: &RawValue) -> String {
     let detail = Fields::of(error).and_then(|error| error.get("detail"));
-    // Which item it is stands beside it.
+    // Skip the first two parts of the location, which identify the item. The caller prints its key.
     detail.map_or_else(|| cell(error), |detail| faults(detail, 2))
 }
 
-/// `detail` is a text, or a list of faults with their places, whose first `known` parts are left out.
+/// Formats an error's `detail`, which is either a string or a list of validation errors. The first `known` parts of
+/// each error's location are omitted.
 fn faults(detail: &RawValue, known: usize) -> String {
     let Ok(faults) = serde_json::from_str::<Vec<Fields<'_>>>(detail.get()) else { return cell(detail) };
     let faults = faults.iter().map(|fault| {
@@ -97,7 +98,7 @@ fn faults(detail: &RawValue, known: usize) -> String {
     faults.collect::<Vec<_>>().join("; ")
 }
 
-/// `["body", "ttl"]` as `body.ttl`.
+/// Formats an error location such as `["body", "ttl"]` as `body.ttl`.
 fn place(loc: &RawValue, known: usize) -> String {
     let parts: Vec<&RawValue> = serde_json::from_str(loc.get()).unwrap_or_default();
     parts.into_iter().skip(known).map(cell).collect::<Vec<_>>().join(".")

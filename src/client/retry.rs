@@ -1,4 +1,5 @@
-//! Calls that outlast a failover and a rate limit, for commands that make many of them. Only idempotent calls may be made this way.
+//! Retries API calls across failovers and rate limits, for commands that make many calls. Only idempotent calls may be
+//! made this way.
 
 use std::{cell::Cell, time::Duration};
 
@@ -9,11 +10,11 @@ use tokio::time::{Instant, sleep};
 use super::{Answer, Client, Path, explain};
 use crate::failure::Failure;
 
-/// Pause after a failure that may pass.
+/// The pause before retrying after a transient failure.
 const PAUSE: Duration = Duration::from_millis(500);
-/// A call gets this many attempts, however long each of them takes.
+/// The minimum number of attempts per call, even if they take longer than the timeout.
 const ATTEMPTS_MIN: u32 = 3;
-/// A rate limit's window lasts a minute, so no longer `Retry-After` is obeyed.
+/// The longest `Retry-After` that is obeyed. A rate limit's window lasts only a minute.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(61);
 /// How long one call waits for a rate limit that other clients keep exhausting.
 const RATE_LIMIT_WAIT_MAX: Duration = Duration::from_secs(600);
@@ -39,7 +40,7 @@ pub(crate) enum Setback {
     Unconfigured(Failure),
 }
 
-/// The retries of one call.
+/// The retry state of one call.
 #[derive(Debug)]
 pub(crate) struct Retries {
     patience: Duration,
@@ -57,7 +58,7 @@ impl Retrying {
         Retries { patience: self.client.timeout, first_failure: None, failures: 0, rate_limited: Duration::ZERO }
     }
 
-    /// Builds a request in `namespace`, whichever one the command line names.
+    /// Builds a request for `namespace`, overriding the one from the command line.
     pub(crate) fn request(&self, method: Method, namespace: &str, path: &Path) -> RequestBuilder {
         Client { namespace: Some(namespace.to_owned()), ..self.client.clone() }.request(method, path)
     }
@@ -115,7 +116,7 @@ impl Retrying {
 }
 
 impl Retries {
-    /// Waits until the next attempt is due, or returns the failure if there is to be none.
+    /// Waits until the next attempt is due, or returns the error if the call must not be retried again.
     pub(crate) async fn pause(&mut self, setback: Setback) -> Result<(), Failure> {
         let pause = match setback {
             Setback::Permanent(failure) | Setback::Unconfigured(failure) => return Err(failure),

@@ -1,4 +1,4 @@
-//! The HTTP client, and whom it trusts.
+//! Builds the HTTP client with its TLS configuration, and explains TLS errors.
 
 use std::{error::Error, io, time::Duration};
 
@@ -8,14 +8,14 @@ use tokio_rustls::rustls::{self, AlertDescription, CertificateError};
 
 use crate::{cli::Global, failure::Failure};
 
-/// How long a connection may take to open.
+/// The timeout for establishing a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A client as the global options say; `is_tls`: for addresses with https.
+/// Builds an HTTP client from the global options. `is_tls` says whether it will be used for https URLs.
 pub(crate) fn http_client(global: &Global, is_tls: bool) -> Result<reqwest::Client, Failure> {
-    // The second call of a process finds it done.
+    // This fails harmlessly if the provider is already installed.
     let _ = ringhold_rpc::tls::crypto_provider().install_default();
-    // A cache is not reached through a proxy; one in the environment would break localhost.
+    // Ignore proxy variables: a cache is not reached through a proxy, and one would break requests to localhost.
     let mut builder = reqwest::Client::builder().no_proxy().connect_timeout(CONNECT_TIMEOUT);
     match &global.ca_file {
         Some(path) => {
@@ -23,13 +23,13 @@ pub(crate) fn http_client(global: &Global, is_tls: bool) -> Result<reqwest::Clie
             let found: Result<Vec<_>, _> = found.iter().map(|found| Certificate::from_der(found)).collect();
             builder = builder.tls_certs_only(found.map_err(failed)?);
         }
-        // Without TLS no authorities are needed, and a container may have none.
+        // Without TLS, do not load the system's CAs, because a container may have none.
         None if !is_tls => builder = builder.tls_certs_only([]),
         None => {}
     }
     if let Some(path) = &global.client_cert_file {
         let file = PemFile { setting: "--client-cert-file", path };
-        // Each says what is wrong with it; the client does not, or with a part of the key.
+        // Parse both parts first to get precise errors. reqwest's errors are vague, or quote part of the private key.
         file.certificates().and(file.private_key()).map_err(failed)?;
         let found = Identity::from_pem(file.text().map_err(failed)?.as_bytes());
         let unfit = |_| Failure::failed(format!("the key in {} cannot be used", path.display()));
@@ -38,11 +38,11 @@ pub(crate) fn http_client(global: &Global, is_tls: bool) -> Result<reqwest::Clie
     builder.build().map_err(failed)
 }
 
-/// Explains a request that failed because of TLS, and says what to change. `None` if it had another cause.
+/// Explains a request that failed because of TLS, with advice on what to change. Returns `None` for any other error.
 pub(crate) fn handshake_failure(error: &reqwest::Error) -> Option<String> {
     let cause = tls_error(error)?;
     let advice = match cause {
-        // The verifier's own error type is not exported by rustls.
+        // Match on the debug text, because rustls does not export the verifier's error type.
         rustls::Error::InvalidCertificate(CertificateError::Other(other))
             if format!("{other:?}").contains("CaUsedAsEndEntity") =>
         {
@@ -71,7 +71,8 @@ pub(crate) fn handshake_failure(error: &reqwest::Error) -> Option<String> {
     Some(format!("{cause}; {advice}"))
 }
 
-/// Searches the causes of an error. The `source` of an I/O error skips the error that it wraps, so that is looked at separately.
+/// Finds a rustls error among the causes of an error. I/O errors are unwrapped explicitly, because their `source` skips
+/// the error that they wrap.
 fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     match error.downcast_ref::<io::Error>() {
         Some(wrapper) => tls_error(wrapper.get_ref()?),

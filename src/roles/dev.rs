@@ -1,4 +1,4 @@
-//! Runs a whole cluster in this process: some nodes on free ports, and a router in front of them.
+//! `ringhold dev`: runs a whole cluster in this process, with several nodes on loopback and a router in front of them.
 
 use std::{
     ffi::OsStr,
@@ -25,14 +25,14 @@ use crate::{
     settings::{DevRedisPort, REDIS_PORT, Settings},
 };
 
-/// First internal port that is tried, unless another is given; the following nodes try the following ports.
+/// The default internal port of the first node. Each further node tries the next port.
 const NODE_PORT: u16 = 7_400;
-/// How far above it the port for health and metrics is.
+/// The offset from a node's internal port to its health and metrics port.
 const TO_HEALTH: u16 = 80;
 
-/// Builds nodes and router, prints where they are, and runs them until `cancel`; then they drain.
+/// Starts the nodes and the router, prints their addresses, and runs them until `cancel` is triggered.
 ///
-/// The router drains before the nodes stop, so that requests in flight are answered.
+/// The router drains before the nodes stop, so that requests in flight complete.
 pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Result<()> {
     let address = port::free(settings.router.listen_addr()?, settings.dev.is_port_given, "ringhold dev")?;
     let (redis, note) = redis_address(settings)?;
@@ -42,13 +42,14 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
         address,
         nodes: nodes.iter().map(|(address, _)| address.to_string()).collect(),
         access_log: settings.dev.access_log_enabled,
-        // Nobody brings as many clients here as a router may have.
+        // Skip the check of the open file limit, because a development cluster never reaches a router's connection
+        // limit.
         open_files_max: usize::MAX,
         ..settings.router.options.clone()
     };
     let build = |redis| Router::build(Options { redis, ..options.clone() });
     let router = match build(redis) {
-        // Somebody took the usual port a moment ago.
+        // Another process has taken the default Redis port since it was checked, so start without it.
         Err(BuildError::Listen { address: taken, .. })
             if Some(taken) == redis && settings.dev.redis == DevRedisPort::Usual =>
         {
@@ -66,10 +67,10 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
         if !snapshot.consume(settings.dev.persist, &handles, cancel)? {
             return Ok(());
         }
-        // The cluster runs even if nobody reads the banner.
+        // Ignore a closed standard output, because the cluster must run even if the banner is not read.
         let _ = print_line(&banner);
         let served = router.run(cancel.clone()).context("the router failed");
-        // The nodes hold the only copy of the items, so it is saved even if the router failed.
+        // The items exist only in the nodes' memory, so save them even if the router failed.
         let saved = if settings.dev.persist { snapshot.save() } else { Ok(()) };
         served.and(saved)
     };
@@ -82,11 +83,11 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
                 let folder = node_folder(settings, number);
                 let (stop, cancel) = (stop_nodes.clone(), cancel.clone());
                 scope.spawn(move || {
-                    // All stop together, so there is nobody to hand anything over to.
+                    // All nodes stop together, so skip the handover of ranges.
                     let ended = node.run_until(CancellationToken::new(), stop).with_context(|| {
                         format!("the node at {address} with the data folder {} failed", folder.display())
                     });
-                    // A cluster that lost a node by a failure of its own is not what was asked for: stop all.
+                    // If one node fails, stop the whole cluster instead of running it degraded.
                     cancel.cancel();
                     ended
                 })
@@ -101,12 +102,12 @@ pub(super) fn run(settings: &Settings, cancel: &CancellationToken) -> anyhow::Re
     })
 }
 
-/// The data folder of a node, whose `number` counts from 0.
+/// Returns the data folder of a node. `number` counts from 0.
 fn node_folder(settings: &Settings, number: usize) -> PathBuf {
     settings.dev.data.join(format!("node-{}", number + 1))
 }
 
-/// Nodes on loopback, each with a folder of its own and all with the same list of seeds.
+/// Builds the nodes on loopback, each with its own data folder and all with the same seed list.
 fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
     let mut locations = Vec::new();
     for number in 0..settings.dev.nodes {
@@ -125,9 +126,9 @@ fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
         let formation = Formation::Seeds(seeds.clone());
         let location = NodeLocation { nodes_here: settings.dev.nodes, folder, listen, health, formation };
         let mut options = parts::node_options(&node, location);
-        // They share the machine's cores with each other and the router.
+        // One worker each, because the nodes share the machine's cores with each other and with the router.
         options.workers = 1;
-        // They also share their settings, so one of them warns for all.
+        // All nodes have the same settings, so only the first one warns about ignored ones.
         if number > 0 {
             options.ignored_settings = Arc::new(|_, _| Vec::new());
         }
@@ -137,7 +138,8 @@ fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
     locations.into_iter().enumerate().map(build).collect()
 }
 
-/// A lower `--nodes` does not shrink an existing cluster, which may then wait for a majority for ever.
+/// Warns if the data folder holds more nodes than are started. A lower `--nodes` does not shrink an existing cluster,
+/// which may then wait for a majority forever.
 fn warn_of_unstarted_nodes(data: &Path, started: usize) {
     let existing = (1..).take_while(|number| data.join(format!("node-{number}")).is_dir()).count();
     if existing > started {
@@ -149,7 +151,8 @@ fn warn_of_unstarted_nodes(data: &Path, started: usize) {
     }
 }
 
-/// A port that was asked for must be free. The usual ones are taken if they are, so that addresses stay the same between runs.
+/// Binds a node's port. An explicitly requested port must be free. Otherwise the default port is preferred, so that
+/// addresses stay the same between runs, with any free port as the fallback.
 fn bind(first: Option<u16>, offset: u16) -> anyhow::Result<TcpListener> {
     let at = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     match first {
@@ -161,7 +164,7 @@ fn bind(first: Option<u16>, offset: u16) -> anyhow::Result<TcpListener> {
     }
 }
 
-/// Where clients of Redis are served; else why they are not.
+/// Returns the address of the Redis port, or `None` and the reason why it is off.
 fn redis_address(settings: &Settings) -> anyhow::Result<(Option<SocketAddr>, String)> {
     let check = |port| port::check_free(settings.router.address_of(port)?, "ringhold dev", "--redis-port");
     Ok(match settings.dev.redis {
@@ -183,7 +186,7 @@ fn banner((api, redis): (&str, &str), nodes: usize, data: &Path, persists: bool)
         false => "The items in memory are gone then; start with --persist to keep them.",
     };
     let plural = if nodes == 1 { "" } else { "s" };
-    // The command line asks there by itself.
+    // The command-line client uses this URL by default, so it needs no `RINGHOLD_URL`.
     let url = if api == "http://localhost:8000" { String::new() } else { format!("export RINGHOLD_URL={api}; ") };
     format!(
         "Ringhold {} runs {nodes} node{plural} and a router, with their configuration in {}.\n\n  \
@@ -198,17 +201,18 @@ fn banner((api, redis): (&str, &str), nodes: usize, data: &Path, persists: bool)
     )
 }
 
-/// An address that a browser on this machine can open.
+/// Returns the API's URL in a form that a browser on this machine can open.
 fn base_url(api: SocketAddr, is_encrypted: bool) -> String {
     url(if is_encrypted { "https" } else { "http" }, api)
 }
 
-/// The same for clients of Redis.
+/// Returns the URL at which a Redis client on this machine can connect.
 fn redis_url(address: SocketAddr, is_encrypted: bool) -> String {
     url(if is_encrypted { "rediss" } else { "redis" }, address)
 }
 
-/// Of the loopback addresses, only the first one is `localhost`.
+/// Formats an address as a URL. Only 127.0.0.1, ::1 and the wildcard addresses are written as `localhost`, not other
+/// loopback addresses.
 fn url(scheme: &str, api: SocketAddr) -> String {
     match api.ip() {
         ip if ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST || ip.is_unspecified() => {

@@ -1,4 +1,7 @@
-//! The processes that this binary can be. Each role gets its settings and runs until the token is cancelled.
+//! The server roles of this binary: `node`, `router` and `dev`. Each takes its settings and runs until the cancellation
+//! token is triggered.
+//!
+//! Reading order: this file → `node` → `router` → `dev` → `snapshot`. `parts` and `port` hold shared helpers.
 
 mod dev;
 mod node;
@@ -16,7 +19,7 @@ use crate::{
     signals, telemetry, traces,
 };
 
-/// Checks the settings, opens the log, listens for signals, and runs the role to its end.
+/// Validates the settings, sets up logging, tracing and signal handling, and runs the role until it stops.
 pub(crate) fn start(role: Role, given: &Given) -> Result<(), Failure> {
     let settings = build(given).map_err(|faults| Failure::Usage(faults.into()))?;
     telemetry::init(&settings.log, role)?;

@@ -1,4 +1,4 @@
-//! Runs one node until it is told to stop.
+//! `ringhold node`: runs one node until it receives a stop signal.
 
 use ringhold_node::{Formation, Node};
 use ringhold_rpc::tls::Role;
@@ -7,7 +7,8 @@ use tokio_util::sync::CancellationToken;
 use super::parts::{self, NodeLocation};
 use crate::{memory, settings::NodeSettings};
 
-/// Builds the node, announces where it listens, and runs it until `cancel`; then it hands over what it holds, and drains.
+/// Builds the node, logs its addresses, and runs it until `cancel` is triggered. The node then hands over its ranges
+/// and drains.
 pub(super) fn run(settings: &NodeSettings, cancel: &CancellationToken) -> anyhow::Result<()> {
     let listen = parts::bind(&settings.listen, "internal address")?;
     let health = parts::bind(&settings.health_listen, "health address")?;
@@ -36,8 +37,8 @@ pub(super) fn run(settings: &NodeSettings, cancel: &CancellationToken) -> anyhow
     Ok(())
 }
 
-/// With both lists, whoever is on the list of seeds forms the cluster with the others on it, and whoever is not joins: so
-/// that all can be started alike.
+/// Decides how the node finds its cluster. If both lists are set, a node on the seed list forms the cluster with the
+/// other seeds, and any other node joins it. This lets all nodes start with the same settings.
 fn formation(seeds: &[String], join: &[String], advertise: &str) -> Formation {
     let is_seed = seeds.iter().any(|seed| seed == advertise);
     match (seeds, join) {
@@ -47,7 +48,7 @@ fn formation(seeds: &[String], join: &[String], advertise: &str) -> Formation {
     }
 }
 
-/// The advertised address; its port 0 stands for the port that was bound.
+/// Returns the address to advertise, replacing port 0 with the port that was bound.
 fn advertised(wanted: &str, listen: &std::net::TcpListener) -> anyhow::Result<String> {
     Ok(match wanted.strip_suffix(":0") {
         Some(host) => format!("{host}:{}", listen.local_addr()?.port()),

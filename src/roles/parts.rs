@@ -1,4 +1,5 @@
-//! From settings to the options of nodes, and what nodes and routers have in common.
+//! Helpers that the roles share: binding ports, loading the internal certificate, and turning settings into node
+//! options.
 
 use std::{net::TcpListener, path::PathBuf, sync::Arc};
 
@@ -16,7 +17,7 @@ pub(super) fn bind(address: &str, what: &str) -> anyhow::Result<TcpListener> {
         .with_context(|| format!("the {what} {address} cannot be listened on; is another node running?"))
 }
 
-/// The certificate that this process shows inside the cluster, as a `role`.
+/// Loads the certificate that this process presents inside the cluster, and checks that it is valid for `role`.
 pub(super) fn internal_tls(settings: Option<&InternalTls>, role: Role) -> anyhow::Result<Option<Arc<Tls>>> {
     let Some(InternalTls { files, allows_plain }) = settings else { return Ok(None) };
     let tls = Tls::load(files.clone(), *allows_plain).context("the internal certificate cannot be used")?;
@@ -35,9 +36,9 @@ pub(super) fn internal_tls(settings: Option<&InternalTls>, role: Role) -> anyhow
     Ok(Some(Arc::new(tls)))
 }
 
-/// Where a node is put; the rest comes from the settings.
+/// The folder, sockets and seeds of one node. Its other options come from the settings.
 pub(super) struct NodeLocation {
-    /// How many nodes share the machine, this one included.
+    /// The number of nodes on this machine, including this one.
     pub(super) nodes_here: usize,
     pub(super) folder: PathBuf,
     pub(super) listen: TcpListener,

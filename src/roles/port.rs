@@ -1,4 +1,4 @@
-//! Finds a free port, or says early and plainly that the wanted one is taken.
+//! Finds a free port, or reports early and clearly that the requested one is in use.
 
 use std::{
     io::ErrorKind,
@@ -7,10 +7,10 @@ use std::{
 
 use anyhow::{Context, anyhow};
 
-/// How many ports are tried where nobody asked for one.
+/// The number of following ports to try if the default port is in use.
 const TRIES: u16 = 100;
 
-/// `addr` if it is free; else, where nobody asked for its port, the next one that is.
+/// Returns `addr` if it is free. Otherwise returns the next free port, unless the user chose the port explicitly.
 pub(super) fn free(addr: SocketAddr, is_port_given: bool, command: &str) -> anyhow::Result<SocketAddr> {
     let others = (1..=TRIES).filter(|_| !is_port_given).filter_map(|more| addr.port().checked_add(more));
     check_free(addr, command, "--port")
@@ -21,14 +21,14 @@ fn is_free(addr: SocketAddr) -> Option<SocketAddr> {
     TcpListener::bind(addr).ok().map(|_| addr)
 }
 
-/// Fails when something listens on `addr` already. Asked before binding, because listeners with `SO_REUSEPORT` of the
-/// same user would share the port without a word. `command` is how the role is started, and `flag` names the port.
+/// Fails if `addr` is already in use. This must be checked before binding, because `SO_REUSEPORT` listeners of the same
+/// user would silently share the port. `command` and `flag` are used to suggest a fix in the error message.
 pub(super) fn check_free(addr: SocketAddr, command: &str, flag: &str) -> anyhow::Result<SocketAddr> {
     let port = addr.port();
     match TcpListener::bind(addr) {
         Ok(_) => Ok(addr),
         Err(error) if error.kind() == ErrorKind::AddrInUse => {
-            // Not every other port is free, but the next one mostly is.
+            // Suggest the next port without checking it, because it is usually free.
             let other = port.checked_add(1).unwrap_or(8_000);
             Err(anyhow!(
                 "port {port} is in use by another program; stop it, or take another one: `{command} {flag} {other}`"

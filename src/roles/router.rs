@@ -1,4 +1,4 @@
-//! Runs one router until it is told to stop.
+//! `ringhold router`: runs one router until it receives a stop signal.
 
 use std::net::SocketAddr;
 
@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::{parts, port};
 use crate::settings::RouterSettings;
 
-/// Builds the router, announces where it listens, and runs it until `cancel`; then it drains.
+/// Builds the router, logs its addresses, and runs it until `cancel` is triggered. The router then drains.
 pub(super) fn run(settings: &RouterSettings, cancel: &CancellationToken) -> anyhow::Result<()> {
     let router = Router::build(Options {
         address: port::check_free(settings.listen_addr()?, "ringhold router", "--port")?,

@@ -1,11 +1,11 @@
 //! The snapshot of `ringhold dev --persist`: a backup that a clean stop writes and the next start consumes.
 //!
-//! The snapshot is gone from its place before the public router serves its first request, whether it was loaded or not. So it never holds
-//! anything older than what a client has seen, even after a crash. It is deleted only if it was loaded. Otherwise it either stops the
-//! start or is set aside under a name of its own.
+//! The snapshot is deleted or renamed before the public router serves its first request, whether it was loaded or not.
+//! So a later start never loads data that is older than what a client has seen, even after a crash. It is deleted only
+//! if it was loaded completely. Otherwise either the start fails, or the file is set aside under another name.
 //!
-//! Loading and saving go through a private router on loopback. It needs none of the user's credentials or certificates, has no rate limit,
-//! and no client can write while it works.
+//! Loading and saving go through a private router on loopback. That router needs none of the user's credentials or
+//! certificates and has no rate limit, and no client can write while it works.
 
 use std::{
     fs::{self, File},
@@ -31,9 +31,9 @@ use crate::{
 
 const FILE: &str = "snapshot.backup";
 const SET_ASIDE: &str = "snapshot.backup.set-aside";
-/// How long the nodes may take to serve. They read the items on their disks first.
+/// The timeout for the nodes to become ready. It is long because they first read the items on their disks.
 const START_MAX: Duration = Duration::from_secs(600);
-/// How long a cluster must look encrypted before a missing encryption key stops the start.
+/// How long the cluster must appear to be encrypted before a missing encryption key fails the start.
 const KEYLESS_MAX: Duration = Duration::from_secs(1);
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 
@@ -45,11 +45,11 @@ pub(super) struct Snapshot {
     has_encryption_key: bool,
 }
 
-/// The result of an attempt to load the snapshot that did not stop the start.
+/// The non-fatal outcomes of loading the snapshot.
 enum Loaded {
-    /// The summary says how many items were loaded.
+    /// The snapshot was loaded completely. Holds the summary to print.
     Fully(String),
-    /// The reason says what is missing.
+    /// Some items were not loaded. Holds the reason.
     Partly(String),
     Cancelled,
 }
@@ -68,7 +68,7 @@ impl Snapshot {
         cancel: &CancellationToken,
     ) -> anyhow::Result<bool> {
         let file = self.folder.join(FILE);
-        // A stop that was cut short leaves this behind.
+        // Remove the partial file that an interrupted save leaves behind.
         let _ = fs::remove_file(file.with_added_extension("partial"));
         if !file.try_exists().with_context(|| format!("{} cannot be read", file.display()))? {
             return Ok(true);
@@ -119,7 +119,8 @@ impl Snapshot {
         }
         print_note("Saving the items; a second Ctrl-C stops at once and loses them.");
         let saved = self.with_router(async |api| {
-            // A backend that is down keeps its own items, and must not cost those in memory.
+            // Skip backends that are down. They keep their own items, and must not prevent the items in memory from
+            // being saved.
             let saved = async { save(api, &file, &backends_that_respond(api).await?).await };
             match saved.await {
                 Ok(saved) => Ok(saved),
@@ -134,10 +135,12 @@ impl Snapshot {
         Ok(())
     }
 
-    /// Waits until the nodes serve. Nodes without an encryption key never do so in a cluster that encrypts its values.
+    /// Waits until all nodes are ready. Fails early if the cluster encrypts its values and no key is set, because the
+    /// nodes would never become ready.
     async fn wait_for(&self, nodes: &[Handle]) -> Result<(), Failure> {
         let is_encrypted = |node: &Handle| node.state().configs.values().any(|record| record.config.encryption_enabled);
-        // A node that knows a leader may still be replaying older configurations, so one look is not enough.
+        // A node that knows a leader may still be replaying older configurations, so the condition must persist for a
+        // while.
         let mut keyless_since = None;
         let start = Instant::now();
         while !nodes.iter().all(Handle::is_ready) {
@@ -174,7 +177,7 @@ impl Snapshot {
         Ok(())
     }
 
-    /// Runs a private router for as long as `work` takes.
+    /// Starts a private router, runs `work` against it, and stops it.
     fn with_router<T>(&self, work: impl AsyncFnOnce(&Retrying) -> Result<T, Failure>) -> Result<T, Failure> {
         let secret = Secret(format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>()));
         let Options { nodes, limits, request_timeout, inside, .. } = self.router.clone();
@@ -197,14 +200,15 @@ impl Snapshot {
             let _stop_router = stop.clone().drop_guard();
             scope.spawn(|| router.run(stop.clone()));
             let outcome = runtime.block_on(work(&api));
-            // Closes the connections, for which the router would wait.
+            // Close the client's connections, because the router would wait for them before it stops.
             drop((api, runtime));
             outcome
         })
     }
 }
 
-/// Leaves out the backends that are down, because a service manager kills a process that waits for them while it stops.
+/// Returns the backends that are not down. Waiting for the others during shutdown could get the process killed by its
+/// service manager.
 async fn backends_that_respond(api: &Retrying) -> Result<Vec<Backend>, Failure> {
     let mut backends = Vec::new();
     for &backend in Backend::ALL {
@@ -219,7 +223,7 @@ async fn backends_that_respond(api: &Retrying) -> Result<Vec<Backend>, Failure> 
 
 /// Restores the snapshot.
 async fn load(api: &Retrying, file: &Path, cancel: &CancellationToken) -> Result<Loaded, Failure> {
-    // Items that survived in a backend are as new as the snapshot's.
+    // Skip existing items, because those that survived in a backend are as new as the snapshot's.
     let rules = Rules { on_conflict: Some(Conflict::Skip), allows_eviction: true, skips_missing_backends: true };
     let prepared = cancel.run_until_cancelled(Restore::prepare(api, file, rules)).await;
     let Some(prepared) = prepared else { return Ok(Loaded::Cancelled) };

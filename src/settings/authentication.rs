@@ -1,4 +1,4 @@
-//! Settings of who may call, and of the wire that calls come by.
+//! Reads the settings for authentication and TLS.
 
 use std::path::PathBuf;
 
@@ -7,12 +7,12 @@ use ringhold_rpc::tls::Files;
 
 use super::{parse, read::Reader, types::InternalTls};
 
-/// Below this many bytes a key can be guessed, and is warned about.
+/// The length in bytes below which an API key is considered guessable and causes a warning.
 const KEY_BYTES_FEW: usize = 16;
-/// RFC 7518 asks for a secret as long as the signature.
+/// The length in bytes below which a JWT secret causes a warning. RFC 7518 requires a secret as long as the signature.
 const JWT_BYTES_FEW: usize = 32;
 
-/// Where the certificate of the API is; `None`: it speaks plain HTTP.
+/// Reads the paths of the API's TLS files. Returns `None` if the API uses plain HTTP.
 pub(super) fn tls(reader: &mut Reader<'_>) -> Option<TlsFiles> {
     let mut path = |name| reader.optional(name, parse::plain).map(PathBuf::from);
     let (certificate, key) = (path("TLS_CERT_FILE"), path("TLS_KEY_FILE"));
@@ -35,7 +35,7 @@ pub(super) fn tls(reader: &mut Reader<'_>) -> Option<TlsFiles> {
 const INTERNAL_FILES: [&str; 3] =
     ["RINGHOLD_INTERNAL_CERT_FILE", "RINGHOLD_INTERNAL_KEY_FILE", "RINGHOLD_INTERNAL_CA_FILE"];
 
-/// What nodes and routers know each other by; `None`: they do not ask.
+/// Reads the settings for mutual TLS between nodes and routers. Returns `None` if it is off.
 pub(super) fn internal_tls(reader: &mut Reader<'_>) -> Option<InternalTls> {
     let found = INTERNAL_FILES.map(|name| reader.optional(name, parse::plain).map(PathBuf::from));
     let allows_plain = reader.boolean("RINGHOLD_INTERNAL_ALLOW_PLAIN");
@@ -58,7 +58,7 @@ pub(super) fn internal_tls(reader: &mut Reader<'_>) -> Option<InternalTls> {
     None
 }
 
-/// Whether a node's health port shows that certificate.
+/// Reads whether a node's health port uses TLS with the internal certificate.
 pub(super) fn health_tls(reader: &mut Reader<'_>) -> bool {
     let is_on = reader.boolean("RINGHOLD_HEALTH_TLS");
     if is_on && !reader.is_given("RINGHOLD_INTERNAL_CERT_FILE") {
@@ -70,7 +70,7 @@ pub(super) fn health_tls(reader: &mut Reader<'_>) -> bool {
     is_on
 }
 
-/// How callers are told apart; `None`: they are not.
+/// Reads the settings for client authentication. Returns `None` if it is off.
 pub(super) fn authentication(reader: &mut Reader<'_>, warnings: &mut Vec<String>) -> Option<Authentication> {
     let is_on = reader.boolean("CACHE_AUTH_ENABLED");
     let mut secret = |name, few| {

@@ -1,4 +1,4 @@
-//! The backends outside: where they are, and whether what is asked of them is there.
+//! Reads the settings of the external backends, and checks that the selected ones are configured.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use super::{parse, read::Reader};
 
 const REDIS: &[&str] = &["redis", "rediss", "redis+sentinel", "rediss+sentinel"];
 
-/// Reads where the backends are. `default_backend` must be one of them.
+/// Reads the backends' addresses and paths. Records an error if `default_backend` or the write store is not configured.
 pub(crate) fn backends(reader: &mut Reader<'_>, default_backend: Backend) -> Settings {
     let url = reader.optional("REDIS_URL", |text| parse::url(text, REDIS));
     let db = reader.integer("REDIS_DB", 0..=65_535);
@@ -41,7 +41,7 @@ pub(crate) fn backends(reader: &mut Reader<'_>, default_backend: Backend) -> Set
     Settings { redis, memcached, database, file, write_store, behind_max, ..Settings::default() }
 }
 
-/// `memcached://host:port`, several servers separated by commas.
+/// Parses `memcached://host:port`, with multiple servers separated by commas.
 fn servers(text: &str) -> Option<Vec<String>> {
     let places = parse::url(text, &["memcached"])?;
     let places = places.strip_prefix("memcached://")?;
@@ -49,7 +49,7 @@ fn servers(text: &str) -> Option<Vec<String>> {
     parse::list(places, place).filter(|places| !places.is_empty())
 }
 
-/// `sqlite:///` and a path, so with four slashes an absolute one; or the URL of a server.
+/// Parses a database server's URL, or `sqlite:///` followed by a path. An absolute path therefore has four slashes.
 fn database(text: &str) -> Option<DatabaseSettings> {
     if let Some(path) = text.strip_prefix("sqlite:///") {
         let is_file = !path.is_empty() && !path.ends_with('/') && path != ":memory:" && !path.contains('?');

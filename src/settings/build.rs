@@ -1,4 +1,4 @@
-//! From what was given to typed settings, or to all the faults.
+//! Builds the typed settings from the raw values, or returns all errors at once.
 
 use std::{
     net::{Ipv6Addr, TcpListener},
@@ -30,17 +30,18 @@ use super::{
     types::{DevRedisPort, DevSettings, LogFormat, LogSettings, NodeSettings, RouterSettings, Settings},
 };
 
-/// Largest value that may be allowed, in bytes: values travel in one frame.
+/// The upper bound of `CACHE_MAX_VALUE_SIZE`, in bytes. A value must fit into one RPC frame.
 const VALUE_BYTES_LIMIT: u64 = 64 << 20;
-/// Longest TTL that may be allowed, in seconds: ten years of 365 days.
+/// The upper bound of `CACHE_MAX_TTL`, in seconds: ten years of 365 days.
 const TTL_SECONDS_LIMIT: u64 = 315_360_000;
-/// Where clients look for Redis.
+/// The standard Redis port.
 pub(crate) const REDIS_PORT: u16 = 6_379;
-/// Settings that show that somebody expects `dev` to be a part of a larger cluster.
+/// The settings that `dev` ignores. Setting one suggests that the user expects `dev` to join a larger cluster.
 const NOT_FOR_DEV: [&str; 3] = ["RINGHOLD_SEEDS", "RINGHOLD_JOIN", "RINGHOLD_INTERNAL_CERT_FILE"];
 const REACHABLE: &str = "a host:port that other nodes and routers can connect to, which 0.0.0.0 and [::] are not";
 
-/// Reads every variable, whichever role asks, so that a fault shows before the role that would stumble on it is started.
+/// Parses and validates every variable regardless of the role, so that an error shows up before the role that needs the
+/// variable is started.
 pub(crate) fn build(given: &Given) -> Result<Settings, Faults> {
     let (mut reader, machine) = (Reader::new(given), Machine::here());
     let mut warnings = given.warnings.clone();
@@ -153,7 +154,7 @@ fn node(
     }
 }
 
-/// `host:port` in which `{hostname}` stands for the machine's name, for containers that are started alike.
+/// Parses `host:port`, replacing `{hostname}` with the machine's name, so that containers can share one configuration.
 fn on_this_host(text: &str) -> Option<String> {
     let system = rustix::system::uname();
     parse::host_port(&text.replace("{hostname}", &system.nodename().to_string_lossy()))
@@ -217,7 +218,7 @@ fn port(text: &str) -> Option<u16> {
     parse::integer(text).and_then(|port| u16::try_from(port).ok())
 }
 
-/// `None`: nobody said anything.
+/// Reads `RINGHOLD_REDIS_PORT`. Returns `None` if it is unset, and `Some(None)` if it is `off`.
 fn redis_port(reader: &mut Reader<'_>) -> Option<Option<u16>> {
     reader.optional("RINGHOLD_REDIS_PORT", |text| {
         if text.eq_ignore_ascii_case("off") { Some(None) } else { port(text).map(Some) }
@@ -233,7 +234,7 @@ fn dev_redis_port(reader: &mut Reader<'_>) -> DevRedisPort {
     }
 }
 
-/// Whether a URL names a server at this port, or one without a port, which is at the usual one.
+/// Returns whether any server in a Redis URL uses `port`. A server without a port uses the standard one.
 fn names_port(url: &str, port: u16) -> bool {
     let Some((_, rest)) = url.split_once("://") else { return false };
     let servers = rest.rsplit_once('@').map_or(rest, |(_, servers)| servers);
@@ -262,7 +263,7 @@ fn path(reader: &mut Reader<'_>, name: &'static str) -> PathBuf {
     reader.parsed(name, |text| parse::plain(text).map(PathBuf::from))
 }
 
-/// `None`: as many as are good for the machine.
+/// Reads the number of worker threads. Returns `None` if it should be derived from the number of cores.
 fn workers(reader: &mut Reader<'_>) -> Option<usize> {
     Some(reader.count("RINGHOLD_WORKERS", 0..=1_024)).filter(|count| *count > 0)
 }
@@ -271,15 +272,16 @@ fn small(text: &str) -> Option<u32> {
     parse::integer(text).and_then(|number| u32::try_from(number).ok())
 }
 
-/// Good to about 1,000 nodes. Beyond it a plan no longer fits into one entry of the Raft log.
+/// The maximum number of ranges, which is enough for about 1,000 nodes. With more, a plan would not fit into one Raft
+/// log entry.
 const RANGES_MAX: u32 = 8_192;
 
 fn is_count_of_ranges(ranges: &u32) -> bool {
     ranges.is_power_of_two() && (2..=RANGES_MAX).contains(ranges)
 }
 
-/// Where to listen. `::` stands for all addresses of both families, and where there is no IPv6 `0.0.0.0` does: so that images and
-/// charts can ask for both without knowing.
+/// Replaces the dual-stack wildcard `::` with `0.0.0.0` on a machine without IPv6, so that images and charts can use
+/// `::` everywhere.
 fn everywhere(address: String, has_ipv6: impl Fn() -> bool) -> String {
     match address.strip_prefix("[::]") {
         Some(port) if !has_ipv6() => format!("0.0.0.0{port}"),

@@ -1,4 +1,5 @@
-//! Every variable has an effect, every fault is named, and the reference file says the truth.
+//! Tests that every variable has an effect, that every error is reported, and that the reference file and the manual
+//! match the table.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -22,15 +23,15 @@ fn faults(pairs: &[(&'static str, &str)]) -> String {
     build(&given(pairs)).expect_err("a fault").to_string()
 }
 
-/// What another value than the default does.
+/// The expected effect of setting a variable to a non-default value.
 enum Effect {
-    /// It arrives in the typed settings.
+    /// The value appears in the typed settings.
     Sets(fn(&Settings) -> bool),
-    /// The same, beside another variable with this value.
+    /// The value appears in the typed settings if the named variable is also set to the given value.
     Unlocks(&'static str, &'static str, fn(&Settings) -> bool),
-    /// It is of no use alone, and says what else is wanted.
+    /// The value alone is an error, whose message contains this text about the missing variable.
     Asks(&'static str),
-    /// It is warned about.
+    /// The value causes a warning.
     Warned,
 }
 use Effect::{Asks, Sets, Unlocks, Warned};
@@ -357,7 +358,7 @@ fn authentication_is_on_only_when_asked_for_and_weak_secrets_are_warned_about() 
     assert!(strong.warnings.is_empty(), "{:?}", strong.warnings);
 }
 
-/// `NAME=value` and `#NAME=value` lines of the reference file.
+/// Returns the `NAME=value` and `#NAME=value` lines of `deploy/ringhold.env`.
 fn reference() -> BTreeMap<String, String> {
     let text = include_str!("../../deploy/ringhold.env");
     let is_name = |name: &str| !name.is_empty() && name.bytes().all(|b| b.is_ascii_uppercase() || b == b'_');

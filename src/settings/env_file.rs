@@ -1,34 +1,35 @@
-//! Reads `.env` files, as docker compose, systemd and shells do where they agree.
+//! Parses `.env` files, in the syntax on which Docker Compose, systemd and shells agree.
 //!
-//! | written | read |
+//! | syntax | result |
 //! | --- | --- |
 //! | `export NAME=value`, `NAME = value` | the value |
-//! | `two words`, `a#b`, `it's` | as they stand; ` #` begins a comment |
-//! | `'...'` | as it stands, over several lines too |
-//! | `"..."` | the same with `\\ \" \' \$ \n` and variables |
-//! | `$NAME`, `${NAME}`, `${NAME:-default}` | the variable: of the environment, else of a line before |
-//! | `a$b`, where `b` is no variable | as it stands |
+//! | `two words`, `a#b`, `it's` | taken literally; ` #` begins a comment |
+//! | `'...'` | taken literally, and may span lines |
+//! | `"..."` | may span lines; `\\ \" \' \$ \n` and variables are expanded |
+//! | `$NAME`, `${NAME}`, `${NAME:-default}` | the variable from the environment, or else from an earlier line |
+//! | `a$b`, where `b` is not set | taken literally |
 //!
-//! What they read differently, and may be half a secret, is refused. No message has anything of a value.
+//! Syntax that those tools read differently is rejected, because it could silently truncate a secret. Error messages
+//! never include any part of a value.
 
 use std::collections::BTreeMap;
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Entry {
-    /// Its number, from 1.
+    /// The line number, starting at 1.
     pub(super) line: usize,
-    /// What it begins with, where that may be a name.
+    /// The variable name at the start of the line, or empty if there is none.
     pub(super) name: String,
-    /// The value, or what is expected instead.
+    /// The value, or a description of the expected syntax if it is malformed.
     pub(super) value: Result<Value, &'static str>,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Value {
     pub(super) text: String,
-    /// Parts of it are those of variables, which may be secrets.
+    /// Whether the value contains expanded variables, which may be secrets.
     pub(super) is_composed: bool,
-    /// Why it may be another than was meant.
+    /// A warning if the value may differ from what the user intended.
     pub(super) doubt: Option<&'static str>,
 }
 
@@ -41,7 +42,7 @@ const COMMENT: &str = "begins with #, and so is a comment";
 const NO_COMMAND: &str =
     "a value: only shells run what stands in $(...); in single quotes a value is taken as it stands";
 
-/// The entries of a file. `environment` gives the variables that it may refer to.
+/// Parses the entries of a file. `environment` looks up the variables that the file refers to.
 pub(super) fn entries(text: &str, environment: impl Fn(&str) -> Option<String>) -> Vec<Entry> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut found = Vec::new();
@@ -70,7 +71,7 @@ pub(super) fn entries(text: &str, environment: impl Fn(&str) -> Option<String>) 
     found
 }
 
-/// What a line begins with, and what follows its `=` if that was a name.
+/// Splits a line into its leading name and the text after `=`. The text is `None` if the line is not an assignment.
 fn assignment(line: &str) -> (&str, Option<&str>) {
     let line = line.trim_start();
     let exported = line.strip_prefix("export").filter(|rest| rest.starts_with(char::is_whitespace));
@@ -79,14 +80,15 @@ fn assignment(line: &str) -> (&str, Option<&str>) {
     (name, rest.trim_start().strip_prefix('=').filter(|_| !name.is_empty()))
 }
 
-/// Bytes of the name that `text` begins with.
+/// Returns the length of the variable name at the start of `text`. The characters in `also` are allowed after its first
+/// one.
 fn name_length(text: &str, also: &str) -> usize {
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || letter == '_' || also.contains(letter);
     let length = text.find(|letter: char| !is_part(letter)).unwrap_or(text.len());
     if text.starts_with(|first: char| first.is_ascii_digit() || also.contains(first)) { 0 } else { length }
 }
 
-/// Reads a value, up to the end of its line.
+/// The parser for one value, which consumes the input up to the end of the value's last line.
 struct Reader<'a, F> {
     rest: &'a str,
     lookup: F,
@@ -135,7 +137,7 @@ impl<F: Fn(&str) -> Option<String>> Reader<'_, F> {
         self.skip(letter.len_utf8());
     }
 
-    /// What stands in quotes. One within a word that has no other on its line is a letter like any other.
+    /// Reads a quoted section. A quote in the middle of a value is literal if it has no partner on the same line.
     fn quoted(&mut self, quote: char, is_first: bool) -> Result<(), &'static str> {
         let line = self.rest.split('\n').next().unwrap_or_default();
         if !is_first && !line[1..].contains(quote) {
@@ -153,7 +155,7 @@ impl<F: Fn(&str) -> Option<String>> Reader<'_, F> {
             }
         }
         self.skip(1);
-        // A quote that was forgotten is not closed by the one that a later line begins with.
+        // If a closing quote was forgotten, the opening quote of a later line must not be taken for it.
         let is_on_line = self.rest.len() >= line_end;
         if is_on_line || self.rest.chars().next().is_none_or(char::is_whitespace) { Ok(()) } else { Err(CLOSING_QUOTE) }
     }
@@ -203,7 +205,7 @@ impl<F: Fn(&str) -> Option<String>> Reader<'_, F> {
             }
             None => {
                 self.push('$');
-                // Two of them belong together wherever they mean something.
+                // Keep `$$` together, so that the second `$` does not start a variable.
                 if self.rest.starts_with('$') {
                     self.push('$');
                 }
@@ -213,7 +215,7 @@ impl<F: Fn(&str) -> Option<String>> Reader<'_, F> {
     }
 }
 
-/// Whether nothing of a value follows in `text`, but for a closing quote.
+/// Returns whether the value ends at the start of `text`, apart from a closing quote or a comment.
 fn is_end(text: &str) -> bool {
     let rest = text.split('\n').next().unwrap_or_default();
     let rest = rest.strip_prefix('"').unwrap_or(rest);
@@ -232,7 +234,7 @@ mod tests {
         entries(text, |name| (name == "HOME").then(|| "/root".to_owned()))
     }
 
-    /// The value of a file with one line.
+    /// Parses `text` as the value in a one-line file.
     fn value(text: &str) -> Result<String, &'static str> {
         let mut found = read(&format!("A={text}"));
         assert_eq!(found.len(), 1, "{text}: {found:?}");
@@ -242,7 +244,7 @@ mod tests {
     #[test]
     fn values_are_what_people_mean() {
         for (written, read) in [
-            // As ever.
+            // Simple and empty values.
             ("1", "1"),
             ("  1  ", "1"),
             ("", ""),
@@ -260,7 +262,7 @@ mod tests {
             ("${HOME}x", "/rootx"),
             ("a=b=c", "a=b=c"),
             ("\"a\nb\"", "a\nb"),
-            // These were refused, or came out cut.
+            // Values with spaces, quotes and other special characters.
             ("two words", "two words"),
             ("two  words # and a comment", "two  words"),
             ("$NOWHERE", ""),

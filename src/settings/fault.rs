@@ -1,4 +1,4 @@
-//! What is wrong with the settings, all at once.
+//! Errors in the settings. They are collected, so that all can be reported at once.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ use super::{given::Origin, variables::Variable};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Fault {
     name: String,
-    /// Already masked; `None`: it is not shown.
+    /// The offending value with secrets already masked, or `None` if it must not be shown.
     value: Option<String>,
     expected: String,
     origin: String,
@@ -15,15 +15,16 @@ pub(crate) struct Fault {
 }
 
 impl Fault {
-    /// `name` has `value`, which is not what is `expected`. A known variable is masked as it asks for; what another name stands for
-    /// may be a secret, whose name is misspelt.
+    /// Creates the error that `name` has `value` instead of what is `expected`. The value of a known variable is masked
+    /// according to its secrecy. That of an unknown variable is omitted, because it may be a secret under a misspelt
+    /// name.
     pub(crate) fn new(name: &str, value: &str, expected: &str, origin: &Origin) -> Self {
         let is_composed = matches!(origin, Origin::File { is_composed: true, .. });
         let value = Variable::named(name).filter(|_| !is_composed).map(|variable| variable.masked(value));
         Self { name: name.to_owned(), value, expected: expected.to_owned(), origin: origin.place(), cause: None }
     }
 
-    /// A line of a file whose value cannot be read.
+    /// Creates the error for a line of a settings file, without showing its value.
     pub(super) fn of_line(name: &str, expected: &str, origin: &Origin) -> Self {
         Self { value: None, ..Self::new(name, "", expected, origin) }
     }
@@ -52,7 +53,7 @@ impl fmt::Display for Fault {
     }
 }
 
-/// Every fault found; never empty.
+/// All errors found in the settings. The list is never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Faults(pub(crate) Vec<Fault>);
 

@@ -1,4 +1,4 @@
-//! The layers that a value may come from, and which of them wins.
+//! Merges the sources of settings. Flags override the environment, which overrides the `.env` file.
 
 use std::{collections::BTreeMap, fmt, fs, path::Path};
 
@@ -11,14 +11,14 @@ use super::{
     variables::{Secrecy, VARIABLES, Variable},
 };
 
-/// The file that is read when none is named.
+/// The settings file that is read unless `--env-file` names another.
 pub(crate) const ENV_FILE: &str = ".env";
 
-/// What was given for every variable that was given at all.
+/// The unparsed value and the source of every variable that the user has set.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Given {
     values: BTreeMap<&'static str, (String, Origin)>,
-    /// What a person should know that does not stop the start.
+    /// Warnings about the sources, which do not prevent the start.
     pub(crate) warnings: Vec<String>,
 }
 
@@ -27,9 +27,9 @@ pub(crate) enum Origin {
     Default,
     File {
         path: String,
-        /// From 1.
+        /// The line number, starting at 1.
         line: usize,
-        /// The value has parts of other variables, which may be secrets.
+        /// Whether the value contains expanded variables, which may be secrets.
         is_composed: bool,
     },
     Environment,
@@ -48,7 +48,7 @@ impl fmt::Display for Origin {
 }
 
 impl Origin {
-    /// Where exactly, for whoever has to correct it.
+    /// Describes the source for an error message, including the line number in a file.
     pub(super) fn place(&self) -> String {
         match self {
             Self::File { path, line, .. } => format!("file {path}, line {line}"),
@@ -58,8 +58,8 @@ impl Origin {
 }
 
 impl Given {
-    /// Gathers the layers of this process: `.env` in the working folder (or `env_file`, which must exist), the
-    /// environment, and `flags` by variable name.
+    /// Reads and merges all sources: `.env` in the working folder (or `env_file`, which must exist), the environment,
+    /// and `flags` by variable name.
     pub(crate) fn gather(env_file: Option<&Path>, flags: &BTreeMap<&'static str, String>) -> Result<Self, Faults> {
         let mut given = Self::default();
         match env_file {
@@ -68,15 +68,16 @@ impl Given {
             None => {}
         }
         given.add_environment(std::env::vars_os().filter_map(|(name, value)| {
-            // A name that is not UTF-8 is none of ours; a value that is not is shown as far as it goes and fails.
+            // A name that is not UTF-8 cannot be a setting. A value that is not UTF-8 is converted lossily and
+            // validated later.
             Some((name.into_string().ok()?, value.to_string_lossy().into_owned()))
         }));
         given.add_flags(flags);
         Ok(given)
     }
 
-    /// Adds the variables of an `.env` file. One of ours that cannot be read, and a `CACHE_` variable that does not exist, are faults;
-    /// the lines of other programs are nobody's business here.
+    /// Adds the variables of an `.env` file. A malformed setting or an unknown `CACHE_` variable is an error. Lines
+    /// meant for other programs cause at most a warning.
     pub(crate) fn add_file(&mut self, path: &Path) -> Result<(), Faults> {
         let shown = path.display().to_string();
         let bytes = fs::read(path).map_err(|error| Fault::of_file(&shown, &error))?;
@@ -109,7 +110,7 @@ impl Given {
             }
             (Some(_), Err(expected)) => Some(Fault::of_line(&name, expected, &origin)),
             (None, _) if is_ours(&name) => Some(Fault::of_line(&name, &no_such(&name), &origin)),
-            // The name is not shown: it may be a part of a value that was broken into lines.
+            // Do not show the name, because it may be part of a secret that was split across lines.
             (None, Err(expected)) => {
                 self.warnings.push(format!("line {line} of {path} is ignored; expected {expected}"));
                 None
@@ -121,8 +122,8 @@ impl Given {
         }
     }
 
-    /// Adds the variables of an environment; a `CACHE_` variable that does not exist is only warned about, because the
-    /// environment belongs to others as well.
+    /// Adds the variables of an environment. An unknown `CACHE_` variable causes only a warning, because other programs
+    /// share the environment.
     pub(crate) fn add_environment(&mut self, variables: impl Iterator<Item = (String, String)>) {
         for (name, value) in variables {
             match Variable::named(&name) {
@@ -152,7 +153,7 @@ impl Given {
         }
     }
 
-    /// An empty value is as good as none: `REDIS_PASSWORD=` and the `${NAME:-}` of compose files mean "not set".
+    /// Stores a value unless it is empty: `REDIS_PASSWORD=` and `${NAME:-}` in Compose files mean "not set".
     fn add(&mut self, variable: &'static Variable, value: String, origin: Origin) {
         if !value.is_empty() {
             self.values.insert(variable.name, (value, origin));
@@ -178,7 +179,7 @@ fn no_such(name: &str) -> String {
     }
 }
 
-/// The variable whose name differs by at most three letters.
+/// Returns the variable with the most similar name, if it differs by at most three characters.
 fn nearest(name: &str) -> Option<&'static str> {
     let distances = VARIABLES.iter().map(|variable| (levenshtein(name, variable.name), variable.name));
     distances.min().filter(|(distance, _)| *distance <= 3).map(|(_, name)| name)

@@ -1,7 +1,8 @@
 //! The settings that only configure a new cluster, and warnings for those that differ from what a running cluster uses.
 //!
 //! The replicated configuration always wins: nodes may be started with different settings, and a restart must not undo
-//! `ringhold cluster config set`. Only settings that somebody gave are compared, because a default expresses no wish.
+//! `ringhold cluster config set`. Only explicitly set values are compared, because a default says nothing about the
+//! user's intent.
 
 use std::collections::BTreeMap;
 
@@ -34,12 +35,12 @@ const FIELDS: [(&str, &str); 9] = [
     ("RINGHOLD_RANGES", RANGES),
 ];
 
-/// The given settings that the cluster's state can override.
+/// The explicitly set values that the cluster's state can override.
 #[derive(Clone, Debug)]
 pub(crate) struct InitialSettings {
-    /// The backend whose configuration they describe.
+    /// The backend whose configuration these settings describe.
     pub(crate) backend: Backend,
-    /// The values of the given ones among [`FIELDS`].
+    /// The values of those [`FIELDS`] that were set explicitly.
     wanted: FieldValues,
     /// `RINGHOLD_WEIGHT`, if it was given. `ringhold cluster weight` overrides it.
     weight: Option<u32>,
@@ -52,7 +53,7 @@ impl InitialSettings {
         Self { backend: founding.config.backend, wanted, weight: reader.is_given("RINGHOLD_WEIGHT").then_some(weight) }
     }
 
-    /// Whether any of the settings that only configure a new cluster was given.
+    /// Returns whether the user has set any setting that only configures a new cluster.
     pub(crate) fn configures_cluster(&self) -> bool {
         !self.wanted.is_empty()
     }
@@ -117,7 +118,7 @@ mod tests {
     use super::*;
     use crate::settings::{Given, build};
 
-    /// The warnings about these settings in a cluster that was formed without any.
+    /// Returns the warnings that these settings cause in a cluster that was formed with the defaults.
     fn warnings(settings: &[(&'static str, &str)]) -> Vec<String> {
         let mut given = Given::default();
         given.add_flags(&settings.iter().map(|(name, value)| (*name, (*value).to_owned())).collect());
@@ -143,7 +144,7 @@ mod tests {
     fn equal_values_in_another_spelling_and_settings_that_were_not_given_are_no_difference() {
         let same = [("CACHE_MAX_MEMORY", "100mb"), ("CACHE_STRATEGY", "LRU"), ("CACHE_COMPRESSION_ENABLED", "off")];
         assert_eq!(warnings(&same), [""; 0]);
-        // This lowers the default TTL of a new cluster, which nobody gave.
+        // This also lowers the default TTL of a new cluster, but the user did not set that, so there is no warning.
         assert_eq!(warnings(&[("CACHE_MAX_TTL", "60")]), [""; 0]);
     }
 

@@ -1,27 +1,29 @@
-//! What the machine, or the container on it, lets a process use; and how many workers that is enough for.
+//! Detects the cores and memory available to this process, respecting container limits. They determine the default
+//! number of workers and the resource warnings.
 
 use std::{env, fs, path::Path, thread::available_parallelism};
 
 use rustix::fs::statvfs;
 
 const MIB: u64 = 1 << 20;
-/// Free bytes that a disk should have, unless it is small itself.
+/// The free disk space in bytes below which a node warns, unless at least a tenth of the disk is free.
 const DISK_FREE_MIN: u64 = 1_000_000_000;
-/// Most workers of a router by default. Each takes 1.6 MiB when nobody asks for anything, so that an idle router stays below 40 MiB on
-/// any machine; who needs more of one router sets their number.
+/// The maximum default number of router workers. Each takes 1.6 MiB when idle, so this keeps an idle router below 40
+/// MiB on any machine. `RINGHOLD_WORKERS` can set more.
 const ROUTER_WORKERS_MAX: usize = 8;
-/// Where the system shows its control groups.
+/// The mount point of the cgroup file system.
 const GROUPS: &str = "/sys/fs/cgroup";
-/// Set by tests only: how many processors there are.
+/// The environment variable with which tests override the number of cores.
 const TEST_CORES: &str = "RINGHOLD_TEST_CORES";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Machine {
-    /// Processors, by affinity and by the quota of the container.
+    /// The number of usable cores, given the CPU affinity and the container's quota.
     pub(crate) cores: usize,
-    /// Bytes of memory.
+    /// The usable memory in bytes, given the container's limit.
     pub(crate) memory: u64,
-    /// Whether these are fewer than the machine has, so that whoever takes more is killed alone.
+    /// Whether a cgroup limits the memory to less than the machine has, so that exceeding it gets the process
+    /// OOM-killed.
     pub(crate) is_confined: bool,
 }
 
@@ -31,25 +33,26 @@ impl Machine {
         let limit = memory_limit(&fs::read_to_string("/proc/self/cgroup").unwrap_or_default(), Path::new(GROUPS));
         let installed = installed_memory();
         Self {
-            // The standard library knows both versions of control groups.
+            // The standard library already respects the CPU quotas of cgroup v1 and v2.
             cores: cores.unwrap_or_else(|| available_parallelism().map_or(1, usize::from)),
             memory: limit.map_or(installed, |limit| limit.min(installed)),
             is_confined: limit.is_some_and(|limit| limit < installed),
         }
     }
 
-    /// Workers of a node: one a processor, as far as there is memory for what each holds beside the items.
+    /// Returns the default number of node workers: one per core, but at most one per 64 MiB of memory.
     pub(super) fn node_workers(self) -> usize {
         self.workers(64 * MIB)
     }
 
-    /// Workers of a router: the same with what each holds of requests and answers.
+    /// Returns the default number of router workers: one per core, but at most one per 8 MiB of memory, and at most
+    /// [`ROUTER_WORKERS_MAX`].
     pub(super) fn router_workers(self) -> usize {
         self.workers(8 * MIB).min(ROUTER_WORKERS_MAX)
     }
 
-    /// What a person should see to while `nodes` nodes may hold `max_memory` bytes of items each (0: no limit), and one has its data in
-    /// `folder`.
+    /// Returns warnings if the memory is too small for `nodes` nodes with `max_memory` bytes of items each (0 means no
+    /// limit), or if the disk of `folder` is nearly full.
     pub(crate) fn warnings(self, nodes: usize, max_memory: u64, folder: &Path) -> Vec<String> {
         let disk = statvfs(folder).ok().and_then(|disk| {
             nearly_full(disk.f_bavail.saturating_mul(disk.f_frsize), disk.f_blocks.saturating_mul(disk.f_frsize))
@@ -58,7 +61,8 @@ impl Machine {
         self.too_small_for(nodes, max_memory).into_iter().chain(disk).collect()
     }
 
-    /// What a person should know who gives `nodes` nodes here `max_memory` bytes each for items (0: no limit); `None`: they fit.
+    /// Returns a warning if `nodes` nodes with `max_memory` bytes of items each (0 means no limit) do not fit into the
+    /// available memory.
     pub(super) fn too_small_for(self, nodes: usize, max_memory: u64) -> Option<String> {
         let place = if self.is_confined { "container" } else { "machine" };
         let allowed = self.memory / 10 * 7 / (nodes as u64).max(1);
@@ -79,15 +83,15 @@ impl Machine {
     }
 }
 
-/// What is wrong with a disk that has `free` of `size` bytes; `None`: there is room.
+/// Returns a warning if a disk with `free` of `size` bytes is nearly full.
 fn nearly_full(free: u64, size: u64) -> Option<String> {
     (free < DISK_FREE_MIN && free < size / 10).then(|| {
         format!("has {} MB left; make room: a node needs up to 1 GB there, beside what backends keep", free / 1_000_000)
     })
 }
 
-/// The lowest limit of the groups that a process is in, of either version; `None`: there is none. `groups_of_process` is its
-/// `/proc/self/cgroup`.
+/// Returns the lowest memory limit among a process's cgroups (v1 or v2) and their ancestors, if there is one.
+/// `groups_of_process` is the content of `/proc/self/cgroup`.
 fn memory_limit(groups_of_process: &str, root: &Path) -> Option<u64> {
     let limits = groups_of_process.lines().filter_map(|line| {
         let (_, group) = line.split_once(':')?;
@@ -97,7 +101,8 @@ fn memory_limit(groups_of_process: &str, root: &Path) -> Option<u64> {
             some if some.split(',').any(|one| one == "memory") => (root.join("memory"), "memory.limit_in_bytes"),
             _ => return None,
         };
-        // In a container the root is often its own group, and the path that of the host: then only the root is there.
+        // A container often sees its own cgroup as the root while the path is the host's, so only the root's file may
+        // exist.
         let read = |group: &Path| fs::read_to_string(folder.join(group).join(file)).ok()?.trim().parse::<u64>().ok();
         Path::new(path.trim_start_matches('/')).ancestors().filter_map(read).min()
     });

@@ -1,10 +1,11 @@
-//! Every setting of the processes: where it comes from, what it may be, and what the roles get from it.
+//! The settings of nodes and routers: their sources, their validation, and the typed form that the roles use.
 //!
-//! A value is taken from the last of: default, `.env` file, environment, flag. All faults are reported at once.
-//! Some settings only configure a new cluster; `initial` warns when a running cluster has other values.
+//! A flag overrides the environment, which overrides the `.env` file, which overrides the default. All errors are
+//! reported at once. Some settings only configure a new cluster; `initial` warns when a running cluster has other
+//! values.
 //!
-//! Reading order: `variables` (the table) → `env_file` → `given` (the layers) → `parse` → `read` (faults) → `types` →
-//! `build`.
+//! Reading order: `variables` (the table) → `env_file` → `given` (the sources) → `parse` → `read` (collecting errors) →
+//! `types` → `build`.
 
 #[cfg(test)]
 #[path = "tests/any_bytes.rs"]

@@ -1,4 +1,5 @@
-//! Text to values. `None`: the text is not what the variable's `expected` says.
+//! Parsers for the values of settings. Each returns `None` for invalid text, and the error message then comes from the
+//! variable's `expected` field.
 
 pub(crate) fn boolean(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
@@ -8,12 +9,12 @@ pub(crate) fn boolean(text: &str) -> Option<bool> {
     }
 }
 
-/// A whole number of digits only: no sign, no blanks.
+/// Parses an unsigned integer that consists of digits only, without a sign or spaces.
 pub(crate) fn integer(text: &str) -> Option<u64> {
     if text.bytes().all(|byte| byte.is_ascii_digit()) { text.parse().ok() } else { None }
 }
 
-/// A version of two or three numbers. The result always has three, as clients expect.
+/// Parses a version of two or three numbers. The result always has three, as Redis clients expect.
 pub(crate) fn version(text: &str) -> Option<String> {
     match text.split('.').map(integer).collect::<Option<Vec<_>>>()?[..] {
         [major, minor] => Some(format!("{major}.{minor}.0")),
@@ -22,7 +23,7 @@ pub(crate) fn version(text: &str) -> Option<String> {
     }
 }
 
-/// A host name or an IP address, as it may stand before a port.
+/// Parses a host name or an IP address, and removes the brackets around an IPv6 address.
 pub(crate) fn host(text: &str) -> Option<String> {
     let bare = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
     let is_name = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'-' | b'_');
@@ -30,7 +31,7 @@ pub(crate) fn host(text: &str) -> Option<String> {
     is_host.then(|| bare.to_owned())
 }
 
-/// `host:port`, with brackets around an IPv6 address.
+/// Validates `host:port`. An IPv6 address must be in brackets.
 pub(crate) fn host_port(text: &str) -> Option<String> {
     let (name, port) = text.rsplit_once(':')?;
     let is_bracketed = name.starts_with('[');
@@ -38,12 +39,12 @@ pub(crate) fn host_port(text: &str) -> Option<String> {
     is_fit.then(|| text.to_owned())
 }
 
-/// Several, separated by commas or line ends; blanks around each are dropped.
+/// Parses a list separated by commas or newlines, ignoring whitespace around each element.
 pub(crate) fn list<T>(text: &str, one: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
     text.split([',', '\n']).map(str::trim).filter(|part| !part.is_empty()).map(one).collect()
 }
 
-/// What browsers send as `Origin`: scheme, host and port without a path; or `*`.
+/// Parses a CORS origin (scheme, host and optional port, without a path), or `*`.
 pub(crate) fn origin(text: &str) -> Option<String> {
     if text == "*" {
         return Some(text.to_owned());
@@ -55,7 +56,7 @@ pub(crate) fn origin(text: &str) -> Option<String> {
     (is_scheme && is_place).then(|| text.to_ascii_lowercase())
 }
 
-/// A URL of one of `schemes` with something behind it.
+/// Validates that a URL has one of `schemes`, a non-empty remainder and no whitespace.
 pub(crate) fn url(text: &str, schemes: &[&str]) -> Option<String> {
     let (scheme, rest) = text.split_once("://")?;
     let is_fit =
@@ -63,7 +64,7 @@ pub(crate) fn url(text: &str, schemes: &[&str]) -> Option<String> {
     is_fit.then(|| text.to_owned())
 }
 
-/// Text without control characters.
+/// Accepts any text without control characters.
 pub(crate) fn plain(text: &str) -> Option<String> {
     (!text.chars().any(char::is_control)).then(|| text.to_owned())
 }

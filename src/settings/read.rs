@@ -1,4 +1,4 @@
-//! Reads typed values and collects what is wrong with them.
+//! Parses the raw settings into typed values, and collects the errors.
 
 use std::{ops::RangeInclusive, str::FromStr, time::Duration};
 
@@ -10,7 +10,8 @@ use super::{
 };
 use crate::units;
 
-/// Reads variables of a [`Given`] by name; a fault is kept and the default read in its place.
+/// Reads the variables of a [`Given`] by name. For an invalid value it records an error and returns the default, so
+/// that reading can continue.
 pub(crate) struct Reader<'a> {
     given: &'a Given,
     pub(crate) faults: Vec<Fault>,
@@ -21,7 +22,7 @@ impl<'a> Reader<'a> {
         Self { given, faults: Vec::new() }
     }
 
-    /// The value of `name` as `parse` understands it.
+    /// Reads the variable `name` with the given parser.
     pub(crate) fn parsed<T>(&mut self, name: &'static str, parse: impl Fn(&str) -> Option<T>) -> T {
         let variable = Self::variable(name);
         let (text, origin) = self.given.get(variable);
@@ -32,7 +33,7 @@ impl<'a> Reader<'a> {
         parse(variable.default).expect("every default is a value of its variable, as a test reads them all")
     }
 
-    /// The same; `None` when there is neither a value nor a default.
+    /// Like [`Self::parsed`], but returns `None` if the variable has neither a value nor a default.
     pub(crate) fn optional<T>(&mut self, name: &'static str, parse: impl Fn(&str) -> Option<T>) -> Option<T> {
         self.parsed(name, |text| if text.is_empty() { Some(None) } else { parse(text).map(Some) })
     }
@@ -45,50 +46,50 @@ impl<'a> Reader<'a> {
         self.parsed(name, |text| parse::integer(text).filter(|number| range.contains(number)))
     }
 
-    /// The same as a length or count in memory.
+    /// Like [`Self::integer`], but returns a `usize`.
     pub(crate) fn count(&mut self, name: &'static str, range: RangeInclusive<u64>) -> usize {
         usize::try_from(self.integer(name, range)).unwrap_or(usize::MAX)
     }
 
-    /// Bytes, given as a number or with a unit.
+    /// Reads a size in bytes, given as a number or with a unit.
     pub(crate) fn size(&mut self, name: &'static str, range: RangeInclusive<u64>) -> u64 {
         self.parsed(name, |text| units::parse_size(text).filter(|bytes| range.contains(bytes)))
     }
 
-    /// A [`size`](Self::size) of something in memory.
+    /// Like [`Self::size`], but returns a `usize`.
     pub(crate) fn length(&mut self, name: &'static str, range: RangeInclusive<u64>) -> usize {
         usize::try_from(self.size(name, range)).unwrap_or(usize::MAX)
     }
 
-    /// Whole seconds, given as a number or with units.
+    /// Reads whole seconds, given as a number or with units.
     pub(crate) fn seconds(&mut self, name: &'static str, range: RangeInclusive<u64>) -> u64 {
         self.parsed(name, |text| units::parse_seconds(text).filter(|seconds| range.contains(seconds)))
     }
 
-    /// A duration, given as a number of milliseconds or with units.
+    /// Reads a duration, given as a number of milliseconds or with units.
     pub(crate) fn millis(&mut self, name: &'static str, range: RangeInclusive<u64>) -> Duration {
         Duration::from_millis(self.parsed(name, |text| units::parse_millis(text).filter(|ms| range.contains(ms))))
     }
 
-    /// One of a fixed set of names, in any letter case.
+    /// Reads one of a fixed set of names, ignoring case.
     pub(crate) fn word<T: FromStr>(&mut self, name: &'static str) -> T {
         self.parsed(name, |text| text.to_ascii_lowercase().parse().ok())
     }
 
-    /// Refuses the value of `name`, which is well formed, because of `expected`.
+    /// Records an error for a value that is well formed but not acceptable. `expected` says what is required.
     pub(crate) fn refuse(&mut self, name: &'static str, expected: &str) {
         let (text, origin) = self.given.get(Self::variable(name));
         self.keep(Fault::new(name, text, expected, &origin));
     }
 
-    /// A variable that several roles read is at fault once.
+    /// Records an error once, even if several roles read the variable.
     fn keep(&mut self, fault: Fault) {
         if !self.faults.contains(&fault) {
             self.faults.push(fault);
         }
     }
 
-    /// True when somebody gave `name`, even if the default.
+    /// Returns whether the user has set `name` explicitly, even to its default value.
     pub(crate) fn is_given(&self, name: &'static str) -> bool {
         self.given.get(Self::variable(name)).1 != Origin::Default
     }

@@ -1,10 +1,11 @@
-//! Settings of how values are kept.
+//! Reads the settings for compressing and encrypting values.
 
 use ringhold_node::seal::{Keys, Settings};
 
 use super::{parse, read::Reader};
 
-/// Reads what values are compressed and encrypted by. `is_encrypted`: a new cluster is to begin with encryption.
+/// Reads the compression threshold and the encryption keys. `is_encrypted` says whether a new cluster starts with
+/// encryption on, which requires a key.
 pub(super) fn sealing(reader: &mut Reader<'_>, is_encrypted: bool) -> Settings {
     let threshold = reader.length("CACHE_COMPRESSION_THRESHOLD", 0..=u64::MAX);
     let text = reader.optional("CACHE_ENCRYPTION_KEY", parse::plain);

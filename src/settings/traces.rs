@@ -1,7 +1,7 @@
-//! OpenTelemetry's variables, by its own specification as far as they concern traces over HTTP.
+//! Reads the `OTEL_*` variables that concern traces over HTTP, following the OpenTelemetry specification.
 //!
-//! They are mostly set for all programs of a machine at once, so none of them stops the start: what cannot be used is ignored, with a
-//! warning, as the specification asks. Without an endpoint no traces are made, whatever else is set.
+//! They are often set for all programs on a machine, so none of them prevents the start: an invalid value is ignored
+//! with a warning, as the specification requires. Without an endpoint no traces are recorded, whatever else is set.
 
 use std::time::Duration;
 
@@ -16,9 +16,10 @@ use super::{
     variables::{VARIABLES, Variable},
 };
 
-/// Longest time that a collector may be given for a batch, in milliseconds.
+/// The upper bound of the export timeout, in milliseconds.
 const TIMEOUT_MS_MAX: u64 = 3_600_000;
-/// The samplers that are there, whether each follows what the first part of a trace decided, and its own share.
+/// The supported samplers: the name, whether it follows the parent span's decision, and the fraction of other traces
+/// that it keeps.
 const SAMPLERS: &[(&str, bool, Share)] = &[
     ("always_on", false, Share::Fixed(1.0)),
     ("always_off", false, Share::Fixed(0.0)),
@@ -27,7 +28,7 @@ const SAMPLERS: &[(&str, bool, Share)] = &[
     ("parentbased_always_off", true, Share::Fixed(0.0)),
     ("parentbased_traceidratio", true, Share::Given),
 ];
-/// What the names of variables begin with that say how traces are made or sent.
+/// The name prefixes of the variables that configure tracing.
 const OF_TRACES: &[&str] = &[
     "OTEL_ATTRIBUTE_",
     "OTEL_BSP_",
@@ -39,9 +40,9 @@ const OF_TRACES: &[&str] = &[
     "OTEL_SPAN_",
     "OTEL_TRACES_",
 ];
-/// Of those, what is about something else.
+/// The prefixes within `OTEL_EXPORTER_OTLP_` that configure logs, metrics or profiles instead of traces.
 const OF_OTHERS: &[&str] = &["OTEL_EXPORTER_OTLP_LOGS_", "OTEL_EXPORTER_OTLP_METRICS_", "OTEL_EXPORTER_OTLP_PROFILES_"];
-/// Variables that are not read, with values that ask for what is done anyway.
+/// Unsupported variables with the values that match Ringhold's behaviour anyway, and so cause no warning.
 const DONE_ANYWAY: &[(&str, &str)] = &[
     ("OTEL_EXPORTER_OTLP_COMPRESSION", "none"),
     ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json"),
@@ -54,18 +55,18 @@ const DONE_ANYWAY: &[(&str, &str)] = &[
 #[derive(Clone, Copy)]
 enum Share {
     Fixed(f64),
-    /// That of `OTEL_TRACES_SAMPLER_ARG`.
+    /// The fraction comes from `OTEL_TRACES_SAMPLER_ARG`.
     Given,
 }
 
-/// Reads them all; what is ignored is added to the warnings.
+/// Reads all tracing settings, and adds a warning for each value that is ignored.
 pub(super) fn traces(given: &Given, warnings: &mut Vec<String>) -> TraceSettings {
     let mut reader = Reader { given, warnings };
     let is_disabled = reader.read("OTEL_SDK_DISABLED", boolean) == Some(true);
     let is_sent = reader.read("OTEL_TRACES_EXPORTER", exporter) != Some(false);
     let (general, own) = (
         reader.read("OTEL_EXPORTER_OTLP_ENDPOINT", url),
-        // Taken as it is, where the general one is the beginning of several.
+        // This URL is used unchanged, whereas the general endpoint is a base to which `/v1/traces` is appended.
         reader.read("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", url),
     );
     let general = general.map(|url| format!("{}/v1/traces", url.trim_end_matches('/')));
@@ -87,7 +88,7 @@ pub(super) fn traces(given: &Given, warnings: &mut Vec<String>) -> TraceSettings
     }
 }
 
-/// What of an environment says how traces are to be made or sent, and is not read: a warning for each variable.
+/// Returns a warning for each tracing variable in the environment that Ringhold does not support.
 pub(crate) fn unsupported(environment: impl Iterator<Item = (String, String)>) -> Vec<String> {
     let starts = |name: &str, with: &[&str]| with.iter().any(|start| name.starts_with(start));
     let is_ignored = |(name, value): &(String, String)| {
@@ -109,7 +110,8 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// `None`: nothing was given that can be used, and there is no default.
+    /// Reads a variable, falling back to its default with a warning if it is invalid. Returns `None` if there is
+    /// neither a valid value nor a default.
     fn read<T>(&mut self, name: &'static str, parse: impl Fn(&str) -> Option<T>) -> Option<T> {
         let variable = variable(name);
         let (text, origin) = self.given.get(variable);
@@ -123,7 +125,7 @@ impl Reader<'_> {
         })
     }
 
-    /// What is said of traces counts, or else what is said of everything.
+    /// Reads the trace-specific variable, or else the general one.
     fn own_or_general<T>(&mut self, names: [&'static str; 2], parse: impl Fn(&str) -> Option<T>) -> Option<T> {
         let [own, general] = names.map(|name| self.read(name, &parse));
         own.or(general)
@@ -151,7 +153,7 @@ fn variable(name: &str) -> &'static Variable {
     VARIABLES.iter().find(|variable| variable.name == name).expect("the names read are those of the table")
 }
 
-/// Only these words, by the specification.
+/// Parses a boolean. The specification allows only `true` and `false`.
 fn boolean(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "true" => Some(true),
@@ -160,7 +162,7 @@ fn boolean(text: &str) -> Option<bool> {
     }
 }
 
-/// Whether traces are sent by OTLP.
+/// Parses `OTEL_TRACES_EXPORTER` into whether traces are exported over OTLP.
 fn exporter(text: &str) -> Option<bool> {
     match text.to_ascii_lowercase().as_str() {
         "otlp" => Some(true),
@@ -190,7 +192,8 @@ fn headers(text: &str) -> Option<HeaderMap> {
     pairs(text)?.into_iter().map(header).collect()
 }
 
-/// `name=value,name=value`, in which percent signs stand for bytes. All of it or nothing, by the specification.
+/// Parses percent-encoded `name=value,name=value`. One invalid pair invalidates the whole list, as the specification
+/// requires.
 fn pairs(text: &str) -> Option<Vec<(String, String)>> {
     parse::list(text, |pair| {
         let (name, value) = pair.split_once('=')?;
@@ -205,7 +208,7 @@ mod tests {
 
     use super::*;
 
-    /// What these settings give, and the warnings.
+    /// Returns the trace settings and the warnings that these variables produce.
     fn read(pairs: &[(&'static str, &str)]) -> (TraceSettings, Vec<String>) {
         let (mut given, mut warnings) = (Given::default(), Vec::new());
         given.add_flags(&pairs.iter().map(|(name, value)| (*name, (*value).to_owned())).collect::<BTreeMap<_, _>>());

@@ -1,4 +1,4 @@
-//! The settings as the roles get them: parsed, checked, and without a trace of where they came from.
+//! The parsed and validated settings, in the form that the roles use.
 
 use std::{net::SocketAddr, net::ToSocketAddrs, path::PathBuf, time::Duration};
 
@@ -22,12 +22,12 @@ pub(crate) struct Settings {
     pub(crate) log: LogSettings,
     pub(crate) traces: TraceSettings,
     pub(crate) machine: Machine,
-    /// What a person should know, whatever is started.
+    /// The warnings that apply to every role.
     pub(crate) warnings: Vec<String>,
 }
 
 impl Settings {
-    /// What a person should know who starts `role`; to be logged once the log is open.
+    /// Returns the warnings to log at the start of `role`, once logging is set up.
     pub(crate) fn warnings_for(&self, role: Role) -> Vec<String> {
         let nodes = match role {
             Role::Dev => self.dev.nodes,
@@ -46,111 +46,115 @@ impl Settings {
     }
 }
 
-/// What the `dev` role needs besides node and router settings, of which it takes all but addresses and folders.
+/// The settings specific to `ringhold dev`. It also uses the node and router settings, except their addresses and
+/// folders.
 #[derive(Clone, Debug)]
 pub(crate) struct DevSettings {
     pub(crate) nodes: usize,
-    /// First of their internal ports; 0: any free ones, `None`: the usual ones if they are free.
+    /// The first node's internal port. 0 means any free ports, and `None` means the default ports if they are free.
     pub(crate) first_port: Option<u16>,
-    /// Folder in which each node has its own.
+    /// The folder that contains each node's data folder.
     pub(crate) data: PathBuf,
-    /// Whether somebody asked for the port of the API; else another one will do, too.
+    /// Whether the API port was set explicitly. If not, another free port may be used.
     pub(crate) is_port_given: bool,
-    /// Port for clients of Redis.
+    /// The choice of the Redis port.
     pub(crate) redis: DevRedisPort,
     /// Whether a clean stop saves the items, and a start loads them.
     pub(crate) persist: bool,
-    /// Whether each request is logged: only if somebody asked for it.
+    /// Whether each request is logged. In `dev` this is off unless it is enabled explicitly.
     pub(crate) access_log_enabled: bool,
-    /// The given settings that only separate nodes use.
+    /// The names of the settings that are set but apply only to separately started nodes.
     pub(crate) unused: Vec<&'static str>,
 }
 
-/// Where the `dev` role serves clients of Redis.
+/// The choice of the Redis port in `ringhold dev`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DevRedisPort {
-    /// As somebody said, or nowhere.
+    /// The port was set explicitly, or `None` if it was set to `off`.
     Given(Option<u16>),
-    /// At the usual port if it is free.
+    /// The standard port is used if it is free.
     Usual,
-    /// Nowhere: `REDIS_URL` names the usual port.
+    /// The Redis port is off, because the backend in `REDIS_URL` uses the standard port.
     LeftToBackend,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct NodeSettings {
-    /// `host:port` of the internal listener.
+    /// The `host:port` of the internal listener.
     pub(crate) listen: String,
-    /// `host:port` that the others reach it at.
+    /// The `host:port` at which other nodes and routers reach this node.
     pub(crate) advertise: String,
-    /// `host:port` of health and metrics.
+    /// The `host:port` of the health and metrics listener.
     pub(crate) health_listen: String,
-    /// `host:port` that the others reach health and metrics at; `None`: where it listens.
+    /// The `host:port` at which others reach the health and metrics listener, or `None` to use its listen address.
     pub(crate) advertise_health: Option<String>,
     pub(crate) data: PathBuf,
-    /// `host:port` of all nodes that form the cluster, as given; empty: it forms one alone, unless it joins one.
+    /// The `host:port` of each node that forms the cluster. If empty, this node forms a cluster alone, unless it joins
+    /// one.
     pub(crate) seeds: Vec<String>,
-    /// `host:port` of nodes of a running cluster to join; empty: it does not join.
+    /// The `host:port` of one or more nodes of a running cluster to join. Empty if this node does not join one.
     pub(crate) join: Vec<String>,
-    /// Failure zone; empty: none given.
+    /// The failure zone, or empty if none is set.
     pub(crate) zone: String,
-    /// Share of the ranges relative to other nodes; 100: a plain node.
+    /// The node's share of the ranges relative to other nodes. The default is 100.
     pub(crate) weight: u32,
     pub(crate) store: StoreKind,
-    /// Worker threads; never 0.
+    /// The number of worker threads, which is at least 1.
     pub(crate) workers: usize,
-    /// What a newly formed cluster begins with; later the replicated config rules.
+    /// The initial configuration of a new cluster. Once the cluster is formed, the replicated configuration applies
+    /// instead.
     pub(crate) founding: Founding,
-    /// The parts of `founding` that somebody gave, for warnings when the cluster has other values.
+    /// The parts of `founding` that were set explicitly, used to warn when the cluster has other values.
     pub(crate) initial: InitialSettings,
-    /// Backends outside; the folder of the files is in the data folder unless it is absolute.
+    /// The settings of the external backends. Relative paths are inside the data folder.
     pub(crate) backends: Backends,
-    /// Notation of the rows that backends are given.
+    /// The serialisation format of the rows written to backends.
     pub(crate) row_format: Format,
-    /// What values are compressed and encrypted by.
+    /// The compression threshold and the encryption keys.
     pub(crate) sealing: Sealing,
     /// Whether `/metrics` is served.
     pub(crate) metrics_enabled: bool,
     /// Whether latency histograms are kept.
     pub(crate) performance_tracking: bool,
-    /// The certificate of internal connections; `None`: they are in the clear.
+    /// The TLS settings of internal connections, or `None` if they are unencrypted.
     pub(crate) internal_tls: Option<InternalTls>,
-    /// Whether health and metrics are served with it too.
+    /// Whether health and metrics are served over TLS with the internal certificate.
     pub(crate) health_tls: bool,
 }
 
-/// What nodes and routers know each other by.
+/// The settings for mutual TLS between nodes and routers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InternalTls {
-    /// Where it is.
+    /// The paths of the certificate, its private key and the CA.
     pub(crate) files: Files,
-    /// Whether those that have none are spoken to.
+    /// Whether peers without a certificate are accepted too.
     pub(crate) allows_plain: bool,
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct RouterSettings {
-    /// A node's setting that names nodes, if it is given and `RINGHOLD_NODES` is not.
+    /// `RINGHOLD_SEEDS` or `RINGHOLD_JOIN`, if it is set while `RINGHOLD_NODES` is not. The user has probably confused
+    /// them.
     pub(crate) mistaken_for_nodes: Option<&'static str>,
-    /// Address of the API.
+    /// The host name or IP address on which the router listens.
     pub(crate) host: String,
-    /// Port of the API; 0: any free one.
+    /// The port of the REST API. 0 means any free port.
     pub(crate) port: u16,
-    /// Port for clients of Redis; 0: any free one, `None`: there is none.
+    /// The Redis port, or `None` if it is off. 0 means any free port.
     pub(crate) redis_port: Option<u16>,
-    /// The certificate that nodes are shown; `None`: they are spoken to in the clear.
+    /// The TLS settings of connections to nodes, or `None` if they are unencrypted.
     pub(crate) internal_tls: Option<InternalTls>,
-    /// All else; where it listens is known once that is resolved.
+    /// All other router options. Their listen addresses are filled in after `host` has been resolved.
     pub(crate) options: ringhold_router::Options,
 }
 
 impl RouterSettings {
-    /// Address to bind for the API, resolved. Blocks on name resolution.
+    /// Resolves the address on which the REST API listens. Blocks during name resolution.
     pub(crate) fn listen_addr(&self) -> anyhow::Result<SocketAddr> {
         self.address_of(self.port)
     }
 
-    /// Another port of the same address.
+    /// Resolves the router's host, and returns its address with `port`.
     pub(crate) fn address_of(&self, port: u16) -> anyhow::Result<SocketAddr> {
         let mut found = (self.host.as_str(), port)
             .to_socket_addrs()
@@ -161,30 +165,30 @@ impl RouterSettings {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct TraceSettings {
-    /// URL that takes them; `None`: none are made.
+    /// The collector's URL, or `None` if tracing is off.
     pub(crate) endpoint: Option<String>,
-    /// Sent along; they may be secrets.
+    /// The extra HTTP headers for the collector, which may contain secrets.
     pub(crate) headers: HeaderMap,
-    /// Longest time for a batch to be taken.
+    /// The timeout for exporting one batch of spans.
     pub(crate) timeout: Duration,
     pub(crate) sampler: Sampler,
-    /// What is said of this process in them, each name once.
+    /// The resource attributes that describe this process in traces.
     pub(crate) attributes: Vec<(String, String)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Sampler {
-    /// Whether a trace that began elsewhere is kept if its first part was.
+    /// Whether a span with a parent follows the parent's sampling decision.
     pub(crate) follows_parent: bool,
-    /// Share of the others that is kept.
+    /// The fraction of the remaining traces to keep, from 0 to 1.
     pub(crate) share: f64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct LogSettings {
-    /// Directives of `tracing_subscriber::EnvFilter`.
+    /// The log filter, in the syntax of `tracing_subscriber::EnvFilter`.
     pub(crate) filter: String,
-    /// Whether somebody asked for them.
+    /// Whether `RUST_LOG` was set explicitly.
     pub(crate) is_given: bool,
     pub(crate) format: LogFormat,
 }

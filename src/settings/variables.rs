@@ -1,4 +1,4 @@
-//! The table of every variable: its flag, default, meaning, and who reads it.
+//! The table of all settings, with each one's variable name, flag, default, help text and roles.
 
 use std::fmt;
 
@@ -6,19 +6,19 @@ use ringhold_model::config::{Backend, Strategy};
 
 #[derive(Debug)]
 pub(crate) struct Variable {
-    /// Name in the environment and in `.env` files.
+    /// The name in the environment and in `.env` files.
     pub(crate) name: &'static str,
-    /// Name as a flag, without the dashes.
+    /// The name of the flag, without the leading dashes.
     pub(crate) flag: &'static str,
-    /// Default as text; empty: none.
+    /// The default value as text, or empty if there is none.
     pub(crate) default: &'static str,
-    /// What it does, one line.
+    /// The one-line help text.
     pub(crate) help: &'static str,
-    /// What it may be, as said in a fault.
+    /// A description of the valid values, for error messages.
     pub(crate) expected: &'static str,
-    /// The roles that have it as a flag.
+    /// The roles whose command accepts the flag.
     pub(crate) roles: &'static [Role],
-    /// How it is hidden when settings are shown.
+    /// How much of the value is masked when it is displayed.
     pub(crate) secrecy: Secrecy,
 }
 
@@ -27,10 +27,10 @@ impl Variable {
         VARIABLES.iter().find(|variable| variable.name == name)
     }
 
-    /// `text` as it may be shown to people.
+    /// Returns a value of this variable with its secret parts masked.
     pub(crate) fn masked(&self, text: &str) -> String {
         match self.secrecy {
-            // A private key in the place of its file's path.
+            // Mask a private key that was pasted in place of its file's path.
             Secrecy::Open if text.contains("-----BEGIN ") => MASK.to_owned(),
             Secrecy::Open => text.to_owned(),
             Secrecy::Secret if text.is_empty() => String::new(),
@@ -40,14 +40,14 @@ impl Variable {
     }
 }
 
-/// Which process reads a setting.
+/// The kind of process that reads a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// Nodes and a router in one process.
+    /// `ringhold dev`, which runs nodes and a router in one process.
     Dev,
     Node,
     Router,
-    /// `ringhold settings`, which only shows them.
+    /// `ringhold settings`, which only displays the settings.
     Show,
 }
 
@@ -62,14 +62,14 @@ impl fmt::Display for Role {
     }
 }
 
-/// What of a value may be shown.
+/// How much of a value is masked when it is displayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Secrecy {
-    /// All of it.
+    /// Nothing is masked.
     Open,
-    /// Nothing.
+    /// The whole value is masked.
     Secret,
-    /// All but what stands before the `@` and a query.
+    /// The URL's credentials and query string are masked.
     Url,
 }
 
@@ -79,7 +79,7 @@ fn mask_url(text: &str) -> String {
     let Some((scheme, rest)) = text.split_once("://") else {
         return if text.contains('@') { MASK.to_owned() } else { text.to_owned() };
     };
-    // The last `@`, because an unescaped one may stand in a password.
+    // Split at the last `@`, because a password may contain an unescaped one.
     let hidden = match rest.rsplit_once('@') {
         Some((_, place)) => format!("{scheme}://{MASK}@{place}"),
         None => text.to_owned(),
@@ -118,7 +118,7 @@ const PATH: &str = "a path";
 const HOST_PORT: &str = "host:port, such as 127.0.0.1:7400 or node-1:7400";
 const HOST_PORTS: &str = "host:port, several separated by commas, such as node-1:7400,node-2:7400";
 
-/// Every variable, in the order in which they are shown.
+/// All settings, in display order.
 #[rustfmt::skip]
 pub(crate) const VARIABLES: &[Variable] = &[
     open(["CACHE_BACKEND", "cache-backend", "memory"], SERVING, "Default backend", Backend::ONE_OF),

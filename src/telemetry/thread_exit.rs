@@ -9,7 +9,7 @@ use tracing::{Event, Subscriber};
 use tracing_subscriber::{Layer, layer::Context};
 
 thread_local! {
-    /// It has no destructor, so it can be read until the thread has ended.
+    /// Set when the thread begins to exit. It has no destructor, so it stays readable until the thread has ended.
     static IS_EXITING: Cell<bool> = const { Cell::new(false) };
     static NOTES_EXIT: NotesExit = const { NotesExit };
 }
@@ -22,8 +22,8 @@ impl Drop for NotesExit {
     }
 }
 
-/// The writer for the formatter, which asks for it after it has created its buffer. Thread-locals are destroyed in reverse order, so the exit
-/// is noted while that buffer still exists.
+/// Returns the formatter's writer, and registers the exit marker. The formatter calls this after it has created its
+/// buffer. Thread-locals are destroyed in reverse order, so the marker fires while that buffer still exists.
 pub(super) fn stderr() -> io::Stderr {
     NOTES_EXIT.with(|_| ());
     io::stderr()

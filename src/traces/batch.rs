@@ -14,37 +14,37 @@ use tokio::{
 use super::{Ended, Message};
 use crate::settings::TraceSettings;
 
-/// Most spans in one request.
+/// The maximum number of spans in one export request.
 const SPANS_MAX: usize = 512;
-/// How long a span waits for others to leave with it.
+/// How long the first span of a batch waits for more spans.
 const WAIT: Duration = Duration::from_secs(1);
-/// Longest time for the collector to take the last batch, for which the end of the process waits.
+/// The timeout for the final batch, which delays the exit of the process.
 const LAST_MAX: Duration = Duration::from_secs(5);
 
-/// Where spans go, and from whom.
+/// The client of an OTLP collector.
 pub(super) struct Collector {
     client: Client,
     url: String,
-    /// Longest time for it to take a batch.
+    /// The timeout for exporting one batch.
     timeout: Duration,
     resource: Vec<(String, String)>,
 }
 
 impl Collector {
-    /// `resource` is what is said of this process.
+    /// Creates the client. `resource` holds the attributes that describe this process.
     pub(super) fn new(url: &str, settings: &TraceSettings, resource: Vec<(String, String)>) -> anyhow::Result<Self> {
-        // The second call of a process finds it done.
+        // This fails harmlessly if the provider is already installed.
         let _ = ringhold_rpc::tls::crypto_provider().install_default();
         let mut client = Client::builder().no_proxy().default_headers(settings.headers.clone());
         if url.starts_with("http://") {
-            // Without TLS no authorities are needed, and a container may have none.
+            // Without TLS, do not load the system's CAs, because a container may have none.
             client = client.tls_certs_only([]);
         }
         let client = client.build().context("no client for the collector of traces can be made")?;
         Ok(Self { client, url: url.to_owned(), timeout: settings.timeout, resource })
     }
 
-    /// Sends what comes, until the last one.
+    /// Exports spans until [`Message::Last`] arrives.
     pub(super) fn run(self, mut spans: Receiver<Message>) {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.expect("a runtime without threads needs a file descriptor or two");
@@ -79,7 +79,7 @@ impl Collector {
     }
 }
 
-/// The next spans, and whether they are the last ones.
+/// Collects the next batch of spans. Also returns whether it is the final one.
 async fn batch(spans: &mut Receiver<Message>) -> (Vec<Ended>, bool) {
     let mut batch = Vec::new();
     let mut next = spans.recv().await;
@@ -99,7 +99,8 @@ async fn batch(spans: &mut Receiver<Message>) -> (Vec<Ended>, bool) {
     }
 }
 
-/// An `ExportTraceServiceRequest` in the JSON of OTLP: ids in hexadecimal, long numbers as text.
+/// Builds an `ExportTraceServiceRequest` in OTLP's JSON encoding, with ids in hexadecimal and 64-bit numbers as
+/// strings.
 fn request(resource: &[(String, String)], spans: &[Ended]) -> Json {
     let text = |(name, value): &(String, String)| json!({"key": name, "value": {"stringValue": value}});
     let resource: Vec<_> = resource.iter().map(text).collect();

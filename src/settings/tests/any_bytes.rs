@@ -1,4 +1,4 @@
-//! A settings file of arbitrary bytes.
+//! Tests settings files with arbitrary content.
 
 use std::io::Write;
 
@@ -7,10 +7,10 @@ use crate::{
     settings::{Given, build},
 };
 
-/// Stands for a password, and must not be shown.
+/// A fake password, which must never appear in an error message.
 const CANARY: &str = "canary-5f1c";
 
-/// Reads `input` as a settings file: it starts nothing, or all that is wrong is named, without the secret in it.
+/// Parses `input` as a settings file, and checks that this neither panics nor leaks the password in an error message.
 fn settings(input: &[u8]) {
     let mut file = tempfile::NamedTempFile::new().expect("a file");
     let written = file.write_all(format!("REDIS_PASSWORD={CANARY}\n").as_bytes()).and_then(|()| file.write_all(input));

@@ -4,7 +4,8 @@ use super::variables::{Role, VARIABLES};
 
 const FILE: &str = include_str!("../../../docker-compose.cluster.yml");
 
-/// Addresses, zones and the data folder. The Compose file or the image fixes them, because the containers depend on them.
+/// The settings for addresses, zones and the data folder. The Compose file or the image sets them to fixed values,
+/// because the containers depend on them.
 const FIXED: [&str; 11] = [
     "HOST",
     "PORT",

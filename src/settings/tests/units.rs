@@ -1,4 +1,4 @@
-//! Sizes and times with units, and names in any letter case.
+//! Tests that settings accept sizes and durations with units, and names in any letter case.
 
 use super::{Given, VARIABLES, build};
 
