@@ -1,4 +1,5 @@
-//! What a write must obey: the bounds of the protocol, which routers check first and answer better, and its own conditions.
+//! Validates writes against the protocol's limits and evaluates their conditions. Routers check the same limits first,
+//! with better error messages.
 
 use ringhold_model::{
     FeatureLevel, Version,
@@ -15,7 +16,7 @@ use crate::{records::Slot, table::SpaceInfo};
 const STRUCTURES: &str = "hashes, lists, sets and sorted sets";
 const NOT_UPGRADED: &str = "values that are no JSON can be stored when all nodes are upgraded";
 
-/// Of a write that stores a record.
+/// Validates a write that stores a whole record or edits a structure.
 pub(crate) fn check_write(context: &RequestContext<'_>, op: &PointOp<'_>, record: &NewRecord<'_>) -> Result<(), Fault> {
     if let Action::Edit { edit, .. } = &op.action {
         return check_edit(context, op.key, edit);
@@ -37,7 +38,7 @@ pub(crate) fn check_new_record(context: &RequestContext<'_>, key: &str, record: 
     context.info.allowance.as_ref().map_or(Ok(()), |allowance| allowance.check_value(record.size()))
 }
 
-/// Of a change of members.
+/// Validates a change to a structure's members.
 pub(crate) fn check_edit(context: &RequestContext<'_>, key: &str, edit: &Edit<'_>) -> Result<(), Fault> {
     check_kind(edit.kind, context.level)?;
     check_home(context.info, None, STRUCTURES)?;
@@ -61,7 +62,8 @@ fn check_kind(kind: Kind, level: FeatureLevel) -> Result<(), Fault> {
     }
 }
 
-/// Some things are in memory alone. Rows of backends cannot change in part, and end with the time of their items.
+/// Rejects a memory-only feature, named by `what`, in a space whose items go to a backend. A backend's rows cannot be
+/// changed in part, and they expire with their items.
 fn check_home(info: &SpaceInfo, strategy: Option<Strategy>, what: &str) -> Result<(), Fault> {
     let strategy = strategy.unwrap_or(info.config.strategy);
     let setting = match info.backend {
@@ -72,20 +74,21 @@ fn check_home(info: &SpaceInfo, strategy: Option<Strategy>, what: &str) -> Resul
     Err(Fault::Unsupported(format!("{what} are kept in memory alone, not with {setting}")))
 }
 
-/// Whether a record with this strategy of its own has no row in a backend.
+/// Whether a record with this per-item strategy is stored only in memory, without a row in a backend.
 pub(crate) fn is_in_memory_alone(info: &SpaceInfo, strategy: Option<Strategy>) -> bool {
     info.backend == Backend::Memory && !strategy.unwrap_or(info.config.strategy).is_in_tiers()
 }
 
-/// What bounds a value bounds a member's.
+/// Applies the namespace's limit on value size to a member's name and value.
 fn check_member(info: &SpaceInfo, member: &Member<'_>) -> Result<(), Fault> {
     let size = member.name.len().max(member.value.len()) as u64;
     info.allowance.as_ref().map_or(Ok(()), |allowance| allowance.check_value(size))
 }
 
-/// Of a record that is to be stored where all nodes can do what `level` says.
+/// Checks a record's sizes, and that it uses no feature above the cluster's feature `level`.
 fn check_record(key: &str, record: &NewRecord<'_>, level: FeatureLevel) -> Result<(), Fault> {
-    // Copies could not read it. What the last release knows is looked at where backends are told.
+    // Replicas on an older release could not decode the strategy. Level 1 strategies are checked by the tiering code
+    // instead.
     if let Some(own) = record.strategy.filter(|own| own.level() > level.max(FeatureLevel::V1)) {
         return Err(Fault::Unsupported(format!("{own} works when all nodes are upgraded")));
     }
@@ -101,12 +104,12 @@ fn check_record(key: &str, record: &NewRecord<'_>, level: FeatureLevel) -> Resul
     if fits { check_conditions(&record.when) } else { Err(Fault::Malformed) }
 }
 
-/// Of the conditions of a write.
+/// Checks that a write has at most `CONDITIONS_MAX` conditions.
 pub(crate) fn check_conditions(when: &[Condition]) -> Result<(), Fault> {
     if when.len() <= CONDITIONS_MAX { Ok(()) } else { Err(Fault::Malformed) }
 }
 
-/// The first condition that does not hold for the live record. `token`: stands for its version, too.
+/// Returns the first condition that the live record fails. A condition that names the claim's `token` counts as met.
 pub(crate) fn unmet(when: &[Condition], there: Option<&Slot>, token: Option<Version>) -> Option<Conflict> {
     if when.is_empty() {
         return None;

@@ -1,4 +1,4 @@
-//! Claims to what is missing, and waiting for those of others.
+//! Stampede protection: lets one caller claim a missing key, and lets the others wait for that claim to end.
 
 use ringhold_model::{
     OpId, Version,
@@ -12,7 +12,8 @@ use crate::{
 };
 
 impl Engine {
-    /// Lets one caller load what is missing: decided by what the table shows, and told when that is committed.
+    /// Grants one caller the right to load a missing value. The decision may rest on uncommitted writes to the key, so
+    /// the response waits until they are committed.
     pub(crate) fn claim(
         &self,
         context: &RequestContext<'_>,
@@ -46,7 +47,8 @@ impl Engine {
         if self.shared.lease.holds_now() { Ok(outcome) } else { Err(Fault::NoLease) }
     }
 
-    /// Waits until a claim has ended and what was stored by it can be read; at most for so many milliseconds. `None`: there is nothing to wait for.
+    /// Returns a future that completes when the claim has ended and the value stored under it is readable, with the
+    /// longest useful wait in milliseconds. Returns `None` if there is nothing to wait for.
     pub fn claim_end(&self, location: RecordLocation, token: Version, now: Now) -> Option<(Commit, u64)> {
         let number = self.view.load().space(location.namespace, location.backend)?.number;
         let mut shard = self.shard_of(location.hash).lock();

@@ -1,4 +1,4 @@
-//! Turns a staged record into one effect: first the room for it, then the write.
+//! Stages a record for a program or transaction, and applies the staged record as one effect.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ pub(crate) struct Growth {
     pub bytes: u64,
 }
 
-/// A staged record that has its room, and the operation that applies it.
+/// A staged record whose room is reserved, and the operation that applies it.
 pub(crate) struct Ready {
     pub staged: Staged,
     /// The slot of the record that it replaces.
@@ -62,7 +62,7 @@ impl Engine {
         Ok((Staged::of(existing.map(|at| Record::of(shard.slots.get(at)))), existing))
     }
 
-    /// The room that applying `staged` takes.
+    /// Returns the additional items and bytes that applying `staged` needs.
     pub(crate) fn growth(
         &self,
         context: &RequestContext<'_>,
@@ -101,7 +101,8 @@ impl Engine {
         }))
     }
 
-    /// Applies a staged record, and remembers the result. A staged record without an effect still counts as a use, or ends a lease.
+    /// Applies a staged record and remembers the result for retries. Even without an effect, it counts as an access or
+    /// ends a claim.
     pub(crate) fn apply_staged(
         &self,
         context: &RequestContext<'_>,

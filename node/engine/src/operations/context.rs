@@ -1,4 +1,4 @@
-//! What operations of one frame have in common: whether a write may begin, what its answer waits for, and what is remembered of it.
+//! The steps that all writes share: admission, waiting for the commit, and remembering results for retries.
 
 use std::{cell::Cell, sync::Arc, time::Duration};
 
@@ -23,37 +23,38 @@ pub(crate) struct RequestContext<'a> {
     pub(crate) router: RouterId,
     pub(crate) lowest_open: u64,
     pub(crate) now: Now,
-    /// What a write to a backend outside stores, where that depends on what is there.
+    /// Set for a read-modify-write of an item in an external backend: the stub to store, and the record that it was
+    /// computed from.
     pub(crate) stub_write: Option<&'a StubWrite<'a>>,
-    /// See [`Engine::restore`].
+    /// Whether the request comes from [`Engine::restore`], which needs no lease and no replicas.
     pub(crate) is_restored: bool,
     pub(crate) retry: bool,
     pub(crate) any_copy: bool,
-    /// In-sync members without which nothing is written.
+    /// The minimum number of in-sync replicas that a write needs.
     pub(crate) copies_min: u8,
-    /// What all nodes can do.
+    /// The feature level that all nodes support.
     pub(crate) level: FeatureLevel,
     /// The request's place in the queue of a held key, if it has waited.
     pub(crate) turn: Option<Turn>,
     /// The part of the request's wait that is deducted from the time of the holds that it acquires, in milliseconds.
     pub(crate) waited_ms: u64,
-    /// The bytes of replies that the request's programs have made so far.
+    /// The total size of the replies that the request's programs have produced so far.
     pub(crate) reply_bytes: Cell<usize>,
     /// The CPU time that the request's scripts have taken so far.
     pub(crate) script_time: Cell<Duration>,
-    /// While a staged record is applied: the names that its program gave to its writes.
+    /// The keyspace event names for the staged record that is being applied, as its program set them.
     pub(crate) event_names: Cell<EventNames>,
 }
 
-/// What an operation of a frame waits for.
+/// Registers the commits that one operation's response must wait for.
 pub(crate) struct Waits<'a> {
     pub(crate) tickets: &'a mut Tickets,
-    /// Its place in the frame.
+    /// The operation's position in its request.
     pub(crate) at: u32,
 }
 
 impl Waits<'_> {
-    /// Waits for an effect, if copies still have to take it.
+    /// Makes the response wait until the effect `seq` is committed. `None` means that it is committed already.
     pub(crate) fn on(&mut self, part: &mut RangeState, seq: Option<u64>) {
         if let Some(seq) = seq.filter(|_| !FailPoint::AnswerBeforeCommit.is_set()) {
             self.tickets.wait(&mut part.waiters, seq, self.at);
@@ -61,7 +62,7 @@ impl Waits<'_> {
         }
     }
 
-    /// Waits for all that the table shows of a key: what was decided by it holds only then.
+    /// Makes the response wait for all uncommitted effects on the key, because the result may depend on them (rule S5).
     pub(crate) fn on_key(&mut self, part: &mut RangeState, hash: u64) {
         if part.range.is_uncommitted() {
             let seq = part.range.last_uncommitted(|effect| effect.hash == hash);
@@ -92,8 +93,9 @@ impl<'a> RequestContext<'a> {
         }
     }
 
-    /// Whether a write may begin, under the lock under which it is done: lease, role, epoch, namespace, what became of it
-    /// before, copies. `Some`: it was done before, with this outcome.
+    /// Decides whether a write may start. It checks the lease, namespace, role, epoch, operation id, replica count,
+    /// replication backlog and holds. The caller must keep the shard locked until the write is applied. Returns the
+    /// earlier outcome if this is a retry of an applied write.
     #[inline(always)]
     pub(crate) fn admit(
         &self,
@@ -123,8 +125,8 @@ impl<'a> RequestContext<'a> {
         Ok(None)
     }
 
-    /// Returns the outcome of a commit that was applied before. Full queues do not refuse a commit, because that would leave a part of its
-    /// transaction; the number of holds bounds what they take in addition.
+    /// Admits a transaction's commit, or returns its earlier outcome if it was applied before. Full queues do not
+    /// refuse a commit, because that would leave the transaction half applied; the limit on holds bounds the overshoot.
     pub(crate) fn admit_commit(
         &self,
         engine: &Engine,
@@ -165,7 +167,8 @@ impl<'a> RequestContext<'a> {
         }
     }
 
-    /// A range that is not open yet may wait for members that do not answer: from now on somebody wants it to go on.
+    /// Checks the role and epoch. A takeover may be blocked by an unreachable member, so this also records that a
+    /// request is waiting, which allows the member to be excluded (rule L9).
     #[inline(always)]
     fn check_taken_over(&self, range: &mut Range<Effect>, op: &PointOp<'_>) -> Result<(), Fault> {
         let checked = range.check(op.epoch, self.view);
@@ -179,7 +182,7 @@ impl<'a> RequestContext<'a> {
         checked
     }
 
-    /// The token of who may load what the operation is about, and store it with its tags.
+    /// Returns the token of the key's claim, if that claim still allows storing a value with this write's tags.
     pub(crate) fn token(&self, shard: &Shard, op: &PointOp<'_>) -> Option<Version> {
         let tags = match &op.action {
             Action::Set { record, .. } | Action::Swap { record, .. } | Action::Increment { record, .. } => {
@@ -190,12 +193,12 @@ impl<'a> RequestContext<'a> {
         shard.claims.token((self.info.number, op.hash), tags, self.now.mono_ms)
     }
 
-    /// How the result of a write is told to copies.
+    /// Builds the operation record that is replicated with the write's effect (rule S4).
     pub(crate) fn op_record(&self, id: OpId, result: OpResult) -> OpRecord {
         OpRecord { id, lowest_open: self.lowest_open, result }
     }
 
-    /// Whether what a placed write was made from is there still.
+    /// Checks that the record from which a stub write was computed is still the current one.
     pub(crate) fn check_former(&self, there: Option<&Slot>) -> Result<(), Fault> {
         let Some(stub_write) = self.stub_write else { return Ok(()) };
         let version = stub_write.former.map(|item| item.block.version());
@@ -204,8 +207,8 @@ impl<'a> RequestContext<'a> {
 }
 
 impl Engine {
-    /// Remembers that a write changes nothing, by the record that is there or by its absence. Like a read, this is true only if
-    /// the lease held until now; and only when what the table shows is committed.
+    /// Completes a write that has no effect, such as one whose condition failed, and remembers its result. Like a read,
+    /// the result is valid only if the lease still holds, and only once the key's earlier effects are committed.
     pub(crate) fn refuse(
         &self,
         shard: &mut Shard,
@@ -216,7 +219,7 @@ impl Engine {
         self.remember_no_effect(shard, op, (id, result), waits).map(|copies| self.outcome(id, result, copies))
     }
 
-    /// Does the work of [`Engine::refuse`] for a caller that has the outcome already. Returns the number of replicas.
+    /// Like [`Engine::refuse`], for a caller that builds the outcome itself. Returns the number of replicas.
     pub(crate) fn remember_no_effect(
         &self,
         shard: &mut Shard,
@@ -234,7 +237,8 @@ impl Engine {
         Ok(part.range.copies())
     }
 
-    /// Orders that the record of an operation goes, and remembers the result. What is returned with it is to be dropped after unlocking.
+    /// Orders the deletion of the record in slot `at` and remembers the result. Drop the returned record after
+    /// unlocking the shard.
     pub(crate) fn apply_delete(
         &self,
         context: &RequestContext<'_>,
@@ -260,7 +264,7 @@ impl Engine {
         (self.outcome(id, result, copies), removed)
     }
 
-    /// The answer that a remembered result stands for.
+    /// Converts a remembered result into the outcome that is sent to the router.
     #[inline(always)]
     pub(crate) fn outcome(&self, id: OpId, result: OpResult, copies: u8) -> Outcome {
         match result {
@@ -270,7 +274,8 @@ impl Engine {
             OpResult::Counted { value, version, ttl_ms } => Outcome::Counted { value, version, ttl_ms, copies },
             OpResult::Swapped { version, ttl_ms, strategy, found } => {
                 let previous = if found { self.shared.stored_replies.replaced_by(id).map(Box::new) } else { None };
-                // It was applied, but what its answer needs is no longer kept: nobody waits for it.
+                // The swap was applied, but the previous value has been discarded because its router had stopped
+                // waiting for it.
                 if found && previous.is_none() {
                     return Outcome::Failed(Fault::Unknown);
                 }

@@ -1,4 +1,4 @@
-//! Keeps the operations on one key in order when the router has to send one of them again, or has to run it itself.
+//! Keeps the operations on one key in order when the router has to retry one of them, or has to run it itself.
 
 use ringhold_model::wire::Fault;
 
@@ -9,19 +9,20 @@ use crate::table::Outcome;
 pub struct Deferred(Vec<(u64, Fault)>);
 
 impl Deferred {
-    /// The fault that the next operation on this key gets, if it must not be executed.
+    /// Returns the fault with which the next operation on this key must fail, if the key is deferred.
     #[inline]
     pub fn behind(&self, hash: u64) -> Option<Fault> {
         self.0.iter().find(|(deferred, _)| *deferred == hash).map(|(_, fault)| fault.clone())
     }
 
-    /// Notes the outcome of an operation.
+    /// Records an operation's outcome, and defers its key if the router will retry or run the operation.
     #[inline]
     pub fn note(&mut self, hash: u64, outcome: &Outcome) {
         self.0.extend(Self::fault_behind(outcome).map(|fault| (hash, fault)));
     }
 
-    /// The fault for later operations on the key of an operation with this outcome. `None`: they may be executed.
+    /// Returns the fault for the operations that follow one with this outcome on the same key, or `None` if they may be
+    /// executed.
     #[inline]
     pub fn fault_behind(outcome: &Outcome) -> Option<Fault> {
         match outcome {

@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl Engine {
-    /// Removes a record.
+    /// Deletes a key if the conditions hold.
     pub(crate) fn delete(
         &self,
         context: &RequestContext<'_>,

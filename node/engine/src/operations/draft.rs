@@ -1,4 +1,4 @@
-//! Records on their way into the table: their bytes, their charge, and what the answer tells besides.
+//! Builds the record that a write will store, and computes its memory charge.
 
 use std::borrow::Cow;
 
@@ -18,11 +18,11 @@ pub(crate) struct Draft {
     pub(crate) ttl_ms: Option<u64>,
     pub(crate) accessed_at_ms: u64,
     pub(crate) access_count: u64,
-    /// What the answer tells besides.
+    /// Extra data for the response.
     pub(crate) made: Made,
 }
 
-/// What came of a write that depends on the record that was there.
+/// The part of a write's result that depends on the existing record, such as the sum of an increment.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Made {
     Nothing,
@@ -30,18 +30,18 @@ pub(crate) enum Made {
     Members(Members),
 }
 
-/// What a write makes of the record that is there.
+/// The result of evaluating a write against the existing record.
 pub(crate) enum Decided {
-    /// This takes its place.
+    /// The write stores this record.
     Stored(Draft),
-    /// The same.
+    /// The write has no effect.
     Same(OpResult),
-    /// Nothing: its last member went.
+    /// The write removes a structure's last member, which deletes the key.
     Gone(OpResult),
 }
 
 impl Engine {
-    /// The bytes of a new record.
+    /// Builds a new record, compressed and encrypted as its space requires.
     #[inline(always)]
     pub(crate) fn draft(
         &self,
@@ -73,7 +73,7 @@ impl Engine {
         })
     }
 
-    /// What a block is charged, if it fits at all.
+    /// Returns a block's memory charge, or an error if it would not fit even on an empty node.
     pub(crate) fn fitting(&self, context: &RequestContext<'_>, block: &Block) -> Result<u64, Fault> {
         let charge = (self.shared.charge)(block);
         self.check_fits(&context.info.pool, charge).map(|()| charge)

@@ -1,4 +1,5 @@
-//! Changes of single members: a new structure is made of the one that is there, with which it shares all that stays.
+//! Changes single members of a structure. The result is a new structure that shares its unchanged parts with the old
+//! one.
 
 use ringhold_model::wire::{Conflict, Edit, Fault, PointOp, Ttl};
 
@@ -13,7 +14,7 @@ use crate::{
 };
 
 impl Engine {
-    /// What the edit makes of the live record.
+    /// Evaluates an edit against the live record.
     pub(crate) fn edited(
         &self,
         context: &RequestContext<'_>,
@@ -71,7 +72,7 @@ pub(crate) fn apply_edit(
     Ok((block, edited))
 }
 
-/// Why an edit does not work on a record.
+/// Returns a conflict if the record is not a structure of the kind that the edit expects.
 pub(crate) fn other_kind(edit: &Edit<'_>, there: &Block) -> Option<Conflict> {
     let is_it = there.data_type() == edit.kind && there.structure().is_some();
     (!is_it).then(|| Conflict::OtherKind { version: there.version() })

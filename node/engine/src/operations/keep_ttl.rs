@@ -9,10 +9,10 @@ use super::{
 use crate::records::Slot;
 
 impl RequestContext<'_> {
-    /// The record with the TTL that it gets in place of `there`. The caller holds the shard's lock.
+    /// Returns `record` with the TTL that it inherits from the existing record. The caller holds the shard's lock.
     ///
     /// # Errors
-    /// The key is missing, and the TTL for a new item has a stale window, which only memory supports.
+    /// The key is missing, and the TTL for a new item has a stale window, which only the memory backend supports.
     pub(super) fn with_kept_ttl<'r>(
         &self,
         key: &str,
@@ -26,7 +26,8 @@ impl RequestContext<'_> {
         check_new_record(self, key, &record).map(|()| record)
     }
 
-    /// The TTL that continues a record's remaining time and stale window. The window ends if the new record goes to a backend.
+    /// Returns a TTL that continues a record's remaining time and stale window. The window is dropped if the new record
+    /// goes to a backend.
     pub(super) fn kept_ttl(&self, record: &NewRecord<'_>, ttl_ms: Option<u64>, stale_ms: u64) -> Ttl {
         match ttl_ms {
             None => Ttl::Never,

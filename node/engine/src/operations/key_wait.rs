@@ -1,4 +1,4 @@
-//! Waiting until a key holds a structure.
+//! Lets a blocking command, such as `BLPOP`, wait until a key holds a structure.
 
 use ringhold_model::{
     config::Backend,
@@ -8,8 +8,8 @@ use ringhold_model::{
 use crate::table::{Commit, Engine, Now};
 
 impl Engine {
-    /// Returns `None` if the key holds a structure of the wanted kind. Otherwise returns a future that completes when it is worth asking again:
-    /// after the next write to the key, or at the end of the range's epoch.
+    /// Returns `None` if the key holds a structure of the wanted kind. Otherwise returns a future that completes when
+    /// the caller should check again: after the next write to the key, or at the end of the range's epoch.
     ///
     /// # Errors
     /// This node does not serve the key's range in the request's epoch, or the namespace is unknown.

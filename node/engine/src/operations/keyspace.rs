@@ -15,7 +15,8 @@ use ringhold_model::{
 use super::stage::Stage;
 use crate::records::Block;
 
-/// The most members that one read of a program may select. More would occupy the shard for too long.
+/// The maximum number of members that one read in a program may select. A larger read would hold the shard's lock for
+/// too long.
 const PICKED_MEMBERS_MAX: u64 = 100_000;
 
 impl Stage<'_> {
@@ -89,7 +90,7 @@ impl OneKey<'_> {
     }
 }
 
-/// Keeps a fault for the runner, and returns the error that stops the command.
+/// Saves a fault for the program's runner, and returns the error that aborts the command.
 fn interrupt(kept: &mut Option<Fault>, fault: Fault) -> Error {
     *kept = Some(fault);
     Error::INTERRUPTED
@@ -136,7 +137,7 @@ impl Keyspace for OneKey<'_> {
             let member = ringhold_model::members::Member { name, value: kept };
             let opened = self.stage.engine.told(self.stage.context.info.key(), block, member);
             *value = opened.map_err(|fault| interrupt(&mut self.fault, fault))?;
-            // A short compressed value can stand for a long one.
+            // A small compressed value can expand to a large one, so the expanded size is limited too.
             opened_bytes += value.len();
             if opened_bytes > 2 * PROGRAM_REPLY_BYTES_MAX {
                 return Err(interrupt(&mut self.fault, Fault::RunInRouter));

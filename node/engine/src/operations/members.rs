@@ -1,5 +1,5 @@
-//! Members on their way into structures and out of them. The values of a hash and the elements of a list are compressed and encrypted one
-//! by one. Names and scores are not, because members are found by them.
+//! Seals and opens the members of structures. The values of a hash and the elements of a list are compressed and
+//! encrypted one by one. Names and scores are not, because lookups need them.
 
 use std::borrow::Cow;
 
@@ -18,13 +18,13 @@ use crate::{
     table::{Engine, Outcome, SpaceInfo},
 };
 
-/// About how many bytes of members one operation answers.
+/// The approximate limit on the bytes of members in one operation's response.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
 type SpaceKey = (NamespaceId, Backend);
 
 impl Engine {
-    /// Does something with an edit whose values are as a structure holds them.
+    /// Calls `act` with a version of the edit whose values are sealed for storage.
     pub(crate) fn with_kept<T>(
         &self,
         info: &SpaceInfo,
@@ -40,7 +40,7 @@ impl Engine {
         act(&Edit { kind: edit.kind, remove: edit.remove.clone(), put, ttl: edit.ttl, when: edit.when.clone() })
     }
 
-    /// The value of a whole structure with its members' values as it holds them.
+    /// Seals each member value of an encoded structure for storage.
     pub(crate) fn kept_whole<'a>(
         &self,
         info: &SpaceInfo,
@@ -72,7 +72,7 @@ impl Engine {
         Ok(self.shared.sealer.open_member(member.value, place(space, block.key(), member.name))?)
     }
 
-    /// The record of a structure with all members in the place of its value, as they were written.
+    /// Returns a structure's record with all its members opened and encoded as one value.
     pub(crate) fn whole_structure(&self, space: SpaceKey, block: &Block) -> Result<Block, Fault> {
         let mut value = Vec::new();
         for member in block.structure().into_iter().flat_map(|structure| structure.members()) {
@@ -81,7 +81,8 @@ impl Engine {
         Ok(block.with_value(&value))
     }
 
-    /// Puts what an operation asks for into the place of a structure; of another record nothing but what it is.
+    /// Replaces the value of a hit with the members that `pick` selects. A record that is not a structure gets an empty
+    /// value, so that only its type and metadata are returned.
     pub(super) fn pick_members(&self, context: &RequestContext<'_>, pick: &Pick<'_>, outcome: &mut Outcome) {
         let (space, Outcome::Hit(item)) = (context.info.key(), &mut *outcome) else { return };
         if *pick == Pick::Nothing {

@@ -1,4 +1,20 @@
-//! Reads and writes of single keys.
+//! Reads and writes of single keys, as a range's primary executes them.
+//!
+//! Every write takes the same steps under its shard's lock. It is admitted (lease, role, epoch and operation id),
+//! evaluated against the current record, given room within the quota and the limits, and ordered as an effect. Its
+//! response then waits until the effect is committed.
+//!
+//! Invariants, by their numbers in docs/correctness.md:
+//!
+//! - Only a node with a lease serves (L1), and a read checks the lease after it has read the value (L8).
+//! - A retried write is applied once and gets its original result (S4).
+//! - A write is evaluated against all earlier writes, but reads see only committed ones (S5).
+//! - Operations on a key that a transaction holds wait for the hold to end (S6).
+//!
+//! Reading order: `point` (the entry point), `reads`, `context` (admission), `room` (quota and limits), then the direct
+//! writes `write`, `delete`, `touch` and `edit`. Redis commands and transactions work on a staged copy of the record
+//! instead: `stage`, `keyspace`, `run`, `transact` and `commit`. `prepare` and `stub_write` are the two halves of a
+//! write to an external backend.
 
 pub(super) mod check;
 mod claim;

@@ -1,4 +1,5 @@
-//! Reads and writes of single keys, by frames. What reads do is in `reads`, what writes do in `write`, `delete` and `touch`.
+//! The entry point for requests on single keys. It dispatches each operation to `reads`, `write`, `delete`, `touch`,
+//! `run` or `transact`.
 
 use std::iter;
 
@@ -26,9 +27,10 @@ struct Mode<'a> {
 }
 
 impl Engine {
-    /// Does the operations of a frame in order; one outcome each.
+    /// Executes a request's operations in order and returns one outcome for each.
     ///
-    /// The caller has made sure that the engine's view is at least the request's. Never blocks beyond the shards' locks.
+    /// The caller must ensure that the engine's view is at least as new as the request's. This blocks only on shard
+    /// locks.
     pub fn execute(&self, request: &PointRequest<'_>, now: Now) -> Executed {
         self.run(request, Mode::default(), now)
     }
@@ -43,15 +45,17 @@ impl Engine {
         self.run(request, Mode { turn: Some(turn), waited_ms, ..Mode::default() }, now)
     }
 
-    /// Does the one operation of a frame as [`Engine::execute`] would, with a value that a backend outside keeps.
+    /// Like [`Engine::execute`], for a request with a single write whose value has been stored in an external backend.
     ///
-    /// Fails with [`Fault::NotCommitted`], and changes nothing, when another record is there by now than the one given.
+    /// Fails with [`Fault::NotCommitted`], and changes nothing, if the key's record has changed since the value was
+    /// computed.
     pub fn write_stub(&self, request: &PointRequest<'_>, stub_write: &StubWrite<'_>, now: Now) -> Executed {
         self.run(request, Mode { stub_write: Some(stub_write), ..Mode::default() }, now)
     }
 
-    /// Does the operations of a frame without a lease and whatever copies there are to be: nobody is told of them yet. The caller has
-    /// made sure that their ranges have no other member, so that nothing of it goes into a history.
+    /// Executes writes that rebuild the index, without checking the lease or the replica count, because no client can
+    /// see them yet. The caller must ensure that their ranges have no other member, so that the writes need no
+    /// replication.
     pub fn restore(&self, request: &PointRequest<'_>, now: Now) -> Vec<Outcome> {
         self.run(request, Mode { is_restored: true, ..Mode::default() }, now).outcomes
     }

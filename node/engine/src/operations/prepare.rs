@@ -1,4 +1,5 @@
-//! The first half of a write to a backend outside: whether it may be done, before the backend is told anything.
+//! The first half of a write to an external backend: checks that the write is allowed before anything is sent to the
+//! backend.
 
 use ringhold_model::{
     Generation, MembershipId, OpId,
@@ -16,23 +17,25 @@ use crate::{
     table::{Engine, Now, Outcome},
 };
 
-/// Attempts of one operation between which expired records are freed. The router retries one that needs more.
+/// The maximum number of attempts at one operation, between which expired records are freed. After that, the router
+/// retries it.
 const ATTEMPTS_MAX: u32 = 16_384;
 
-/// What is to be done with a write.
+/// The verdict on a write, before it is sent to its backend.
 #[derive(Debug)]
 pub enum Prepared {
-    /// The backend may be told. A new record lives for so many milliseconds; `None`: it does not expire.
+    /// The write may be sent to the backend. Holds the new record's TTL in milliseconds, or `None` if it does not
+    /// expire.
     Go(Option<u64>),
-    /// It was done before: [`Engine::execute`] tells its result and changes nothing.
+    /// The write was applied before. [`Engine::execute`] returns its result and changes nothing.
     Known,
-    /// This is its outcome.
+    /// The write ends with this outcome, and must not be sent to the backend.
     Told(Outcome),
 }
 
 impl Engine {
-    /// Looks at each operation of a frame as [`Engine::execute`] would, and changes nothing. What it says of a key holds until
-    /// another write to it is executed, except that the record may go.
+    /// Checks each operation of a request as [`Engine::execute`] would, without applying it. A verdict stays valid
+    /// until another write to its key is executed, except that the record may expire or be evicted.
     pub fn prepare(&self, request: &PointRequest<'_>, now: Now) -> Vec<Prepared> {
         let view = self.view.load();
         let Some(info) = view.space(request.namespace, request.backend) else {
@@ -43,12 +46,13 @@ impl Engine {
         prepared.map(|prepared| prepared.unwrap_or_else(|fault| Prepared::Told(Outcome::Failed(fault)))).collect()
     }
 
-    /// The generation that a record at this location has when it is written now. `None`: there is no such space.
+    /// Returns the generation that a record written at this location now would get, or `None` if the space does not
+    /// exist.
     pub fn generation(&self, location: RecordLocation) -> Option<Generation> {
         self.home(location).map(|(generation, _)| generation)
     }
 
-    /// The same with this node's membership in the range.
+    /// Like [`Engine::generation`], but also returns this node's membership in the location's range.
     pub fn home(&self, location: RecordLocation) -> Option<(Generation, MembershipId)> {
         let view = self.view.load();
         let info = view.space(location.namespace, location.backend)?;
@@ -94,7 +98,7 @@ impl Engine {
         let mut charge = 0;
         if let Some(record) = record {
             check_write(context, op, record)?;
-            // It has to fit.
+            // Building the record also checks that it can fit at all.
             charge = self.draft(context, op, record, Made::Nothing)?.charge;
         }
         let mut shard = self.shard_of(op.hash).lock();
@@ -110,7 +114,7 @@ impl Engine {
             _ => None,
         });
         match conflict {
-            // Like a read, true only under a lease that holds after it.
+            // Like a read, a conflict is valid only if the lease still holds afterwards (rule L8).
             Some(_) if !self.shared.lease.holds_now() => Err(Fault::NoLease),
             Some(conflict) => Ok(Prepared::Told(Outcome::Conflict(conflict))),
             None => {

@@ -1,5 +1,5 @@
-//! Reads of single keys, and frames of nothing else: those read all keys of a shard under one hold of its lock. The order of uses stays
-//! that of the frame.
+//! Reads of single keys. A request that contains only reads is grouped by shard, so that each lock is taken once per
+//! batch. The eviction policies still see the accesses in request order.
 
 use std::iter;
 
@@ -15,7 +15,7 @@ use crate::{
 };
 
 impl Engine {
-    /// Reads the keys of a frame.
+    /// Executes a request that contains only reads.
     pub(crate) fn read_all(&self, context: &RequestContext<'_>, ops: &[PointOp<'_>]) -> Vec<Outcome> {
         let mut outcomes = Vec::with_capacity(ops.len());
         let mut deferred = Deferred::default();
@@ -52,19 +52,20 @@ impl Engine {
         }
     }
 
-    /// Reads a key.
+    /// Reads one key.
     pub(crate) fn read(&self, context: &RequestContext<'_>, op: &PointOp<'_>) -> Result<Outcome, Fault> {
         let mut shard = self.shard_of(op.hash).lock();
         let outcome = self.read_in(context, &mut shard, op, (&mut self.shared.ticks(1), 0))?;
         if self.may_answer() { Ok(outcome) } else { Err(Fault::NoLease) }
     }
 
-    /// Whether what was read under a lock that is still held may be told: a lease that holds now held then (rule L8).
+    /// Whether a value that was just read may be returned. Call it before unlocking: if the lease holds now, it held
+    /// during the read (rule L8).
     fn may_answer(&self) -> bool {
         self.shared.lease.holds_now() || FailPoint::ReadWithoutLease.is_set()
     }
 
-    /// At the range's primary, or at any in-sync copy if the router allows it.
+    /// Reads a key as the range's primary, or as an in-sync replica if the router allows that.
     fn read_in(
         &self,
         context: &RequestContext<'_>,
@@ -81,13 +82,14 @@ impl Engine {
             Ok(()) => {
                 self.check_not_held(context, shard, part, op)?;
                 if shard.relist(&self.shared, part) > 0 {
-                    // What was listed just now has later ones than those that were taken for the frame.
+                    // The records that were just listed got later ticks than those reserved for this batch, so reserve
+                    // new ones.
                     *first_tick = self.shared.ticks(ROUND as u64);
                 }
                 Ok(self.read_here(context, shard, part, op, *first_tick + at))
             }
-            // A primary that has not taken over yet answers as a copy does: what it knows to be committed is the newest that anybody was
-            // told (rule L9).
+            // During its takeover, a new primary serves reads like a replica. No client can have seen anything newer
+            // than what it knows to be committed (rule L9).
             Err(fault) if range.is_in_sync() && (context.any_copy || fault == Fault::Busy) => {
                 let shown = range.check_copy().and_then(|()| self.read_copy(context, shard, part, op));
                 shown.map_err(|not_yet| if context.any_copy { not_yet } else { fault })
@@ -116,7 +118,7 @@ impl Engine {
         Ok(())
     }
 
-    /// At the primary. What is not committed is not shown.
+    /// Reads at the primary. If the key has uncommitted writes, this returns the record from before them (rule S5).
     fn read_here(
         &self,
         context: &RequestContext<'_>,
@@ -157,7 +159,8 @@ impl Engine {
         Outcome::Hit(Item::of(slot, info, now))
     }
 
-    /// At a copy, which answers only what it knows to be committed, and changes nothing but counts.
+    /// Reads at a replica, which responds only if it knows that the key's last write is committed. Only statistics are
+    /// updated.
     fn read_copy(
         &self,
         context: &RequestContext<'_>,

@@ -15,10 +15,10 @@ use crate::{
     table::{Engine, Outcome},
 };
 
-/// Evictions that one write may cause before it gives up: more than the smallest items that fit into a value of 1 MiB.
+/// The maximum number of evictions for one write. It exceeds the number of minimum-size items in 1 MiB.
 const EVICTIONS_MAX: u32 = 16_384;
 
-/// How often a write for which nothing can be evicted is tried again.
+/// The number of attempts that a write makes while nothing can be evicted.
 const PATIENCE: u32 = 64;
 
 /// The limit that an attempt ran into.
@@ -27,12 +27,14 @@ pub(crate) struct Shortfall {
     pub short: Short,
     /// The bytes that the write needs in addition to the record that it replaces.
     pub charge: u64,
-    /// The items and bytes that a write needs which is expensive to repeat. They are all freed before its next attempt.
+    /// Set for a write that is expensive to repeat: the items and bytes that it needs, which are all freed before its
+    /// next attempt.
     pub needs: Option<(u64, u64)>,
 }
 
 impl Engine {
-    /// Calls `attempt` until it has room. Its argument says how much of the limits it has to leave to replicas.
+    /// Calls `attempt` until it finds room, evicting in between. The argument of `attempt` is the margin that it must
+    /// leave free for replicas.
     #[inline(always)]
     pub(crate) fn with_room(
         &self,
@@ -41,7 +43,7 @@ impl Engine {
         mut attempt: impl FnMut(Margin) -> Result<Result<Outcome, Shortfall>, Fault>,
     ) -> Result<Outcome, Fault> {
         let now_ms = context.now.mono_ms;
-        // A router repeats a busy write until its deadline, but soon gives up on an overloaded node.
+        // A router retries a `Busy` write until its deadline, but soon gives up on an `Overloaded` node.
         let room_is_coming = || if is_in_backend(context, op) { Fault::Overloaded } else { Fault::Busy };
         let (mut margin, mut patience, mut is_last, mut left) = (Margin::Copies, PATIENCE, false, EVICTIONS_MAX);
         while left > 0 {
@@ -63,13 +65,15 @@ impl Engine {
             while is_freed && left > 0 && needs.is_some_and(is_short) && evict() {
                 left -= 1;
             }
-            // One record goes for one that comes. Evicting more would only make room for replicas, which then keep it.
+            // After one eviction the write may use the margin. Evicting more would only make room for replicas, which
+            // would then keep it.
             margin = Margin::None;
             if !is_freed {
-                // Nothing can go: the records belong to other primaries, or are on their way into the table just now.
+                // Nothing is evictable: the records are led by other nodes, or their writes have reserved room but are
+                // not in the table yet.
                 patience -= if needs.is_some() { PATIENCE / 4 } else { 1 };
                 if patience == 0 {
-                    // Records that make no room of the kind that is short need not go.
+                    // Ask only for the resource that is short, so that other nodes evict nothing that would not help.
                     let budget = self.budget(&pool, short);
                     let lacking = match budget.short(1, charge) {
                         (0, 0) => (1, charge),
@@ -85,8 +89,8 @@ impl Engine {
     }
 }
 
-/// Whether a backend keeps the write's value. The tiering code then handles a lack of room in memory, which it knows as `Overloaded`. It
-/// takes any other fault for a write whose outcome is unknown, because the row has been written already.
+/// Whether a backend stores the write's value. The tiering code handles a lack of memory for such a write only if the
+/// fault is `Overloaded`. It treats any other fault as an unknown outcome, because the row has been written already.
 fn is_in_backend(context: &RequestContext<'_>, op: &PointOp<'_>) -> bool {
     context.stub_write.is_some()
         || context.info.backend != Backend::Memory

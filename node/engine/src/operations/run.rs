@@ -1,4 +1,5 @@
-//! Programs on one key: queries, which take the path of reads, and runs, which make at most one effect and remember their reply.
+//! Runs programs on one key. A query is read-only and takes the read path. A run produces at most one effect, and its
+//! reply is kept for retries.
 
 use bytes::Bytes;
 use ringhold_model::{
@@ -21,7 +22,8 @@ use crate::{
 };
 
 impl Engine {
-    /// Replaces the record that a query has read by the replies of its program. No lock is held: the record cannot change.
+    /// Runs a query's program on the record that was read, and replaces the outcome with the replies. Records are
+    /// immutable, so this needs no lock.
     pub(crate) fn finish_query(
         &self,
         context: &RequestContext<'_>,
@@ -110,7 +112,8 @@ impl Engine {
         Ok(Ok(Outcome::Ran { replies: Bytes::from(replies), has_written }))
     }
 
-    /// Keeps a reply for a retry. With encryption on, even a short one goes to the table, which seals it.
+    /// Keeps a reply for retries. Short replies are kept inline, unless encryption is on: then they are sealed and
+    /// stored separately like long ones.
     fn keep_reply(&self, context: &RequestContext<'_>, id: OpId, replies: &[u8]) -> KeptReply {
         let wants = context.info.sealing.wants;
         KeptReply::inline(replies).filter(|_| !wants.encryption).unwrap_or_else(|| {

@@ -1,7 +1,7 @@
 //! Runs a Lua script on the one key that it declares.
 //!
-//! The script holds its shard, so its budget is small. Whatever goes beyond the simple case is declined with nothing written, and the router
-//! runs the script again: another key, a command that is not a data command, any limit.
+//! The script runs under its shard's lock, so its budget is small. If it uses another key, calls anything but a data
+//! command or exceeds a limit, it is declined with nothing written, and the router runs it instead.
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
@@ -14,12 +14,13 @@ use ringhold_script::{Budget, Invocation, Sha1, Step};
 
 use super::keyspace::OneKey;
 
-/// The CPU time of one script, including its commands.
+/// The CPU time limit of one script, including its commands.
 const TIME_MAX: Duration = Duration::from_millis(1);
-/// More instructions than fit into that time.
+/// The instruction limit, which is set so high that `TIME_MAX` is normally reached first.
 const INSTRUCTIONS_MAX: u64 = 100_000;
 const MEMORY_BYTES_MAX: usize = 1024 * 1024;
-/// The CPU time of all scripts of one request, including their compilation. The thread serves nothing else meanwhile.
+/// The CPU time limit for all scripts of one request, including their compilation. The thread serves nothing else
+/// meanwhile.
 const REQUEST_TIME_MAX: Duration = Duration::from_millis(50);
 
 impl OneKey<'_> {
@@ -30,7 +31,8 @@ impl OneKey<'_> {
         reply: &mut Reply,
     ) -> Result<(), Fault> {
         let (context, clock) = (self.stage.context, self.stage.engine.shared.cpu_clock);
-        // If the first attempt has brought its node down, running it again would do the same to each replica in turn.
+        // A retry is declined: if the first attempt crashed its node, running it again would crash each replica in
+        // turn.
         if context.retry || code.text.len() > SCRIPT_BYTES_MAX || context.script_time.get() > REQUEST_TIME_MAX {
             return Err(Fault::RunInRouter);
         }
@@ -89,7 +91,8 @@ impl OneKey<'_> {
         Err(Fault::RunInRouter)
     }
 
-    /// The engine's clock has milliseconds, but scripts use the microseconds of `TIME` as unique names, so no two runs get the same time.
+    /// Returns a distinct time in microseconds for each run. The engine's clock has only milliseconds, but scripts use
+    /// the result of `TIME` as a unique name.
     fn unique_time_us(&self) -> u64 {
         /// A greater lead over the clock means that the clock was set back.
         const LEAD_US_MAX: u64 = 1_000_000;
@@ -100,7 +103,8 @@ impl OneKey<'_> {
     }
 }
 
-/// Whether this is a data command that the script may call. The router words the errors for all others.
+/// Whether this is a valid call of a data command that the script may use. For all other calls, the router produces the
+/// error.
 fn is_plain(name: &[u8], args: &[&[u8]], code: &ScriptCode<'_>, environment: Environment) -> bool {
     ringhold_commands::find(name).is_some_and(|spec| {
         let is_too_large = args.iter().any(|arg| arg.len() > environment.value_bytes_max);

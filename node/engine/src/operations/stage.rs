@@ -1,4 +1,5 @@
-//! Reads and writes of a staged record. They check the same limits as the actions of the same meaning, and change nothing when they fail.
+//! Reads and writes of a staged record. They check the same limits as the corresponding direct writes, and change
+//! nothing when they fail.
 
 use ringhold_model::{
     structure::Edited,
@@ -26,13 +27,13 @@ pub(crate) struct Stage<'a> {
 }
 
 impl Stage<'_> {
-    /// The record as a read returns it.
+    /// Returns the staged record as an item.
     pub(crate) fn item(&self) -> Option<Item> {
         let record = self.staged.record.as_ref()?;
         Some(Item::from_record(record, self.op.hash, self.context.info, self.context.now))
     }
 
-    /// Replaces the item. The record's conditions are the caller's business.
+    /// Replaces the item. The caller checks the record's conditions.
     pub(crate) fn set(&mut self, record: &NewRecord<'_>) -> Result<(), Fault> {
         if record.strategy.is_some_and(|strategy| strategy.is_in_tiers()) {
             return Err(Fault::NotInMemory);
@@ -54,14 +55,14 @@ impl Stage<'_> {
         let Some(Record { block, deadline_ms, .. }) = &self.staged.record else {
             return self.set(&NewRecord { ttl: record.ttl.for_new_item(), ..record.clone() });
         };
-        // Any time will do for the draft, which only needs the stale window.
+        // The draft needs only the stale window, so the TTL here is a placeholder.
         let (deadline_ms, ttl) = (*deadline_ms, self.context.kept_ttl(record, Some(1), block.stale_ms()));
         self.set(&NewRecord { ttl, ..record.clone() })?;
         self.staged.record.iter_mut().for_each(|record| record.deadline_ms = deadline_ms);
         Ok(())
     }
 
-    /// Gives a string another value, and keeps everything else. Creates the item if the key is missing.
+    /// Replaces a string's value but keeps its TTL, tags and metadata. Creates the item if the key is missing.
     pub(crate) fn update(&mut self, kind: Kind, value: &[u8]) -> Result<(), Fault> {
         let Some(record) = &mut self.staged.record else {
             return self.set(&NewRecord { ttl: Ttl::Never, ..NewRecord::new(value, kind) });
@@ -74,7 +75,7 @@ impl Stage<'_> {
         Ok(())
     }
 
-    /// Changes members. The edit's TTL and conditions are the caller's business.
+    /// Changes members. The caller handles the edit's TTL and conditions.
     pub(crate) fn edit(&mut self, edit: &Edit<'_>) -> Result<Result<Edited, Conflict>, Fault> {
         check_edit(self.context, self.op.key, edit)?;
         let there = self.staged.record.as_ref().map(|record| &record.block);
@@ -102,7 +103,7 @@ impl Stage<'_> {
         Ok(Ok(edited))
     }
 
-    /// Gives the record a new TTL, if there is one.
+    /// Sets the record's TTL. Does nothing if the key is missing.
     pub(crate) fn touch(&mut self, ttl: Ttl) {
         if self.staged.record.is_some() {
             self.staged.note_members([]);
@@ -110,7 +111,8 @@ impl Stage<'_> {
         }
     }
 
-    /// A record whose time is over already is removed, so that later commands of the transaction do not see it.
+    /// Sets the deadline. A record that has already expired is removed, so that later commands of the transaction do
+    /// not see it.
     fn expire_after(&mut self, ttl_ms: Option<u64>) {
         match (&mut self.staged.record, ttl_ms) {
             (Some(record), Some(0)) if record.block.stale_ms() == 0 => self.staged.replace(None),

@@ -1,5 +1,5 @@
-//! The second half of a write to a backend outside that depends on the value that is there: increments, swaps, new times to
-//! live. Only the backend has the value, so the caller reads it first, writes the new row, and says here what it found.
+//! The second half of a read-modify-write in an external backend: an increment, a swap or a TTL change. Only the
+//! backend has the value, so the caller reads it, writes the new row, and then passes both to the engine.
 
 use ringhold_model::{
     value::{Form, Kind},
@@ -8,14 +8,14 @@ use ringhold_model::{
 
 use crate::{records::Block, table::Item};
 
-/// What is written in place of a value, and what it was made from.
+/// The stub that a write stores in place of its value, and the record that the write was computed from.
 #[derive(Clone, Copy, Debug)]
 pub struct StubWrite<'a> {
-    /// The record that was there, with its value.
+    /// The previous record with its value, or `None` if the key was missing.
     pub former: Option<&'a Item>,
-    /// Names the new row.
+    /// The new record's form, which refers to the new row.
     pub form: Form,
-    /// What memory is to have of the value.
+    /// The value to cache in memory. Empty if only the backend holds it.
     pub value: &'a [u8],
 }
 
@@ -56,7 +56,8 @@ fn quoted_integer(block: &Block) -> Option<i64> {
     text.parse().ok().filter(|number: &i64| number.to_string() == text)
 }
 
-/// The value as a whole number within 64 bits, however JSON has it written: `5`, `5.0`, `5e0`. Text that is no JSON has one way only.
+/// Parses the value as a 64-bit integer. JSON may write it as `5`, `5.0` or `5e0`; other text must be in canonical
+/// decimal form.
 fn integer(block: &Block) -> Option<i64> {
     let text = std::str::from_utf8(block.value()).ok()?;
     let number = text.parse().ok();
@@ -73,7 +74,8 @@ fn integer(block: &Block) -> Option<i64> {
     if significant.len() < digits.len() && matches!(significant, "" | "-") {
         return Some(0);
     }
-    // Places that the point stands right of the last significant digit; left of it, there is a fraction.
+    // `places` is the power of ten by which the significant digits are multiplied. If it is negative, the number has a
+    // fraction.
     let zeros = i64::try_from(digits.len() - significant.len()).ok()?;
     let places = exponent.parse::<i64>().ok()?.checked_add(zeros)?.checked_sub(i64::try_from(fraction.len()).ok()?)?;
     significant.parse::<i64>().ok()?.checked_mul(10_i64.checked_pow(u32::try_from(places).ok()?)?)

@@ -1,7 +1,8 @@
-//! Writes of a retried frame that must not be executed any more.
+//! Finds the writes of a retried request that must no longer be executed.
 //!
-//! A write without an effect, such as the removal of an absent key, is not replicated, so a new primary does not know it. Executing it on a
-//! retry is correct unless a later write of the same frame and key is known: it would then undo or overwrite that write.
+//! A write without an effect, such as the deletion of a missing key, is not replicated, so a new primary does not know
+//! it. Executing it on a retry is correct unless a later write to the same key in the same request has been applied: it
+//! would then undo or overwrite that write.
 
 use std::collections::{HashMap, HashSet};
 
@@ -13,7 +14,8 @@ use ringhold_model::{
 use crate::table::{Engine, Outcome};
 
 impl Engine {
-    /// The outcomes of the superseded writes, by their position in the frame. Empty unless the frame is a retry.
+    /// Returns the outcomes of the superseded writes, by their position in the request. Empty unless the request is a
+    /// retry.
     pub fn superseded(&self, request: &PointRequest<'_>) -> HashMap<usize, Outcome> {
         let mut outcomes = HashMap::new();
         if !request.retry {

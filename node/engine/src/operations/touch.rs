@@ -16,8 +16,8 @@ use crate::{
 };
 
 impl Engine {
-    /// Gives a record a new time to live; its value, metadata and counts stay. The record is copied, because its version
-    /// changes while readers may hold the bytes.
+    /// Sets a record's TTL and keeps its value, metadata and access count. The record is copied, because it gets a new
+    /// version while readers may still hold its bytes.
     pub(crate) fn touch(
         &self,
         context: &RequestContext<'_>,
@@ -45,7 +45,8 @@ impl Engine {
         let Some(at) = found else { return self.refuse(&mut shard, op, (id, OpResult::Missed), waits) };
         let slot = shard.slots.get(at);
         if context.stub_write.is_none() && (shard.lacks_value(shared, slot) || slot.bytes().is_in_tiers()) {
-            // Its value has to be brought first: other nodes know nothing of rows on this one's disk. Or its backend is to be told.
+            // The tiering code must handle this write: it has to load the value, which replicas cannot read from this
+            // node's disk, or update the backend.
             return Err(Fault::Busy);
         }
         let mut block = match context.stub_write {
@@ -60,7 +61,7 @@ impl Engine {
         let ttl_ms = context.info.ttl_ms(ttl, context.now);
         let result = OpResult::Touched { version, ttl_ms };
         shard.touch(at, tick);
-        // Copies have the members already.
+        // An empty edit replicates the new TTL without the members, which the replicas already have.
         let edit = block.structure().map(|_| Edit::new(block.data_type()));
         let (hash, edit) = (op.hash, edit.as_ref());
         let fresh = Fresh { hash, block, ttl_ms, accessed_at_ms, access_count, tick, is_new: false, edit };

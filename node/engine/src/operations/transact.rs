@@ -42,7 +42,7 @@ impl TransactionStep<'_> {
 }
 
 impl Engine {
-    /// Takes one step of a transaction.
+    /// Executes one step of a transaction.
     pub(crate) fn transact(
         &self,
         context: &RequestContext<'_>,
@@ -60,7 +60,8 @@ impl Engine {
                 Ok(Outcome::Miss)
             }
             _ if context.level < FeatureLevel::V3 => Err(Fault::NotInMemory),
-            // The first attempt may have been executed. Starting the transaction again is simpler than finding out, and as safe.
+            // The first attempt may have been executed. Restarting the transaction is simpler than finding out, and
+            // equally safe.
             _ if context.retry => Err(Fault::HoldLost),
             _ => {
                 let mut lacking = None;
@@ -164,11 +165,12 @@ impl Engine {
             (reserved.items, reserved.bytes) = (reserved.items + items, reserved.bytes + bytes);
             reserved.allowance.iter().for_each(|allowance| allowance.led.admit(items, bytes));
         }
-        // As for a read, what the step saw is true only if the lease held until now.
+        // Like a read, the step's result is valid only if the lease still holds (rule L8).
         if shared.lease.holds_now() { Ok(Ok(outcome)) } else { Err(Fault::HoldLost) }
     }
 
-    /// A copy of the record that a step works on, provided that the transaction holds the key or may acquire it.
+    /// Returns a copy of the record that a step works on, provided that the transaction holds the key or may acquire
+    /// it.
     fn staged_for(
         &self,
         context: &RequestContext<'_>,
@@ -185,7 +187,8 @@ impl Engine {
                 |hold: &Hold| hold.is_invalidated || (*step.step == Step::Hold && (is_closed || hold.is_fenced));
             return own.filter(|hold| !is_refused(hold)).map(|hold| hold.staged.clone()).ok_or(Fault::HoldLost);
         }
-        // The transaction's release of its earlier hold has not arrived.
+        // The transaction still has an earlier hold on this key, whose release has not arrived. The new hold replaces
+        // it.
         if own.is_some() {
             shard.holds.take(op.hash).into_iter().for_each(|hold| hold.discard(&shared.total));
         }
@@ -222,8 +225,8 @@ impl Engine {
         let found = shard.find_current(context.info.number, op.hash, op.key.as_bytes());
         let existing =
             found.filter(|at| staged.base.is_some() || shard.is_live(shard.slots.get(*at), context.now.mono_ms));
-        // A transaction is ordered before a clear or an invalidation that has begun under its hold. That removal therefore takes the
-        // staged record too, unless it is a new item that does not match.
+        // The transaction is ordered before a clear or an invalidation that began during its hold. That removal
+        // therefore also deletes the staged record, unless it is a new item that does not match.
         if is_invalidated && staged.has_effect() && staged.record.is_some() {
             staged.replace(None);
             staged.names = EventNames::default();
@@ -252,7 +255,7 @@ impl Engine {
         }
         let has_written = staged.has_effect();
         if existing.is_none() && has_written {
-            // Its removal takes a version, so it has to come before the one that the result names.
+            // Removing an expired record uses up a version, so do it before reading the version for the result.
             shard.free_hidden(shared, (context.info.number, op.hash), op.key.as_bytes(), context.now.mono_ms);
         }
         let next = shard.parts[part].range.next_version();

@@ -4,8 +4,8 @@ use ringhold_model::{RangeId, RouterId};
 
 use crate::table::{Commit, Engine, Now, TURN_MS, Tickets, Turn};
 
-/// How long a range stays closed after the leader's last request, in milliseconds. The leader repeats the request until the handover is
-/// applied, so this is how long transactions wait in vain if it is called off.
+/// How long a range stays closed after the leader's last request, in milliseconds. The leader repeats the request until
+/// the handover is applied, so this bounds the delay to transactions if the handover is cancelled.
 const CLOSED_MS: u64 = 1_000;
 
 /// The state of an operation that waits for a held key.
@@ -13,12 +13,14 @@ const CLOSED_MS: u64 = 1_000;
 pub struct Queued {
     /// Its place in the key's queue, which it keeps until [`Engine::leave_queue`].
     pub turn: Turn,
-    /// Completes when the operation is worth another attempt, with the longest useful wait in milliseconds. `None`: it is worth one now.
+    /// A future that completes when the operation should be retried, with the longest useful wait in milliseconds.
+    /// `None` means retry now.
     pub wait: Option<(Commit, u64)>,
 }
 
 impl Engine {
-    /// Queues an operation that failed with `Held`. One that is queued already passes its turn.
+    /// Queues an operation that failed with `Held`. An operation that is already queued passes its `turn` to keep its
+    /// place.
     pub fn queue_for(&self, hash: u64, turn: Option<Turn>, wants_hold: bool, now: Now) -> Queued {
         let shard = &mut *self.shard_of(hash).lock();
         let turn = shard.holds.enqueue(hash, turn, wants_hold);
@@ -47,7 +49,7 @@ impl Engine {
         self.shard_of(hash).lock().holds.dequeue(hash, turn);
     }
 
-    /// Returns the router and its number for the transaction attempt that holds a key with this hash. Changes nothing.
+    /// Returns the router and transaction number of the live hold on a key with this hash, if there is one.
     pub fn holder(&self, hash: u64, now: Now) -> Option<(RouterId, u64)> {
         self.shard_of(hash).lock().holds.get(hash).filter(|hold| !hold.is_over(now.mono_ms)).map(|hold| hold.owner)
     }

@@ -1,6 +1,6 @@
-//! Values on their way into records and out of them: kept as the config of their space says, and told as they came.
+//! Seals values when they are stored, as their space's config requires, and opens them when they are read.
 //!
-//! Whatever else happens to a record (copies, moves, new times to live) leaves its value's bytes as they are.
+//! Replication, moves between tiers and TTL changes leave the stored bytes as they are.
 
 use std::borrow::Cow;
 
@@ -13,21 +13,22 @@ use crate::{
 };
 
 impl Engine {
-    /// How values of a space are to be kept; `None`: there is no such space.
+    /// Returns a space's compression and encryption settings, or `None` if the space does not exist.
     pub fn sealing(&self, namespace: NamespaceId, backend: Backend) -> Option<Sealing> {
         self.view.load().space(namespace, backend).map(|info| info.sealing.clone())
     }
 
-    /// Puts what was written into the place of a sealed value, or of members that lie apart.
+    /// Restores an item's value to the form in which it was written: decrypted, decompressed and, for a structure,
+    /// encoded as one value.
     ///
     /// # Errors
-    /// The value cannot be read: its key is missing, or its bytes are not those that were written.
+    /// The encryption key is missing, or the stored bytes are corrupt.
     pub fn open(&self, space: (NamespaceId, Backend), item: &mut Item) -> Result<(), Fault> {
         item.block = self.opened(space, &item.block)?;
         Ok(())
     }
 
-    /// The record with its value as it was written.
+    /// Returns the record with its value decrypted and decompressed.
     pub(crate) fn opened(&self, (namespace, backend): (NamespaceId, Backend), block: &Block) -> Result<Block, Fault> {
         if block.structure().is_some() {
             return self.whole_structure((namespace, backend), block);
@@ -39,7 +40,7 @@ impl Engine {
         Ok(block.with_value(&self.shared.sealer.open(block.value(), associated_data)?))
     }
 
-    /// A value as a record is to hold it, of which memory has this much; owned if it is sealed.
+    /// Seals the in-memory part of a value for storage. The result is owned if it was sealed, and borrowed otherwise.
     #[inline(always)]
     pub(crate) fn sealed<'a>(
         &self,
@@ -48,7 +49,7 @@ impl Engine {
         (form, value): (Form, &'a [u8]),
     ) -> Result<(Form, Cow<'a, [u8]>), Fault> {
         let wants = info.sealing.wants;
-        // What a backend outside keeps is sealed on its way there.
+        // A value that only an external backend holds is sealed by the tiering code instead.
         let is_here = if form.stub.is_some() { !value.is_empty() } else { info.backend == Backend::Memory };
         if wants.is_nothing() || !is_here {
             return Ok((form, Cow::Borrowed(value)));
@@ -59,7 +60,7 @@ impl Engine {
         Ok((Form { is_sealed: matches!(sealed, Cow::Owned(_)), ..form }, sealed))
     }
 
-    /// A record with another value, held as it is to be.
+    /// Returns a copy of `block` with a new value, sealed as the space requires.
     pub(crate) fn holding(&self, info: &SpaceInfo, block: &Block, kept: (Form, &[u8])) -> Result<Block, Fault> {
         let (form, value) = self.sealed(info, block.key(), kept)?;
         Ok(block.with(form, &value))

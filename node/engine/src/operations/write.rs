@@ -1,8 +1,8 @@
-//! Writes of single keys: conditions, room, effect, result; all under the shard's lock.
+//! The direct writes that store a record: set, swap, increment and edit.
 //!
-//! An operation is decided on the record as it is under the lock, and becomes an effect with a version of its own. What its
-//! answer needs is remembered under its id, refusals by the record's state included, so that a write that is sent again is
-//! answered as it was the first time.
+//! Under the shard's lock, a write is evaluated against the current record, reserves its room, and becomes an effect
+//! with its own version. Its result is remembered under its operation id, even if a condition failed, so that a retry
+//! gets the same response (rule S4).
 
 use ringhold_model::{
     OpId,
@@ -24,38 +24,38 @@ use crate::{
     table::{Engine, Incoming, Item, Outcome, Record, Shard},
 };
 
-/// What a write that stores a record answers, and where its value comes from.
+/// The kind of write, which decides where the new value comes from and what the response contains.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Kind<'a> {
-    /// The value is given.
+    /// Stores the value from the request.
     Set,
-    /// The same; the answer holds what was there.
+    /// Like `Set`, but the response contains the previous item.
     Swap,
-    /// The value is a sum.
+    /// Adds to an integer value.
     Increment {
-        /// What is added.
+        /// The amount to add.
         by: i64,
-        /// To what, where nothing is there.
+        /// The starting value if the key is missing.
         initial: i64,
     },
-    /// The value is what is there, with other members.
+    /// Changes members of a structure.
     Edit(&'a Edit<'a>),
 }
 
-/// A write on its way.
+/// The state of a write across its attempts to find room.
 struct Write<'a> {
     id: OpId,
     record: &'a NewRecord<'a>,
     kind: Kind<'a>,
-    /// What will be stored; what depends on the record that is there is made anew in every attempt.
+    /// The record to store. If it depends on the existing record, it is rebuilt in every attempt.
     draft: Option<Draft>,
-    /// How much of the limits is left to copies.
+    /// The part of the limits that this attempt must leave free for replicas.
     margin: Margin,
-    /// Whether it was counted as a use of what it overwrites.
+    /// Whether the eviction policy has already counted this write as an access.
     is_counted: bool,
 }
 
-/// A stamped record on its way into the table.
+/// A record that has its version and is ready to be inserted into the table.
 pub(crate) struct Fresh<'a> {
     pub(crate) hash: u64,
     pub(crate) block: Block,
@@ -65,12 +65,12 @@ pub(crate) struct Fresh<'a> {
     pub(crate) tick: u64,
     /// See [`Incoming::is_new`].
     pub(crate) is_new: bool,
-    /// What makes it of the structure that is there.
+    /// The edit that produced this record, if any. Replicas are sent the edit instead of the whole structure.
     pub(crate) edit: Option<&'a Edit<'a>>,
 }
 
 impl Engine {
-    /// Stores a record, given or counted up.
+    /// Executes a write that stores a record, evicting other records if necessary.
     pub(crate) fn store(
         &self,
         context: &RequestContext<'_>,
@@ -94,7 +94,7 @@ impl Engine {
         })
     }
 
-    /// One attempt under the lock; the inner error says whose room is short.
+    /// Makes one attempt under the shard's lock. The inner error names the limit that has no room.
     fn attempt(
         &self,
         context: &RequestContext<'_>,
@@ -117,7 +117,7 @@ impl Engine {
             None => {}
             Some(Decided::Stored(draft)) => write.draft = Some(draft),
             Some(Decided::Same(result)) => {
-                // Members were removed from an absent key. Like any removal, that ends its lease.
+                // The edit removes members from a missing key. Like any deletion, that ends the key's claim.
                 if matches!(result, OpResult::Missed) {
                     shard.claims.end((context.info.number, op.hash), &mut Default::default(), None);
                 }
@@ -141,7 +141,7 @@ impl Engine {
         }
         if let (Kind::Swap, Some(slot)) = (write.kind, there) {
             if context.stub_write.is_none() && shard.lacks_value(shared, slot) {
-                // The value that is to be answered has to be brought first.
+                // The response needs the previous value, which the tiering code must load first.
                 return Err(Fault::Busy);
             }
             let former = context.stub_write.and_then(|stub_write| stub_write.former);
@@ -155,12 +155,13 @@ impl Engine {
                 now.mono_ms,
             )?;
         }
-        // However often it is tried, a write is one use.
+        // A write counts as one access, however many attempts it takes.
         if let Some(at) = existing.filter(|_| !std::mem::replace(&mut write.is_counted, true)) {
             shard.touch(at, tick);
         }
         let margin = if shard.parts[part].range.has_peers() { write.margin } else { Margin::None };
-        // The shard's word on limits counts, not the frame's: the namespace may have got others since.
+        // Take the limits from the shard, not from the request's view, because the namespace's config may have changed
+        // since.
         let space = shard.space(shared, context.info);
         if let Some(allowance) = &space.allowance {
             allowance.check_room(items, bytes)?;
@@ -182,7 +183,7 @@ impl Engine {
         Ok(Ok(outcome))
     }
 
-    /// What a write makes of the record that is there. `None`: the draft that it has takes its place.
+    /// Evaluates a write against the existing record. Returns `None` if the write's prebuilt draft is to be stored.
     fn decide(
         &self,
         context: &RequestContext<'_>,
@@ -207,7 +208,7 @@ impl Engine {
         }
     }
 
-    /// Orders a write that has room, and puts it into the table.
+    /// Assigns the next version to a write whose room is reserved, and applies it.
     fn put(
         &self,
         context: &RequestContext<'_>,
@@ -237,7 +238,8 @@ impl Engine {
         (self.outcome(id, result, copies), replaced)
     }
 
-    /// Orders a stamped record, puts it into the table and remembers the result. Returns what it replaced.
+    /// Orders a versioned record as an effect, inserts it into the table and remembers the result. Returns the block
+    /// that it replaced.
     #[inline(always)]
     pub(crate) fn apply_put(
         &self,
@@ -284,7 +286,7 @@ impl Engine {
         replaced
     }
 
-    /// What an increment makes of the record that is there.
+    /// Evaluates an increment against the existing record.
     fn count_up(
         &self,
         context: &RequestContext<'_>,
@@ -298,7 +300,7 @@ impl Engine {
             return Ok(Decided::Same(OpResult::Conflict(conflict)));
         }
         if context.stub_write.is_none() && there.is_some_and(|slot| slot.bytes().is_in_tiers()) {
-            // Its backend has to be told first.
+            // The tiering code must write the new value to the backend first.
             return Err(Fault::Busy);
         }
         let former = match (context.stub_write.and_then(|stub_write| stub_write.former), there) {
