@@ -1,4 +1,4 @@
-//! What makes an eviction necessary.
+//! Classifies evictions by their cause, for the statistics.
 
 use ringhold_model::wire::EvictionCauses;
 
@@ -7,19 +7,19 @@ use crate::records::{Budget, Margin};
 /// The reason that an eviction was needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
-    /// A write, at the limit of items.
+    /// A write reached `max_items`.
     Items,
-    /// A write, at the limit of bytes.
+    /// A write reached `max_memory`.
     Memory,
-    /// A limit that was lowered below what is held.
+    /// A limit was lowered below the current usage.
     Lowered,
-    /// A node that holds a copy of the range and is short of room.
+    /// A replica of the range ran out of room.
     Copies,
 }
 
 impl Cause {
-    /// Why a record goes that counts towards this budget. A limit counts as reached from where writes leave the rest to
-    /// copies; when both are, it is that of items. Room that others made in the same moment leaves the nearer one.
+    /// Returns the cause of an eviction for this budget. A limit counts as reached once only the margin for replicas is
+    /// left, and the item limit wins if both are. If another thread has just made room, the nearer limit is blamed.
     pub(crate) fn in_budget(budget: &Budget) -> Self {
         let max_items = budget.max_items();
         if budget.is_over() {
@@ -31,7 +31,7 @@ impl Cause {
         }
     }
 
-    /// Its count.
+    /// Returns the counter for this cause.
     pub(crate) fn of(self, causes: &mut EvictionCauses) -> &mut u64 {
         match self {
             Self::Items => &mut causes.max_items,

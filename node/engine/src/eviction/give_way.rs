@@ -1,5 +1,5 @@
-//! What becomes of the record that is to make room: one in two tiers leaves memory and stays, any other goes. Both are effects, so that
-//! copies do the same.
+//! Evicts a chosen victim. An item that a backend also holds loses only its cached value; any other is removed. Both
+//! changes are effects, so the replicas do the same.
 
 use super::cause::Cause;
 use crate::{
@@ -8,14 +8,15 @@ use crate::{
 };
 
 impl Shard {
-    /// True for a record whose value may not leave memory, because its backend or this node's disk has yet to take it.
+    /// Whether a record's value must stay in memory because it has not been written to its backend or to this node's
+    /// disk yet.
     pub(crate) fn is_pinned(&self, shared: &Shared, slot: &Slot) -> bool {
         let block = slot.bytes();
         block.is_dirty()
             || (block.is_cached() && self.location_of(slot).is_some_and(|location| shared.local.is_unwritten(location)))
     }
 
-    /// Evicts a listed record, and tells its policy.
+    /// Evicts a record that is in an eviction list, and notifies its policy.
     pub(crate) fn evict_listed(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
         let slot = self.slots.get(at);
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
@@ -23,8 +24,8 @@ impl Shard {
         self.give_way(shared, at, cause, now_ms)
     }
 
-    /// Makes room by the record that is to go first: one in two tiers leaves memory, any other goes. Returns bytes to be dropped after
-    /// unlocking.
+    /// Drops the record's cached value if a backend also holds it, and removes the record otherwise. Drop the returned
+    /// block after unlocking.
     pub(crate) fn give_way(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
         let slot = self.slots.get(at);
         let range = &self.parts[self.part_index(shared, slot.hash)].range;
@@ -35,7 +36,7 @@ impl Shard {
         }
     }
 
-    /// Evicts a record, and counts what made that necessary.
+    /// Removes a record and counts the eviction under `cause`.
     fn evict(&mut self, shared: &Shared, at: u32, cause: Cause, now_ms: u64) -> Block {
         let number = usize::from(self.slots.get(at).space);
         let evictions = |shard: &Self| shard.spaces[number].as_ref().map_or(0, |space| space.tally.evictions);

@@ -15,27 +15,28 @@ use crate::{
 
 /// A record is in use for this long after its last read or write.
 const IN_USE_MS: u64 = 60_000;
-/// A record that takes more than one part in this many of a limit is always large.
+/// A record that is larger than the limit divided by this number always counts as large.
 const ALWAYS_LARGE_PARTS: u64 = 4;
-/// A record that takes less than one part in this many of a limit is never large.
+/// A record that is smaller than the limit divided by this number never counts as large.
 const NEVER_LARGE_PARTS: u64 = 1_000;
 /// Between those two bounds, a record is large if it has this many times the average size.
 const AVERAGES: u64 = 8;
-/// A node asks for room in the background only if it has this many replicas, so that most of them are small.
+/// The minimum number of replicated records before a node asks for room in the background. With this many, most of them
+/// must be small.
 const REPLICAS_MIN: u64 = 64;
 
 /// Recognises the records that are large and in use.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LargeInUse {
-    /// The limit of bytes.
+    /// The memory limit in bytes.
     bytes_max: u64,
     /// Records with a larger charge are large.
     small_bytes_max: u64,
-    /// Wall clock milliseconds.
+    /// Records that were accessed since this wall clock time, in milliseconds, are in use.
     used_since_ms: u64,
 }
 
-/// The evictable records of a node, by its role in their ranges.
+/// The totals of a node's evictable records, split into those that it leads and those that it replicates.
 #[derive(Debug, Default)]
 struct Holdings {
     led_items: u64,
@@ -47,10 +48,10 @@ struct Holdings {
 }
 
 impl LargeInUse {
-    /// Recognises no record.
+    /// Matches no record.
     pub(crate) const NONE: Self = Self { bytes_max: 0, small_bytes_max: 0, used_since_ms: u64::MAX };
 
-    /// Recognises the records that are large for this limit. Without a limit of bytes there are none.
+    /// Derives the threshold for large records from a budget. Without a memory limit, no record is large.
     pub(crate) fn of(budget: &Budget, now: Now) -> Self {
         let (max, average) = (budget.max_bytes(), budget.bytes() / budget.items().max(1));
         let small_bytes_max = (AVERAGES * average).clamp(max / NEVER_LARGE_PARTS, max / ALWAYS_LARGE_PARTS);

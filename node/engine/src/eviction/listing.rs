@@ -1,12 +1,12 @@
-//! Which records are in the lists of eviction and in the wheel: those whose end this node orders.
+//! Adds a range's records to the eviction lists and the expiry wheel when this node becomes its primary, and removes
+//! them when it stops being the primary. Other replicas never expire or evict a record on their own (rules E1 and E2).
 //!
-//! At a copy a record neither expires nor is evicted of the node's own accord. When the node becomes the range's primary, the
-//! records enter the lists and the wheel, in the order of their last access as far as it is known here: a copy hears of writes
-//! when they happen, of reads when it is filled.
+//! Records enter the lists in the order of their last known access. A replica sees every write, but it learns of reads
+//! only when it is filled.
 //!
-//! After the loss of a node that may be millions of records, for which nobody waits: a lease would end meanwhile. Only a bounded number
-//! changes lists at once. The other ranges follow when they are first used, when room is needed, or one after the other in the
-//! background.
+//! After the loss of a node this can affect millions of records, and moving them all at once would outlast the lease.
+//! So only a bounded number move immediately. The other ranges follow when they are first used, when room is needed, or
+//! one by one in the background.
 
 use crate::{
     policy::{PoolCharge, entry_order},
@@ -14,27 +14,28 @@ use crate::{
 };
 
 impl Engine {
-    /// Brings the lists in line with the role of one more range. False: they are.
+    /// Updates the lists for one range whose role has changed. Returns false if all ranges are up to date.
     pub(crate) fn relist_one(&self) -> bool {
         self.shards.iter().any(|shard| shard.lock().relist_next(&self.shared))
     }
 }
 
 impl Shard {
-    /// The same for a range of this shard. Those without records cost nothing.
+    /// Like [`Engine::relist_one`], within this shard. Empty ranges are updated along the way without counting.
     fn relist_next(&mut self, shared: &Shared) -> bool {
         (0..self.parts.len()).any(|part| self.relist(shared, part) > 0)
     }
 
-    /// Brings the lists in line with what this node is to a range, if it has no more records than `budget`, which falls by as many.
+    /// Updates the lists for a range if it has at most `budget` records, and deducts the records that moved from
+    /// `budget`.
     pub(crate) fn relist_some(&mut self, shared: &Shared, part: usize, budget: &mut u64) {
         if self.parts[part].range.records() <= *budget {
             *budget -= self.relist(shared, part);
         }
     }
 
-    /// Brings the lists in line with what this node is to a range by now. One pass over the range's records, if that changed; says how
-    /// many there are.
+    /// Lists or unlists a range's records if this node's role in it has changed. Returns the number of records that
+    /// moved.
     #[inline]
     pub(crate) fn relist(&mut self, shared: &Shared, part: usize) -> u64 {
         let is_listed = self.parts[part].range.may_order();
@@ -43,13 +44,13 @@ impl Shard {
 
     #[cold]
     fn change_lists(&mut self, shared: &Shared, part: usize, is_listed: bool) -> u64 {
-        // What is being wiped goes whether it is listed or not.
+        // A range that is being wiped loses its records anyway, so they need not move.
         if self.parts[part].range.is_wiping() {
             return 0;
         }
         let slots = self.slots_of(shared, part);
         let records = slots.len() as u64;
-        // In this order, a reservation's share is never smaller than the listed records call for.
+        // This order ensures that a reservation's share always accounts for every range that has listed records.
         if is_listed {
             self.set_listed(shared, part, true);
             self.list(shared, slots);
@@ -76,7 +77,7 @@ impl Shard {
         }
     }
 
-    /// Takes a record out of its list; returns what it is charged.
+    /// Removes a record from its eviction list and returns its memory charge.
     pub(crate) fn delist(&mut self, shared: &Shared, at: u32) -> u64 {
         let slot = self.slots.get(at);
         let bytes = (shared.charge)(slot.bytes());
@@ -86,7 +87,7 @@ impl Shard {
         bytes
     }
 
-    /// Records by the lists that they are to enter, and there by what their slots tell of their age or last use.
+    /// Sorts records by their target list, and within a list by creation time or last access, as its policy requires.
     fn in_order(&self, slots: Vec<u32>) -> Vec<(usize, u32)> {
         let list = |at: u32| {
             let slot = self.slots.get(at);
@@ -98,7 +99,7 @@ impl Shard {
         slots
     }
 
-    /// The slots of a range, of all spaces and generations.
+    /// Returns the slots of all records in a range, across all spaces and generations.
     pub(crate) fn slots_of(&self, shared: &Shared, part: usize) -> Vec<u32> {
         let (first, last) = self.hashes_of(shared, part);
         let mut slots = Vec::with_capacity(self.parts[part].range.records() as usize);

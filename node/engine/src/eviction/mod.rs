@@ -1,10 +1,21 @@
-//! Room is made. Who needs some takes the list that holds most, in it the shard with the lowest rank, and looks at that shard's first item
-//! under its lock; the policy gives it up or spares it. So every policy is exact for the node when one thread asks, and off by what is in
-//! flight when many do. A record is never evicted to make room for its own write.
+//! Makes room by freeing expired records and evicting live ones.
 //!
-//! The lists hold the records whose end this node orders (`listing`), under the policies of their configs (`switch`). Both may concern
-//! millions of records at once: only some move before a state is applied, or a lease would end meanwhile. Others follow when they are
-//! used, when room is needed, or in the background.
+//! A thread that needs room picks the fullest eviction list and, within it, the shard whose first record has the lowest
+//! rank. It locks that shard, and the policy either evicts or spares the record. Every policy is therefore exact for
+//! the whole node with one evicting thread, and off by at most the evictions in flight with several.
+//!
+//! Invariants:
+//!
+//! - Only a range's primary evicts or expires its records, and it replicates each removal as an effect (rules E1 and
+//!   E2).
+//! - A record is never evicted to make room for its own write, nor while a transaction holds it.
+//!
+//! A failover or a config change can move millions of records between lists. Only a bounded number move while the
+//! cluster state is applied, or the lease would expire meanwhile. The rest move when they are used, when room is
+//! needed, or in the background.
+//!
+//! Reading order: `room` (reserving and freeing), `victim` (choosing a record), `give_way` (evicting it), then the
+//! exemptions `reserved`, `structures` and `large`, and finally `listing` (role changes) and `switch` (config changes).
 
 pub(super) mod cause;
 pub(super) mod give_way;

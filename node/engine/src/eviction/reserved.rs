@@ -1,11 +1,11 @@
-//! Reservations, as one node keeps them: which namespaces are exempt when the node's limits call for an eviction.
+//! Enforces reservations on one node: decides which namespaces are exempt from eviction for the node's limits.
 //!
-//! A namespace with a reservation has a pool of its own, so eviction leaves it out without looking at its records. Only a range's primary
-//! evicts, also on behalf of replicas. Each node therefore compares the records that it *leads* with its share of the reservation, and their
-//! replicas are protected with them. No node has to ask another.
+//! A namespace with a reservation has its own pool, so eviction can skip it without examining its records. Only a
+//! range's primary evicts, also on behalf of replicas. Each node therefore compares the records that it *leads* with
+//! its share of the reservation, and their replicas are protected with them. This needs no coordination between nodes.
 //!
-//! Protected namespaces together, replicas included, get half of either limit of the node. Beyond that the limits win: the namespace that
-//! is furthest over its part of that half loses its protection until the rest fits.
+//! All protected namespaces together, replicas included, get at most half of each of the node's limits. Beyond that,
+//! the namespace that is furthest over its part of that half loses its protection, until the rest fits.
 
 use std::{
     borrow::Cow,
@@ -20,21 +20,22 @@ use crate::{
     table::{RangeState, Reserved, Shared, View},
 };
 
-/// A share may be exceeded by one part in this many.
+/// A namespace may exceed its share by the share divided by this number.
 const SLACK_PARTS: u128 = 10;
-/// Or by this many standard deviations of the spread of keys over nodes, which matters for few or large items.
+/// A namespace may also exceed its share by this many standard deviations of the random spread of keys over nodes. This
+/// matters when items are few or large.
 const SLACK_DEVIATIONS: u128 = 4;
 
-/// The namespaces that are protected at one moment. Empty, without an allocation, where nothing is reserved.
+/// The namespaces that are currently protected. It allocates nothing if there are no reservations.
 #[derive(Debug, Default)]
 pub(crate) struct Protection<'a> {
-    /// Ascending by the numbers of their pools.
+    /// Sorted by pool number.
     protected: Vec<&'a Reserved>,
     /// A namespace that is within its reservation but not protected, because the reservations fill half of this node.
     pub crowded_out: Option<&'a Reserved>,
 }
 
-/// One of the node's two limits.
+/// Accessors for one of the node's two limits, items or bytes.
 struct Limit {
     max: fn(&Budget) -> u64,
     used: fn(&Budget) -> u64,
@@ -80,7 +81,8 @@ impl Protection<'_> {
         self.protected.binary_search_by_key(&pool.number, |reserved| reserved.info.pool.number).is_ok()
     }
 
-    /// The items of a range that may be evicted for a limit: that of the space `only`, else the node's.
+    /// Counts a range's items that may be evicted for the limit of the space `only`, or for the node's limit if that is
+    /// `None`.
     pub(crate) fn evictable_items(&self, part: &RangeState, only: Option<u16>) -> u64 {
         let protected = self.protected.iter().filter(|_| only.is_none());
         part.items(only) - protected.map(|reserved| part.items(Some(reserved.info.number))).sum::<u64>()
@@ -116,7 +118,7 @@ impl Protection<'_> {
         };
         let shares: u128 = view.reserved.iter().map(share).sum();
         let granted = shares.min(max / 2);
-        // Reservations that take the whole half keep their slack.
+        // Reservations that add up to the whole half may still use their slack.
         let ceiling = (max / 2).max(granted + granted / SLACK_PARTS);
         let excess = |reserved: &Reserved| held(reserved) as i128 - (share(reserved) * granted / shares.max(1)) as i128;
         while sum > ceiling

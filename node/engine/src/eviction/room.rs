@@ -1,4 +1,5 @@
-//! Making room: taking it from the budgets, and what is done when there is none. What goes is chosen in `victim`.
+//! Reserves room from the budgets, and frees expired records or evicts when a budget is full. `victim` chooses which
+//! record to evict.
 
 use std::sync::Arc;
 
@@ -10,17 +11,18 @@ use crate::{
     table::{Engine, Now, Shortage, View},
 };
 
-/// Looks at slots in one hold of a shard's lock.
+/// The maximum number of slots that are examined per acquisition of a shard's lock.
 const LOOKS_PER_HOLD: u32 = 160;
 
-/// Rounds of `LOOKS_PER_HOLD` looks that one write spends in search of an expired record, about a quarter of a million. Records that
-/// only move down the expiry wheel take looks too, and a slot of the wheel can hold many.
+/// The maximum number of lock acquisitions that one write spends searching for an expired record, which covers about
+/// 250,000 slots. The bound is high because records that merely move down the expiry wheel count too, and one wheel
+/// bucket can hold many.
 const SEARCH_ROUNDS_MAX: u32 = 1_600;
 
-/// The most evictions for one shortage of a replica: more than the smallest items that fit into a value of 1 MiB.
+/// The maximum number of evictions for one shortage of a replica. It exceeds the number of minimum-size items in 1 MiB.
 const EVICTIONS_MAX: u32 = 16_384;
 
-/// Whose room is short.
+/// The limit that has no room left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Short {
     /// The limit of the namespace's own config.
@@ -30,7 +32,7 @@ pub(crate) enum Short {
 }
 
 impl Engine {
-    /// Reserves room for a write, under its shard's lock.
+    /// Reserves room for a write in its pool and in the node's total. The caller holds the shard's lock.
     pub(crate) fn reserve(&self, pool: &Pool, items: u64, bytes: u64, margin: Margin) -> Result<(), Short> {
         if let Some(own) = &pool.budget
             && !own.reserve(items, bytes, margin)
@@ -46,7 +48,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Refuses what could not be stored even alone, before anything is evicted for it.
+    /// Rejects a record that would not fit even after evicting everything evictable, so that nothing is evicted in
+    /// vain.
     pub(crate) fn check_fits(&self, pool: &Pool, charge: u64) -> Result<(), Fault> {
         for budget in pool.budget.iter().chain(pool.is_in_total.then_some(&self.shared.total)) {
             let max = budget.max_bytes();
@@ -54,7 +57,7 @@ impl Engine {
                 return Err(Fault::TooLarge { bytes: charge, max });
             }
         }
-        // Reservations take little more than half, so smaller items always fit beside them.
+        // Reservations take little more than half of the node, so an item of up to a third always fits beside them.
         let max = self.shared.total.max_bytes();
         if pool.is_in_total && max != 0 && charge > max / 3 {
             let max = max.saturating_sub(self.view.load().protection(&self.shared).bytes_beside(pool));
@@ -81,13 +84,14 @@ impl Engine {
         if growth > max { Err(Fault::TooLarge { bytes: growth, max }) } else { Ok(()) }
     }
 
-    /// Frees what is due, else evicts the one record that goes first on the whole node. No lock is held by the caller. False:
-    /// nothing can go. A record with the hash `spare`, which is to be overwritten, is never evicted.
+    /// Frees expired records or, if there are none, evicts the node's next victim. Returns false if no progress is
+    /// possible. The record with the hash `spare`, which is about to be overwritten, is never evicted. The caller must
+    /// hold no lock.
     pub(crate) fn make_room(&self, pool: &Arc<Pool>, short: Short, spare: Option<u64>, now: Now) -> bool {
         self.free_some(now.mono_ms) || self.evict(pool, short, spare, now) || self.relist_one()
     }
 
-    /// Frees some of what is due. False: nothing is, or none was found within the bound.
+    /// Frees some expired records. Returns false if there are none, or if the bounded search found none.
     pub(crate) fn free_some(&self, now_ms: u64) -> bool {
         for _ in 0..SEARCH_ROUNDS_MAX {
             if !self.shared.next_due.may_be_due(now_ms) {
@@ -106,13 +110,14 @@ impl Engine {
         false
     }
 
-    /// Frees expired records, which count against a quota until then. True: the refused write is worth another attempt. That includes one
-    /// attempt after nothing was found, noted in `is_last`, because another thread may have freed them first.
+    /// Frees expired records, which count against a quota until they are freed. Returns whether the refused write
+    /// should be attempted again. One last attempt, tracked in `is_last`, is allowed after nothing was found, because
+    /// another thread may have freed the records first.
     pub(crate) fn free_for_quota(&self, now_ms: u64, is_last: &mut bool) -> bool {
         self.free_some(now_ms) || self.shared.next_due.get() <= now_ms || !std::mem::replace(is_last, true)
     }
 
-    /// Frees records whose time is over, each look costing one of `budget`. Returns how many it freed.
+    /// Frees expired records, deducting each examined slot from `budget`. Returns the number freed.
     pub(crate) fn expire_some(&self, now_ms: u64, budget: &mut u32) -> u64 {
         let mut freed = 0;
         while *budget > 0 && self.shared.next_due.get() <= now_ms {
@@ -138,13 +143,14 @@ impl Engine {
         freed
     }
 
-    /// Evicts on this node, where it is primary, for a range that it takes over or has a copy of. False: nothing went.
+    /// Evicts records that this node leads, to make room for a range that it replicates or is taking over. Returns
+    /// whether anything was freed.
     pub(crate) fn evict_for(&self, view: &View, shortage: Shortage, now: Now) -> bool {
         let pool =
             shortage.space.and_then(|(namespace, backend)| view.space(namespace, backend)).map(|info| &info.pool);
         let (pool, short) = pool.map_or((&view.pools[0], Short::Total), |pool| (pool, Short::Pool));
         let budget = self.budget(pool, short);
-        // A shortage counts what is lacking beyond the room that is free already.
+        // A shortage is the amount needed beyond the free room, so add the free room back to get the total.
         let needed =
             |lacking: u64, max: u64, used: u64| if lacking == 0 { 0 } else { lacking + max.saturating_sub(used) };
         let items = needed(shortage.items, budget.max_items(), budget.items());
@@ -159,17 +165,18 @@ impl Engine {
         freed > 0
     }
 
-    /// Evicts one record of a pool, or of all, that is over a lowered limit. False: none is, or nothing can go.
+    /// Frees one record if a pool or the node is over a lowered limit. Returns false if no limit is exceeded or nothing
+    /// is evictable.
     pub(crate) fn trim(&self, now: Now) -> bool {
         self.over().first().is_some_and(|(pool, short)| self.make_room(pool, *short, None, now))
     }
 
-    /// The limit that is short.
+    /// Returns the budget that `short` refers to.
     pub(crate) fn budget<'a>(&'a self, pool: &'a Pool, short: Short) -> &'a Budget {
         pool.budget.as_ref().filter(|_| short == Short::Pool).unwrap_or(&self.shared.total)
     }
 
-    /// All limits that are passed, the node's last.
+    /// Returns all exceeded limits, with the node's limit last.
     pub(crate) fn over(&self) -> Vec<(Arc<Pool>, Short)> {
         let view = self.view.load();
         let is_over = |pool: &&Arc<Pool>| pool.budget.as_ref().is_some_and(Budget::is_over);

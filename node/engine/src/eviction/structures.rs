@@ -1,10 +1,12 @@
-//! The bounds on the privilege of structures without a TTL.
+//! Limits the eviction privilege of structures without a TTL.
 //!
-//! Such structures often index other items, such as the keys of a tag, and should outlive them. So they have a list of their own, which gives
-//! up a record only while it holds more than any other list (see `victim`). Two corrections by age apply to the record that a list gives up:
+//! Such structures often index other items, such as the keys of a tag, and should outlive them. So they have their own
+//! list, which is evicted from only while it holds more than any other list (see `victim`). Two corrections by idle
+//! time then apply to the chosen victim:
 //!
-//! - An item does not go while a structure of *another namespace* has been idle for longer. The privilege costs only its own namespace.
-//! - A structure does not go while an item has been idle for longer. Structures in use may fill the node.
+//! - An item is spared while a structure of *another namespace* has been idle for longer. The privilege thus costs only
+//!   its own namespace.
+//! - A structure is spared while an item has been idle for longer. Structures in use may thus fill the node.
 
 use std::sync::Arc;
 
@@ -15,7 +17,7 @@ use crate::{
     table::Shard,
 };
 
-/// Records at the head of a list that are searched for a substitute.
+/// The number of records at the head of a list that are searched for a substitute victim.
 const LOOKS_MAX: usize = 64;
 
 /// The facts about a record that decide whether it is evicted in place of another.
@@ -23,7 +25,7 @@ const LOOKS_MAX: usize = 64;
 pub(crate) struct Candidate {
     space: u16,
     list: usize,
-    /// Wall clock milliseconds, then the node's order of accesses.
+    /// The time of the last access in wall clock milliseconds, with the access tick as a tie-breaker.
     last_use: (u64, u64),
     reads: u32,
 }
@@ -47,7 +49,7 @@ impl Shard {
         Candidate { space: slot.space, list: slot.list(), last_use, reads: slot.access_count }
     }
 
-    /// A record of this shard, in one of `pools`, that is evicted in place of the one at `at`.
+    /// Finds a record of this shard, in one of `pools`, that should be evicted instead of the one in slot `at`.
     pub(crate) fn substitute(&self, pools: &[Arc<Pool>], at: u32, may_go: impl Fn(u32) -> bool) -> Option<u32> {
         let victim = self.candidate(at);
         let is_alone = self.space_at(victim.space).is_some_and(|space| space.index.len() == self.slots.len());

@@ -1,17 +1,16 @@
-//! A config's new strategy, new aging, or a namespace's first config of its own, with which comes a pool: records move to other
-//! lists while reads and writes go on.
+//! Moves a space's records to other eviction lists after a config change, while reads and writes continue. The change
+//! may be a new strategy, a new LFU aging mode, or a namespace's first own config, which gives it a pool.
 //!
-//! From the first moment new records enter the list that the new config names, in the new pool. Those that are there are noted,
-//! sorted by what their slots tell of them, and moved in that order; each hold of a shard's lock looks at or moves a bounded
-//! number. Until a record is moved it stands in its old list, in its place there, counts towards the old limit, and can be read,
-//! changed and evicted as before.
+//! New records enter the new list and pool at once. Existing records are collected, sorted by their creation or access
+//! time, and moved in that order, with a bounded amount of work per lock acquisition. Until a record moves, it keeps
+//! its place in its old list, counts towards the old limit, and can be read, written and evicted as before.
 //!
-//! With more than a few records that is left to whoever calls [`Engine::finish_switches`]: a state must be applied long before a lease
-//! ends.
+//! A few records move immediately. Larger moves are left to [`Engine::finish_switches`], because a cluster state must
+//! be applied well within one lease.
 //!
-//! Their places in the node's order of accesses are dealt out anew among them, in the order of the new list. All shards are
-//! dealt out together where that takes a bounded amount of memory, so that the order is exact for the node; with more records
-//! each shard deals out its own. Those that enter the same list of another pool keep theirs.
+//! Records that change lists have their ranks redistributed among them, in the order of the new list. All shards are
+//! sorted together if that fits a memory bound, which makes the order exact for the node; otherwise each shard is
+//! sorted alone. Records that only change pools keep their ranks.
 
 use std::{
     ops::Range,
@@ -26,41 +25,42 @@ use crate::{
     table::{Engine, Shard, Shared, Space, SpaceInfo, Switch},
 };
 
-/// Moves in one hold of a shard's lock.
+/// The maximum number of records that are moved per acquisition of a shard's lock.
 const MOVES_PER_HOLD: usize = 256;
-/// Looks at slots in one, after which no other bucket of the index is begun.
+/// The number of slots that are examined per lock acquisition. The current index bucket is always finished.
 const LOOKS_PER_HOLD: usize = 240;
-/// Records that are sorted together: 20 MiB of notes.
+/// The maximum number of records that are sorted across all shards at once. Their `Move` entries take 20 MiB.
 const TOGETHER_MAX: u64 = 500_000;
-/// Place of a record that was in no list when it was noted.
+/// The sort key of a record that was in no list when it was collected.
 const LAST: (u64, u64) = (u64::MAX, u64::MAX);
 
-/// A record that is to move.
+/// A record that has to move to another list or pool.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Move {
     shard: usize,
     at: u32,
     hash: u64,
-    /// The list that it enters.
+    /// The target list.
     list: usize,
-    /// Its place among those that enter it.
+    /// The sort key within the target list.
     order: (u64, u64),
-    /// Its place among all accesses of the node; what it had when it was noted.
+    /// The record's rank: at first the one that it had when it was collected, and after sorting the one that it will
+    /// get.
     rank: u64,
     is_in_other: bool,
 }
 
-/// What a space's records are to be under.
+/// The config to which a space's records are moved.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Target<'a> {
     pub info: &'a SpaceInfo,
-    /// Priorities of LFU are made anew.
+    /// Whether the LFU aging mode has changed, so that LFU priorities must be recomputed.
     pub ages: bool,
 }
 
 impl Engine {
-    /// From now on a space has its new config's lists. Its records move at once if they are no more than `may_move`, which falls by as
-    /// many.
+    /// Switches a space to its new config. Its records move at once if there are at most `may_move` of them, and are
+    /// deducted from `may_move`.
     pub(crate) fn switch(&self, known: &SpaceInfo, info: &Arc<SpaceInfo>, may_move: &mut u64) {
         for shard in &self.shards {
             shard.lock().space(&self.shared, info).strategy = info.config.strategy;
@@ -79,23 +79,23 @@ impl Engine {
         }
     }
 
-    /// Whether records are to move to the lists of a new config.
+    /// Whether any records are waiting to be moved to the lists of a new config.
     pub fn is_switching(&self) -> bool {
         !self.switches.lock().is_empty()
     }
 
-    /// Moves them, for some seconds if they are millions.
+    /// Moves all records that are waiting after config changes. With millions of records this takes seconds.
     pub fn finish_switches(&self) {
         let _alone = self.moving.lock();
         self.move_pending();
     }
 
-    /// In the order in which the configs came, so that the last one counts.
+    /// Applies the pending switches in arrival order, so that the latest config wins.
     fn move_pending(&self) {
         loop {
             let next = self.switches.lock().pop_front();
             let Some(switch) = next else { return };
-            // The number of a space that went may be another one's by now.
+            // The number of a removed space may have been reused.
             if !switch.info.is_removed() {
                 self.move_records(&switch);
             }
@@ -107,7 +107,7 @@ impl Engine {
         self.shards.iter().filter_map(|shard| of(&shard.lock())).sum()
     }
 
-    /// Moves all records of a space. No lock is held by the caller.
+    /// Moves all records of a space. The caller must hold no lock.
     fn move_records(&self, switch: &Switch) {
         let target = Target { info: &switch.info, ages: switch.ages };
         let records = self.records_of(target.info);
@@ -122,14 +122,14 @@ impl Engine {
         }
     }
 
-    /// Notes the records of some shards that are to move, in the order in which they do.
+    /// Collects the records in `shards` that have to move, in the order in which they will move.
     pub(crate) fn note_all(&self, shards: Range<usize>, target: Target<'_>) -> Vec<Move> {
         let mut moves: Vec<Move> = shards.flat_map(|shard| self.note(shard, target)).collect();
         deal(&mut moves);
         moves
     }
 
-    /// Moves what was noted of some shards.
+    /// Moves the records that were collected from `shards`.
     pub(crate) fn move_noted(&self, shards: Range<usize>, moves: &[Move], target: Target<'_>) {
         for shard in shards {
             let mine = moves.iter().filter(|record| record.shard == shard);
@@ -137,7 +137,7 @@ impl Engine {
         }
     }
 
-    /// Notes the records of a shard that are to move.
+    /// Collects the records of one shard that have to move.
     fn note(&self, number: usize, target: Target<'_>) -> Vec<Move> {
         let (mut moves, mut from) = (Vec::new(), None);
         loop {
@@ -150,7 +150,8 @@ impl Engine {
         }
     }
 
-    /// Moves them in ascending order of their places. Those that were used meanwhile come last: they are behind all others.
+    /// Moves one shard's records in rank order. Records that were accessed since they were collected move last, as the
+    /// most recently used.
     fn move_all(&self, number: usize, moves: Vec<Move>, target: Target<'_>) {
         let mut late: Vec<Move> = Vec::new();
         for chunk in moves.chunks(MOVES_PER_HOLD) {
@@ -177,7 +178,8 @@ impl Engine {
     }
 }
 
-/// Sorts records by their places. Those that change lists get theirs anew, in the order of the new list.
+/// Sorts the moves by rank, after redistributing the ranks of the records that change lists in the order of their new
+/// list.
 fn deal(moves: &mut [Move]) {
     moves.sort_unstable_by_key(|record| (!record.is_in_other, record.list, record.order));
     let changed = moves.partition_point(|record| record.is_in_other);
@@ -190,12 +192,12 @@ fn deal(moves: &mut [Move]) {
 }
 
 impl Target<'_> {
-    /// The list that a listed record belongs to.
+    /// Returns the list in which a listed record belongs under the new config.
     fn list(self, slot: &Slot) -> usize {
         list_for(slot.bytes(), slot.deadline_ms() != 0, self.info.strategy(slot.bytes().strategy()))
     }
 
-    /// Whether a listed record stands where it should not.
+    /// Whether a listed record has to move.
     fn is_wanted_by(self, space: &Space, slot: &Slot) -> bool {
         let list = self.list(slot);
         let is_lfu = list == list_of(Strategy::Lfu);
@@ -204,17 +206,18 @@ impl Target<'_> {
 }
 
 impl Shard {
-    /// Gives a space another pool. Its records follow; where they are until then they count, and are evicted, as before. This happens
-    /// once, when a namespace gets a config of its own or a reservation: the pool is never taken back.
+    /// Assigns a new pool to a space. Its records count towards the old pool, and are evicted from it, until they are
+    /// moved. This happens at most once, when a namespace gets its own config or a reservation.
     pub(crate) fn change_pool(&mut self, shared: &Shared, info: &SpaceInfo) {
-        // Made if need be: a write that planned with the old state would make it in the old pool.
+        // Create the space if it is missing. Otherwise a write that started with the old view would create it in the
+        // old pool.
         let space = self.space(shared, info);
         debug_assert!(space.former_pool.is_none());
         let former = std::mem::replace(&mut space.pool, info.pool.clone());
         space.former_pool = (space.index.len() > 0).then_some(former);
     }
 
-    /// A record that is in no list counts for its space's new pool from now on.
+    /// Transfers the charge of an unlisted record to its space's new pool.
     fn follow_space(&mut self, shared: &Shared, at: u32) {
         let slot = self.slots.get_mut(at);
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
@@ -231,7 +234,7 @@ impl Shard {
         }
     }
 
-    /// Notes records from a hash on. Returns where to go on.
+    /// Collects a bounded number of records, starting at the hash `from`. Returns the hash at which to continue.
     fn note(
         &mut self,
         shared: &Shared,
@@ -239,7 +242,7 @@ impl Shard {
         target: Target<'_>,
         moves: &mut Vec<Move>,
     ) -> Option<u64> {
-        // Its number may be another one's by now.
+        // The number of a removed space may have been reused.
         if target.info.is_removed() {
             return None;
         }
@@ -254,7 +257,8 @@ impl Shard {
                 let (list, hash) = (target.list(slot), slot.hash);
                 let of_copy = Move { shard: number, at, hash, list, order: LAST, rank: u64::MAX, is_in_other: false };
                 if !self.parts[self.part_index(shared, slot.hash)].is_listed {
-                    // Copies follow their space last: the new limit is not to be filled by what cannot go.
+                    // Replicated records change pools last, so that records which this node cannot evict do not fill
+                    // the new limit first.
                     moves.extend(space.is_in_former_pool(slot).then_some(of_copy));
                 } else if target.is_wanted_by(space, slot) {
                     let (order, rank) = (entry_order(list, &self.slots, at), self.slots.rank(at));
@@ -268,10 +272,12 @@ impl Shard {
         next
     }
 
-    /// Moves a record, unless it went or stands where it should by now. False: it was used or changed since it was noted.
+    /// Moves a record, unless it has been removed or is already in place. Returns false, without moving it, if it was
+    /// accessed or changed since it was collected.
     fn move_one(&mut self, shared: &Shared, record: &Move, target: Target<'_>) -> bool {
         let Some(list) = self.target_of(shared, record, target) else { return true };
-        // Where it is in that list already, in another pool, its place there counts.
+        // A record that only changes pools is ordered by its current place in the list, so an access invalidates its
+        // sort key too.
         let is_ordered = LISTS[list].enters_by_use || list == self.slots.get(record.at).list();
         let is_noted = list == record.list && record.order != LAST;
         if !is_noted || (is_ordered && entry_order(list, &self.slots, record.at) != record.order) {
@@ -281,8 +287,8 @@ impl Shard {
         true
     }
 
-    /// The list that a record is to enter; `None`: it went, or stands where it should by now. One that is in no list has nothing to do
-    /// but to follow its space.
+    /// Returns a record's target list, or `None` if it has been removed or is already in place. An unlisted record only
+    /// has its charge transferred to the new pool.
     fn target_of(&mut self, shared: &Shared, record: &Move, target: Target<'_>) -> Option<usize> {
         let slot = self.slots.live(record.at)?;
         if slot.hash != record.hash || slot.space != target.info.number || target.info.is_removed() {
@@ -296,7 +302,8 @@ impl Shard {
         target.is_wanted_by(space, slot).then(|| target.list(slot))
     }
 
-    /// With another config on its way that may be a list that the record leaves again: then in the right order.
+    /// Moves a record into `list`. If a later config change is pending, that switch will move it again in the right
+    /// order.
     fn move_to(&mut self, shared: &Shared, at: u32, (list, rank): (usize, u64)) {
         let charge = self.delist(shared, at);
         self.follow_space(shared, at);

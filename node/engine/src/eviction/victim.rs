@@ -1,10 +1,10 @@
-//! The choice of what is evicted: of all lists the one that holds most over its share, and in it what its
-//! policy gives up.
+//! Chooses the record to evict: first the list that is furthest over its share, then the record that its policy
+//! selects.
 //!
-//! A list's share is the limit divided by the lists that hold anything, by items or by bytes, whichever limit is nearer. All
-//! shares being equal, the list that holds most is the one; the config's own of equals. For a node's total the lists of all
-//! pools are taken together by strategy, in one order where their ranks compare; else the pool that holds most gives. Pools that a
-//! reservation protects take no part (`reserved`).
+//! All non-empty lists have equal shares of the nearer limit, items or bytes, so the fullest list is chosen. On a tie,
+//! the list of the configured strategy wins. For the node's limit, the lists of all pools are combined by strategy. If
+//! their ranks are comparable they form one order; otherwise the largest pool is evicted from. Pools that a reservation
+//! protects are left out (see `reserved`).
 
 use std::{
     borrow::Borrow,
@@ -23,38 +23,38 @@ use crate::{
     table::{Engine, Now, Shard, Shared},
 };
 
-/// Records that are looked at for one whose end can be ordered now.
+/// The maximum number of records that are examined to find one that can be removed now.
 const VICTIMS_MAX: usize = 64;
 
-/// First items that are looked at and spared before one goes whatever its policy says: bounds the time of a write whose
-/// victim is far, because much was used since the last one.
+/// The maximum number of records that a policy may spare before the next one is evicted regardless. This bounds a
+/// write's latency when many records were accessed since the last eviction.
 const SPARED_MAX: usize = 65_536;
 
-/// Items that their backends lack, which one search moves behind those that may go.
+/// The maximum number of dirty (not yet written behind) records that one search moves to the back of their list.
 const HELD_MAX: usize = 1_024;
 
 /// A record with its pool and the number of its shard.
 type Located<'a> = (&'a Pool, usize, Candidate);
 
-/// What an eviction is counted as, and its time.
+/// The parameters of one eviction.
 #[derive(Clone, Copy, Debug)]
 struct Why<'a> {
     cause: Cause,
     now_ms: u64,
-    /// Hash of the record that the room is for.
+    /// The hash of the record for which room is being made, which must not be evicted.
     spare: Option<u64>,
     /// The pools in which a substitute for the victim may be found. Empty when the victim is a substitute itself.
     pools: &'a [Arc<Pool>],
     /// The structure without a TTL that has been idle longest in these pools.
     idlest: Option<Located<'a>>,
-    /// The records that are passed over while replicas crowd this node.
+    /// Matches the large records that are skipped while replicas crowd this node.
     large: LargeInUse,
     /// The pool whose own limit is reached. `None` stands for the node's limit.
     only: Option<&'a Arc<Pool>>,
 }
 
 impl Engine {
-    /// Evicts the one record that goes first. False: nothing can go.
+    /// Evicts the next victim for the given limit. Returns false if nothing is evictable.
     pub(crate) fn evict(&self, pool: &Arc<Pool>, short: Short, spare: Option<u64>, now: Now) -> bool {
         let budget = self.budget(pool, short);
         let (cause, large) = (Cause::in_budget(budget), LargeInUse::of(budget, now));
@@ -67,7 +67,8 @@ impl Engine {
 
     fn evict_from(&self, pools: &[Arc<Pool>], budget: &Budget, why: Why<'_>) -> bool {
         let (idlest, is_large_in_use) = self.idlest_structure(pools, why).unzip();
-        // If even the idlest structure is large and in use, the other lists give first, however much the structures hold.
+        // If even the idlest structure is large and in use, evict from the other lists first, however much the
+        // structures hold.
         let are_structures_last = is_large_in_use == Some(true);
         let why = Why { pools, idlest: idlest.filter(|_| !are_structures_last), ..why };
         let mut without = [false; POOL_LISTS];
@@ -82,7 +83,7 @@ impl Engine {
         are_structures_last && self.evict_of(pools, KEPT, why) == Some(true)
     }
 
-    /// The structure without a TTL that has been idle longest, and whether it is large and in use.
+    /// Returns the structure without a TTL that has been idle longest, and whether it is large and in use.
     fn idlest_structure<'a>(&self, pools: &'a [Arc<Pool>], why: Why<'_>) -> Option<(Located<'a>, bool)> {
         if !pools.iter().any(|pool| pool.is_open(KEPT)) {
             return None;
@@ -95,7 +96,8 @@ impl Engine {
         Some(((pool, number, shard.candidate(first)), why.large.covers(&self.shared, shard.slots.get(first))))
     }
 
-    /// Evicts the first record of a list. `None`: there is only the one to spare.
+    /// Evicts the first record of a list and returns whether that succeeded. Returns `None` if the list holds only the
+    /// record in `why.spare`.
     fn evict_of(&self, pools: &[Arc<Pool>], list: usize, why: Why<'_>) -> Option<bool> {
         if compares(pools, list) {
             return self.evict_among(pools, list, why);
@@ -105,13 +107,13 @@ impl Engine {
             .find_map(|pool| self.evict_among(slice::from_ref(pool), list, why))
     }
 
-    /// The same, of pools whose ranks compare, or of one.
+    /// Like [`Engine::evict_of`], for a single pool or for pools whose ranks are comparable.
     fn evict_among<P: Borrow<Pool>>(&self, pools: &[P], list: usize, why: Why<'_>) -> Option<bool> {
         let items = |queue| pools.iter().map(|pool| pool.borrow().items(queue)).sum();
         let mut queue = queue_of(list, items);
         for spared in 0..=SPARED_MAX {
             let Some((pool, number)) = lowest(pools, queue) else {
-                // All of it was moved to another queue, or is gone.
+                // The queue is empty now: its records were moved to another queue or removed.
                 let next = queue_of(list, items);
                 if next == queue {
                     return Some(false);
@@ -132,7 +134,7 @@ impl Engine {
                 && spared < HELD_MAX
                 && slots.get(at).bytes().is_dirty()
             {
-                // It cannot go, and must not stand in the way of those that can.
+                // A dirty record cannot be evicted, so move it behind those that can.
                 shard.touch(at, self.shared.tick());
                 continue;
             }
@@ -174,7 +176,8 @@ impl Engine {
         })
     }
 
-    /// Evicts another record because the shard `number` has only the one that the room is for: the first of another shard or queue.
+    /// Evicts the first record of another shard or queue, because shard `number` has only the record for which room is
+    /// being made.
     #[cold]
     fn evict_past_spare(&self, pool: &Pool, number: usize, (list, queue): (usize, usize), why: Why<'_>) -> bool {
         let why = Why { pools: &[], ..why };
@@ -185,8 +188,9 @@ impl Engine {
         })
     }
 
-    /// The first item of a queue, of one shard, goes unless it was used more often than the first of its rival's, which then
-    /// goes for it. One lock at a time: what changes in between makes a worse choice, but not a wrong one.
+    /// W-TinyLFU's admission test: evicts the first record of `queue`, unless it was used more often than the first
+    /// record of `rival`, which is then evicted instead. Only one shard is locked at a time, so a concurrent change can
+    /// make the choice worse, but never unsafe.
     fn contest(
         &self,
         pool: &Pool,
@@ -209,7 +213,7 @@ impl Engine {
         self.give_up(self.shards[number].lock(), pool, queue, why)
     }
 
-    /// Evicts the first item of a queue whose end can be ordered now. False: there is none.
+    /// Evicts the first record of a queue that can be removed now, or its substitute. Returns false if there is none.
     fn give_up(
         &self,
         mut shard: MutexGuard<'_, Shard>,
@@ -217,7 +221,7 @@ impl Engine {
         (list, queue): (usize, usize),
         why: Why<'_>,
     ) -> bool {
-        // Between the look at the ranks and the lock all may have gone: then there is room.
+        // Other threads may have emptied the queue since its rank was read, in which case they have made room.
         let Some(first) = shard.lists.first(pool, (list, queue)) else { return true };
         let after = |at: &u32| shard.lists.after(&shard.slots, pool, *at);
         let victims = std::iter::successors(Some(first), after).take(VICTIMS_MAX);
@@ -228,7 +232,7 @@ impl Engine {
         if is_spared(&at) {
             match victims.next() {
                 Some(next) => at = next,
-                // This is the search for a substitute, and the original victim can still go.
+                // This call looks for a substitute, so the caller can still evict its original victim.
                 None if why.pools.is_empty() => return false,
                 None => {
                     let number = self.shard_number(shard.slots.get(at).hash);
@@ -269,8 +273,8 @@ impl Shard {
             && self.lists.first(pool, (list, queue)).is_some_and(|at| hash == Some(self.slots.get(at).hash))
     }
 
-    /// After an eviction from a queue: what the next ones will look at begins to come into the processor's caches. An item comes in three
-    /// steps, one an eviction: its slot, what that leads to, and what is before it in its bucket.
+    /// Prefetches the memory that the next evictions from a queue will read. Each victim is prefetched over three
+    /// evictions: first its slot, then its block and wheel neighbours, then its predecessors in the index bucket.
     fn fetch_victims(&self, pool: &Pool, queue: (usize, usize)) {
         let index_of = |slot: &Slot| Some(&self.space_at(slot.space)?.index);
         let mut next = self.lists.next(&self.slots, pool, queue);
@@ -293,13 +297,13 @@ impl Shard {
     }
 }
 
-/// The list that gives up an item; `None`: all are empty. With one list that holds anything nothing is counted.
+/// Returns the list to evict from, or `None` if all are empty. Sizes are summed only if several lists have records.
 pub(crate) fn most_over_its_share<P: Borrow<Pool>>(
     pools: &[P],
     by_items: bool,
     without: [bool; POOL_LISTS],
 ) -> Option<usize> {
-    // Records without a cached value count no items: none go for them.
+    // Records without a cached value do not count as items, so evicting them would not help with the item limit.
     let gives = |list: &usize| !without[*list] && (!by_items || *list != UNCACHED);
     let is_open = |list: &usize| pools.iter().any(|pool| pool.borrow().is_open(*list));
     let mut open = (0..POOL_LISTS).filter(gives).filter(is_open);
@@ -315,10 +319,12 @@ pub(crate) fn most_over_its_share<P: Borrow<Pool>>(
         .map(|(_, _, list)| list)
 }
 
-/// The pools that hold anything in a list whose ranks do not compare, in the order in which they give up a record: the largest first.
+/// Orders the pools for eviction from a list whose ranks are not comparable across pools: the largest first, and empty
+/// ones left out.
 ///
-/// Pools without limits of their own exist only because of reservations, and stand for one shared pool. Among them the first is drawn in
-/// proportion to its size. Otherwise a small pool would keep its records for ever, beyond its reservation and after it ended.
+/// Pools without their own limits exist only because of reservations, and stand in for one shared pool. Among them, the
+/// first is drawn at random in proportion to its size. Otherwise a small pool would keep its records for ever, beyond
+/// its reservation and after it has ended.
 pub(crate) fn in_giving_order<'a>(shared: &Shared, pools: &'a [Arc<Pool>], list: usize) -> Vec<&'a Arc<Pool>> {
     let open = pools.iter().rev().filter(|pool| pool.is_open(list));
     let mut sized: Vec<_> = open.map(|pool| (pool.items_of(list), pool)).collect();
@@ -337,7 +343,8 @@ pub(crate) fn in_giving_order<'a>(shared: &Shared, pools: &'a [Arc<Pool>], list:
     sized.into_iter().map(|(_, pool)| pool).collect()
 }
 
-/// True when a list's ranks compare over the pools. Where LFU ages, each pool has an age of its own.
+/// Whether a list's ranks are comparable across the pools. With LFU aging they are not, because each pool has its own
+/// age.
 pub(crate) fn compares<P: Borrow<Pool>>(pools: &[P], list: usize) -> bool {
     LISTS[list].compares && (LISTS[list].strategy != Strategy::Lfu || !pools.iter().any(|pool| pool.borrow().ages()))
 }
@@ -346,12 +353,12 @@ fn holds(pool: &Pool, list: usize, by_items: bool) -> u64 {
     if by_items { pool.items_of(list) } else { pool.bytes_of(list) }
 }
 
-/// The pool and the shard with the lowest rank in a queue.
+/// Returns the pool and shard with the lowest rank in a queue.
 fn lowest<P: Borrow<Pool>>(pools: &[P], queue: usize) -> Option<(&Pool, usize)> {
     lowest_but(pools, queue, None).map(|(pool, shard, _)| (pool, shard))
 }
 
-/// The same, with the rank, and without one shard of one pool.
+/// Like [`lowest`], but also returns the rank, and skips the pool and shard in `but`.
 fn lowest_but<P: Borrow<Pool>>(pools: &[P], queue: usize, but: Option<(u16, usize)>) -> Option<(&Pool, usize, Rank)> {
     let mut lowest = None::<(&Pool, usize, Rank)>;
     for pool in pools.iter().map(Borrow::borrow) {
