@@ -1,4 +1,4 @@
-//! A list that is linked through the slots, in ascending order of the slots' ranks.
+//! The intrusive doubly linked list on which most policies are built.
 
 use super::rank::Rank;
 use crate::records::{NIL, Slab};
@@ -8,13 +8,13 @@ use crate::records::{NIL, Slab};
 pub(crate) struct Chain {
     head: u32,
     tail: u32,
-    /// Rank of `head`, kept here so that publishing it touches no slot.
+    /// The rank of `head`, cached so that publishing it reads no slot.
     head_rank: u64,
-    /// No item has a higher rank, so that adding one that has touches only the links of `tail`.
+    /// An upper bound on all ranks, so that appending a higher rank need not read the rank of `tail`.
     highest: u64,
     len: u64,
-    /// The item that was put between others last. Records that are moved from list to list come in ascending order, so that
-    /// the search for the place of one goes on where that for the one before it ended.
+    /// The item that was last inserted in the middle. Records that move between lists arrive in ascending order, so the
+    /// next search for a position starts here.
     finger: u32,
 }
 
@@ -25,7 +25,7 @@ impl Default for Chain {
 }
 
 impl Chain {
-    /// Adds an item, behind all others unless its rank is lower than theirs.
+    /// Inserts an item in rank order, which is normally at the end.
     pub(super) fn push(&mut self, slots: &mut Slab, at: u32, rank: u64) {
         if self.tail != NIL && self.highest > rank && slots.rank(self.tail) > rank {
             return self.put_between(slots, at, rank);
@@ -44,12 +44,12 @@ impl Chain {
         self.len += 1;
     }
 
-    /// Adds an item where its rank belongs, before the tail and behind those with the same rank.
+    /// Inserts an item before the tail, after all items with the same or a lower rank.
     fn put_between(&mut self, slots: &mut Slab, at: u32, rank: u64) {
         let is_before = |other: u32| slots.rank(other) <= rank;
         let has_finger = self.finger != NIL && is_before(self.finger);
         let mut next = if has_finger { slots.list_next(self.finger) } else { self.head };
-        // From both ends in turn: others may have come behind since the last search.
+        // Search from both ends in turn, because items may have been appended since the last search.
         let mut last = self.tail;
         while is_before(next) {
             let before = slots.list_prev(last);
@@ -74,8 +74,8 @@ impl Chain {
         self.len += 1;
     }
 
-    /// Moves an item behind all others, or to where its new rank belongs. One that was used later already stays: a frame of reads has its
-    /// ticks before it gets to the last shard.
+    /// Moves an item to the position of its new rank, normally the end. An item that already has a later rank stays,
+    /// which can happen because a batch of reads reserves its ticks before it locks the shards.
     pub(super) fn move_back(&mut self, slots: &mut Slab, at: u32, rank: u64) {
         if rank < slots.rank(at) {
             return;
@@ -92,7 +92,6 @@ impl Chain {
         }
     }
 
-    /// Takes an item out.
     pub(super) fn unlink(&mut self, slots: &mut Slab, at: u32) {
         let (prev, next) = (slots.list_prev(at), slots.list_next(at));
         slots.set_list_prev(at, NIL);
@@ -114,23 +113,22 @@ impl Chain {
         self.len -= 1;
     }
 
-    /// The first item.
     pub(super) fn first(&self) -> Option<u32> {
         (self.head != NIL).then_some(self.head)
     }
 
-    /// The item behind `at`.
+    /// Returns the successor of `at`.
     pub(super) fn after(slots: &Slab, at: u32) -> Option<u32> {
         let next = slots.list_next(at);
         (next != NIL).then_some(next)
     }
 
-    /// The first item's rank, which is less than `u64::MAX`, or that.
+    /// Returns the first item's rank, or `u64::MAX` if the list is empty.
     pub(super) fn head_rank(&self) -> u64 {
         self.head_rank
     }
 
-    /// The same, for queues that order by it alone.
+    /// Returns the first item's rank as a [`Rank`], for queues that order by ticks alone.
     pub(super) fn rank(&self) -> Rank {
         if self.len == 0 { Rank::NONE } else { Rank { major: 0, minor: self.head_rank } }
     }
@@ -148,7 +146,7 @@ mod tests {
     use crate::records::block::Block;
 
     proptest! {
-        /// Ranks come in any order, some of them twice, and items leave in between.
+        /// Ranks arrive in random order, some of them twice, and items are removed in between.
         #[test]
         fn items_are_in_ascending_order_of_their_ranks(steps in prop::collection::vec((0..60u64, 0..4u8), 0..200)) {
             let (mut slots, mut chain, mut expected) = (Slab::new(), Chain::default(), Vec::<(u64, u32)>::new());

@@ -1,11 +1,10 @@
-//! A number per slot that the slot has no room for, in chunks, so that growing never copies and little is unused.
+//! Side storage for per-slot policy data. It is allocated in chunks, so that growing never copies and little memory is
+//! wasted.
 
-/// Slots of one chunk.
+/// The number of slots per chunk.
 const CHUNK: usize = 512;
 
-/// One extra number per slot, stored in chunks.
-///
-/// A slot without a number has the default.
+/// One extra value per slot, stored in chunks. A slot that was never set has the default value.
 #[derive(Debug)]
 pub(super) struct Column<T>(Vec<Box<[T]>>);
 
@@ -16,13 +15,12 @@ impl<T> Default for Column<T> {
 }
 
 impl<T: Copy + Default + PartialEq> Column<T> {
-    /// The number of a slot.
     pub(super) fn get(&self, at: u32) -> T {
         let chunk = self.0.get(at as usize / CHUNK);
         chunk.and_then(|chunk| chunk.get(at as usize % CHUNK)).copied().unwrap_or_default()
     }
 
-    /// Sets it. The default takes no room where nothing else is near.
+    /// Sets a slot's value. Setting the default does not allocate a chunk.
     pub(super) fn set(&mut self, at: u32, value: T) {
         let chunk = at as usize / CHUNK;
         if value == T::default() && self.0.get(chunk).is_none_or(|chunk| chunk.is_empty()) {

@@ -1,5 +1,5 @@
-//! What the shards' parts of a pool's lists share. Relaxed atomics: each is a hint or a count; the items themselves are
-//! under the shards' locks, and a single-threaded caller sees all of them exactly.
+//! Policy state that spans shards. The atomics are relaxed, because each is only a hint or a count, and the shard locks
+//! protect the items themselves. A single-threaded caller sees exact values.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
@@ -12,48 +12,49 @@ use super::ghost::Ghosts;
 /// Fields are named for the policies that use them.
 #[derive(Debug, Default)]
 pub(crate) struct Common {
-    /// SIEVE: round in which the hand is.
+    /// SIEVE: the hand's current round.
     pub round: AtomicU64,
-    /// S3-FIFO: items in the small queue, over all shards.
+    /// S3-FIFO: the number of items in the small queue, over all shards.
     pub small_items: AtomicU64,
-    /// S3-FIFO: items in the main queue.
+    /// S3-FIFO: the number of items in the main queue, over all shards.
     pub main_items: AtomicU64,
-    /// S3-FIFO: what went from the small queue. A leaf lock: nothing is locked under it.
+    /// S3-FIFO: the hashes recently evicted from the small queue. No other lock may be taken while this one is held.
     pub ghosts: Mutex<Ghosts>,
-    /// S3-FIFO: whether anything was evicted yet.
+    /// S3-FIFO: whether anything has been evicted yet.
     pub has_evicted: AtomicBool,
-    /// W-TinyLFU: items in the window, on probation and protected.
+    /// W-TinyLFU: the number of items in the window, probation and protected segments.
     pub segments: [AtomicU64; 3],
-    /// LFU: whether priorities get the age on top of the uses. Written when the config changes.
+    /// LFU: whether dynamic aging is on. Written when the config changes.
     pub lfu_ages: AtomicBool,
-    /// LFU: the highest priority that a victim had since it ages.
+    /// LFU: the highest priority of any victim since aging was turned on.
     pub lfu_age: AtomicU64,
-    /// GDSF: the highest priority that a victim had.
+    /// GDSF: the highest priority of any victim so far.
     pub gdsf_age: AtomicU64,
-    /// Items that the limits allow; 0: any number.
+    /// The configured item limit, or 0 for none.
     pub max_items: AtomicU64,
 }
 
 impl Common {
-    /// A record of this hash will be added as soon as there is room.
+    /// Announces that a record with this hash will be inserted once there is room, so that the evictions for it do not
+    /// displace its ghost.
     pub(crate) fn expect(&self, hash: u64) {
         if self.has_evicted.load(Relaxed) {
             self.ghosts.lock().expect(hash);
         }
     }
 
-    /// LFU: what is used now gets on top of its uses.
+    /// LFU: returns the age that is added to the priority of an item accessed now.
     pub(super) fn lfu_age(&self) -> u64 {
         if self.lfu_ages.load(Relaxed) { self.lfu_age.load(Relaxed) } else { 0 }
     }
 
-    /// S3-FIFO: the small queue has its tenth although nothing was evicted yet.
+    /// S3-FIFO: whether the small queue has reached a tenth of the item limit before the first eviction.
     pub(super) fn small_is_full(&self) -> bool {
         let max = self.max_items.load(Relaxed);
         max != 0 && !self.has_evicted.load(Relaxed) && self.small_items.load(Relaxed) >= max / 10
     }
 
-    /// W-TinyLFU: items in the window, on probation and protected, over all shards.
+    /// W-TinyLFU: returns the sizes of the window, probation and protected segments, over all shards.
     pub(super) fn segment_items(&self) -> [u64; 3] {
         self.segments.each_ref().map(|items| items.load(Relaxed))
     }

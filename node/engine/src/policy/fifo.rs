@@ -1,11 +1,11 @@
-//! Exact FIFO: the oldest item goes first. The rank is the tick at which it was written.
+//! Exact FIFO: the oldest item is evicted first. An item's rank is the tick at which it was written.
 //!
-//! A write that replaces an item makes a new one, as its `created_at` tells; counting up and a new time to live do not.
+//! Overwriting an item makes it new, as its `created_at` shows. An increment or a TTL change does not.
 
 use super::{chain::Chain, common::Common, order::Policy};
 use crate::records::Slab;
 
-/// From the oldest to the newest item.
+/// The FIFO eviction policy. The chain runs from the oldest to the newest item.
 #[derive(Debug, Default)]
 pub(super) struct Fifo(Chain);
 

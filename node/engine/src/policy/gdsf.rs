@@ -1,9 +1,10 @@
-//! GDSF (Cherkasova, 1998): the item of the lowest *priority* goes first, of equals the one that has had it for longest. The priority is
-//! the uses for each byte that the item takes, plus the *age* of the pool, which is the highest priority that was the lowest. So one
-//! large item makes room for many small ones, and what is used no more falls behind, however small it is.
+//! GDSF (Cherkasova, 1998): evicts the item with the lowest *priority*, and on a tie the one that has had it longest.
+//! The priority is the item's accesses per byte plus the pool's *age*, which is the highest priority that any eviction
+//! candidate has had. So one large item makes room for many small ones, and an item that is no longer used is
+//! eventually evicted, however small it is.
 //!
-//! Uses are only noted, so that a read costs next to nothing: an item that was used gets its new place when it comes first, and is spared
-//! then. Exact over the shards of a pool.
+//! A read only marks the item, which is nearly free. A marked item is spared and repositioned when it reaches the
+//! front. The order is exact across the shards of a pool.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -16,11 +17,11 @@ use super::{
 };
 use crate::records::{Slab, charge};
 
-/// Uses that are told apart.
+/// The access count saturates at this value, which is also its bit mask.
 const USES: u8 = 15;
-/// It was used since it got its place.
+/// The mark bit for an item that was accessed since it was last positioned.
 const USED: u8 = USES + 1;
-/// Priority of one use of an item of one byte: that of the largest item is not zero.
+/// The priority of a one-byte item with one access. It is large enough that the largest item's priority is not zero.
 const ONE: u64 = 1 << 26;
 
 /// The GDSF eviction policy.
@@ -34,7 +35,7 @@ impl Major for Column<u64> {
 }
 
 impl Gdsf {
-    /// Gives an item its place by its uses and its size.
+    /// Computes an item's priority from its access count and size, and inserts it into the treap.
     fn place(&mut self, slots: &mut Slab, common: &Common, at: u32, uses: u8, tick: u64) {
         slots.get_mut(at).set_mark(uses);
         let priority = u64::from(uses) * ONE / charge::full(slots.get(at).bytes());

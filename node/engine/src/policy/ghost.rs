@@ -1,4 +1,4 @@
-//! Hashes of items that went lately.
+//! S3-FIFO's ghost queue, which remembers the hashes of recently evicted items.
 
 use std::collections::VecDeque;
 
@@ -6,39 +6,40 @@ use hashbrown::HashTable;
 
 use super::column::Column;
 
-/// Tables that hashes are divided into: when one grows, it alone is copied.
+/// The number of hash tables that the ghosts are split over, so that a resize copies only a small part of them.
 const TABLES: usize = 256;
-/// Writes that wait for room at once, of which it is known that their keys are ghosts.
+/// The maximum number of ghosts that are set aside for writes that are waiting for room.
 const EXPECTED_MAX: usize = 64;
 
-/// A FIFO of hashes of bounded length. No call takes longer because there are many.
+/// A bounded FIFO of hashes, with lookup and removal in constant time.
 #[derive(Debug, Default)]
 pub(crate) struct Ghosts {
-    /// Numbers of the hashes, from 1 on; the hashes themselves are in `by_number` alone. Made at the first use.
+    /// Maps hashes to entry numbers, which start at 1. The hashes themselves are stored only in `by_number`. Allocated
+    /// on first use.
     numbers: Vec<HashTable<u32>>,
     by_number: Column<Ghost>,
-    /// The ends of the list, 0 if it is empty.
+    /// The entry numbers of the two ends of the list, or 0 if it is empty.
     oldest: u32,
     newest: u32,
     len: usize,
-    /// Highest number that was ever given, and the first of those that are free again.
+    /// The highest entry number used so far. `free` is the head of the list of reusable numbers.
     highest: u32,
     free: u32,
-    /// Taken out already for writes that wait for room.
+    /// Ghosts that were set aside for writes that are waiting for room.
     expected: VecDeque<u64>,
 }
 
-/// 0 where there is no neighbour.
+/// An entry of the doubly linked list. A link of 0 means that there is no neighbour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Ghost {
     hash: u64,
     older: u32,
-    /// Of a free number the next free one.
+    /// In a free entry, this links to the next free one.
     newer: u32,
 }
 
 impl Ghosts {
-    /// Adds a hash; the oldest go while there are more than `max`.
+    /// Adds a hash, and drops the oldest ones to keep at most `max`.
     pub(super) fn add(&mut self, hash: u64, max: usize) {
         if max == 0 {
             return;
@@ -58,7 +59,7 @@ impl Ghosts {
         self.len += 1;
     }
 
-    /// A hash will be taken soon; what is evicted meanwhile does not push it out.
+    /// Sets a ghost aside for an imminent [`Ghosts::take`], so that evictions in the meantime do not displace it.
     pub(super) fn expect(&mut self, hash: u64) {
         if self.remove(hash) {
             self.expected.truncate(EXPECTED_MAX - 1);
@@ -66,7 +67,7 @@ impl Ghosts {
         }
     }
 
-    /// Takes a hash out; true: it was there.
+    /// Removes a hash and returns whether it was a ghost.
     pub(super) fn take(&mut self, hash: u64) -> bool {
         match self.expected.iter().position(|expected| *expected == hash) {
             Some(at) => self.expected.remove(at).is_some(),
@@ -89,7 +90,7 @@ impl Ghosts {
         true
     }
 
-    /// Makes two numbers neighbours; 0 stands for the end of the list.
+    /// Links two entries as neighbours. The number 0 stands for the end of the list.
     fn link(&mut self, older: u32, newer: u32) {
         if older == 0 {
             self.oldest = newer;
@@ -102,7 +103,7 @@ impl Ghosts {
     }
 }
 
-/// By bits of the hash that the tables themselves do not look at.
+/// Selects a table by bits of the hash that the tables do not use internally.
 fn table(hash: u64) -> usize {
     (hash >> 40) as usize % TABLES
 }

@@ -1,12 +1,12 @@
-//! LFU: the item of the lowest *priority* goes first, of equals the one that was not used for longest. Exact.
+//! Exact LFU: evicts the item with the lowest *priority*, and on a tie the least recently used one.
 //!
-//! Uses are one for the write that made the item (or one more than the reads that its record tells, when it comes from
-//! elsewhere), and one for each read and overwrite. Without aging they are the priority. With it (LFU with dynamic aging, Arlitt
-//! et al., 1999) the priority is the uses plus the *age* of the pool as it was at the last use; the age is the highest priority
-//! that a victim had. So what was used often once falls behind what is used now.
+//! An item's use count starts at one plus its recorded reads, and each read or overwrite adds one. Without aging, that
+//! count is the priority. With dynamic aging (Arlitt et al., 1999), the priority is the count plus the pool's *age* at
+//! the item's last use, where the age is the highest priority of any victim so far. Items that were popular long ago
+//! thus fall behind those in use now.
 //!
-//! Items of equal priority are in one bucket, in the order of their last use; the buckets are in order of priority, so every
-//! operation costs a search among the distinct priorities.
+//! Items of equal priority share a bucket, in order of last use. The buckets are sorted by priority, so each operation
+//! costs one search among the distinct priorities.
 
 use std::{
     collections::BTreeMap,
@@ -21,9 +21,9 @@ use crate::records::Slab;
 #[derive(Debug, Default)]
 pub(super) struct Lfu {
     buckets: BTreeMap<u64, Chain>,
-    /// Per slot of the shard the uses of the item.
+    /// The use count of the item in each slot.
     uses: Column<u32>,
-    /// The age of the pool at the item's last use; holds nothing while nothing ages.
+    /// The pool's age at each item's last use. It allocates nothing while aging is off.
     ages: Column<u64>,
     len: u64,
 }

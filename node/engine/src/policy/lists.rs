@@ -1,4 +1,5 @@
-//! A shard's part of the lists of eviction, of all pools and strategies; every change is published to the pool.
+//! One shard's part of the eviction lists. Every change is published to the pool, so that victims can be chosen across
+//! shards.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -11,15 +12,15 @@ use super::{
 };
 use crate::records::Slab;
 
-/// One list a strategy and that of records without a cached value, made at their first use.
+/// One pool's lists in this shard, each created on first use.
 type Own = [Option<Box<dyn Policy>>; POOL_LISTS];
 
 /// One shard's eviction lists, for every pool and strategy.
 #[derive(Debug)]
 pub(crate) struct Lists {
-    /// Number of the shard.
+    /// The index of the shard.
     shard: usize,
-    /// By the pool's number.
+    /// Indexed by pool number.
     pools: Vec<Option<Box<Own>>>,
 }
 
@@ -28,7 +29,7 @@ impl Lists {
         Self { shard, pools: Vec::new() }
     }
 
-    /// Adds an item, whose slot is filled, to a list.
+    /// Adds an item to a list. Its slot must already hold the record.
     pub(crate) fn add(&mut self, slots: &mut Slab, pool_charge: PoolCharge<'_>, at: u32, list: usize, tick: u64) {
         let PoolCharge { pool, bytes } = pool_charge;
         let number = usize::from(pool.number);
@@ -46,7 +47,7 @@ impl Lists {
         pool.count_listed(list, None, Some(bytes));
     }
 
-    /// The item was read or is being overwritten.
+    /// Records an access to an item: a read, or the start of an overwrite.
     pub(crate) fn touch(&mut self, slots: &mut Slab, pool: &Pool, at: u32, tick: u64) {
         let (shard, list) = (self.shard, slots.get(at).list());
         let policy = self.policy_mut(pool, list);
@@ -55,8 +56,8 @@ impl Lists {
         }
     }
 
-    /// The item's deadline is about to change, and perhaps the list that it belongs to; [`Lists::renew`] follows. `pool_charge` tells what
-    /// it was charged.
+    /// Prepares an item for a change of its deadline or of its list, which will be `next`. `pool_charge` holds its
+    /// charge before the change. [`Lists::renew`] must follow.
     pub(crate) fn prepare(&mut self, slots: &mut Slab, pool_charge: PoolCharge<'_>, at: u32, next: usize) {
         let list = slots.get(at).list();
         if list == next {
@@ -66,8 +67,8 @@ impl Lists {
         }
     }
 
-    /// The item, which was touched and [prepared](Lists::prepare) and was charged `was` before, has other bytes or another
-    /// deadline, or belongs to another list.
+    /// Updates an item after its value, deadline or list has changed. It must have been touched and
+    /// [prepared](Lists::prepare). `was` is its previous charge.
     pub(crate) fn renew(
         &mut self,
         slots: &mut Slab,
@@ -89,7 +90,7 @@ impl Lists {
         }
     }
 
-    /// Takes an item out.
+    /// Removes an item from its list.
     pub(crate) fn take(&mut self, slots: &mut Slab, pool_charge: PoolCharge<'_>, at: u32) {
         let PoolCharge { pool, bytes } = pool_charge;
         let (shard, list) = (self.shard, slots.get(at).list());
@@ -100,7 +101,7 @@ impl Lists {
         pool.publish(shard, list, policy, |held| held - bytes);
         pool.count_listed(list, Some(bytes), None);
         if passes && LISTS[list].has_hand {
-            // Perhaps it was the last one ahead of the hand.
+            // The item may have been the last one ahead of the hand, in which case the next round begins.
             let round = pool.lowest(queues_of(list).start).map_or(0, |(_, rank)| rank.major);
             pool.common.round.fetch_max(round, Relaxed);
         }
@@ -109,7 +110,7 @@ impl Lists {
         }
     }
 
-    /// Looks at the first item of a queue because room is needed.
+    /// Asks the policy whether to evict the first item of a queue.
     pub(crate) fn look(
         &mut self,
         slots: &mut Slab,
@@ -129,23 +130,23 @@ impl Lists {
         look
     }
 
-    /// The first item of a queue.
     pub(crate) fn first(&self, pool: &Pool, (list, queue): (usize, usize)) -> Option<u32> {
         self.policy(pool, list)?.first(queue - queues_of(list).start)
     }
 
-    /// The items that a queue gives up next, at most three. Of a tree only the first: to find the second takes many looks.
+    /// Returns up to three of a queue's next victims. For a tree it returns only the first, because finding the others
+    /// takes a search.
     pub(crate) fn next(&self, slots: &Slab, pool: &Pool, queue: (usize, usize)) -> impl Iterator<Item = u32> {
         let known = if LISTS[queue.0].is_tree { 1 } else { 3 };
         std::iter::successors(self.first(pool, queue), |at| self.after(slots, pool, *at)).take(known)
     }
 
-    /// The item that goes after `at`, if it is one of the same queue.
+    /// Returns the successor of `at` in its queue.
     pub(crate) fn after(&self, slots: &Slab, pool: &Pool, at: u32) -> Option<u32> {
         self.policy(pool, slots.get(at).list())?.after(slots, at)
     }
 
-    /// The items of a list in the order in which its queues hold them, the queue that gives up an item next first.
+    /// Iterates over a list's items, queue by queue, starting with the queue that is evicted from next.
     pub(crate) fn walk<'a>(
         &'a self,
         slots: &'a Slab,
@@ -163,19 +164,19 @@ impl Lists {
         })
     }
 
-    /// Rank of the item that goes after `at`; `NONE`: there is none.
+    /// Returns the rank of the successor of `at`, or `Rank::NONE` if it has none.
     pub(crate) fn rank_after(&self, slots: &Slab, pool: &Pool, at: u32) -> Rank {
         let policy = self.policy(pool, slots.get(at).list());
         policy.and_then(|policy| Some(policy.rank_of(slots, policy.after(slots, at)?))).unwrap_or(Rank::NONE)
     }
 
-    /// How often the first item of a queue was used lately.
+    /// Returns the estimated recent access count of a queue's first item.
     pub(crate) fn uses(&self, slots: &Slab, pool: &Pool, (list, queue): (usize, usize)) -> Option<u64> {
         let policy = self.policy(pool, list)?;
         policy.first(queue - queues_of(list).start).map(|at| policy.uses(slots, at))
     }
 
-    /// The first item of a list's first queue contended and won.
+    /// Moves the first item of W-TinyLFU's window to the main part, after it has won the admission test.
     pub(crate) fn admit(&mut self, slots: &mut Slab, pool: &Pool, list: usize, ticks: &AtomicU64) {
         let shard = self.shard;
         let policy = self.policy_mut(pool, list);
@@ -183,7 +184,7 @@ impl Lists {
         pool.publish_ranks(shard, list, policy);
     }
 
-    /// The item is evicted and taken out next.
+    /// Notifies the policy that an item is being evicted. [`Lists::take`] follows.
     pub(crate) fn evict(&mut self, slots: &Slab, pool: &Pool, at: u32) {
         self.policy_mut(pool, slots.get(at).list()).evict(slots, &pool.common, at);
     }
@@ -197,7 +198,7 @@ impl Lists {
         own[list].as_deref_mut().expect("a listed slot's list is there")
     }
 
-    /// All lists there are, with their numbers.
+    /// Iterates over all existing lists, with their numbers.
     #[cfg(test)]
     pub(crate) fn all(&self) -> impl Iterator<Item = (usize, &dyn Policy)> {
         let own = self.pools.iter().flatten();

@@ -1,9 +1,9 @@
-//! Exact LRU: the least recently used item goes first. The rank is the tick of the last access.
+//! Exact LRU: the least recently used item is evicted first. An item's rank is the tick of its last access.
 
 use super::{chain::Chain, common::Common, order::Policy};
 use crate::records::Slab;
 
-/// From the least to the most recently used item.
+/// The LRU eviction policy. The chain runs from the least to the most recently used item.
 #[derive(Debug, Default)]
 pub(super) struct Lru(Chain);
 

@@ -1,16 +1,18 @@
-//! Eviction policies, one a file: which item goes first when room is needed. What each offers says the table [`LISTS`]; its name and what
-//! users are told of it are in [`Strategy`].
+//! The eviction policies, one per file. [`LISTS`] describes each policy's capabilities, and [`Strategy`] has its public
+//! name.
 //!
-//! The items of a pool are in *lists*, one a policy; a list has one to three *queues*, and every shard has its part of each.
-//! A queue is in ascending order of *ranks*, which are comparable over the shards: the lowest is the first of the whole pool,
-//! so a policy is exact for the node and not only within a shard. The rank of every queue's first item is published after
-//! every change (see `pool.rs`).
+//! A pool has one *list* per policy. A list has one to three *queues*, and each shard holds a part of each queue.
+//! Queues are sorted by *rank*, and ranks are comparable across shards, so a policy is exact for the whole node and not
+//! only within a shard. After every change, a shard publishes the rank of each queue's first item (see `pool.rs`).
 //!
-//! Who looks for a victim looks at the first item of one queue after the other; the policy gives it up or spares it, and then
-//! another is the first. What such a step needs to know of other shards is in [`Common`](common::Common).
+//! To find a victim, the caller examines the first item of a queue. The policy either selects it or spares it, in which
+//! case another item becomes the first. State that spans shards is in [`Common`](common::Common).
 //!
-//! Lists are linked through the slots, so they take nothing besides. The exceptions are `lfu` (4 bytes an item for its uses, 12 with aging)
-//! and `gdsf` (8), in chunks and not charged to the item: a charge by policy would let a change of policy pass the limit.
+//! Lists are linked through the slots and need no other memory. The exceptions are `lfu` (4 bytes per item, 12 with
+//! aging) and `gdsf` (8 bytes). Those bytes are not charged to the item, because a charge that depended on the policy
+//! would let a policy change exceed the limit.
+//!
+//! Reading order: `order` (the `Policy` trait), `lru` (the simplest policy), `lists`, `pool`, then the other policies.
 
 mod chain;
 mod column;
@@ -47,27 +49,27 @@ use super::{
     records::{Block, LISTS_MAX, Slab, items},
 };
 
-/// What one list of a pool is ordered by, and what follows from that.
+/// The static description of one eviction list: its policy and that policy's properties.
 pub(crate) struct List {
     pub strategy: Strategy,
-    /// An empty one.
+    /// Creates an empty instance of the policy.
     open: fn() -> Box<dyn Policy>,
-    /// At most three.
+    /// The number of queues, at most three.
     queues: usize,
-    /// Which queue gives up an item next, by the items in each.
+    /// Chooses the queue to evict from, given the length of each.
     next_queue: fn([u64; 3]) -> usize,
-    /// Its ranks compare with those of the same list of other pools.
+    /// Whether ranks are comparable with those of the same list in other pools.
     pub compares: bool,
-    /// Items that enter it together do so in the order of their last use, else of their creation.
+    /// Whether items that are added in bulk are ordered by last access. Otherwise they are ordered by creation time.
     pub enters_by_use: bool,
-    /// What goes first is the item that a hand meets, which passes all shards in rounds.
+    /// Whether the victim is chosen by a clock hand that sweeps all shards in rounds, as in SIEVE.
     pub has_hand: bool,
-    /// It is a tree: to find the item behind the first takes many looks.
+    /// Whether the list is a tree, in which finding an item's successor takes a search.
     pub is_tree: bool,
 }
 
-/// All lists of a pool, in the order in which slots number them. The last two have no strategy: records that count no items, because only a
-/// backend has their values, and structures without a time to live. Both go by last use.
+/// All lists of a pool, indexed by the list number in a slot. The last two belong to no strategy and use LRU: one for
+/// records whose value is only in a backend, and one for structures without a TTL.
 pub(crate) static LISTS: [List; POOL_LISTS] = [
     List { compares: true, enters_by_use: true, ..list::<lru::Lru>(Strategy::Lru) },
     List { compares: true, enters_by_use: true, ..list::<lfu::Lfu>(Strategy::Lfu) },
@@ -88,19 +90,20 @@ pub(crate) static LISTS: [List; POOL_LISTS] = [
 
 const _: () = assert!(LISTS.len() <= LISTS_MAX, "a slot has no room for the number of one more list");
 
-/// How many lists a pool has. This and the next are numbers, not read off the table: types depend on them, and an optimising compiler wants
-/// the types of the whole crate before it looks into the table.
+/// The number of lists in a pool. This and [`QUEUES`] are literals because array types depend on them; deriving them
+/// from [`LISTS`] would cause a cycle in optimised builds.
 pub(crate) const POOL_LISTS: usize = 10;
-/// That of records without a cached value.
+/// The list of records without a cached value.
 pub(crate) const UNCACHED: usize = POOL_LISTS - 2;
-/// That of structures without a time to live. They often index other items, such as those of a tag; see `eviction/structures.rs`.
+/// The list of structures without a TTL. They often index other items, such as those of a tag; see
+/// `eviction/structures.rs`.
 pub(crate) const KEPT: usize = POOL_LISTS - 1;
-/// Queues of all lists of a pool.
+/// The total number of queues in a pool's lists.
 pub(crate) const QUEUES: usize = 13;
 
 const _: () = assert!(QUEUES == FIRST_QUEUES[POOL_LISTS], "the lists have more queues, or fewer");
 
-/// The first queue of each list among those of its pool, and how many there are.
+/// The pool-wide index of each list's first queue, followed by the total number of queues.
 static FIRST_QUEUES: [usize; POOL_LISTS + 1] = {
     let (mut first, mut list) = ([0; POOL_LISTS + 1], 0);
     while list < POOL_LISTS {
@@ -110,7 +113,8 @@ static FIRST_QUEUES: [usize; POOL_LISTS + 1] = {
     first
 };
 
-/// The list of each strategy. Those without one only say how writes reach a backend: what memory has of them goes by last use.
+/// Maps each strategy to its list. Strategies that only define how writes reach a backend have no list of their own and
+/// use LRU.
 static OF_STRATEGY: [usize; Strategy::ALL.len()] = {
     let (mut lists, mut list) = ([0; Strategy::ALL.len()], 0);
     while list < UNCACHED {
@@ -120,7 +124,7 @@ static OF_STRATEGY: [usize; Strategy::ALL.len()] = {
     lists
 };
 
-/// A list with one queue, and none of the rest.
+/// Describes a list with one queue and all optional properties off.
 const fn list<P: Policy + Default + 'static>(strategy: Strategy) -> List {
     List {
         strategy,
@@ -134,12 +138,11 @@ const fn list<P: Policy + Default + 'static>(strategy: Strategy) -> List {
     }
 }
 
-/// The list of a strategy.
 pub(crate) fn list_of(strategy: Strategy) -> usize {
     OF_STRATEGY[strategy as usize]
 }
 
-/// The list in which a record stands that is under a strategy.
+/// Returns the list in which a record with this strategy belongs.
 pub(crate) fn list_for(block: &Block, expires: bool, strategy: Strategy) -> usize {
     match items(block) {
         0 => UNCACHED,
@@ -148,12 +151,12 @@ pub(crate) fn list_for(block: &Block, expires: bool, strategy: Strategy) -> usiz
     }
 }
 
-/// The queues of a list among those of its pool.
+/// Returns the pool-wide indexes of a list's queues.
 pub(crate) fn queues_of(list: usize) -> Range<usize> {
     FIRST_QUEUES[list]..FIRST_QUEUES[list + 1]
 }
 
-/// The queue of a list that gives up an item next, by the items in each.
+/// Returns the queue of a list to evict from next, given the length of each queue.
 pub(crate) fn queue_of(list: usize, items: impl Fn(usize) -> u64) -> usize {
     let queues = queues_of(list);
     if queues.len() == 1 {
@@ -163,14 +166,14 @@ pub(crate) fn queue_of(list: usize, items: impl Fn(usize) -> u64) -> usize {
     queues.start + (LISTS[list].next_queue)([0, 1, 2].map(held))
 }
 
-/// The queue with whose first item one that [contends](order::Look::Contends) is compared.
+/// Returns the queue whose first item a [contending](order::Look::Contends) item is compared with.
 pub(crate) fn rival_of(list: usize, items: impl Fn(usize) -> u64) -> usize {
     let first = queues_of(list).start;
     first + w_tinylfu::rival_queue(items(first + 1))
 }
 
-/// Orders items that enter a list together, by what their slots tell; see `listing.rs` and `switch.rs`. Uses and deadlines are
-/// for the policy itself to read.
+/// Returns the sort key for items that are added to a list in bulk; see `listing.rs` and `switch.rs`. Policies that
+/// order by access count or deadline read those from the slot themselves.
 pub(crate) fn entry_order(list: usize, slots: &Slab, at: u32) -> (u64, u64) {
     let slot = slots.get(at);
     let time = if LISTS[list].enters_by_use { slot.accessed_at_ms() } else { slot.bytes().created_at_ms() };

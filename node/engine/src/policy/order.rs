@@ -1,93 +1,96 @@
-//! What every policy does: it keeps items in the order in which they go.
+//! The trait that every eviction policy implements.
 
 use std::sync::atomic::AtomicU64;
 
 use super::{chain::Chain, common::Common, rank::Rank};
 use crate::records::Slab;
 
-/// What became of the first item of a queue that was looked at.
+/// A policy's decision about the first item of a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Look {
-    /// It is to go.
+    /// Evict the item in this slot.
     Victim(u32),
-    /// It stays; another one is the first now.
+    /// The item was spared, and another one is first now.
     Spared,
-    /// It goes unless it was used more often than the first of another queue, which then goes for it.
+    /// Evict either this item or the first of a rival queue, whichever was used less often.
     Contends {
-        /// How often, about.
+        /// The item's estimated recent access count.
         uses: u64,
     },
-    /// There was none.
+    /// The queue is empty.
     Empty,
 }
 
-/// The items of one (shard, pool, strategy) in the order in which they go.
+/// Keeps the items of one shard, pool and strategy in eviction order.
 pub(crate) trait Policy: Send + std::fmt::Debug {
-    /// Adds an item whose slot is filled; `tick` is its place in the order of all accesses of the node.
+    /// Adds an item whose slot already holds the record. `tick` is its position in the order of all accesses on the
+    /// node.
     fn insert(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64);
 
-    /// The item was read or is being overwritten. True: a queue may have another first item or length now.
+    /// Records a read, or the start of an overwrite. Returns whether a queue's first item or length may have changed.
     fn touch(&mut self, slots: &mut Slab, common: &Common, at: u32, tick: u64) -> bool;
 
-    /// The item's deadline is about to change; [`Policy::renew`] follows.
+    /// Called before an item's deadline changes. [`Policy::renew`] follows.
     fn prepare(&mut self, _slots: &mut Slab, _at: u32) {}
 
-    /// The item, which was touched, has other bytes or another deadline now. `is_new`: it is another item under the same key;
-    /// else it was counted up or got another time to live. True: as with [`Policy::touch`], by this or by its preparation.
+    /// Called after a touched item's value or deadline has changed. `is_new` is true for an overwrite, and false for an
+    /// increment or a TTL change. Returns whether this call or [`Policy::prepare`] may have changed a queue's first
+    /// item or length.
     fn renew(&mut self, _slots: &mut Slab, _common: &Common, _at: u32, _tick: u64, _is_new: bool) -> bool {
         false
     }
 
-    /// Takes an item out.
+    /// Removes an item.
     fn remove(&mut self, slots: &mut Slab, common: &Common, at: u32);
 
-    /// A queue that is linked in the order of its ranks alone. Who has others says below what they hold.
+    /// Returns the queue if it is a plain [`Chain`]. Policies with other data structures override the following methods
+    /// instead.
     fn chain(&self, _queue: usize) -> Option<&Chain> {
         None
     }
 
-    /// The first item of a queue; 0 is the list's first queue.
+    /// Returns the first item of a queue. Queues are numbered from 0 within the list.
     fn first(&self, queue: usize) -> Option<u32> {
         self.chain(queue)?.first()
     }
 
-    /// Its rank, [`Rank::NONE`] if there is none.
+    /// Returns the rank of a queue's first item, or [`Rank::NONE`] if the queue is empty.
     fn rank(&self, queue: usize) -> Rank {
         self.chain(queue).map_or(Rank::NONE, Chain::rank)
     }
 
-    /// Rank of any item.
+    /// Returns the rank of the item in slot `at`.
     fn rank_of(&self, slots: &Slab, at: u32) -> Rank {
         Rank { major: 0, minor: slots.rank(at) }
     }
 
-    /// Items in a queue.
+    /// Returns the number of items in a queue.
     fn len(&self, queue: usize) -> u64 {
         self.chain(queue).map_or(0, Chain::len)
     }
 
-    /// The item of the same queue that goes after `at`; with [`Policy::first`] it walks a queue.
+    /// Returns the successor of `at` in its queue.
     fn after(&self, slots: &Slab, at: u32) -> Option<u32> {
         Chain::after(slots, at)
     }
 
-    /// Looks at the first item of a queue because room is needed. What is spared may get a new place by the node's `ticks`.
+    /// Decides whether to evict the first item of a queue. A spared item may get a new rank from the node's `ticks`.
     fn look(&mut self, _slots: &mut Slab, _common: &Common, queue: usize, _ticks: &AtomicU64) -> Look {
         self.first(queue).map_or(Look::Empty, Look::Victim)
     }
 
-    /// How often an item was used lately, about; for policies that compare it.
+    /// Returns an item's estimated recent access count, for policies with an admission test.
     fn uses(&self, _slots: &Slab, _at: u32) -> u64 {
         0
     }
 
-    /// The first item contended and won.
+    /// Called when the first item has won the admission test (see [`Look::Contends`]).
     fn admit(&mut self, _slots: &mut Slab, _common: &Common, _ticks: &AtomicU64) {}
 
-    /// The item is evicted and taken out next.
+    /// Called when an item is evicted, just before [`Policy::remove`].
     fn evict(&mut self, _slots: &Slab, _common: &Common, _at: u32) {}
 
-    /// True when no queue has an item.
+    /// Whether all queues are empty.
     fn is_empty(&self) -> bool {
         (0..3).all(|queue| self.len(queue) == 0)
     }

@@ -1,7 +1,7 @@
-//! Limits. A *pool* is a set of spaces that share one limit and one order of eviction.
+//! A *pool* is a set of spaces that share one limit and one eviction order.
 //!
-//! The default pool's limit (the config of the namespace `default`) bounds everything the node holds; a namespace with a
-//! config of its own, or with a reservation, has a pool of its own besides. How a limit is kept is in `budget`.
+//! The default pool's limit, from the config of the namespace `default`, bounds everything that the node holds. A
+//! namespace with its own config or a reservation also has its own pool. `records/budget.rs` enforces the limits.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 
@@ -10,29 +10,30 @@ use ringhold_model::config::{CacheConfig, LfuAging};
 use super::{POOL_LISTS, QUEUES, UNCACHED, common::Common, list_of, order::Policy, queues_of, rank::Rank};
 use crate::records::Budget;
 
-/// Spaces with one limit and one order of eviction.
+/// A set of spaces with one limit and one eviction order.
 #[derive(Debug)]
 pub(crate) struct Pool {
-    /// Number of its lists in every shard.
+    /// The index of this pool's lists in every shard.
     pub number: u16,
-    /// Its own limit; `None`: the default pool, which the node's total bounds.
+    /// The pool's own limit. `None` for the default pool, which only the node's total bounds.
     pub budget: Option<Budget>,
-    /// Whether the node's total counts it: not where a backend outside keeps the bytes.
+    /// Whether the pool counts towards the node's total. False if an external backend holds its values.
     pub is_in_total: bool,
-    /// What the shards' parts of a list share.
+    /// The policy state that spans shards.
     pub common: Common,
-    /// Number of the list of the config's strategy. Written when the config changes, read by whoever looks for a victim.
+    /// The list of the configured strategy. Written when the config changes, and read when a victim is chosen.
     list: AtomicUsize,
-    /// Per list the shards whose part of it is not empty. Written under their locks.
+    /// For each list, the number of shards in which it is not empty. Written under the shard locks.
     open: [AtomicUsize; POOL_LISTS],
-    /// By queue and shard the rank of the first item; `Rank::NONE`: there is none. Side by side, because who looks for the next victim
-    /// reads those of all shards, and they seldom change without one. Written under the shard's lock; a reader may see parts of two
-    /// states, and then picks a victim that was not the very first.
+    /// The rank of the first item, by queue and shard, or `Rank::NONE` if there is none. The ranks are contiguous
+    /// because each eviction reads those of all shards, and they rarely change otherwise. Written under the shard's
+    /// lock. A reader may see a torn rank, and then picks a victim that is not quite the first.
     firsts: [Box<[First]>; QUEUES],
     shards: Box<[Published]>,
     /// False for shared pools, and for a pool that exists only because of a reservation. Written when the config changes.
     has_own_limits: AtomicBool,
-    /// Kept only for the pools of single namespaces in memory. Written under the shards' locks; a reader may see parts of two states.
+    /// Maintained only for the pools of single namespaces in memory. Written under the shard locks, so a reader may see
+    /// an inconsistent mix.
     listed: Listed<AtomicU64>,
 }
 
@@ -45,33 +46,33 @@ pub(crate) struct Listed<T> {
     pub squared_bytes: T,
 }
 
-/// A published rank.
+/// The rank of a queue's first item, as one shard has published it.
 #[derive(Debug)]
 struct First {
     major: AtomicU64,
     minor: AtomicU64,
 }
 
-/// A pool, and what a record in it is charged.
+/// A record's pool and its memory charge in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PoolCharge<'a> {
     pub pool: &'a Pool,
     pub bytes: u64,
 }
 
-/// What a shard tells of its part of a pool. Written under the shard's lock with every item that comes or goes; on its own cache
-/// lines, so that shards do not disturb each other.
+/// The sizes that one shard publishes for its part of a pool. Written under the shard's lock on every insertion and
+/// removal, and aligned to avoid false sharing between shards.
 #[derive(Debug, Default)]
 #[repr(align(128))]
 struct Published {
-    /// Items of each queue.
+    /// The number of items in each queue.
     items: [AtomicU64; QUEUES],
     /// Bytes charged to the items of each list.
     bytes: [AtomicU64; POOL_LISTS],
 }
 
 impl Pool {
-    /// Gives room back to this pool, and to the node's `total`.
+    /// Releases reserved room in this pool's budget and in the node's `total`.
     #[inline]
     pub(crate) fn release(&self, total: &Budget, items: u64, bytes: u64) {
         if let Some(own) = &self.budget {
@@ -130,50 +131,50 @@ impl Pool {
         Listed { items: items.load(Relaxed), bytes: bytes.load(Relaxed), squared_bytes: squared_bytes.load(Relaxed) }
     }
 
-    /// Takes from the config what concerns the choice of victims.
+    /// Applies the config settings that affect the choice of victims.
     pub(crate) fn configure(&self, config: &CacheConfig) {
         self.list.store(list_of(config.strategy), Relaxed);
         self.common.max_items.store(config.max_items, Relaxed);
         let ages = config.lfu_aging == LfuAging::Dynamic;
-        // What is there when aging begins has its uses as its priority.
+        // The age restarts at 0 when aging is turned on, so existing items keep their use count as their priority.
         if !self.common.lfu_ages.swap(ages, Relaxed) {
             self.common.lfu_age.store(0, Relaxed);
         }
     }
 
-    /// Number of the list of the config's strategy.
+    /// Returns the list of the configured strategy.
     pub(crate) fn list(&self) -> usize {
         self.list.load(Relaxed)
     }
 
-    /// True when the priorities of its LFU list age.
+    /// Whether LFU aging is on in this pool.
     pub(crate) fn ages(&self) -> bool {
         self.common.lfu_ages.load(Relaxed)
     }
 
-    /// A shard's part of a list has its first item.
+    /// Records that a list has become non-empty in one shard.
     pub(crate) fn opened(&self, list: usize) {
         self.open[list].fetch_add(1, Relaxed);
     }
 
-    /// A shard's part of a list has lost its last item.
+    /// Records that a list has become empty in one shard.
     pub(crate) fn closed(&self, list: usize) {
         self.open[list].fetch_sub(1, Relaxed);
     }
 
-    /// True when a list has items.
+    /// Whether a list has items in any shard.
     pub(crate) fn is_open(&self, list: usize) -> bool {
         self.open[list].load(Relaxed) > 0
     }
 
-    /// Says what a shard's part of a list is now, and how its bytes changed.
+    /// Publishes a shard's first ranks and queue lengths for a list, and updates its byte count with `bytes`.
     pub(crate) fn publish(&self, shard: usize, list: usize, policy: &dyn Policy, bytes: impl Fn(u64) -> u64) {
         let held = &self.shards[shard].bytes[list];
         held.store(bytes(held.load(Relaxed)), Relaxed);
         self.publish_ranks(shard, list, policy);
     }
 
-    /// The same where the bytes are what they were.
+    /// Like [`Pool::publish`], when the byte count has not changed.
     pub(crate) fn publish_ranks(&self, shard: usize, list: usize, policy: &dyn Policy) {
         for (at, queue) in queues_of(list).enumerate() {
             let (Rank { major, minor }, first) = (policy.rank(at), &self.firsts[queue][shard]);
@@ -183,32 +184,32 @@ impl Pool {
         }
     }
 
-    /// Items in a queue.
+    /// Returns the number of items in a queue, over all shards.
     pub(crate) fn items(&self, queue: usize) -> u64 {
         self.shards.iter().map(|shard| shard.items[queue].load(Relaxed)).sum()
     }
 
-    /// Items in a list.
+    /// Returns the number of items in a list, over all shards.
     pub(crate) fn items_of(&self, list: usize) -> u64 {
         queues_of(list).map(|queue| self.items(queue)).sum()
     }
 
-    /// Bytes charged to a list.
+    /// Returns the bytes charged to a list, over all shards.
     pub(crate) fn bytes_of(&self, list: usize) -> u64 {
         self.shards.iter().map(|shard| shard.bytes[list].load(Relaxed)).sum()
     }
 
-    /// The lowest rank in a shard's part of a list; `NONE`: that is empty.
+    /// Returns the lowest rank in a shard's part of a list, or `Rank::NONE` if that part is empty.
     pub(crate) fn first_rank(&self, shard: usize, list: usize) -> Rank {
         queues_of(list).map(|queue| self.firsts[queue][shard].rank()).min().unwrap_or(Rank::NONE)
     }
 
-    /// The shard with the lowest rank in a queue, and that rank.
+    /// Returns the shard with the lowest rank in a queue, and that rank.
     pub(crate) fn lowest(&self, queue: usize) -> Option<(usize, Rank)> {
         self.lowest_but(queue, None)
     }
 
-    /// The same, without one shard.
+    /// Like [`Pool::lowest`], but skips the shard `but`.
     pub(crate) fn lowest_but(&self, queue: usize, but: Option<usize>) -> Option<(usize, Rank)> {
         let mut lowest = (0, Rank::NONE);
         for (shard, first) in self.firsts[queue].iter().enumerate().filter(|(shard, _)| Some(*shard) != but) {
@@ -227,7 +228,7 @@ impl First {
     }
 }
 
-/// Stores only what is new, so that a line that others read is not taken from them for nothing.
+/// Skips the store if the value is unchanged, to avoid invalidating a cache line that other cores read.
 fn set(published: &AtomicU64, value: u64) {
     if published.load(Relaxed) != value {
         published.store(value, Relaxed);

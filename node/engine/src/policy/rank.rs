@@ -1,18 +1,18 @@
-//! Places in queues.
+//! The sort key that makes eviction order comparable across shards.
 
 use std::cmp::Ordering;
 
-/// The place of an item in its queue; the lowest goes first.
+/// An item's position in its queue. The lowest rank is evicted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Rank {
-    /// What the policy orders by first: uses, deadlines, rounds.
+    /// The policy's primary sort key: a priority, a deadline or a round.
     pub major: u64,
-    /// What decides between equals: a tick of the node's order of accesses.
+    /// The tie-breaker: a tick in the order of all accesses on the node.
     pub minor: u64,
 }
 
 impl Rank {
-    /// Rank of "nothing there".
+    /// The rank of an empty queue, which sorts after all others.
     pub(crate) const NONE: Self = Self { major: u64::MAX, minor: u64::MAX };
 
     const fn whole(self) -> u128 {
@@ -20,7 +20,8 @@ impl Rank {
     }
 }
 
-/// As one number: who looks for the lowest of many cannot foresee how a comparison ends, and so must not branch by it.
+/// Compares ranks as one 128-bit number. The comparisons in a search for the minimum are unpredictable, so they should
+/// compile without branches.
 impl Ord for Rank {
     fn cmp(&self, other: &Self) -> Ordering {
         self.whole().cmp(&other.whole())

@@ -1,9 +1,10 @@
-//! S3-FIFO (Yang et al., 2023): new items enter a small queue, a tenth of all; what was used there twice moves to the main
-//! queue, the rest goes and leaves its hash as a ghost. What comes back while it is a ghost enters the main queue at once.
-//! The main queue is a FIFO with second chances, as many as the item was used, at most three.
+//! S3-FIFO (Yang et al., 2023). New items enter a small queue that holds a tenth of all items. An item that is used
+//! twice there moves to the main queue; the others are evicted and leave their hash as a ghost. A key that returns
+//! while it is a ghost enters the main queue directly. The main queue is a FIFO that gives an item one second chance
+//! per use, up to three.
 //!
-//! Exact over the shards of a pool: both queues are in the order of ticks, the ghosts are the pool's. Until something is
-//! evicted for the first time, a small queue that has its tenth overflows into the main one, as in libCacheSim.
+//! The order is exact across the shards of a pool, because both queues are ordered by ticks and the ghosts belong to
+//! the pool. Until the first eviction, a full small queue overflows into the main one, as in libCacheSim.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -16,7 +17,7 @@ use crate::records::Slab;
 
 const USES: u8 = 3;
 const MAIN: u8 = 1 << 2;
-/// Uses in the small queue that move an item to the main one.
+/// The number of uses in the small queue that promote an item to the main queue.
 const USES_MOVE: u8 = 2;
 
 /// The S3-FIFO eviction policy.
@@ -26,7 +27,7 @@ pub(super) struct S3Fifo {
     main: Chain,
 }
 
-/// Which queue gives up an item: 0 the small one, 1 the main one.
+/// Chooses the queue to evict from: 0 for the small queue, 1 for the main queue.
 pub(super) fn next_queue([small, main, _]: [u64; 3]) -> usize {
     let all = small + main;
     usize::from(small == 0 || main > all - all / 10)

@@ -1,10 +1,10 @@
-//! SIEVE (Zhang et al., 2024): a hand moves from the oldest to the newest item; it spares what was used since it passed
-//! last, and takes the first that was not. New items enter at the far end.
+//! SIEVE (Zhang et al., 2024). A hand moves from the oldest to the newest item. It spares items that were used since
+//! its last pass, and evicts the first one that was not. New items are appended at the newest end.
 //!
-//! Exact over the shards of a pool: the hand's place is a *round* and a tick. Every shard knows which of its items the hand
-//! meets next, and in which round; the lowest (round, tick) is where the hand is. A shard whose items were all passed waits
-//! for the next round, and so needs to know in which round the hand is when it gets a new item: that is ahead of the hand,
-//! unless nothing else was, for then the hand has begun anew.
+//! The order is exact across the shards of a pool, because the hand's position is a *round* and a tick. Each shard
+//! knows which of its items the hand reaches next, and in which round; the lowest such pair is the hand's position. A
+//! shard whose items have all been passed waits for the next round. When it gets a new item, it reads the pool's
+//! current round: the item is ahead of the hand in that round, unless the hand has already wrapped around.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -18,14 +18,14 @@ use crate::records::{NIL, Slab};
 
 const VISITED: u8 = 1;
 
-/// From the oldest to the newest item.
+/// The SIEVE eviction policy. The chain runs from the oldest to the newest item.
 #[derive(Debug)]
 pub(super) struct Sieve {
     items: Chain,
-    /// The item that the hand meets next.
+    /// The item in this shard that the hand reaches next.
     hand: u32,
     hand_rank: u64,
-    /// The round in which it does.
+    /// The round in which the hand reaches that item.
     round: u64,
 }
 
@@ -40,7 +40,7 @@ impl Sieve {
         (self.hand, self.hand_rank, self.round) = (at, slots.rank(at), round);
     }
 
-    /// The hand goes on, from the newest item to the oldest in the next round.
+    /// Advances the hand, wrapping from the newest item to the oldest in the next round.
     fn advance(&mut self, slots: &Slab) {
         match (Chain::after(slots, self.hand), self.items.first()) {
             (Some(next), _) => self.meet(slots, next, self.round),
@@ -57,7 +57,7 @@ impl Policy for Sieve {
         let was_empty = self.items.len() == 0;
         self.items.push(slots, at, tick);
         let round = common.round.load(Relaxed);
-        // An older one than the hand meets next, which comes from another list, is ahead of it, too.
+        // An item from another list can be older than the hand's next item. It then becomes the next item itself.
         if was_empty || self.round > round || tick < self.hand_rank {
             self.meet(slots, at, round);
         }

@@ -1,15 +1,14 @@
-//! How often hashes were seen lately, about: a count-min sketch of 4-bit counters that are halved now and then.
+//! Estimates how often each hash was seen recently, with a count-min sketch of 4-bit counters that are halved
+//! periodically.
 
 const ROWS: u64 = 4;
 const COUNT_MAX: u64 = 15;
 const WORDS_MIN: usize = 16;
-/// Counts per word after which all are halved.
+/// All counters are halved after this many recorded accesses per word of the table.
 const AGE: usize = 10;
 const HALF: u64 = 0x7777_7777_7777_7777;
 
-/// A count-min sketch of recent access frequencies.
-///
-/// One word of sixteen counters for each item that is expected.
+/// A count-min sketch of recent access frequencies, with one word of sixteen counters for each expected item.
 #[derive(Debug)]
 pub(super) struct Sketch {
     words: Vec<u64>,
@@ -23,15 +22,16 @@ impl Default for Sketch {
 }
 
 impl Sketch {
-    /// Makes it large enough for so many items; what was counted stays.
+    /// Grows the table to at least `items` words, keeping all counts.
     pub(super) fn fit(&mut self, items: usize) {
         while self.words.len() < items {
-            // The place of a counter in the larger table is the old one or that plus the old length.
+            // After doubling, a counter's index is either its old one or that plus the old length, so duplicating the
+            // table keeps every count.
             self.words.extend_from_within(..);
         }
     }
 
-    /// Counts a use.
+    /// Records one access.
     pub(super) fn count(&mut self, hash: u64) {
         for (word, shift) in places(hash, self.words.len()) {
             if (self.words[word] >> shift) & COUNT_MAX < COUNT_MAX {
@@ -45,14 +45,14 @@ impl Sketch {
         }
     }
 
-    /// Uses that were counted, hardly ever too few before they were halved.
+    /// Returns the estimated access count. Apart from saturation and halving, it is rarely too low.
     pub(super) fn uses(&self, hash: u64) -> u64 {
         let counts = places(hash, self.words.len()).map(|(word, shift)| (self.words[word] >> shift) & COUNT_MAX);
         counts.min().unwrap_or(0)
     }
 }
 
-/// Words, and the shifts of counters in them; `words` is a power of two.
+/// Returns the word index and bit shift of a hash's counter in each row. `words` must be a power of two.
 fn places(hash: u64, words: usize) -> impl Iterator<Item = (usize, u64)> {
     (0..ROWS).map(move |row| {
         let mixed = (hash ^ (row + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,22 +1,22 @@
-//! Slots in ascending order of (what the policy orders by, rank, number), as a tree that is linked through the slots. A treap (Seidel and
-//! Aragon, 1996): a search tree by key and a heap by a random number, here the mixed hash of the item, so that its depth is logarithmic
-//! whatever the order of insertions.
+//! An intrusive treap (Seidel and Aragon, 1996) that sorts slots by the policy's key, then by rank, then by slot
+//! number. A treap is a search tree by key and a heap by a random priority, here the item's mixed hash, so its depth is
+//! logarithmic for any insertion order.
 //!
-//! `list_prev` is the left link, `list_next` the right one. What an item is ordered by stays as it is while it is linked.
+//! `list_prev` is the left link and `list_next` the right one. An item's key must not change while it is linked.
 
 use super::rank::Rank;
 use crate::records::{NIL, Slab};
 
-/// Deadline of what never expires; above every other, which have 40 bits.
+/// The sort key of items that never expire. Real deadlines have 40 bits, so it is above all of them.
 const NEVER: u64 = 1 << 40;
 
-/// What items are ordered by first.
+/// Provides the primary sort key of a treap.
 pub(super) trait Major {
-    /// That of any item, linked or not.
+    /// Returns the key of the item in slot `at`, whether or not it is linked.
     fn of(&self, slots: &Slab, at: u32) -> u64;
 }
 
-/// Items are ordered by their deadlines, which are in the slots.
+/// Orders items by the deadlines in their slots.
 #[derive(Debug, Default)]
 pub(super) struct Deadlines;
 
@@ -34,12 +34,12 @@ impl Major for Deadlines {
 pub(super) struct Treap<M> {
     pub(super) major: M,
     root: u32,
-    /// The first item and its rank, kept here so that publishing them touches no slot.
+    /// The first item and its rank, cached so that publishing them reads no slot.
     first: Option<(Rank, u32)>,
     len: u64,
 }
 
-/// A link of an item, or the root.
+/// The location of a child pointer: the root, or one side of an item.
 #[derive(Clone, Copy)]
 enum Link {
     Root,
@@ -53,23 +53,22 @@ impl<M: Default> Default for Treap<M> {
     }
 }
 
-/// The place of an item in the heap: the higher is nearer to the root.
+/// Returns an item's heap priority. Higher values are nearer to the root.
 fn height(slots: &Slab, at: u32) -> u64 {
     slots.get(at).hash.wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
 impl<M: Major> Treap<M> {
-    /// Rank of any item, linked or not.
+    /// Returns an item's rank, whether or not it is linked.
     pub(super) fn rank_of(&self, slots: &Slab, at: u32) -> Rank {
         Rank { major: self.major.of(slots, at), minor: slots.rank(at) }
     }
 
-    /// Ranks of listed items differ, but for ties the number decides.
+    /// Returns the full sort key. Ranks are normally distinct, and the slot number breaks any tie.
     fn key(&self, slots: &Slab, at: u32) -> (Rank, u32) {
         (self.rank_of(slots, at), at)
     }
 
-    /// Links an item.
     pub(super) fn insert(&mut self, slots: &mut Slab, at: u32) {
         let (mine, mine_height) = (self.key(slots, at), height(slots, at));
         let (mut link, mut next) = (Link::Root, self.root);
@@ -78,7 +77,7 @@ impl<M: Major> Treap<M> {
             next = self.get(slots, link);
         }
         self.set(slots, link, at);
-        // What was there is below it now, parted by its key.
+        // Split the displaced subtree by the new item's key, into its left and right children.
         let (mut lower, mut higher) = (Link::Left(at), Link::Right(at));
         while next != NIL {
             if self.key(slots, next) < mine {
@@ -99,7 +98,6 @@ impl<M: Major> Treap<M> {
         }
     }
 
-    /// Unlinks an item.
     pub(super) fn remove(&mut self, slots: &mut Slab, at: u32) {
         let mine = self.key(slots, at);
         let (mut link, mut next) = (Link::Root, self.root);
@@ -128,17 +126,16 @@ impl<M: Major> Treap<M> {
         }
     }
 
-    /// The first item.
     pub(super) fn first(&self) -> Option<u32> {
         self.first.map(|(_, at)| at)
     }
 
-    /// Its rank.
+    /// Returns the first item's rank, or `Rank::NONE` if the treap is empty.
     pub(super) fn rank(&self) -> Rank {
         self.first.map_or(Rank::NONE, |(rank, _)| rank)
     }
 
-    /// The item behind `at`.
+    /// Returns the successor of `at`.
     pub(super) fn after(&self, slots: &Slab, at: u32) -> Option<u32> {
         let mine = self.key(slots, at);
         let (mut next, mut after) = (self.root, None);
@@ -206,7 +203,7 @@ mod tests {
         slots
     }
 
-    /// Steps to the deepest item.
+    /// Returns the height of the subtree at `at`.
     fn depth(slots: &Slab, at: u32) -> u32 {
         if at == NIL {
             return 0;

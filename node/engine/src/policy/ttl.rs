@@ -1,6 +1,7 @@
-//! The item that expires soonest goes first; items that never expire last, the oldest of them first. Exact.
+//! Evicts the item that expires soonest. Items without a TTL are evicted last, the oldest first. The order is exact.
 //!
-//! The order is a tree through the slots ([`Treap`]), by the deadlines in them: an item leaves it before its deadline changes.
+//! The items are in a [`Treap`] that is keyed by their deadlines, so an item must be unlinked before its deadline
+//! changes.
 
 use super::{
     common::Common,

@@ -1,10 +1,11 @@
-//! W-TinyLFU (Einziger et al., 2017): new items enter a *window*, an LRU of a hundredth of all. What leaves it stays only if
-//! it was used more often lately, by a sketch, than what would go for it from the main part. That is a segmented LRU: items
-//! are on *probation* until they are used, then *protected*, at most four fifths of the main part.
+//! W-TinyLFU (Einziger et al., 2017). New items enter a *window*, an LRU queue with a hundredth of all items. An item
+//! that leaves the window is admitted to the main part only if a sketch says that it was recently used more often than
+//! the main part's victim. The main part is a segmented LRU: items are on *probation* until they are used, and then
+//! *protected*, up to four fifths of the main part.
 //!
-//! Queues are exact over the shards of a pool; an item's uses are counted in the sketch of its own shard. What a shard does
-//! alone is approximate: when the window or the protected part holds too much after an insert or a use, the shard's own oldest
-//! leaves it, and not the oldest of the pool. With one shard nothing is.
+//! The queues are exact across the shards of a pool, and an item's uses are counted in its own shard's sketch. One step
+//! is approximate: when the window or the protected segment overflows, the current shard's oldest item leaves it, not
+//! the pool's oldest. With one shard the policy is exact.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -16,7 +17,7 @@ use super::{
 };
 use crate::records::Slab;
 
-/// One in so many is in the window.
+/// The window holds the number of items divided by this.
 const WINDOW: u64 = 100;
 const IN_WINDOW: u8 = 0;
 const ON_PROBATION: u8 = 1;
@@ -25,12 +26,12 @@ const PROTECTED: u8 = 2;
 /// The W-TinyLFU eviction policy.
 #[derive(Debug, Default)]
 pub(super) struct WTinyLfu {
-    /// By the mark of their items.
+    /// Indexed by the mark in the items' slots: window, probation and protected.
     queues: [Chain; 3],
     sketch: Sketch,
 }
 
-/// Which queue gives up an item, by the items in each: the window if the next item fills it, else the main part.
+/// Chooses the queue to evict from: the window if it is full, and otherwise the main part.
 pub(super) fn next_queue(items: [u64; 3]) -> usize {
     let [window, probation, protected] = items;
     if window >= window_max(items) || probation + protected == 0 {
@@ -40,7 +41,7 @@ pub(super) fn next_queue(items: [u64; 3]) -> usize {
     }
 }
 
-/// The queue of the main part that gives up an item.
+/// Chooses the main part's queue to evict from: probation unless it is empty.
 pub(super) fn rival_queue(probation: u64) -> usize {
     usize::from(if probation > 0 { ON_PROBATION } else { PROTECTED })
 }
