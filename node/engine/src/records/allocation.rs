@@ -1,7 +1,7 @@
-//! The memory of a block: a count of its owners, its head and its bytes behind one thin pointer.
+//! The memory of a block: a reference count, the header and the bytes, behind one thin pointer.
 //!
-//! Libraries have that, but not that the length may change. A short block here has all the room of its size class, which the allocator
-//! would give it anyway, so that its memory can take any other record of that class.
+//! Library types such as `ThinArc` cannot change their length. Here a small block owns its whole size class, which the
+//! allocator would give it anyway, so its memory can be reused for any other record of that class.
 
 #![expect(unsafe_code, reason = "there is no safe word for a thin pointer to bytes of any length")]
 
@@ -21,12 +21,12 @@ use ringhold_model::structure::size_class;
 
 use super::head::Kept;
 
-/// Bytes of a block besides key, metadata, tags and value.
+/// The size of a block's fixed overhead: everything except the key, metadata, tags and value.
 pub(crate) const BLOCK_HEAD_BYTES: usize = size_of::<Start>();
-/// Largest one that has all the room of its class.
+/// The largest allocation that is rounded up to its size class and can therefore be reused.
 pub(super) const ROOMY_BYTES_MAX: usize = 4 << 10;
 
-/// What lies before the bytes.
+/// The fixed-size prefix of an allocation, which the bytes follow.
 #[repr(C)]
 struct Start {
     owners: AtomicUsize,
@@ -36,16 +36,16 @@ struct Start {
 
 /// A reference-counted allocation behind a thin pointer.
 ///
-/// Invariant: it points to a `Start` and `length` bytes after it, in memory of `layout(length)`; they change only while
-/// there is one owner.
+/// Invariant: it points to a `Start` followed by `length` initialised bytes, allocated with `layout(length)`. They are
+/// modified only while there is a single owner.
 pub(super) struct Allocation(NonNull<Start>);
 
-// SAFETY: as for an `Arc` of a head and bytes, which threads may share and send.
+// SAFETY: this is equivalent to an `Arc` of a header and bytes, which may be sent between threads.
 unsafe impl Send for Allocation where Kept: Send + Sync {}
-// SAFETY: as above.
+// SAFETY: shared access is read-only apart from the atomic reference count, as with an `Arc`.
 unsafe impl Sync for Allocation where Kept: Send + Sync {}
 
-/// The room that a block has with so many bytes after its head.
+/// Returns the allocation size for a block with `length` bytes after its header.
 pub(super) fn room_for(length: usize) -> usize {
     let bytes = BLOCK_HEAD_BYTES.saturating_add(length);
     if bytes <= ROOMY_BYTES_MAX { size_class(bytes as u64) as usize } else { bytes }
@@ -55,7 +55,7 @@ fn layout(length: usize) -> Layout {
     Layout::from_size_align(room_for(length), align_of::<Start>()).expect("the bytes are those of a slice")
 }
 
-/// Of all parts together.
+/// Returns the total length of the parts.
 #[inline(always)]
 pub(super) fn length_of<const N: usize>(parts: [&[u8]; N]) -> usize {
     let mut length = 0_usize;
@@ -65,13 +65,13 @@ pub(super) fn length_of<const N: usize>(parts: [&[u8]; N]) -> usize {
     length
 }
 
-/// Copies parts behind a start.
+/// Copies the parts, back to back, into the memory after `start`.
 ///
 /// # Safety
-/// There is room for all of them, which nobody else uses.
+/// The allocation must have room for all parts, and the caller must have exclusive access to it.
 #[inline(always)]
 unsafe fn put<const N: usize>(start: NonNull<Start>, parts: [&[u8]; N]) {
-    // SAFETY: as the caller says.
+    // SAFETY: the caller guarantees enough room and exclusive access.
     unsafe {
         let mut to = start.add(1).cast::<u8>().as_ptr();
         for part in parts.into_iter().filter(|part| !part.is_empty()) {
@@ -82,12 +82,13 @@ unsafe fn put<const N: usize>(start: NonNull<Start>, parts: [&[u8]; N]) {
 }
 
 impl Allocation {
-    /// Its bytes are the parts, one after the other.
+    /// Allocates a block whose bytes are the concatenated parts.
     #[inline]
     pub(super) fn new<const N: usize>(head: Kept, parts: [&[u8]; N]) -> Self {
         let length = length_of(parts);
         let layout = layout(length);
-        // SAFETY: the layout is not empty; it has room for the start and the parts, and nobody else knows the memory.
+        // SAFETY: the layout is not empty and has room for the prefix and the parts, and the new memory is not shared
+        // yet.
         unsafe {
             let Some(start) = NonNull::new(alloc(layout).cast::<Start>()) else { handle_alloc_error(layout) };
             start.write(Start { owners: AtomicUsize::new(1), length, head });
@@ -96,16 +97,17 @@ impl Allocation {
         }
     }
 
-    /// Puts another record into its place.
+    /// Reuses the allocation for another record.
     ///
     /// # Panics
-    /// When it has other owners, or the record needs other room.
+    /// If the allocation is shared, or the record needs a different size class.
     #[inline]
     pub(super) fn refill<const N: usize>(&mut self, head: Kept, parts: [&[u8]; N]) {
         let length = length_of(parts);
         assert!(room_for(length) == self.room(), "its layout stays");
         *self.head_mut().expect("it has one owner") = head;
-        // SAFETY: the one owner is borrowed, so the parts lie elsewhere; the layout for them is the one that it has.
+        // SAFETY: the only owner is mutably borrowed, so the parts cannot overlap the allocation. The assertion above
+        // shows that the layout is unchanged.
         unsafe {
             (*self.0.as_ptr()).length = length;
             put(self.0, parts);
@@ -117,31 +119,32 @@ impl Allocation {
         &self.start().head
     }
 
-    /// `None`: it has other owners.
+    /// Returns the header for modification, or `None` if the allocation is shared.
     pub(super) fn head_mut(&mut self) -> Option<&mut Kept> {
-        // SAFETY: the one owner is borrowed, and all that former ones did came before the load.
+        // SAFETY: the only owner is mutably borrowed, and the acquire load synchronises with the drops of all former
+        // owners.
         (self.start().owners.load(Acquire) == 1).then(|| unsafe { &mut (*self.0.as_ptr()).head })
     }
 
     #[inline]
     pub(super) fn bytes(&self) -> &[u8] {
-        // SAFETY: by the invariant.
+        // SAFETY: by the type's invariant, `length` initialised bytes follow the prefix.
         unsafe { slice::from_raw_parts(self.0.add(1).cast().as_ptr(), self.start().length) }
     }
 
-    /// Bytes that it takes.
+    /// Returns the allocation's size in bytes.
     pub(super) fn room(&self) -> usize {
         room_for(self.start().length)
     }
 
-    /// Where it lies; nothing is read for that.
+    /// Returns the address without dereferencing it, for prefetching.
     pub(super) fn address(&self) -> *const u8 {
         self.0.as_ptr().cast()
     }
 
     #[inline]
     fn start(&self) -> &Start {
-        // SAFETY: by the invariant.
+        // SAFETY: by the type's invariant, the pointer refers to a valid `Start`.
         unsafe { self.0.as_ref() }
     }
 
@@ -149,7 +152,7 @@ impl Allocation {
     fn free(&mut self) {
         fence(Acquire);
         let layout = layout(self.start().length);
-        // SAFETY: the last owner is being dropped, and all that the others did came before the fence.
+        // SAFETY: the last owner is being dropped, and the fence synchronises with the drops of all other owners.
         unsafe {
             self.0.drop_in_place();
             dealloc(self.0.cast().as_ptr(), layout);
@@ -160,7 +163,7 @@ impl Allocation {
 impl Clone for Allocation {
     #[inline]
     fn clone(&self) -> Self {
-        // Only owners that were leaked without end could bring the count round to zero.
+        // Abort before the reference count can overflow, as `Arc` does. Only leaked clones could get it this high.
         if self.start().owners.fetch_add(1, Relaxed) > isize::MAX as usize {
             std::process::abort();
         }

@@ -1,15 +1,16 @@
-//! One item's immutable bytes: a single refcounted allocation with key, metadata, tags and value.
+//! An item's immutable bytes: a single reference-counted allocation with its key, metadata, tags and value.
 //!
 //! ```text
 //! | refcount 8 | length 8 | head 24 | key | metadata | tags (length byte + text, each)
-//! | time that it is stale 5, if any | stub 25, if it has a row | value |
+//! | stale window 5, if any | stub 25, if it has a row | value |
 //! ```
 //!
-//! The members of a small hash or set are packed at the end of the block. Those of any other structure lie in a tree that the head points to.
-//! Either way the block has no value; for a response, a copy of the block gets the members as its value.
+//! The members of a small hash or set are packed at the end of the block. Those of any other structure are in a tree
+//! that the head points to. Either way the block has no value; for a response, the members are encoded as the value of
+//! a copy of the block.
 //!
-//! A read clones the pointer under the shard's lock and copies the bytes out after it; what changes with every access
-//! lives in the slot, not here.
+//! A read clones the pointer under the shard's lock and copies the bytes out after unlocking. Fields that change with
+//! every access are in the slot, not here.
 
 use std::borrow::Cow;
 
@@ -32,17 +33,18 @@ use crate::seal;
 
 mod stale;
 
-/// Longest time that an item is stale.
+/// The longest stale window that a block can store, in milliseconds.
 const STALE_MS_MAX: u64 = (1 << (8 * STALE_BYTES)) - 1;
 
-/// An item's bytes; cloning counts a reference and copies nothing.
+/// An item's immutable bytes. Cloning only increments a reference count.
 #[derive(Clone, Debug)]
 pub struct Block(Allocation);
 
 const WORDS_CHECKED: &str = "the words of a block were checked when it was made";
 
 impl Block {
-    /// Copies a record into one allocation. `None`: a part is longer than the protocol allows. The version is stamped later.
+    /// Copies a record into one allocation, without a version yet. Returns `None` if a part is longer than the protocol
+    /// allows.
     pub fn build(key: &str, record: &NewRecord<'_>, created_at_ms: u64) -> Option<Self> {
         let metadata = record.metadata.unwrap_or_default();
         let shape =
@@ -75,51 +77,52 @@ impl Block {
         })
     }
 
-    /// A structure without metadata or tags. Returns `None` if the key is too long.
+    /// Builds a structure without metadata or tags. Returns `None` if the key is too long.
     #[inline]
     pub(crate) fn of_members(key: &str, kind: Kind, contents: Contents, created_at_ms: u64) -> Option<Self> {
         let head = Head::new(Shape { key: key.len(), metadata: 0, tags: 0 }, (kind, None), created_at_ms)?;
         Some(Self::holding(head, contents, key.as_bytes()))
     }
 
-    /// The same record with other members. The version is stamped later.
+    /// Returns a copy of the record with different members. The caller assigns its version.
     #[inline]
     pub(crate) fn with_members(&self, contents: Contents) -> Self {
         Self::holding(self.head(), contents, &self.0.bytes()[..self.value_at()])
     }
 
-    /// Its members, if it is a structure.
+    /// Returns the members, if the record is a structure.
     #[inline]
     pub(crate) fn structure(&self) -> Option<ContentsRef<'_>> {
         let packed = || self.0.head().has(IS_PACKED).then(|| ContentsRef::Packed(&self.0.bytes()[self.value_at()..]));
         self.tree().map(ContentsRef::Tree).or_else(packed)
     }
 
-    /// Its members, if they lie outside the block.
+    /// Returns the members, if they are stored in a tree outside the block.
     #[inline]
     pub(super) fn tree(&self) -> Option<&Structure> {
         if let Kept::Structure(held) = self.0.head() { Some(&held.1) } else { None }
     }
 
-    /// Whether the value has to be put in its place before it is told.
+    /// Whether the value must be opened (decrypted, decompressed or assembled from members) before it is sent to a
+    /// client.
     #[inline]
     pub fn is_apart(&self) -> bool {
         self.is_sealed() || self.structure().is_some()
     }
 
-    /// The same record with another value. The version is stamped later.
+    /// Returns a copy of the record with a different plain value. The caller assigns its version.
     #[inline]
     pub fn with_value(&self, value: &[u8]) -> Self {
         self.with(Form::default(), value)
     }
 
-    /// The same where the value is held in a certain form.
+    /// Like [`Block::with_value`], for a value that is stored in the given form.
     #[inline]
     pub(crate) fn with(&self, form: Form, value: &[u8]) -> Self {
         Self::finished(self.head(), [&self.0.bytes()[..self.value_at()], &[], &[]], form, value)
     }
 
-    /// A block of all that comes before the value, and the value.
+    /// Builds a block from the parts that precede the value, followed by the stub, if any, and the value.
     #[inline(always)]
     fn finished(mut head: Head, [key, metadata, more]: [&[u8]; 3], form: Form, value: &[u8]) -> Self {
         head.0[0] &= !(HAS_ROW | IS_SEALED | IS_PACKED);
@@ -133,7 +136,7 @@ impl Block {
         Self(spare::filled(head.into(), [key, metadata, more, stub.as_ref().map_or(&[], |stub| stub), value]))
     }
 
-    /// What is known of the item, as a new record.
+    /// Returns the item as a [`NewRecord`], for writing it again.
     pub fn record(&self) -> NewRecord<'_> {
         let created_at_ms = self.created_at_ms();
         NewRecord {
@@ -149,14 +152,14 @@ impl Block {
         }
     }
 
-    /// The same bytes in an allocation of their own, to be stamped with another version.
+    /// Copies the block into a new allocation, so that it can be given another version.
     #[inline]
     pub(crate) fn copied(&self) -> Self {
         Self(Allocation::new(self.0.head().clone(), [self.0.bytes()]))
     }
 
-    /// A block from what [`Block::head_words`] and [`Block::payload`] gave. `None`: the head does not fit the bytes, which may be
-    /// anything.
+    /// Rebuilds a block from the results of [`Block::head_words`] and [`Block::payload`]. The input is untrusted;
+    /// returns `None` if the head does not match the bytes.
     pub(crate) fn from_parts(head: [u64; 3], bytes: &[u8]) -> Option<Self> {
         let mut head = Head(head);
         let (shape, kind, value_at) = (head.shape(), head.kind()?, head.value_at());
@@ -183,14 +186,14 @@ impl Block {
         Some(Self(spare::filled(head.into(), [bytes])))
     }
 
-    /// Another record has taken its place: its memory may serve the next one.
+    /// Offers the memory of an overwritten record for reuse by this thread's next write.
     #[inline]
     pub fn recycle(self) {
         spare::keep(self.0);
     }
 
-    /// What other nodes are told of the block besides its bytes. In what form JSON text is held they see by its first byte, as commit
-    /// 1168c6a does.
+    /// Returns the head as it is sent to other nodes. For JSON values the form bits are cleared, because release
+    /// 1168c6a derives the form from the value's first byte.
     #[inline]
     pub(crate) fn head_words(&self) -> [u64; 3] {
         let Head([first, second, third]) = self.head();
@@ -198,13 +201,13 @@ impl Block {
         [first & told, second, third]
     }
 
-    /// Where it lies.
+    /// Returns the block's address, for prefetching.
     #[inline]
     pub(crate) fn address(&self) -> *const u8 {
         self.0.address()
     }
 
-    /// Key, metadata, tags and value.
+    /// Returns the key, metadata, tags and value as one byte string.
     #[inline]
     pub(crate) fn payload(&self) -> Cow<'_, [u8]> {
         match self.tree() {
@@ -213,7 +216,7 @@ impl Block {
         }
     }
 
-    /// Sets the version of a block that nobody else holds yet.
+    /// Sets the version of a block that is not shared yet.
     #[inline]
     pub(crate) fn stamp(&mut self, version: Version) {
         self.0.head_mut().expect("a new block has one owner").stamp(version);
@@ -233,19 +236,19 @@ impl Block {
         self.read(Head::version)
     }
 
-    /// When the item was written first or, if imported, where it came from; wall clock, milliseconds since 1970.
+    /// The item's creation time in milliseconds since 1970. An imported item keeps its original time.
     #[inline]
     pub fn created_at_ms(&self) -> u64 {
         self.read(|head| head.0[2] & LOW_48)
     }
 
-    /// What the value is.
+    /// The type of the value.
     #[inline]
     pub fn data_type(&self) -> Kind {
         self.read(Head::kind).expect(WORDS_CHECKED)
     }
 
-    /// The item's own strategy; `None`: the config's.
+    /// The item's own strategy, or `None` if it uses the configured one.
     #[inline]
     pub fn strategy(&self) -> Option<Strategy> {
         self.read(Head::strategy).expect(WORDS_CHECKED)
@@ -263,33 +266,33 @@ impl Block {
         std::str::from_utf8(self.key_bytes()).expect("the key was copied from a str")
     }
 
-    /// The metadata: text of a JSON object; `None`: null.
+    /// The metadata as the text of a JSON object, or `None` if there is none.
     #[inline]
     pub fn metadata(&self) -> Option<&[u8]> {
         let shape = self.shape();
         (shape.metadata > 0).then(|| &self.0.bytes()[shape.key..shape.key + shape.metadata])
     }
 
-    /// What memory has of the value; empty: nothing.
+    /// The in-memory value. Empty if only a backend holds it.
     #[inline]
     pub fn value(&self) -> &[u8] {
         let stored = self.stored();
         if self.has_row() { &stored[stub::STUB_BYTES..] } else { stored }
     }
 
-    /// The same after the stub, if there is one.
+    /// Returns the stub, if there is one, followed by the in-memory value.
     #[inline]
     pub(crate) fn stored(&self) -> &[u8] {
         if self.0.head().has(IS_PACKED) { &[] } else { &self.0.bytes()[self.value_at()..] }
     }
 
-    /// Whether a backend has a row of the value.
+    /// Whether the record has a stub, which refers to a row in a backend.
     #[inline]
     pub(crate) fn has_row(&self) -> bool {
         self.0.head().has(HAS_ROW)
     }
 
-    /// Whether the value has to be opened before it is told.
+    /// Whether the value is compressed or encrypted.
     #[inline]
     pub fn is_sealed(&self) -> bool {
         self.0.head().has(IS_SEALED)
@@ -301,7 +304,7 @@ impl Block {
         self.each_tag().map(|tag| utf8(tag).expect("tags were copied from strs"))
     }
 
-    /// The bytes of each.
+    /// Iterates over the tags as bytes.
     pub(super) fn each_tag(&self) -> impl Iterator<Item = &[u8]> {
         let mut rest = self.tag_bytes();
         std::iter::from_fn(move || {
@@ -312,14 +315,14 @@ impl Block {
         })
     }
 
-    /// The tags as they are kept.
+    /// Returns the encoded tags: a length byte and the text of each.
     #[inline]
     pub(super) fn tag_bytes(&self) -> &[u8] {
         let shape = self.shape();
         &self.0.bytes()[shape.key + shape.metadata..][..shape.tags]
     }
 
-    /// For how many milliseconds after its time the item is kept, as a stale one.
+    /// The stale window: how many milliseconds after its expiry the item is still kept.
     pub fn stale_ms(&self) -> u64 {
         if !self.0.head().has(GETS_STALE) {
             return 0;
@@ -329,19 +332,19 @@ impl Block {
         u64::from_le_bytes(bytes)
     }
 
-    /// True when the record has a tag.
+    /// Whether the record has any tags.
     #[inline]
     pub fn is_tagged(&self) -> bool {
         self.read(|head| head.shape().tags > 0)
     }
 
-    /// Length of all parts together.
+    /// Returns the length of [`Block::payload`].
     #[inline]
     pub(crate) fn payload_bytes(&self) -> usize {
         self.0.bytes().len() + self.tree().map_or(0, |structure| structure.size() as usize)
     }
 
-    /// Length of those that lie here.
+    /// Returns the number of bytes in the block itself, excluding a structure's tree.
     #[inline]
     pub(super) fn own_bytes(&self) -> usize {
         self.0.bytes().len()
@@ -368,7 +371,8 @@ impl Block {
     }
 }
 
-/// In which form JSON text is held: neither a stub nor what is sealed begins as JSON does.
+/// Derives the form bits of a JSON value from its first byte. Neither a stub nor a sealed value can start like JSON
+/// text.
 #[inline]
 fn form_of_json(value: &[u8]) -> u64 {
     let row = stub::read(value).map_or(0, |_| HAS_ROW);
@@ -378,12 +382,12 @@ fn form_of_json(value: &[u8]) -> u64 {
 
 #[cfg(test)]
 impl Block {
-    /// A small record, where it does not matter which.
+    /// Returns an arbitrary small record.
     pub(crate) fn any() -> Self {
         Self::build("key", &NewRecord::new(b"1", Kind::Number), 0).expect("it is within all bounds")
     }
 
-    /// The same with bytes that are no text.
+    /// Returns an arbitrary small record with a binary value.
     pub(crate) fn any_bytes() -> Self {
         Self::build("key", &NewRecord::new(b"\xff", Kind::Bytes), 0).expect("it is within all bounds")
     }

@@ -1,12 +1,12 @@
-//! How limits are kept: a write reserves its room by compare-and-swap *before* its item is linked, and room is given back only
-//! *after* an item was unlinked, so a limit is not passed for a moment.
+//! Enforces the limits on items and bytes. A write reserves its room by compare-and-swap *before* its item is inserted,
+//! and room is released only *after* an item is removed, so a limit is never exceeded, even briefly.
 //!
-//! `node/engine/tests/loom.rs` includes this file and tries all orders of its steps.
+//! `node/engine/tests/loom.rs` includes this file and checks all interleavings.
 
 use super::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Counts items and bytes and refuses what passes the limits. Written by every thread; relaxed, because each counter alone
-/// carries the promise and the items themselves are published by the shards' locks.
+/// Counts items and bytes, and refuses reservations beyond the limits. Every thread writes it. The atomics are relaxed,
+/// because each counter enforces its limit on its own and the shard locks publish the items.
 #[derive(Debug, Default)]
 pub(crate) struct Budget {
     max_items: AtomicU64,
@@ -15,17 +15,17 @@ pub(crate) struct Budget {
     bytes: AtomicU64,
 }
 
-/// How much of the limits a write leaves to copies, which cannot make room for themselves.
+/// The part of the limits that a write leaves free for replicated records, since a replica cannot evict on its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Margin {
-    /// Nothing: all may be used.
+    /// The write may use the whole limit.
     None,
-    /// A fiftieth.
+    /// The write leaves 2 % of the limit free.
     Copies,
 }
 
 impl Margin {
-    /// What may be used of a limit.
+    /// Returns the usable part of the limit `max`.
     pub(crate) const fn of(self, max: u64) -> u64 {
         match self {
             Self::None => max,
@@ -35,18 +35,18 @@ impl Margin {
 }
 
 impl Budget {
-    /// Sets the limits (0: none); new reservations obey at once, what is there already is evicted in steps.
+    /// Sets the limits; 0 means unlimited. New reservations obey them at once, and any excess is evicted gradually.
     pub(crate) fn limit(&self, max_items: u64, max_bytes: u64) {
         self.max_items.store(max_items, Relaxed);
         self.max_bytes.store(max_bytes, Relaxed);
     }
 
-    /// Limit of items; 0: none.
+    /// The item limit, or 0 for none.
     pub(crate) fn max_items(&self) -> u64 {
         self.max_items.load(Relaxed)
     }
 
-    /// Limit of bytes; 0: none.
+    /// The byte limit, or 0 for none.
     pub(crate) fn max_bytes(&self) -> u64 {
         self.max_bytes.load(Relaxed)
     }
@@ -59,7 +59,7 @@ impl Budget {
         self.bytes.load(Relaxed)
     }
 
-    /// Reserves room; false: there is none.
+    /// Reserves room for both items and bytes, or returns false and reserves nothing.
     pub(crate) fn reserve(&self, items: u64, bytes: u64, margin: Margin) -> bool {
         if !add(&self.items, items, margin.of(self.max_items())) {
             return false;
@@ -71,38 +71,38 @@ impl Budget {
         true
     }
 
-    /// How many items and bytes are too few for these.
+    /// Returns by how many items and bytes the limits would be exceeded if these were added.
     pub(crate) fn short(&self, items: u64, bytes: u64) -> (u64, u64) {
         let short = |max: u64, used: u64, more: u64| if max == 0 { 0 } else { (used + more).saturating_sub(max) };
         (short(self.max_items(), self.items(), items), short(self.max_bytes(), self.bytes(), bytes))
     }
 
-    /// Gives room back.
+    /// Releases reserved room.
     pub(crate) fn release(&self, items: u64, bytes: u64) {
         self.bytes.fetch_sub(bytes, Relaxed);
         self.items.fetch_sub(items, Relaxed);
     }
 
-    /// Counts what is there already, whatever the limit.
+    /// Counts records that already exist, without checking the limits.
     pub(crate) fn admit(&self, items: u64, bytes: u64) {
         self.items.fetch_add(items, Relaxed);
         self.bytes.fetch_add(bytes, Relaxed);
     }
 
-    /// True when the limit of items is nearer than the limit of bytes.
+    /// Whether the item limit is proportionally nearer than the byte limit.
     pub(crate) fn is_bound_by_items(&self) -> bool {
         let (items, bytes) = (u128::from(self.max_items()), u128::from(self.max_bytes()));
         items != 0 && (bytes == 0 || u128::from(self.items()) * bytes >= u128::from(self.bytes()) * items)
     }
 
-    /// True when a lowered limit is passed.
+    /// Whether usage exceeds a limit, which happens after the limit is lowered.
     pub(crate) fn is_over(&self) -> bool {
         self.short(0, 0) != (0, 0)
     }
 }
 
 fn add(counter: &AtomicU64, amount: u64, max: u64) -> bool {
-    // What takes no more than before always has room.
+    // A write that does not grow is allowed even over the limit.
     if amount == 0 {
         return true;
     }

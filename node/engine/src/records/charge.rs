@@ -1,23 +1,23 @@
-//! What an item costs: the bytes that limits and statistics count.
+//! Memory accounting: the bytes that an item is charged against limits and in statistics.
 
 pub use ringhold_model::structure::size_class;
 
 use super::{BLOCK_HEAD_BYTES, block::Block, stub::STUB_BYTES};
 
-/// Bytes of a slot.
+/// The size of a slot with its links.
 pub const SLOT_BYTES: u64 = 56;
-/// Bytes of index an item: one bucket of 4 bytes, at a load that is always near one.
+/// The index's bytes per item: one 4-byte bucket, at a load factor that stays near one.
 pub const INDEX_BYTES: u64 = 4;
-/// Bytes charged for each tag of an item: its place in the tag's set and its share of the tag's own entry.
+/// The bytes charged for each tag of an item: its entry in the tag's set and its share of the tag's own entry.
 pub const TAG_BYTES: u64 = 48;
 
-/// What leads to the members of a structure.
+/// The size of the boxed header that points to a structure's tree.
 const STRUCTURE_BYTES: u64 = 48;
 
-/// How an item is charged.
+/// A function that computes an item's memory charge.
 pub type Charge = fn(&Block) -> u64;
 
-/// The charge of an item: its block as the allocator rounds it, its slot, its share of the indexes.
+/// Returns an item's memory charge: its block as the allocator rounds it, its slot, and its share of the indexes.
 pub fn full(block: &Block) -> u64 {
     if block.has_row() || block.is_tagged() || block.tree().is_some() {
         return with_parts(block);
@@ -25,20 +25,22 @@ pub fn full(block: &Block) -> u64 {
     size_class((BLOCK_HEAD_BYTES + block.own_bytes()) as u64) + SLOT_BYTES + INDEX_BYTES
 }
 
-/// The same of one with tags, members or a row.
+/// The slow path of [`full`], for an item with tags, a member tree or a stub.
 #[inline(never)]
 fn with_parts(block: &Block) -> u64 {
     let tags = block.each_tag().count() as u64;
     let bytes = (BLOCK_HEAD_BYTES + block.own_bytes()) as u64;
-    // What a backend outside keeps counts as if it were here: so limits bound what is kept there, and it does not matter in which of
-    // its forms a record is. Of two tiers the limits bound the one in memory.
+    // A value that only an external backend holds is charged as if it were in memory. The limits then bound the backend
+    // too, and a record's charge does not depend on its form. For write-through and write-behind items, only the cached
+    // value is charged.
     let elsewhere = block.absent().filter(|_| !block.is_in_tiers());
     let whole = elsewhere.map_or(0, |stub| bytes - STUB_BYTES as u64 + stub.size);
     let members = block.tree().map_or(0, |structure| size_class(STRUCTURE_BYTES) + structure.bytes());
     size_class(bytes.max(whole)) + members + SLOT_BYTES + INDEX_BYTES + tags * TAG_BYTES
 }
 
-/// What an item counts towards a limit of items: nothing where only a backend has its value, or will soon, of a record in two tiers.
+/// Returns how much a record counts towards `max_items`. That is 0 for a write-through or write-behind item whose value
+/// is not cached, or is in memory only until it is on disk, and 1 otherwise.
 #[inline]
 pub fn items(block: &Block) -> u64 {
     if block.has_row() { items_with_row(block) } else { 1 }

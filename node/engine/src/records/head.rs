@@ -1,4 +1,4 @@
-//! What a block knows of its item besides the parts, in three words; and, of a structure, its members.
+//! A block's header: the version, creation time, type, strategy, flags and part lengths, packed into three words.
 
 use std::num::NonZeroU8;
 
@@ -6,18 +6,18 @@ use ringhold_model::{Epoch, Version, config::Strategy, structure::Structure, val
 
 pub(super) const LOW_48: u64 = (1 << 48) - 1;
 const LOW_40: u64 = (1 << 40) - 1;
-/// Above the epoch: the value has a row; what memory has of it is sealed.
+/// Flag bits above the epoch in the first word: the record has a stub, and its in-memory value is sealed.
 pub(super) const HAS_ROW: u64 = 1 << 40;
 pub(super) const IS_SEALED: u64 = 1 << 41;
-/// Above them the upper bits of the kind.
+/// The position of the kind's two high bits in the first word.
 const KIND_AT: u32 = 42;
-/// The item is kept for a while when it is stale; the length of that comes after the tags.
+/// The item has a stale window, whose length is stored after the tags.
 pub(super) const GETS_STALE: u64 = 1 << 44;
-/// The members of a small structure lie in the place of the value. This bit never leaves the node.
+/// The members of a small structure are packed in place of the value. This bit is never sent to other nodes.
 pub(super) const IS_PACKED: u64 = 1 << 45;
 /// The bits that are clear in every head that nodes exchange.
 pub(super) const FREE: u64 = 0xe << 44;
-/// Bytes of how long an item is stale, in milliseconds: enough for 34 years.
+/// The size of the encoded stale window. Five bytes of milliseconds last for 34 years.
 pub(super) const STALE_BYTES: usize = 5;
 const KEY_BITS: u32 = 13;
 const METADATA_BITS: u32 = 15;
@@ -26,13 +26,13 @@ const KIND_BITS: u32 = 3;
 const STRATEGY_BITS: u32 = 4;
 const WORDS_BITS: u32 = KIND_BITS + STRATEGY_BITS;
 
-/// Three times 48 bits (epoch and seq of the version, creation in wall-clock milliseconds) and 48 bits of lengths and
-/// words in what remains. 48 bits of milliseconds last for 8,900 years, 40 bits of log entries for 300 at 100 a second; above those is
-/// how the value is held.
+/// The packed header. The low 48 bits of its three words hold the version's epoch (40 bits, plus 8 flag bits), the
+/// version's sequence number, and the creation time in wall clock milliseconds. The high 16 bits of each together hold
+/// the part lengths, kind and strategy. 40 bits of epoch last for 300 years at 100 log entries per second.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Head(pub(super) [u64; 3]);
 
-/// Lengths of the parts, without the value's.
+/// The lengths of the parts that precede the value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shape {
     pub(super) key: usize,
@@ -40,11 +40,11 @@ pub(super) struct Shape {
     pub(super) tags: usize,
 }
 
-/// What the value is, and the item's own strategy.
+/// The value's kind and the item's own strategy.
 type Words = (Kind, Option<Strategy>);
 
 impl Head {
-    /// `None`: a part is too long.
+    /// Packs a header without a version. Returns `None` if a part is too long.
     #[inline]
     pub(super) fn new(shape: Shape, (kind, strategy): Words, created_at_ms: u64) -> Option<Self> {
         let packed = shape.pack((kind, strategy))?;
@@ -79,21 +79,22 @@ impl Head {
         Self([(first & !LOW_40) | (version.epoch.0 & LOW_40), (second & !LOW_48) | (version.seq & LOW_48), third])
     }
 
-    /// Where the value begins, and the stub before it.
+    /// Returns the offset of the value, or of the stub if one precedes it.
     #[inline]
     pub(super) fn value_at(self) -> usize {
         let Shape { key, metadata, tags } = self.shape();
         key + metadata + tags + if self.0[0] & GETS_STALE == 0 { 0 } else { STALE_BYTES }
     }
 
-    /// `None`: bytes that came from elsewhere name something that does not exist.
+    /// Returns the value's kind, or `None` if a header from another node has an invalid one.
     #[inline]
     pub(super) fn kind(self) -> Option<Kind> {
         let kind = self.packed() & ((1 << KIND_BITS) - 1) | ((self.0[0] >> KIND_AT) & 0b11) << KIND_BITS;
         Kind::ALL.get(kind as usize).copied()
     }
 
-    /// The item's own, if it has one; the outer `None`: as above.
+    /// Returns the item's own strategy, if it has one. The outer `None` means that a header from another node has an
+    /// invalid one.
     #[inline]
     pub(super) fn strategy(self) -> Option<Option<Strategy>> {
         match ((self.packed() >> KIND_BITS) & ((1 << STRATEGY_BITS) - 1)).checked_sub(1) {
@@ -115,18 +116,18 @@ impl Shape {
     }
 }
 
-/// How a block keeps its head. Which of the two it is takes no room: the byte with the form of a value is never zero.
+/// The header as a block stores it. The enum needs no separate tag, because the `form` byte is never zero.
 #[derive(Clone, Debug)]
 pub(super) enum Kept {
-    /// The value, or the packed members, are among the block's bytes.
+    /// The value, or the packed members, are in the block's bytes.
     Value { epoch: u32, epoch_high: u8, form: NonZeroU8, lengths: u16, rest: [u64; 2] },
-    /// The value is members in a tree.
+    /// The members are in a tree outside the block.
     Structure(Box<(Head, Structure)>),
 }
 
 const _: () = assert!(size_of::<Kept>() == size_of::<Head>(), "every item would pay for it");
 
-/// Set in every byte with a form, among the free bits.
+/// An otherwise unused bit that is always set in the `form` byte, to keep it non-zero.
 const FORM: NonZeroU8 = NonZeroU8::new(0x80).expect("it is not zero");
 
 impl From<Head> for Kept {
@@ -142,7 +143,8 @@ impl From<Head> for Kept {
 }
 
 impl Kept {
-    /// A part of the head. Taken out where the head is read, so that the rest is not put together.
+    /// Extracts a field with `part`. The closure is inlined into each branch, so that the compiler assembles only the
+    /// words that it reads.
     #[inline(always)]
     pub(super) fn read<T>(&self, part: impl FnOnce(Head) -> T) -> T {
         match *self {
@@ -154,7 +156,7 @@ impl Kept {
         }
     }
 
-    /// Whether one of the bits above the epoch is set.
+    /// Whether the given flag bit is set.
     #[inline(always)]
     pub(super) fn has(&self, bit: u64) -> bool {
         match self {

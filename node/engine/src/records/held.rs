@@ -1,4 +1,4 @@
-//! Where the value of a record is: in memory, in a backend, or in both.
+//! Queries on where a record's value is stored: in memory, in a backend, or in both.
 
 use ringhold_model::value::{Form, Stub, Tier};
 
@@ -8,13 +8,13 @@ use super::{
 };
 
 impl Block {
-    /// The row that a backend has of the value, whether memory has it too or not.
+    /// Returns the stub that refers to the record's row, whether or not the value is also in memory.
     #[inline]
     pub fn stub(&self) -> Option<Stub> {
         if self.has_row() { read(self.stored()) } else { None }
     }
 
-    /// The same where memory lacks the value.
+    /// Returns the stub only if the value is not in memory.
     pub fn absent(&self) -> Option<Stub> {
         self.stub().filter(|_| self.value().is_empty())
     }
@@ -29,42 +29,43 @@ impl Block {
         TIERS[usize::from(self.stored()[0])]
     }
 
-    /// Whether the record is in two tiers, with its value or without.
+    /// Whether the item is written through or behind, so that memory caches a value that a backend stores. The value
+    /// need not be cached now.
     #[inline]
     pub fn is_in_tiers(&self) -> bool {
         self.tier().is_some_and(|tier| tier != Tier::Backend)
     }
 
-    /// Whether its row is not written yet.
+    /// Whether the item is written behind and its backend does not have it yet.
     #[inline]
     pub fn is_dirty(&self) -> bool {
         self.tier() == Some(Tier::Dirty)
     }
 
-    /// Whether its value is in memory only until this node's disk has taken it.
+    /// Whether the value is in memory only until it has been written to this node's disk.
     #[inline]
     pub(crate) fn is_passing(&self) -> bool {
         self.tier() == Some(Tier::Passing)
     }
 
-    /// Whether only the backend has the value of a record in two tiers.
+    /// Whether this is a write-through or write-behind item whose value is only in the backend.
     #[inline]
     pub fn is_uncached(&self) -> bool {
         self.is_in_tiers() && self.value().is_empty()
     }
 
-    /// Whether memory has it too.
+    /// Whether this is a write-through or write-behind item whose value is also in memory.
     pub(crate) fn is_cached(&self) -> bool {
         self.is_in_tiers() && !self.value().is_empty()
     }
 
-    /// The same record, now that another tier has the value.
+    /// Returns a copy of the record whose stub names another tier.
     pub(crate) fn in_tier(&self, tier: Tier) -> Self {
         let stub = self.stub().map(|stub| Stub { tier, ..stub });
         self.with(Form { stub, is_sealed: self.is_sealed() }, self.value())
     }
 
-    /// The same record without what memory has of its value.
+    /// Returns a copy of the record without its in-memory value.
     pub(crate) fn without_value(&self) -> Self {
         self.with(Form { stub: self.stub(), is_sealed: false }, &[])
     }

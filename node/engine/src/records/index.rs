@@ -1,8 +1,8 @@
-//! An index whose order is the order of the hashes, so that a walk from any hash costs only what it returns.
+//! A hash index that is ordered by hash, so that a scan can resume at any hash and costs only what it returns.
 //!
-//! A bucket is the top bits of a hash below the shard's bits; entries of a bucket are chained through their slots. It grows
-//! and shrinks by one bucket at a time (linear hashing, Litwin 1980): bucket b of the old table becomes 2b and 2b+1 of the new
-//! one, so the order stays, no step takes long, and the load is always about one entry a bucket.
+//! A hash's bucket is its top bits after the shard's bits, and a bucket's entries are chained through their slots. The
+//! index grows and shrinks by one bucket at a time (linear hashing, Litwin 1980). Bucket b of the old table becomes
+//! buckets 2b and 2b+1 of the new one, so the order is kept, no step takes long, and the load factor stays near one.
 //!
 //! ```text
 //! hashes   0 ........................................ max
@@ -16,53 +16,53 @@ use super::{
 };
 
 const BUCKET_BITS_MIN: u32 = 4;
-/// Buckets of one chunk of a table: 2 KiB.
+/// The number of buckets in one 2 KiB chunk of a table.
 const CHUNK_BUCKETS: usize = 512;
-/// Entries for eight buckets at which one is split.
+/// A bucket is split when there are more than this many entries per eight buckets.
 const LOAD_MAX: usize = 9;
-/// Entries for eight buckets below which two are joined.
+/// Two buckets are merged when there are fewer than this many entries per eight buckets.
 const LOAD_MIN: usize = 7;
-/// What a table holds of a slot that is alone in its bucket.
+/// The flag in a bucket's head for a slot that has no successor in its chain.
 const ALONE: u32 = SLOTS_MAX as u32;
-/// Most pairs that one removal joins.
+/// The maximum number of merges per removal.
 const JOINS_MAX: usize = 2;
 
-/// Entries of one (shard, space).
+/// The index of one space's records in one shard.
 #[derive(Debug)]
 pub(crate) struct Index {
-    /// Bits of the hash that choose the shard.
+    /// The number of top hash bits that select the shard.
     shard_bits: u32,
-    /// Log2 of the buckets of the coarse table.
+    /// The base 2 logarithm of the number of buckets in the coarse table.
     bucket_bits: u32,
-    /// Buckets of the coarse table that are split: those below.
+    /// The coarse buckets below this index have been split.
     split: usize,
     coarse: Table,
-    /// Two buckets for each that is split.
+    /// Holds two buckets for each coarse bucket that has been split.
     fine: Table,
     entries: usize,
 }
 
-/// A place in the index; changes with every insertion and removal.
+/// A bucket's position. Any insertion or removal can invalidate it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bucket {
     at: usize,
     is_fine: bool,
 }
 
-/// First slots of chains, in chunks that come and go; one that is not needed is empty. Above the 23 bits of a slot's number there are a one
-/// if surely none follows it, another one, and seven bits of its hash, so that another key's need not be looked at; or zeros, where its
-/// hash was not at hand.
+/// The bucket heads, in chunks that are allocated on demand. A head holds the chain's first slot number in its low 23
+/// bits. Above them are the `ALONE` flag, a marker bit, and seven bits of the slot's hash, which let a lookup skip a
+/// slot with another key. All these upper bits are zero if the hash was not at hand.
 #[derive(Debug, Default)]
 struct Table(Vec<Box<[u32]>>);
 
-/// How far the search for a hash is that prefetches what it will look at next. Only a hint: the slots may change between its steps.
+/// The progress of a prefetching search for a hash. It is only a hint, because the slots may change between its steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Probe {
     /// This slot may have the hash.
     At(u32),
-    /// One behind this slot may.
+    /// A later slot in this slot's chain may have the hash.
     After(u32),
-    /// There is nothing more to look at.
+    /// The search has ended.
     Over,
 }
 
@@ -72,13 +72,13 @@ impl Probe {
         if at == NIL { Self::Over } else { Self::At(at) }
     }
 
-    /// The slot that it has come to, if that has the hash.
+    /// Returns the current slot if it has the hash.
     pub(crate) fn found(self, slots: &Slab, hash: u64) -> Option<(u32, &Slot)> {
         let Self::At(at) = self else { return None };
         slots.live(at).filter(|slot| slot.hash == hash).map(|slot| (at, slot))
     }
 
-    /// Goes on to the next slot of the bucket.
+    /// Advances to the next slot of the bucket and prefetches it.
     pub(crate) fn next(self, slots: &Slab) -> Self {
         match self {
             Self::At(at) | Self::After(at) if slots.has(at) => Self::at(slots, slots.chain(at)),
@@ -94,19 +94,19 @@ impl Index {
         Self { shard_bits, bucket_bits: BUCKET_BITS_MIN, split: 0, coarse, fine: Table::default(), entries: 0 }
     }
 
-    /// Entries, of every generation.
+    /// Returns the number of entries, including those of cleared generations.
     pub(crate) fn len(&self) -> usize {
         self.entries
     }
 
-    /// The slot that holds this key.
+    /// Returns the slot that holds this key.
     pub(crate) fn find(&self, slots: &Slab, hash: u64, key: &[u8]) -> Option<u32> {
         let mut at = self.first(slots, hash);
         while at != NIL {
             slots.fetch_links(at);
             let slot = slots.get(at);
             if slot.hash == hash {
-                // While the block comes: a use links them to each other.
+                // Prefetch the list neighbours while the block loads, because an access will relink them.
                 slots.fetch_neighbours(at);
                 if slot.bytes().key_bytes() == key {
                     return Some(at);
@@ -117,12 +117,13 @@ impl Index {
         None
     }
 
-    /// The bucket of a hash begins to come into the processor's caches.
+    /// Prefetches the bucket of a hash.
     pub(crate) fn fetch(&self, hash: u64) {
         fetch_line(self.head(self.bucket_of(hash)));
     }
 
-    /// After that: the first slot of the bucket, or its links if one behind it is wanted.
+    /// The step after [`Index::fetch`]: prefetches the bucket's first slot, or only its links if the hash must be
+    /// further down the chain.
     pub(crate) fn probe(&self, slots: &Slab, hash: u64) -> Probe {
         let head = *self.head(self.bucket_of(hash));
         if may_be(head, hash) {
@@ -135,7 +136,7 @@ impl Index {
         }
     }
 
-    /// The first slot that may have this hash, or `NIL`; others may follow in its chain.
+    /// Returns the first slot in the bucket's chain that may have this hash, or `NIL`.
     fn first(&self, slots: &Slab, hash: u64) -> u32 {
         let head = *self.head(self.bucket_of(hash));
         if may_be(head, hash) {
@@ -156,7 +157,7 @@ impl Index {
         }
     }
 
-    /// Takes a slot out.
+    /// Removes a slot from the index.
     pub(crate) fn remove(&mut self, slots: &mut Slab, at: u32) {
         let (hash, chain) = (slots.get(at).hash, slots.chain(at));
         let head = self.head_mut(self.bucket_of(hash));
@@ -178,14 +179,15 @@ impl Index {
         }
     }
 
-    /// The bucket of a hash of this shard.
+    /// Returns the bucket of a hash that belongs to this shard.
     pub(crate) fn bucket_of(&self, hash: u64) -> Bucket {
         let fine = ((hash << self.shard_bits) >> (63 - self.bucket_bits)) as usize;
         let is_fine = fine / 2 < self.split;
         Bucket { at: if is_fine { fine } else { fine / 2 }, is_fine }
     }
 
-    /// The lowest hash of the bucket after `bucket`, given any hash of the shard; `None`: it is the shard's last.
+    /// Returns the lowest hash of the next bucket, or `None` after the shard's last one. `shard_hash` is any hash of
+    /// this shard.
     pub(crate) fn bucket_end(&self, shard_hash: u64, bucket: Bucket) -> Option<u64> {
         let bits = self.bucket_bits + u32::from(bucket.is_fine);
         let next = bucket.at as u64 + 1;
@@ -197,12 +199,12 @@ impl Index {
         Some(base | ((next << (64 - bits)) >> self.shard_bits))
     }
 
-    /// The slots of a bucket, in no order.
+    /// Iterates over the slots of a bucket, in no particular order.
     pub(crate) fn chain<'a>(&'a self, slots: &'a Slab, bucket: Bucket) -> impl Iterator<Item = u32> + 'a {
         chain(slots, slot_of(*self.head(bucket)))
     }
 
-    /// All slots, in no order.
+    /// Iterates over all slots, in no particular order.
     #[cfg(test)]
     pub(crate) fn all<'a>(&'a self, slots: &'a Slab) -> impl Iterator<Item = u32> + 'a {
         let tables = self.fine.0.iter().chain(&self.coarse.0);
@@ -257,7 +259,7 @@ impl Index {
         }
     }
 
-    /// Joins the two buckets that were split last.
+    /// Merges the two buckets that were split last.
     fn join(&mut self, slots: &mut Slab) {
         if self.split == 0 {
             if self.bucket_bits == BUCKET_BITS_MIN {
@@ -280,7 +282,7 @@ impl Index {
 }
 
 impl Table {
-    /// Makes room for a bucket of a table that has `total` at last.
+    /// Allocates the chunk for bucket `at`, in a table that will have `total` buckets.
     fn open(&mut self, at: usize, total: usize) {
         let chunk = at / CHUNK_BUCKETS;
         if self.0.len() <= chunk {
@@ -301,23 +303,23 @@ impl Table {
         slot_of(std::mem::replace(&mut self.0[at / CHUNK_BUCKETS][at % CHUNK_BUCKETS], NIL))
     }
 
-    /// Frees the chunk of a bucket, whose buckets are empty.
+    /// Frees the chunk that contains bucket `at`. All its buckets must be empty.
     fn close(&mut self, at: usize) {
         self.0[at / CHUNK_BUCKETS] = Box::default();
     }
 }
 
-/// What a table holds of a hash.
+/// Returns the marker bit and the seven hash bits that a bucket's head stores.
 fn mark(hash: u64) -> u32 {
     (hash as u32 | 1) << 24
 }
 
-/// The slot that a table names, or `NIL`.
+/// Extracts the slot number from a bucket's head, or `NIL`.
 fn slot_of(head: u32) -> u32 {
     if head > NIL { head & (ALONE - 1) } else { head }
 }
 
-/// False: the slot that a table names, if any, has another hash.
+/// Returns false if the head's hash bits prove that its slot has another hash.
 fn may_be(head: u32, hash: u64) -> bool {
     head <= NIL || head & !NIL == mark(hash)
 }

@@ -1,4 +1,15 @@
-//! What a record is, what it costs, where it lies and how it is found.
+//! The storage layout of records, their memory accounting, and the data structures that find them. Nothing here knows
+//! about ranges, replication or eviction policies.
+//!
+//! A record is an immutable, reference-counted *block* with its key and value, plus a mutable *slot* with its access
+//! statistics, deadline and list links. Readers clone the block's pointer under the shard's lock and read it after
+//! unlocking.
+//!
+//! The limits hold at all times (guarantee 8 in docs/correctness.md), because room is reserved before a record is
+//! inserted and released only after it is removed.
+//!
+//! Reading order: `block` (with `head` and `allocation`), `slab`, `index`, `charge`, `budget`, then `wheel` and `due`
+//! for expiry. `stub`, `held` and `rows` cover values that a backend stores.
 
 mod allocation;
 pub(super) mod block;
@@ -38,7 +49,7 @@ pub use self::{
     stub::*,
 };
 
-/// What `budget` and `due` are made of; the tests that try all orders put others in their place.
+/// The atomics that `budget` and `due` use. The loom tests substitute their own.
 mod atomic {
     pub(super) use std::sync::atomic::{AtomicU64, Ordering};
 }

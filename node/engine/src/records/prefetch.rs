@@ -1,24 +1,25 @@
-//! What will be looked at soon begins to come into the processor's caches. Only hints: nothing is decided by what is seen here.
+//! CPU cache prefetching. Prefetches are only hints and never affect results.
 
 #![expect(unsafe_code, reason = "there is no safe word for a prefetch")]
 
 use std::collections::VecDeque;
 
-/// The place behind the last one of a queue, where the next one mostly comes. A store that misses holds up the next atomic operation.
+/// Prefetches the memory after a queue's last element, where the next push usually writes. A store that misses the
+/// cache would stall the next atomic operation.
 pub(crate) fn fetch_end<T>(queue: &VecDeque<T>) {
     let (first, second) = queue.as_slices();
     let end = if second.is_empty() { first } else { second }.as_ptr_range().end;
     fetch_lines(end.cast(), size_of::<T>().div_ceil(64) + 1);
 }
 
-/// All cache lines of a value.
+/// Prefetches all cache lines of a value.
 pub(crate) fn fetch<T>(value: &T) {
     let first = std::ptr::from_ref(value).cast::<u8>();
     fetch_lines(first, size_of::<T>().div_ceil(64));
     fetch_line(first.wrapping_add(size_of::<T>() - 1));
 }
 
-/// So many cache lines from an address on.
+/// Prefetches `count` cache lines, starting at `first`.
 pub(crate) fn fetch_lines(first: *const u8, count: usize) {
     (0..count).for_each(|line| fetch_line(first.wrapping_add(64 * line)));
 }
@@ -26,7 +27,7 @@ pub(crate) fn fetch_lines(first: *const u8, count: usize) {
 #[inline(always)]
 pub(crate) fn fetch_line<T>(at: *const T) {
     #[cfg(target_arch = "x86_64")]
-    // SAFETY: a prefetch reads nothing that the program sees and never faults, whatever the address.
+    // SAFETY: a prefetch has no visible effect and never faults, whatever the address.
     unsafe {
         std::arch::x86_64::_mm_prefetch::<{ std::arch::x86_64::_MM_HINT_T0 }>(at.cast());
     }

@@ -1,30 +1,30 @@
-//! Why records go.
+//! The reasons for which records are removed.
 
 use serde::{Deserialize, Serialize};
 
-/// Why a record goes.
+/// The reason for which a record is removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reason {
-    /// A client asked.
+    /// A client deleted it.
     Deleted,
-    /// Its time is over.
+    /// Its TTL ended.
     Expired,
-    /// Room was needed.
+    /// It was evicted to make room.
     Evicted,
-    /// A tag or pattern matched.
+    /// It matched an invalidation by tag or pattern.
     Invalidated,
-    /// The node lost the range.
+    /// The node stopped being a member of its range.
     Wiped,
 }
 
 impl Reason {
-    /// Whether the record would come back after a restart of all nodes if its row were left. A row says when its time is over, and a
-    /// disk which ranges its node lost.
+    /// Whether the record's row must be deleted to keep the item from coming back after a restart of all nodes. Expired
+    /// and wiped records are safe, because a row stores its deadline and a disk records which ranges its node has lost.
     pub(crate) fn needs_row_gone(self) -> bool {
         !matches!(self, Self::Expired | Self::Wiped)
     }
 
-    /// Whether somebody was told that it is gone.
+    /// Whether a client was told that the item is gone.
     pub(crate) fn is_told(self) -> bool {
         matches!(self, Self::Deleted | Self::Invalidated)
     }

@@ -1,75 +1,77 @@
-//! The slots of a shard: what is known of each item besides its bytes, in chunks that never move.
+//! The slots of a shard, which hold the mutable per-item state, in chunks that never move.
 //!
-//! A slot is 40 bytes, and 16 for its links, which lie apart from it: to move an item in its list changes two others, and their links are
-//! nearer to the processor than the whole slots would be. Links are 24 bits (8 million items a shard), deadlines 40 (34 years).
+//! A slot takes 40 bytes, plus 16 for its links in a separate array. Moving an item in its list changes the links of
+//! two neighbours, and densely packed links are more likely to be in the CPU cache. Links have 24 bits (8 million items
+//! per shard) and deadlines 40 bits (34 years).
 
 use super::{
     block::Block,
     prefetch::{fetch, fetch_line},
 };
 
-/// "No slot" in every link: links are 24 bits.
+/// The null link: the largest 24-bit value.
 pub(crate) const NIL: u32 = (1 << 24) - 1;
-/// Slots of one chunk: 10 KiB and 4 KiB for their links, size classes of the allocator, so that growing never copies and costs little
-/// at a time.
+/// The number of slots per chunk. That makes 10 KiB of slots and 4 KiB of links, both exact size classes of the
+/// allocator. Growing adds one chunk and never copies.
 const CHUNK_SLOTS: usize = 256;
-/// Most slots of one shard, a power of two; links above are flags of the wheel. 64 shards hold 500 million items.
+/// The maximum number of slots per shard. The wheel uses the next bit of a link as a flag. 64 shards hold 500 million
+/// items.
 pub(super) const SLOTS_MAX: usize = 1 << 23;
 
-/// One item, but for its links.
+/// An item's mutable state, without its links.
 #[derive(Clone, Debug)]
 #[repr(C)]
 pub(crate) struct Slot {
-    /// Hash of (namespace, key).
+    /// The hash of the namespace and key.
     pub hash: u64,
-    /// The bytes; `None`: the slot is free.
+    /// The record's bytes, or `None` if the slot is free.
     pub block: Option<Block>,
-    /// Reads that hit; stays at its highest value.
+    /// The number of read hits. It saturates instead of overflowing.
     pub access_count: u32,
-    /// Number of the space.
+    /// The number of the item's space.
     pub space: u16,
-    /// Ordinal of the space's generation in which the item was written (12 bits), and above it which of its pool's lists the item is in
-    /// (4 bits).
+    /// The ordinal of the generation in which the item was written (low 12 bits), and the number of its eviction list
+    /// (high 4 bits).
     stamp: u16,
-    /// Wall clock of the last access, in milliseconds since 1970 until the year 2109 (42 bits), and above it whether the item is in the
-    /// pool that its space has changed to (1 bit) and what its policy notes of it (5 bits).
+    /// The time of the last access in milliseconds since 1970 (low 42 bits, enough until 2109), then the changed-pool
+    /// flag (1 bit) and the policy's mark (5 bits).
     accessed_at: [u8; 6],
-    /// Monotonic milliseconds at which the item expires, 34 years of them; zero: never.
+    /// The expiry time in monotonic milliseconds, or 0 if the item has no TTL.
     deadline: [u8; 5],
-    /// What the policy orders by, but for its highest byte.
+    /// The low 40 bits of the item's rank. The high byte is in `Links`.
     rank: [u8; 5],
 }
 
-/// The links of an item, slot numbers of the same shard. Apart from the rest, so that those of many items are near the processor: to
-/// link others to each other touches nothing else of them.
+/// An item's links, which are slot numbers in the same shard. They are stored apart from the slots, so that relinking
+/// an item's neighbours touches fewer cache lines.
 #[derive(Clone, Copy, Debug)]
 #[repr(C, align(16))]
 struct Links {
-    /// Next slot of the index bucket, or of the free list.
+    /// The next slot in the index bucket, or in the free list.
     chain: Link,
-    /// Neighbours in the policy's list.
+    /// The neighbours in the eviction list.
     list_prev: Link,
     list_next: Link,
-    /// Neighbours in the expiry wheel's slot; see `wheel.rs` for the coding.
+    /// The neighbours in the expiry wheel; see `wheel.rs` for the encoding.
     wheel_prev: Link,
     wheel_next: Link,
-    /// Highest byte of the rank.
+    /// The high byte of the rank.
     rank: u8,
 }
 
-/// Highest time of a last access.
+/// The latest access time that a slot can store.
 const ACCESSED_MAX: u64 = (1 << 42) - 1;
-/// Highest ordinal of a generation.
+/// The highest generation ordinal that a slot can store.
 pub(crate) const ORDINAL_MAX: u16 = (1 << 12) - 1;
-/// Most lists of a pool.
+/// The number of eviction lists that a slot can distinguish.
 pub(crate) const LISTS_MAX: usize = 1 << 4;
 
-/// A slot number, `NIL`, or what the wheel puts in its place.
+/// A 24-bit slot number, `NIL`, or a wheel list's flagged index.
 type Link = [u8; 3];
 
 const NO_LINK: Link = pack(NIL as u64);
 
-/// The low bytes of a value.
+/// Returns the low `BYTES` bytes of a value.
 const fn pack<const BYTES: usize>(value: u64) -> [u8; BYTES] {
     let all = value.to_le_bytes();
     let mut low = [0; BYTES];
@@ -91,7 +93,7 @@ const fn unpack<const BYTES: usize>(low: [u8; BYTES]) -> u64 {
     u64::from_le_bytes(all)
 }
 
-/// Reads and writes a packed link.
+/// Generates the getter and setter for each packed link.
 macro_rules! links {
     ($($(#[$about:meta])* $link:ident $set:ident;)*) => {
         impl Slab {
@@ -111,20 +113,20 @@ macro_rules! links {
 }
 
 links! {
-    /// Next slot of the index bucket, or of the free list.
+    /// The next slot in the index bucket, or in the free list.
     chain set_chain;
-    /// The neighbour in the policy's list that goes before.
+    /// The previous item in the eviction list.
     list_prev set_list_prev;
-    /// The neighbour in the policy's list that goes after.
+    /// The next item in the eviction list.
     list_next set_list_next;
-    /// See `wheel.rs`.
+    /// The previous item in the expiry wheel's list, or the list's flagged index for its first item.
     wheel_prev set_wheel_prev;
-    /// See `wheel.rs`.
+    /// The next item in the expiry wheel's list.
     wheel_next set_wheel_next;
 }
 
 impl Slot {
-    /// Wall clock of the last access.
+    /// Returns the wall clock time of the last access.
     pub(crate) fn accessed_at_ms(&self) -> u64 {
         unpack(self.accessed_at) & ACCESSED_MAX
     }
@@ -134,7 +136,8 @@ impl Slot {
         self.accessed_at = pack(above | wall_ms.min(ACCESSED_MAX));
     }
 
-    /// Which of its pool's lists the item is in, if it is listed; see `policy::LISTS`.
+    /// Returns the number of the item's eviction list (see `policy::LISTS`). It is meaningful only if the item is
+    /// listed.
     pub(crate) fn list(&self) -> usize {
         usize::from(self.stamp >> 12)
     }
@@ -143,7 +146,7 @@ impl Slot {
         self.stamp = (self.stamp & ORDINAL_MAX) | (list as u16) << 12;
     }
 
-    /// Ordinal of the space's generation in which the item was written.
+    /// Returns the ordinal of the space's generation in which the item was written.
     pub(crate) fn generation(&self) -> u16 {
         self.stamp & ORDINAL_MAX
     }
@@ -152,7 +155,7 @@ impl Slot {
         self.stamp = (self.stamp & !ORDINAL_MAX) | (ordinal & ORDINAL_MAX);
     }
 
-    /// What the policy notes of the item: five bits.
+    /// Returns the five bits that the eviction policy keeps for the item.
     pub(crate) fn mark(&self) -> u8 {
         self.accessed_at[5] >> 3
     }
@@ -161,7 +164,7 @@ impl Slot {
         self.accessed_at[5] = (self.accessed_at[5] & 7) | mark << 3;
     }
 
-    /// Whether the item is in the pool that its space has changed to; see `Space::pool_of`.
+    /// Whether the item has moved to its space's new pool; see `Space::pool_of`.
     pub(crate) fn has_changed_pool(&self) -> bool {
         self.accessed_at[5] & 4 != 0
     }
@@ -170,7 +173,7 @@ impl Slot {
         self.accessed_at[5] |= 4;
     }
 
-    /// Monotonic milliseconds at which the item expires; zero: never.
+    /// Returns the expiry time in monotonic milliseconds, or 0 if the item has no TTL.
     pub(crate) fn deadline_ms(&self) -> u64 {
         unpack(self.deadline)
     }
@@ -179,24 +182,24 @@ impl Slot {
         self.deadline = pack(deadline_ms);
     }
 
-    /// True when the item's time is over.
+    /// Whether the item has expired.
     pub(crate) fn is_due(&self, now_ms: u64) -> bool {
         let deadline = self.deadline_ms();
         deadline != 0 && deadline <= now_ms
     }
 
-    /// When it goes, if it is not stale for ever: after its time, and the time for which it is kept as a stale one.
+    /// Returns the time at which an item with a TTL is removed: its deadline plus its stale window.
     pub(crate) fn end_ms(&self) -> u64 {
         self.deadline_ms() + self.bytes().stale_ms()
     }
 
-    /// Milliseconds that remain; `None`: it never expires.
+    /// Returns the remaining TTL in milliseconds, or `None` if the item never expires.
     pub(crate) fn ttl_ms(&self, now_ms: u64) -> Option<u64> {
         let deadline = self.deadline_ms();
         (deadline != 0).then(|| deadline.saturating_sub(now_ms))
     }
 
-    /// The item's bytes.
+    /// Returns the record's block. Panics if the slot is free.
     pub(crate) fn bytes(&self) -> &Block {
         self.block.as_ref().expect("a linked slot holds a block")
     }
@@ -246,17 +249,17 @@ impl Slab {
         Self { chunks: Vec::new(), free: NIL, live: 0 }
     }
 
-    /// Number of slots in use.
+    /// Returns the number of slots in use.
     pub(crate) fn len(&self) -> usize {
         self.live
     }
 
-    /// True when no slot can be added.
+    /// Whether the shard has reached its maximum number of slots.
     pub(crate) fn is_full(&self) -> bool {
         self.live >= SLOTS_MAX
     }
 
-    /// Takes a slot for a block; all its links are `NIL`.
+    /// Allocates a slot for a block, with all its links set to `NIL`.
     pub(crate) fn insert(&mut self, hash: u64, block: Block) -> u32 {
         if self.free == NIL {
             self.grow();
@@ -269,7 +272,7 @@ impl Slab {
         at
     }
 
-    /// Frees a slot and gives its block back, for the caller to drop after unlocking.
+    /// Frees a slot and returns its block, which the caller drops after unlocking.
     pub(crate) fn remove(&mut self, at: u32) -> Option<Block> {
         let block = self.get_mut(at).block.take();
         *self.get_mut(at) = Slot::FREE;
@@ -295,7 +298,7 @@ impl Slab {
         &mut self.chunks[at as usize / CHUNK_SLOTS].links[at as usize % CHUNK_SLOTS]
     }
 
-    /// What the policy orders by (48 bits).
+    /// Returns the item's 48-bit rank in its eviction list.
     pub(crate) fn rank(&self, at: u32) -> u64 {
         unpack(self.get(at).rank) | u64::from(self.links(at).rank) << 40
     }
@@ -305,7 +308,7 @@ impl Slab {
         self.links_mut(at).rank = (rank >> 40) as u8;
     }
 
-    /// A slot and its links, if there is one of this number, begin to come into the processor's caches.
+    /// Prefetches a slot and its links. An invalid number is ignored.
     pub(crate) fn fetch(&self, at: u32) {
         if let Some(chunk) = self.chunks.get(at as usize / CHUNK_SLOTS) {
             fetch(&chunk.slots[at as usize % CHUNK_SLOTS]);
@@ -313,38 +316,38 @@ impl Slab {
         }
     }
 
-    /// The same for the links of its neighbours in the list of eviction.
+    /// Prefetches the links of an item's neighbours in its eviction list.
     pub(crate) fn fetch_neighbours(&self, at: u32) {
         self.fetch_links(self.list_prev(at));
         self.fetch_links(self.list_next(at));
     }
 
-    /// The links of a slot, if there is one of this number, begin to come into the processor's caches.
+    /// Prefetches a slot's links. An invalid number is ignored.
     pub(crate) fn fetch_links(&self, at: u32) {
         if let Some(chunk) = self.chunks.get(at as usize / CHUNK_SLOTS) {
             fetch_line(&raw const chunk.links[at as usize % CHUNK_SLOTS]);
         }
     }
 
-    /// The same for its neighbours in the expiry wheel.
+    /// Prefetches the links of an item's neighbours in the expiry wheel.
     pub(crate) fn fetch_wheel_neighbours(&self, at: u32) {
         self.fetch_links(self.wheel_prev(at));
         self.fetch_links(self.wheel_next(at));
     }
 
-    /// Whether there is a slot of this number, in use or not.
+    /// Whether a slot with this number is allocated, in use or not.
     pub(crate) fn has(&self, at: u32) -> bool {
         at as usize / CHUNK_SLOTS < self.chunks.len()
     }
 
-    /// The slot, if it is in use.
+    /// Returns the slot if it is in use.
     pub(crate) fn live(&self, at: u32) -> Option<&Slot> {
         let slot = self.chunks.get(at as usize / CHUNK_SLOTS)?.slots.get(at as usize % CHUNK_SLOTS)?;
         slot.block.is_some().then_some(slot)
     }
 
-    /// The chunks of a slab without any item, which begins anew. To be dropped after unlocking: to free them takes longer than a lock is
-    /// to be held.
+    /// Resets an empty slab and returns its chunks. Drop them after unlocking, because freeing them takes too long to
+    /// do under the lock.
     pub(crate) fn take_unused(&mut self) -> Vec<Chunk> {
         if self.live == 0 { std::mem::replace(self, Self::new()).chunks } else { Vec::new() }
     }

@@ -1,7 +1,8 @@
-//! The memory of records that were overwritten, kept by the thread for the next ones of the same size class.
+//! A per-thread cache of the allocations of overwritten records, for reuse by the next writes of the same size class.
 //!
-//! The allocator's next free block has not been near the processor for long, and it reads that block before it gives it out: a wait for
-//! memory in every write. Records that go without a successor are not kept: their pages are to empty, for other sizes or for the system.
+//! The allocator's next free block is usually cold, and the allocator reads it before returning it, which would cost a
+//! cache miss in every write. Blocks of deleted records are not cached, so that their pages can empty and be reused for
+//! other sizes or returned to the system.
 
 use std::cell::RefCell;
 
@@ -11,16 +12,16 @@ use super::{
     prefetch::fetch_lines,
 };
 
-/// Most bytes that a thread keeps.
+/// The maximum number of bytes that one thread caches.
 const BYTES_MAX: usize = 256 << 10;
-/// Size classes are multiples of this.
+/// All size classes are multiples of this.
 const STEP: usize = 16;
-/// Cache lines that are prefetched of a block; the processor sees by itself that more follow.
+/// The maximum number of cache lines to prefetch per block. The hardware prefetcher continues from there.
 const LINES_MAX: usize = 8;
 
 #[derive(Default)]
 struct Spares {
-    /// By size class, up to the largest that there was.
+    /// One stack per size class, up to the largest class seen so far.
     stacks: Vec<Vec<Allocation>>,
     bytes: usize,
 }
@@ -29,13 +30,13 @@ thread_local! {
     static SPARES: RefCell<Spares> = const { RefCell::new(Spares { stacks: Vec::new(), bytes: 0 }) };
 }
 
-/// Gives back the memory that this thread keeps for records. For threads that write to call about once a second: each block keeps a
-/// whole page of the allocator from going back to the system.
+/// Frees this thread's cached allocations. Threads that write should call it about once per second, because each cached
+/// block keeps a whole allocator page from being returned to the system.
 pub fn free_spare_blocks() {
     SPARES.take();
 }
 
-/// Memory with this content.
+/// Returns an allocation with this content, reusing a cached one if possible.
 #[inline]
 pub(super) fn filled<const N: usize>(head: Kept, parts: [&[u8]; N]) -> Allocation {
     let Some(mut memory) = take(room_for(length_of(parts))) else { return Allocation::new(head, parts) };
@@ -47,7 +48,7 @@ fn take(room: usize) -> Option<Allocation> {
     SPARES.with_borrow_mut(|spares| spares.take(room))
 }
 
-/// Keeps it, unless somebody still reads it, or it is so large that the wait is a small part of its write.
+/// Caches an allocation, unless it is still shared, or so large that a cache miss is a small part of writing it.
 pub(super) fn keep(mut memory: Allocation) {
     if matches!(memory.head_mut(), Some(Kept::Value { .. })) && memory.room() <= ROOMY_BYTES_MAX {
         SPARES.with_borrow_mut(|spares| spares.put(memory));
@@ -67,10 +68,11 @@ impl Spares {
         let room = memory.room();
         if self.bytes + room > BYTES_MAX {
             if self.stacks.get(room / STEP).is_some_and(|stack| stack.len() * room > BYTES_MAX / 2) {
-                // Records go in bursts where they wait for copies, and as many come in the next.
+                // Keep a cache that is mostly this size. Replaced records are released in bursts once replicas
+                // acknowledge them, and the next burst of writes needs as many.
                 return;
             }
-            // Most have sizes that nobody writes any more.
+            // The cache is mostly sizes that are no longer written, so empty it.
             self.stacks.iter_mut().for_each(Vec::clear);
             self.bytes = 0;
         }
@@ -90,7 +92,7 @@ fn fetch(memory: &Allocation, room: usize) {
     fetch_lines(memory.address(), LINES_MAX.min(room.div_ceil(64)));
 }
 
-/// What this thread keeps.
+/// Returns the bytes that this thread caches. For tests.
 #[doc(hidden)]
 pub fn kept_bytes() -> usize {
     SPARES.with_borrow(|spares| {

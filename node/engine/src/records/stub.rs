@@ -1,21 +1,22 @@
-//! What a record keeps of a value that a backend has: the name of the row, and with it the value or nothing.
+//! The encoding of a stub, which refers to a record's row in a backend. The cached value, if any, follows it.
 //!
 //! ```text
 //! | tier 1 | epoch 8 | number 8 | size 8 | value |
 //! ```
 //!
-//! The table says what exists; the backend holds the bytes. A row is current only while a record in the table names it.
+//! The table decides which items exist, and the backend only holds their bytes. A row is current only while a stub
+//! refers to it; any other row is an orphan.
 
 use ringhold_model::{
     Epoch, Version,
     value::{Stub, Tier},
 };
 
-/// Bytes of a stub.
+/// The size of an encoded stub.
 pub const STUB_BYTES: usize = 25;
 pub(super) const TIERS: [Tier; 4] = [Tier::Backend, Tier::Both, Tier::Passing, Tier::Dirty];
 
-/// The bytes of a stub.
+/// Encodes a stub.
 pub(crate) fn to_bytes(stub: Stub) -> [u8; STUB_BYTES] {
     let mut bytes = [stub.tier as u8; STUB_BYTES];
     bytes[1..9].copy_from_slice(&stub.stamp.epoch.0.to_be_bytes());
@@ -24,7 +25,7 @@ pub(crate) fn to_bytes(stub: Stub) -> [u8; STUB_BYTES] {
     bytes
 }
 
-/// The stub that these bytes begin with; `None`: there is none.
+/// Decodes the stub at the start of `bytes`, or returns `None` if there is none.
 pub(crate) fn read(bytes: &[u8]) -> Option<Stub> {
     let head = bytes.first_chunk::<STUB_BYTES>()?;
     let number = |at: usize| u64::from_be_bytes(head[at..at + 8].try_into().expect("eight bytes"));

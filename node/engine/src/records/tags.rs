@@ -1,16 +1,16 @@
-//! From a tag to the slots that carry it, exact at any moment, for one (shard, space).
+//! The tag index of one space in one shard. It is updated with every write, so it is always exact.
 
 use std::collections::{HashMap, HashSet};
 
 use super::block::Block;
 
-/// Which slots carry which tag.
+/// Maps each tag to the slots that carry it.
 #[derive(Debug, Default)]
 pub(crate) struct Tags {
     sets: HashMap<Box<str>, Set>,
 }
 
-/// Most tags of unique items have one slot; it costs no allocation of its own.
+/// The slots of one tag. Many tags belong to a single item, so that case needs no allocation.
 #[derive(Debug)]
 #[expect(clippy::box_collection, reason = "keeps the entry of a tag at 16 bytes; most have one slot")]
 enum Set {
@@ -65,7 +65,7 @@ impl Tags {
         }
     }
 
-    /// A slot gets another block, mostly with the same tags.
+    /// Updates the index when a slot's block is replaced. Usually the tags are unchanged and nothing happens.
     pub(crate) fn replace(&mut self, at: u32, old: &Block, new: &Block) {
         if (old.is_tagged() || new.is_tagged()) && old.tag_bytes() != new.tag_bytes() {
             self.remove(at, old);
@@ -73,7 +73,7 @@ impl Tags {
         }
     }
 
-    /// The slots that carry a tag.
+    /// Returns the slots that carry a tag.
     pub(crate) fn slots(&self, tag: &str) -> Vec<u32> {
         match self.sets.get(tag) {
             Some(Set::One(at)) => vec![*at],
@@ -82,7 +82,6 @@ impl Tags {
         }
     }
 
-    /// True when nothing carries any tag.
     #[cfg(test)]
     pub(crate) fn is_empty(&self) -> bool {
         self.sets.is_empty()

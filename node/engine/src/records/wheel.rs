@@ -1,9 +1,11 @@
-//! Hierarchical timing wheel: which items are due, to the millisecond, in time independent of how many wait.
+//! A hierarchical timing wheel that finds expired items, to the millisecond, at a cost that does not depend on how many
+//! items have a TTL.
 //!
-//! Seven levels of 64 slots cover the 40 bits of a deadline. An item sits at the level of the highest bit in which its
-//! deadline differs from the wheel's time, and moves down as the time comes nearer (Varghese and Lauck, 1987, scheme 6).
-//! Deadlines are kept by the monotonic clock, so steps of the wall clock neither end items nor bring them back.
-//! Lists are linked through the slots; the `wheel_prev` of a list's first slot names the list (`FLAG | list`).
+//! Seven levels of 64 lists cover the 40 bits of a deadline. An item is at the level of the highest bit in which its
+//! deadline differs from the wheel's time, and moves down as its deadline approaches (Varghese and Lauck, 1987, scheme
+//! 6). Deadlines use the monotonic clock, so a step of the wall clock neither expires items nor revives them.
+//!
+//! Lists are linked through the slots. The `wheel_prev` of a list's first slot identifies the list, as `FLAG | list`.
 
 use super::slab::{NIL, Slab};
 
@@ -11,18 +13,19 @@ const LEVELS: usize = 7;
 const LEVEL_BITS: u32 = 6;
 const LISTS: usize = 1 << LEVEL_BITS;
 const FLAG: u32 = 1 << 23;
-/// Latest deadline that a slot keeps: 34 years of the monotonic clock.
+/// The latest deadline that a slot can store: 34 years of the monotonic clock.
 pub(crate) const DEADLINE_MAX: u64 = (1 << 40) - 1;
 
-/// A deadline as slots keep it: zero would mean that there is none.
+/// Clamps a deadline to the range that a slot can store. Zero is excluded because it means no deadline.
 pub(crate) fn clamped(deadline_ms: u64) -> u64 {
     deadline_ms.clamp(1, DEADLINE_MAX)
 }
 
-/// The items of a shard that expire.
+/// The expiry wheel of one shard.
 #[derive(Debug)]
 pub(crate) struct Wheel {
-    /// All deadlines below are out of the wheel or in the list of exactly this time.
+    /// The wheel's current time. Items with an earlier deadline have been popped or are in the list for exactly this
+    /// time.
     elapsed: u64,
     occupied: [u64; LEVELS],
     heads: Box<[u32; LEVELS * LISTS]>,
@@ -40,7 +43,7 @@ impl Wheel {
         self.link(slots, at, deadline);
     }
 
-    /// Takes a slot out, if it is in, and clears its deadline.
+    /// Unlinks a slot and clears its deadline. Does nothing if it is not in the wheel.
     pub(crate) fn remove(&mut self, slots: &mut Slab, at: u32) {
         if slots.wheel_prev(at) != NIL {
             self.unlink(slots, at);
@@ -48,20 +51,20 @@ impl Wheel {
         }
     }
 
-    /// Takes a slot out, if it is in, and leaves its deadline to be read.
+    /// Unlinks a slot but keeps its deadline. Does nothing if it is not in the wheel.
     pub(crate) fn suspend(&mut self, slots: &mut Slab, at: u32) {
         if slots.wheel_prev(at) != NIL {
             self.unlink(slots, at);
         }
     }
 
-    /// Puts a slot that came out back in, to come out again at `until_ms`; its deadline stays.
+    /// Relinks a popped slot so that it is popped again at `until_ms`. Its deadline is unchanged.
     pub(crate) fn defer(&mut self, slots: &mut Slab, at: u32, until_ms: u64) {
         self.link(slots, at, clamped(until_ms));
     }
 
-    /// Takes out and returns a slot whose deadline is over; its deadline stays readable. Every look at a slot costs one of
-    /// `budget`; `None` with budget left: nothing is due.
+    /// Unlinks and returns an expired slot, which keeps its deadline. Each slot that is examined is deducted from
+    /// `budget`. `None` with budget left means that nothing has expired.
     pub(crate) fn pop_due(&mut self, slots: &mut Slab, now_ms: u64, budget: &mut u32) -> Option<u32> {
         while *budget > 0 {
             let Some((list, start)) = self.first().filter(|(_, start)| *start <= now_ms) else {
@@ -81,12 +84,12 @@ impl Wheel {
         None
     }
 
-    /// Nothing is due before this time; `None`: nothing ever.
+    /// Returns a lower bound on the next deadline, or `None` if the wheel is empty.
     pub(crate) fn next_due_ms(&self) -> Option<u64> {
         self.first().map(|(_, start)| start)
     }
 
-    /// The list with the earliest start.
+    /// Returns the non-empty list that starts earliest, and its start time.
     fn first(&self) -> Option<(usize, u64)> {
         let mut first = None::<(usize, u64)>;
         for level in 0..LEVELS {

@@ -1,4 +1,5 @@
-//! Changes a block's stale window: the time for which its item is kept after it has expired. Its length lies right before the value.
+//! Changes a block's stale window: the time for which its item is kept after it has expired. The window's length is
+//! stored just before the value.
 
 use super::Block;
 use crate::records::{allocation::Allocation, head::STALE_BYTES};

@@ -59,7 +59,7 @@ fn only_a_head_that_fits_its_bytes_makes_a_block() {
     assert!(made > 100, "most bits are of values, versions and times: {made}");
 }
 
-/// Uses every part; panics if one is none.
+/// Reads every part of a block, which panics if one is invalid.
 fn walks(block: &Block) -> bool {
     let parts = (block.key(), block.metadata(), block.value(), block.data_type(), block.strategy(), block.stale_ms());
     block.tags().count() + parts.0.len() > 0

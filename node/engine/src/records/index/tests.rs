@@ -7,7 +7,7 @@ use super::*;
 use crate::records::block::Block;
 
 const SHARD_BITS: u32 = 2;
-/// The top bits of all hashes: the third of four shards.
+/// The top bits of all test hashes, which select the third of four shards.
 const SHARD: u64 = 2 << 62;
 
 fn block(key: &str) -> Block {
@@ -19,7 +19,7 @@ fn hash_of(key: u32) -> u64 {
     SHARD | (u64::from(key).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> SHARD_BITS)
 }
 
-/// All hashes in the order of a walk from the shard's lowest, bucket by bucket.
+/// Returns all hashes in the order of a bucket-by-bucket scan from the shard's lowest hash.
 fn walk(index: &Index, slots: &Slab) -> Vec<u64> {
     let (mut walked, mut from) = (Vec::new(), Some(SHARD));
     while let Some(hash) = from {
@@ -33,7 +33,7 @@ fn walk(index: &Index, slots: &Slab) -> Vec<u64> {
     walked
 }
 
-/// Bytes of both tables.
+/// Returns the memory that both tables use, in bytes.
 fn table_bytes(index: &Index) -> usize {
     index.fine.0.iter().chain(&index.coarse.0).map(|chunk| chunk.len() * 4).sum()
 }
@@ -109,7 +109,7 @@ fn a_step_of_growth_moves_one_bucket() {
 #[test]
 fn a_probe_comes_to_the_slot_of_its_hash_and_survives_that_the_slots_go() {
     let (mut index, mut slots) = (Index::new(SHARD_BITS), Slab::new());
-    // Alone in their buckets, and five in one.
+    // A thousand hashes are spread over the buckets, and four more share the bucket of one of them.
     let hashes: Vec<u64> = (0..1_000).map(hash_of).chain((1..5).map(|near| hash_of(7) + 2 * near)).collect();
     for &hash in &hashes {
         let at = slots.insert(hash, block("k"));

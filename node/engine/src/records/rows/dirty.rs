@@ -1,4 +1,4 @@
-//! Records that their backend does not have yet.
+//! Tracks the write-behind records that their backend does not have yet.
 
 use std::{
     collections::BTreeMap,
@@ -9,24 +9,26 @@ use parking_lot::Mutex;
 
 use super::RecordLocation;
 
-/// Where dirty records are, and since when (monotonic milliseconds). Locked under shards' locks, or alone.
+/// The locations of dirty records, each with the monotonic time in milliseconds at which it became dirty. The lock may
+/// be taken while a shard is locked.
 #[derive(Debug, Default)]
 pub(crate) struct Dirty {
     pub locations: Mutex<BTreeMap<RecordLocation, u64>>,
-    /// The time as it was last told: by each state, before anything is written by it, and every moment then. Relaxed: it only dates
-    /// records.
+    /// A coarse clock, updated when a cluster state is applied and by regular maintenance. It is relaxed because it is
+    /// only used for timestamps.
     now_ms: AtomicU64,
-    /// Set with the first one. Relaxed: who does not see it yet came before.
+    /// Set when the first record becomes dirty. It is relaxed, because a reader that misses the update is ordered
+    /// before that write.
     pub is_used: AtomicBool,
 }
 
 impl Dirty {
-    /// Tells the time.
+    /// Updates the coarse clock.
     pub(crate) fn tell(&self, now_ms: u64) {
         self.now_ms.store(now_ms, Relaxed);
     }
 
-    /// A dirty record is there. One that was there before keeps its date: the backend lacks something since then.
+    /// Marks a location as dirty. If it already was, it keeps its time, because the backend has been behind since then.
     pub(crate) fn add(&self, location: RecordLocation) {
         self.is_used.store(true, Relaxed);
         self.locations.lock().entry(location).or_insert_with(|| self.now_ms.load(Relaxed));

@@ -1,4 +1,4 @@
-//! Rows of backends outside that no record names any more, on their way to whoever removes them there.
+//! Queues orphaned rows, which no record refers to any more, for deletion from their backends.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -8,17 +8,18 @@ use ringhold_model::{Version, config::Backend};
 use super::RecordLocation;
 use crate::records::{block::Block, reason::Reason};
 
-/// Rows of a backend that wait before removals of many records do.
+/// The queue length at which bulk removals pause, and at which rows of expired or wiped records are no longer queued.
 const WAITING_MAX: usize = 65_536;
-/// Most rows that wait: copies cannot refuse what is removed, and single records are not held up. A sweep of the backend finds the others.
+/// The hard limit on the queue length. It is higher because replicas cannot refuse a removal and single deletes are not
+/// delayed. Rows beyond it are left to a sweep of the backend.
 const KEPT_MAX: usize = 4 * WAITING_MAX;
 
-/// Whose rows.
+/// Selects a deletion queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rows {
-    /// Those of a backend's items.
+    /// The rows of a backend's items.
     Of(Backend),
-    /// Those in the journal of what backends do not have yet.
+    /// The rows in the write-behind journal.
     Journal,
 }
 
@@ -37,46 +38,45 @@ impl Rows {
     }
 }
 
-/// A row that is to be removed.
+/// A row that is to be deleted.
 #[derive(Clone, Debug)]
 pub struct DroppedRow {
-    /// Where its record was.
+    /// The location of its former record.
     pub location: RecordLocation,
-    /// Holds its key.
+    /// The former record, which holds the key.
     pub block: Block,
-    /// Names it; an older one of the key goes too.
+    /// The row's stamp. An older row of the same key is deleted too.
     pub stamp: Version,
-    /// Its place among all that were dropped of the backend.
+    /// Its sequence number in the deletion queue.
     pub number: u64,
-    /// It is of a record in two tiers.
+    /// Whether the item was written through or behind.
     pub in_tiers: bool,
-    /// Number of the removal in the history of its range: until that is committed, readers are shown what was there. Zero: at once.
+    /// The sequence number of the removal in its range's history, or 0 if there is nothing to wait for. The row must
+    /// stay until that is committed, because reads see the old record until then.
     pub after: u64,
 }
 
-/// Backend rows that wait to be deleted.
-///
-/// A queue for all [`Rows`]. Written under shards' locks.
+/// One deletion queue for each value of [`Rows`]. Written under the shard locks.
 #[derive(Debug, Default)]
 pub(crate) struct Dropped([Mutex<Queue>; Backend::ALL.len() + 1]);
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     pub rows: VecDeque<DroppedRow>,
-    /// The number of the next one.
+    /// The sequence number for the next row.
     pub next: u64,
-    /// Numbers of those that may be in the backend still and must not come back.
+    /// The sequence numbers of rows that a client has deleted, but that may still be in the backend.
     pub open: BTreeSet<u64>,
-    /// The same after their locations.
+    /// The locations and sequence numbers of queued rows that would bring their item back after a restart.
     pub locations: BTreeSet<(RecordLocation, u64)>,
-    /// How many such rows were too many.
+    /// The number of rows that a client has deleted and that did not fit into the queue.
     pub lost: u64,
-    /// How many of them a sweep has looked for since.
+    /// The part of `lost` that a completed sweep has covered.
     pub swept: u64,
 }
 
 impl Dropped {
-    /// Whether a row at this location is still to be removed.
+    /// Whether a row at this location is still waiting to be deleted.
     pub(crate) fn has(&self, of: impl Into<Rows>, location: RecordLocation) -> bool {
         self.of(of).locations.range((location, 0)..).next().is_some_and(|(there, _)| *there == location)
     }
@@ -102,7 +102,7 @@ impl Dropped {
         queue.rows.push_back(row);
     }
 
-    /// Whether there is room for more such rows.
+    /// Whether the queue is short enough for a bulk removal to continue.
     pub(crate) fn has_room(&self, of: impl Into<Rows>) -> bool {
         self.of(of).rows.len() < WAITING_MAX
     }

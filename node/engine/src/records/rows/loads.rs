@@ -1,4 +1,4 @@
-//! Values that are read from this node's disk for copies.
+//! Tracks the values that must be read from this node's disk in order to fill another replica.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -8,30 +8,28 @@ use ringhold_model::{NodeId, RangeId, Version};
 use super::RecordLocation;
 use crate::records::block::Block;
 
-/// Ranges whose next chunk may be loaded at the same time: so many chunks are in memory twice.
+/// The maximum number of ranges whose next chunk is loaded at once. Each loaded chunk takes extra memory.
 const RANGES_MAX: usize = 8;
-/// What nobody fetched for so long is let go: the copy is none any more.
+/// Loaded values are dropped if they are not used for this long, because their replica has probably left the range.
 const KEPT_MS: u64 = 10_000;
 
-/// A record whose value is wanted.
+/// A record whose value must be read from disk.
 #[derive(Clone, Debug)]
 pub struct WantedRow {
-    /// Where it is.
+    /// The record's location.
     pub location: RecordLocation,
-    /// The record, with the stub that names the row.
+    /// The record, with the stub that refers to the row.
     pub block: Block,
 }
 
-/// Disk reads of values that replicas need.
-///
-/// Locked under shards' locks, or alone.
+/// The disk reads in progress for fills. The lock may be taken while a shard is locked.
 #[derive(Debug, Default)]
 pub(crate) struct Loads(Mutex<Open>);
 
 #[derive(Debug, Default)]
 struct Open {
     ranges: BTreeMap<RangeId, Load>,
-    /// Nodes for whose copies there was no place.
+    /// The nodes whose fills were turned away because `RANGES_MAX` was reached.
     waiting: BTreeSet<NodeId>,
 }
 
@@ -39,17 +37,17 @@ struct Open {
 struct Load {
     to: NodeId,
     since_ms: u64,
-    /// Not given to anybody yet.
+    /// The rows that no reader has started on yet.
     wanted: Vec<WantedRow>,
     is_reading: bool,
     values: Values,
 }
 
-/// Whole records by their rows.
+/// Records with their values, by the stamps of their rows.
 pub(crate) type Values = HashMap<Version, Block>;
 
 impl Loads {
-    /// Whether the values of a chunk are here; else they are wanted from now on.
+    /// Returns whether all values for a chunk have been loaded, and otherwise requests the missing ones.
     pub(crate) fn are_here(&self, range: RangeId, to: NodeId, rows: Vec<(Version, WantedRow)>, now_ms: u64) -> bool {
         let mut open = self.0.lock();
         open.ranges.retain(|_, load| now_ms < load.since_ms + KEPT_MS);
@@ -69,7 +67,8 @@ impl Loads {
         self.0.lock().ranges.get(&range).is_some_and(|load| load.is_reading)
     }
 
-    /// The values for a chunk that is made now. `wake` is told of nodes for whose copies there is a place again.
+    /// Takes the loaded values for the chunk that is being built. Calls `wake` for each node whose fill was waiting for
+    /// a free place.
     pub(crate) fn take(&self, range: RangeId, wake: impl Fn(NodeId)) -> Values {
         let mut open = self.0.lock();
         let load = open.ranges.remove(&range);
@@ -79,7 +78,7 @@ impl Loads {
         load.map(|load| load.values).unwrap_or_default()
     }
 
-    /// Rows that nobody reads yet, of one range.
+    /// Returns one range's requested rows, and marks that range as being read.
     pub(crate) fn begin_reading(&self) -> Option<(RangeId, Vec<WantedRow>)> {
         let mut open = self.0.lock();
         let (range, load) = open.ranges.iter_mut().find(|(_, load)| !load.is_reading && !load.wanted.is_empty())?;
@@ -87,7 +86,7 @@ impl Loads {
         Some((*range, std::mem::take(&mut load.wanted)))
     }
 
-    /// Takes what was read; says for whose copy.
+    /// Stores the records that were read, and returns the node that they are for.
     pub(crate) fn add(&self, range: RangeId, records: Vec<(Version, Block)>) -> Option<NodeId> {
         let mut open = self.0.lock();
         let load = open.ranges.get_mut(&range)?;

@@ -1,4 +1,4 @@
-//! Rows on this node's own disk: which backends have theirs there, and which records have none yet.
+//! Tracks which backends store their rows on this node's own disk, and which records have not been written there yet.
 
 use std::{
     collections::BTreeSet,
@@ -11,17 +11,19 @@ use ringhold_model::{Epoch, Incarnation, Version, config::Backend};
 use super::RecordLocation;
 use crate::records::Block;
 
-/// What all shards know of such backends.
+/// The state of the local disk backends, shared by all shards.
 #[derive(Debug)]
 pub(crate) struct Local {
-    /// A bit for each [`Backend`].
+    /// One bit for each [`Backend`] that stores its rows on this node's disk.
     backends: u32,
-    /// The same for those whose records in two tiers have their rows here.
+    /// One bit for each backend whose write-through and write-behind items have their rows on this node's disk.
     tiers: u32,
     run: Epoch,
-    /// Relaxed: numbers of one key are drawn and compared under its shard's lock.
+    /// The last row number that was assigned. It is relaxed, because one key's numbers are assigned and compared under
+    /// its shard's lock.
     last_row: AtomicU64,
-    /// Where records came in whole since they were looked at; no more than there are records. Locked under shards' locks, or alone.
+    /// The locations of records that arrived with their value and have not been written to disk yet. There is at most
+    /// one entry per record. The lock may be taken while a shard is locked.
     pub unwritten: Mutex<BTreeSet<RecordLocation>>,
 }
 
@@ -41,37 +43,38 @@ impl Local {
         self.backends | self.tiers != 0
     }
 
-    /// True when the rows of a backend are on this node's disk.
+    /// Whether a backend's rows are on this node's disk.
     pub(crate) fn has(&self, backend: Backend) -> bool {
         self.backends >> backend as u32 & 1 == 1
     }
 
-    /// The same for records in two tiers.
+    /// Whether the rows of a backend's write-through and write-behind items are on this node's disk.
     pub(crate) fn has_tiers(&self, backend: Backend) -> bool {
         self.tiers >> backend as u32 & 1 == 1
     }
 
-    /// True when the row of a record, if it has one, is on this node's disk: that of the backend, or one in the journal.
+    /// Whether a record's row, if it has one, is on this node's disk, either in its backend or in the journal.
     pub(crate) fn has_row_of(&self, backend: Backend, block: &Block) -> bool {
         block.is_dirty() || if block.is_in_tiers() { self.has_tiers(backend) } else { self.has(backend) }
     }
 
-    /// A record is there whose row is to be written.
+    /// Queues a record to be written to disk.
     pub(crate) fn add_unwritten(&self, location: RecordLocation) {
         self.unwritten.lock().insert(location);
     }
 
-    /// There is none any more.
+    /// Removes a location from the records to be written.
     pub(crate) fn needs_no_row(&self, location: RecordLocation) {
         self.unwritten.lock().remove(&location);
     }
 
-    /// True while there may be one.
+    /// Whether a record at this location may still have to be written to disk.
     pub(crate) fn is_unwritten(&self, location: RecordLocation) -> bool {
         self.unwritten.lock().contains(&location)
     }
 
-    /// The newest row that there may be of a record without a stub. Those that are written from now on have higher numbers.
+    /// Returns an upper bound on the stamps of existing rows, for deleting the row of a record that has no stub. All
+    /// later rows get higher stamps.
     pub(crate) fn last_row(&self) -> Version {
         Version { epoch: self.run, seq: self.last_row.load(Relaxed) }
     }

@@ -1,5 +1,10 @@
-//! Books of the rows that backends keep for records: which are to be written on this node's disk, which a backend lacks, which are to
-//! go, which are read for copies. What the records themselves say, whoever writes into the books knows.
+//! Work queues for the rows that backends store. The engine fills them as records change, and the node's tiering code
+//! does the IO.
+//!
+//! - `local`: rows to write to this node's disk.
+//! - `dirty`: write-behind records that their backend does not have yet.
+//! - `dropped`: rows to delete.
+//! - `loads`: values to read from this node's disk in order to fill a replica.
 
 use ringhold_model::{NamespaceId, config::Backend};
 
@@ -11,13 +16,13 @@ pub(crate) mod local;
 pub(crate) use self::{dirty::*, local::*};
 pub use self::{dropped::*, loads::*};
 
-/// Where a record is; another key may have the same hash.
+/// Identifies a record by its space and hash. Two keys can share a location if their hashes collide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RecordLocation {
-    /// Its namespace.
+    /// The record's namespace.
     pub namespace: NamespaceId,
-    /// Its backend.
+    /// The record's backend.
     pub backend: Backend,
-    /// Hash of (namespace, key).
+    /// The hash of the namespace and key.
     pub hash: u64,
 }
