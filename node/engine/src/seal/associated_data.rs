@@ -1,37 +1,39 @@
-//! Where a sealed value belongs, as associated data of its encryption. It opens nowhere else, so that nobody can put one item's value into the place of another's.
+//! The associated data that binds an encrypted value to its location, so that an attacker cannot swap one item's value
+//! for another's.
 
 use ringhold_model::{NamespaceId, config::Backend};
 
 /// The location that an encrypted value is bound to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AssociatedData<'a> {
-    /// A record of the nodes' memory. Its version is not part of it: that is given under the shard's lock, after sealing.
+    /// A record in a node's memory. Its version is not included, because that is assigned after sealing, under the
+    /// shard's lock.
     Record {
-        /// Its namespace.
+        /// The record's namespace.
         namespace: NamespaceId,
-        /// Its backend.
+        /// The record's backend.
         backend: Backend,
-        /// Its key.
+        /// The record's key.
         key: &'a str,
     },
-    /// A row of a backend outside. With its stamp, so that an older row of the same key is found out.
+    /// A row in an external backend. Its stamp is included, so that replaying an older row of the same key is detected.
     Row {
-        /// Text of its stamp, of which all have one length.
+        /// The row's stamp as text, which has a fixed length.
         stamp: &'a str,
-        /// Name of its namespace.
+        /// The name of the row's namespace.
         namespace: &'a str,
-        /// Its key.
+        /// The row's key.
         key: &'a str,
     },
-    /// A member of a structure in the nodes' memory.
+    /// A member of a structure in a node's memory.
     Member {
-        /// Its namespace.
+        /// The structure's namespace.
         namespace: NamespaceId,
-        /// Its backend.
+        /// The structure's backend.
         backend: Backend,
         /// The structure's key.
         key: &'a str,
-        /// Its name.
+        /// The member's name.
         member: &'a [u8],
     },
     /// The data key of a backup file. It belongs to no namespace or cluster, so that any cluster with the encryption key can restore it.
@@ -39,8 +41,8 @@ pub enum AssociatedData<'a> {
 }
 
 impl AssociatedData<'_> {
-    /// The place as bytes, after `head`; no two places have the same ones. Every part but the last has a length of its own or a
-    /// fixed one.
+    /// Encodes the location after `head`. The encoding is unambiguous, because every part but the last has a fixed
+    /// length or a length prefix.
     pub(super) fn after(self, head: &[u8]) -> Vec<u8> {
         match self {
             Self::Record { namespace, backend, key } => {

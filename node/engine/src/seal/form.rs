@@ -1,23 +1,24 @@
-//! The bytes of a sealed value.
+//! The binary format of a sealed value.
 //!
 //! ```text
-//! | mark 1 | how 1 | length of the plain text 4 | checksum 8                | compressed text      |     compressed only
-//! | mark 1 | how 1 | length of the plain text 4 | mark of key 4 | nonce 12  | ciphertext | tag 16  |     encrypted
+//! | marker 1 | flags 1 | plaintext length 4 | checksum 8                   | compressed text     |  compressed only
+//! | marker 1 | flags 1 | plaintext length 4 | key fingerprint 4 | nonce 12 | ciphertext | tag 16 |  encrypted
 //! ```
 
 use super::sealer::Unsealable;
 
-/// First byte of a sealed value. Neither it nor a byte that differs from it in one bit begins a JSON text or a stub.
+/// The first byte of a sealed value. No JSON text or stub starts with it, or with a byte that differs from it in one
+/// bit.
 pub(super) const MARK: u8 = 0x0e;
-/// Bytes that all sealed values begin with.
+/// The size of the header that all sealed values have.
 pub(super) const HEAD_BYTES: usize = 6;
-/// Longest text that is opened: the largest value that may be allowed, with what a row says of its item.
+/// The maximum plaintext length: the largest configurable value, plus the item's attributes in a row.
 pub(super) const PLAIN_BYTES_MAX: usize = 65 << 20;
 
 const COMPRESSED: u8 = 1;
 const ENCRYPTED: u8 = 2;
 
-/// What a sealed value says of itself before anything is opened.
+/// The unencrypted header of a sealed value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) is_compressed: bool,
@@ -44,13 +45,13 @@ impl Head {
     }
 }
 
-/// True for JSON text, which is kept as it is; false for everything that is not, sealed values among it.
+/// Whether the bytes start like JSON text, which a sealed value never does.
 #[inline]
 pub fn is_plain(value: &[u8]) -> bool {
     matches!(value.first(), Some(b'"' | b'{' | b'[' | b'-' | b'0'..=b'9' | b't' | b'f' | b'n'))
 }
 
-/// Length of the value's JSON text; `None`: it is not sealed.
+/// Returns the plaintext length of a sealed value, or `None` if it is not sealed.
 #[inline]
 pub fn plain_bytes(value: &[u8]) -> Option<u64> {
     if value.first() != Some(&MARK) {

@@ -1,4 +1,4 @@
-//! The keys that values are encrypted with: the first one writes, all of them read.
+//! The encryption keys. The first key encrypts new values, and any of them can decrypt.
 
 use std::fmt;
 
@@ -7,43 +7,42 @@ use ring::hmac;
 use ringhold_model::cluster::{VALUE_KEY_ID_BYTES_MAX, VALUE_KEYS_MAX, ValueKey};
 use thiserror::Error;
 
-/// Bytes of a key of AES-256.
+/// The size of an AES-256 key.
 pub(super) const KEY_BYTES: usize = 32;
 
-/// What is wrong with a list of keys. Says nothing of the keys themselves.
+/// An error in a list of keys. It never contains key material.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum BadKeys {
-    /// Not 32 bytes in one of the two notations, or an id that is none.
+    /// A key is not 32 bytes in base64 or hex, or an id is invalid.
     #[error(
         "32 random bytes as base64 or hex (`openssl rand -base64 32` makes them), or several such, separated by commas, each as \
          id:key with an id of 1 to 32 letters, digits, dots, dashes or underscores"
     )]
     Malformed,
-    /// The same id or key twice.
+    /// An id or a key occurs twice.
     #[error("keys that differ from each other in id and bytes")]
     Repeated,
-    /// More than there may be.
+    /// There are more than 16 keys.
     #[error("at most 16 keys")]
     TooMany,
 }
 
-/// A list of keys; empty: nothing can be encrypted.
+/// A list of encryption keys. If it is empty, nothing can be encrypted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keys(Vec<Key>);
 
-/// One key.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Key {
-    /// What people call it; empty: a single key without a name.
+    /// The name that the operator gave the key. Empty for a single unnamed key.
     pub(super) id: String,
     pub(super) secret: [u8; KEY_BYTES],
 }
 
 impl Keys {
-    /// Reads `key` or `id:key,id:key`.
+    /// Parses `key` or `id:key,id:key`.
     ///
     /// # Errors
-    /// What is expected instead.
+    /// The list is invalid. The error describes the expected format.
     pub fn parse(text: &str) -> Result<Self, BadKeys> {
         let keys: Vec<Key> =
             text.split(',').map(|part| Key::parse(part.trim())).collect::<Option<_>>().ok_or(BadKeys::Malformed)?;
@@ -58,12 +57,12 @@ impl Keys {
         Ok(Self(keys))
     }
 
-    /// True when nothing can be encrypted.
+    /// Whether there are no keys.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// The keys as the cluster may know them.
+    /// Returns the keys' ids and fingerprints, which are safe to share with the cluster.
     pub fn marks(&self) -> Vec<ValueKey> {
         self.0.iter().map(|key| ValueKey { id: key.id.clone(), mark: key.mark() }).collect()
     }
@@ -92,7 +91,8 @@ impl Key {
         Some(Self { id: id.unwrap_or_default().to_owned(), secret: bytes.try_into().ok()? })
     }
 
-    /// Tells keys apart without telling anything of them: what values and nodes name a key by.
+    /// Returns a fingerprint that identifies the key without revealing it. Sealed values and nodes refer to a key by
+    /// it.
     pub(super) fn mark(&self) -> u32 {
         let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.secret), b"ringhold: mark of a key for values");
         u32::from_le_bytes(tag.as_ref()[..4].try_into().expect("a tag of SHA-256 has 32 bytes"))

@@ -1,4 +1,5 @@
-//! Values of single members. Any bytes are one, so what is kept says by its first byte whether it is sealed.
+//! Seals the values of single members. A member has no header and may hold any bytes, so its first stored byte says
+//! whether it is sealed.
 
 use std::borrow::Cow;
 
@@ -8,14 +9,14 @@ use super::{
     sealer::{Sealer, Unsealable, Wants},
 };
 
-/// Comes before a plain value that begins with this byte or the other.
+/// The escape byte, which is prefixed to a plain value that starts with `MARK` or with this byte.
 const PLAIN: u8 = 0x0f;
 
 impl Sealer {
-    /// A member's value as it is to be kept.
+    /// Seals or escapes a member's value for storage.
     ///
     /// # Errors
-    /// As those of [`Sealer::seal`].
+    /// Those of [`Sealer::seal`].
     pub fn seal_member<'a>(
         &self,
         plain: &'a [u8],
@@ -28,10 +29,10 @@ impl Sealer {
         })
     }
 
-    /// The value of a member that is kept so.
+    /// Reverses [`Sealer::seal_member`].
     ///
     /// # Errors
-    /// As those of [`Sealer::open`].
+    /// Those of [`Sealer::open`].
     pub fn open_member<'a>(
         &self,
         kept: &'a [u8],

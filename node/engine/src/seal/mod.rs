@@ -1,14 +1,17 @@
-//! What becomes of a value before it is kept: compressed, encrypted, both, or nothing.
+//! Compresses and encrypts values before they are stored. A value that is compressed, encrypted or both is *sealed*.
 //!
 //! ```text
-//! value ─► seal (compress if it gets smaller, then encrypt) ─► bytes that memory, copies and rows carry as they are
-//!                                                                     └─► open, where an answer is made ─► value
+//! value ─► seal (compress if it gets smaller, then encrypt) ─► bytes in memory, at replicas and in rows
+//!                                                                     └─► open, for a response ─► value
 //! ```
 //!
-//! Plain and sealed values live side by side: a record's head says which it is. A sealed value opens only in its own place
-//! (`associated_data`), only with its key, and only if no bit of it changed; anything else is an error, never another value. No clock, no IO; randomness is drawn once, when a [`Sealer`] with keys is made.
+//! Plain and sealed values coexist, and a record's header says which it has. An encrypted value opens only at its own
+//! location (`associated_data`) and with its key. Any corruption of a sealed value gives an error, never a different
+//! value.
 //!
-//! Reading order: `keys` → `associated_data` → `form` → `sealer` → `member`.
+//! This module uses no clock or IO. It draws randomness once, when a [`Sealer`] with keys is created.
+//!
+//! Reading order: `keys`, `associated_data`, `form`, `sealer`, `member`.
 
 mod associated_data;
 mod form;

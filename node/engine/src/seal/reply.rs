@@ -11,14 +11,15 @@ use super::{
 /// The largest reply that is kept for a retry, in bytes.
 pub(crate) const KEPT_REPLY_BYTES_MAX: usize = 256 * 1024;
 
-/// Binds a reply to its operation. No record has an empty key, so it opens nowhere else.
+/// Calls `act` with associated data that binds a reply to its operation. It cannot collide with a record's, because no
+/// record has an empty key.
 fn with_place<T>(namespace: NamespaceId, id: OpId, act: impl FnOnce(AssociatedData<'_>) -> T) -> T {
     let member = [id.router.0.to_le_bytes(), id.n.to_le_bytes()];
     act(AssociatedData::Member { namespace, backend: Backend::Memory, key: "", member: member.as_flattened() })
 }
 
 impl Sealer {
-    /// The reply of an operation as it is kept. `None`: it is too large, or cannot be encrypted.
+    /// Seals an operation's reply for storage. Returns `None` if it is too large or cannot be encrypted.
     pub(crate) fn seal_reply(&self, reply: &[u8], wants: Wants, namespace: NamespaceId, id: OpId) -> Option<Bytes> {
         let reply = Some(reply).filter(|reply| reply.len() <= KEPT_REPLY_BYTES_MAX)?;
         let wants = Wants { compression: false, ..wants };
@@ -27,7 +28,7 @@ impl Sealer {
             .map(|kept| kept.into_owned().into())
     }
 
-    /// The reply that [`Sealer::seal_reply`] has kept.
+    /// Reverses [`Sealer::seal_reply`].
     pub(crate) fn open_reply(&self, kept: &[u8], namespace: NamespaceId, id: OpId) -> Option<Bytes> {
         with_place(namespace, id, |place| self.open_member(kept, place)).ok().map(|reply| reply.into_owned().into())
     }

@@ -1,4 +1,4 @@
-//! Seals and opens.
+//! Seals and opens values, with LZ4 for compression and AES-256-GCM for encryption.
 
 use std::{
     borrow::Cow,
@@ -24,17 +24,17 @@ use super::{
 
 const CHECKSUM_BYTES: usize = 8;
 const MARK_BYTES: usize = 4;
-/// Where the ciphertext begins.
+/// The offset of the ciphertext in an encrypted value.
 const CIPHER_AT: usize = HEAD_BYTES + MARK_BYTES + NONCE_LEN;
-/// A byte of compressed text stands for at most so many.
+/// The largest factor by which LZ4 data can expand.
 const EXPANSION_MAX: usize = 255;
 
-/// What a node is told of sealing.
+/// A node's settings for compression and encryption.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings {
-    /// The keys; they are nowhere else.
+    /// The encryption keys, which never leave the node.
     pub keys: Keys,
-    /// Shorter texts are not compressed, in bytes.
+    /// The minimum size in bytes of a value that is compressed.
     pub threshold: usize,
 }
 
@@ -44,38 +44,38 @@ impl Default for Settings {
     }
 }
 
-/// What a config asks for.
+/// The kinds of sealing that a config enables.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Wants {
-    /// Smaller where it can be.
+    /// Compress values if that makes them smaller.
     pub compression: bool,
-    /// Readable with a key only.
+    /// Encrypt values.
     pub encryption: bool,
 }
 
 impl Wants {
-    /// True when values are kept as they come.
+    /// Whether values are stored unchanged.
     #[inline]
     pub const fn is_nothing(self) -> bool {
         !self.compression && !self.encryption
     }
 }
 
-/// Why a value is not sealed or opened.
+/// The reason that a value cannot be sealed or opened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Unsealable {
-    /// It is to be encrypted, and there is no key.
+    /// Encryption is enabled, but the node has no key.
     #[error("it is to be encrypted, but the node has no key: set CACHE_ENCRYPTION_KEY on every node")]
     NoKey,
-    /// It is longer than what is opened again.
+    /// The value is longer than the maximum that can be opened again.
     #[error("it is longer than what can be encrypted")]
     TooLong,
-    /// It was encrypted with a key that is not there.
+    /// The value was encrypted with a key that the node does not have.
     #[error(
         "it was encrypted with a key that the node does not have: add that key to CACHE_ENCRYPTION_KEY on every node"
     )]
     UnknownKey,
-    /// The bytes are not those that were sealed, or not in this place.
+    /// The value is corrupt, or belongs to another location.
     #[error("its bytes were damaged or exchanged: delete the item or write it again")]
     Damaged,
 }
@@ -89,29 +89,29 @@ impl From<Unsealable> for Fault {
     }
 }
 
-/// Compresses and encrypts values, and reverses both.
-///
-/// One a node; shared by its threads.
+/// Compresses and encrypts values, and reverses both. Each node has one, which its threads share.
 pub struct Sealer {
-    /// With the marks by which values name them; the first one writes.
+    /// The keys with their fingerprints. The first one encrypts.
     keys: Vec<(u32, LessSafeKey)>,
     threshold: usize,
     nonces: Nonces,
-    /// Values that could not be opened. Relaxed: a mere count.
+    /// The number of values that could not be opened, for the metrics.
     unsealable: AtomicU64,
 }
 
-/// Nonces that no other process draws and this one never repeats: a random number, counted up. With a random start for each process
-/// the chance that two ever meet stays small for as many values as nodes can write.
+/// Generates nonces by counting up from a random start. A process never repeats one, and the chance that the sequences
+/// of two processes overlap is negligible for any number of values that nodes can write.
 struct Nonces {
     start: u128,
-    /// Relaxed: only that no number comes twice counts.
+    /// The counter. It is relaxed, because only uniqueness matters.
     next: AtomicU64,
 }
 
 impl Sealer {
+    /// Creates a sealer with these keys and this compression threshold.
+    ///
     /// # Errors
-    /// The system has no random numbers.
+    /// The system's random number generator failed.
     pub fn new(settings: &Settings) -> Result<Self, Unspecified> {
         let key =
             |key: &super::keys::Key| Ok((key.mark(), LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &key.secret)?)));
@@ -127,10 +127,11 @@ impl Sealer {
         })
     }
 
-    /// `plain` as it is to be kept in `associated_data`; itself if nothing is wanted, or nothing is gained.
+    /// Seals `plain` for the location in `associated_data`. Returns it unchanged if no sealing is wanted, or if only
+    /// compression is wanted and gains nothing.
     ///
     /// # Errors
-    /// `NoKey`, `TooLong`.
+    /// `NoKey` or `TooLong`.
     pub fn seal<'a>(
         &self,
         plain: &'a [u8],
@@ -157,10 +158,10 @@ impl Sealer {
         }
     }
 
-    /// The text that was sealed into `value` for `associated_data`.
+    /// Opens a value that was sealed for the location in `associated_data`.
     ///
     /// # Errors
-    /// It is not what was sealed there, or the key is missing. That is counted.
+    /// The value is corrupt or misplaced, or its key is missing. Such failures are counted.
     #[inline]
     pub fn open(&self, value: &[u8], associated_data: AssociatedData<'_>) -> Result<Vec<u8>, Unsealable> {
         let opened = self.opened(value, associated_data);
@@ -181,7 +182,7 @@ impl Sealer {
     /// Reverses [`Self::wrap_key`].
     ///
     /// # Errors
-    /// It is no wrapped key, or its encryption key is missing. That is not counted as an unreadable value.
+    /// The bytes are not a wrapped key, or its encryption key is missing. This is not counted as an unreadable value.
     pub fn unwrap_key(&self, wrapped: &[u8]) -> Result<Vec<u8>, Unsealable> {
         let head = Head::read(wrapped)?;
         if !head.is_encrypted {
@@ -190,7 +191,7 @@ impl Sealer {
         self.decrypted(wrapped, AssociatedData::DataKey)
     }
 
-    /// How many values could not be opened.
+    /// Returns the number of values that could not be opened.
     #[inline]
     pub fn unsealable(&self) -> u64 {
         self.unsealable.load(Relaxed)
@@ -227,7 +228,7 @@ impl Sealer {
         }
         let (nonce, associated_data) = (Nonce::assume_unique_for_key(nonce), Aad::from(associated_data.after(&head)));
         let tag = key.seal_in_place_separate_tag(nonce, associated_data, &mut sealed[CIPHER_AT..]);
-        // It fails for texts of many gigabytes only.
+        // Encryption fails only for inputs of many gigabytes.
         sealed.extend_from_slice(tag.map_err(|_| Unsealable::Damaged)?.as_ref());
         Ok(sealed)
     }
@@ -250,7 +251,7 @@ impl Sealer {
 }
 
 impl Default for Sealer {
-    /// Without keys, with which nothing random is needed.
+    /// Creates a sealer without keys, which needs no randomness and so cannot fail.
     fn default() -> Self {
         Self::new(&Settings::default()).expect("nothing is drawn without keys")
     }
@@ -269,7 +270,7 @@ impl Nonces {
     }
 }
 
-/// `None`: it does not get smaller.
+/// Compresses `plain`, or returns `None` if the sealed value would not be smaller.
 fn compressed(plain: &[u8]) -> Option<Vec<u8>> {
     let mut body = vec![0; get_maximum_output_size(plain.len())];
     let length = compress_into(plain, &mut body).ok()?;
@@ -277,7 +278,7 @@ fn compressed(plain: &[u8]) -> Option<Vec<u8>> {
     (HEAD_BYTES + CHECKSUM_BYTES + length < plain.len()).then_some(body)
 }
 
-/// Gives no room to a text that `body` cannot stand for.
+/// Decompresses `body`. A claimed length that it cannot expand to is rejected before anything is allocated.
 fn decompressed(body: &[u8], plain_bytes: usize) -> Result<Vec<u8>, Unsealable> {
     if plain_bytes > body.len().saturating_mul(EXPANSION_MAX) {
         return Err(Unsealable::Damaged);

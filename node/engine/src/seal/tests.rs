@@ -18,7 +18,7 @@ fn key(id: &str, byte: u8) -> String {
     format!("{id}:{}", format!("{byte:02x}").repeat(32))
 }
 
-/// JSON text with more or less in it to compress.
+/// Generates JSON strings, some compressible and some not.
 fn text() -> impl Strategy<Value = Vec<u8>> {
     let repeated = (vec(b'a'..=b'z', 1..20), 1..200usize).prop_map(|(part, times)| part.repeat(times));
     prop_oneof![repeated, vec(b'a'..=b'z', 0..300)].prop_map(|text| [b"\"", &text[..], b"\""].concat())
