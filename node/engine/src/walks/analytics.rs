@@ -1,4 +1,4 @@
-//! How keys are used, over the whole engine: the shards' figures put together, and over time.
+//! Combines the shards' usage counters into per-space analytics: hot keys, prefixes and timelines.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +10,17 @@ use ringhold_model::{
 
 use crate::table::{Engine, Now, Shard, Space, SpaceInfo, Times, Totals};
 
-/// Most prefixes that a node tells of one space: each shard has its own few.
+/// The maximum number of prefixes that a node reports for one space. Each shard tracks its own small set.
 const ROWS_MAX: usize = 256;
 
 impl Engine {
-    /// Whether there is such a space in the state that the engine acts by.
+    /// Whether the space exists in the engine's current view.
     pub fn has_space(&self, namespace: NamespaceId, backend: Backend) -> bool {
         self.view.load().space(namespace, backend).is_some()
     }
 
-    /// What is counted of one (namespace, backend); times of operations, which the caller measures, are left out. `None`:
-    /// there is no such space.
+    /// Returns the usage counters of one space, or `None` if it does not exist. Latencies are left out, because the
+    /// caller measures them.
     pub fn usage(&self, namespace: NamespaceId, backend: Backend, hot_keys_max: usize, now: Now) -> Option<Usage> {
         let view = self.view.load();
         let info = view.space(namespace, backend)?;
@@ -51,7 +51,7 @@ impl Engine {
         Some(usage)
     }
 
-    /// The evictions of one (namespace, backend), by cause.
+    /// Returns the eviction counts of one space, by cause.
     pub fn evictions_by_cause(&self, namespace: NamespaceId, backend: Backend) -> EvictionCauses {
         let mut causes = EvictionCauses::default();
         let view = self.view.load();
@@ -64,7 +64,7 @@ impl Engine {
         causes
     }
 
-    /// The keys of one shard that were used most and are still there, in ranges whose primary this node is.
+    /// Returns a shard's most used keys that still exist, in the ranges that this node leads.
     fn hot_keys(&self, shard: &Shard, space: &Space, now: Now) -> HotKeys {
         let name = |hash: u64| {
             let part = &shard.parts[shard.part_index(&self.shared, hash)];
@@ -80,9 +80,9 @@ impl Engine {
         HotKeys { window_ms: 0, keys: listed.collect(), unlisted_max: space.key_stats.unlisted_max() }
     }
 
-    /// Notes what was used when a time is over. Costs next to nothing at other moments.
+    /// Closes the current timeline interval if it has ended. Otherwise this is nearly free.
     pub(crate) fn note_times(&self, now: Now) {
-        // Whoever holds it has just looked.
+        // A thread that holds the lock is updating the timelines already.
         let Some(mut times) = self.timelines.try_lock() else { return };
         if times.lines.is_over(now) {
             self.look(&mut times, now);

@@ -1,4 +1,16 @@
-//! What is over many keys: pages, counts, removals, figures.
+//! Operations over many keys: scans, counts, bulk removals and statistics.
+//!
+//! A walk visits records in hash order and releases each shard's lock after a bounded number of them, so single-key
+//! requests continue meanwhile. It reports the ranges that it served in the requested epoch from start to end, and the
+//! router retries the others.
+//!
+//! Invariants, by their numbers in docs/correctness.md:
+//!
+//! - The lease is checked after the walk (L8), and the response waits for any uncommitted write that the walk may have
+//!   seen (S5).
+//! - An invalidation is a series of ordinary deletes, each ordered with the other writes to its key (O2).
+//!
+//! Reading order: `selection` (the walk itself), then `scan`, `remove`, `survey`, `stats` and `analytics`.
 
 pub(super) mod analytics;
 pub(super) mod remove;

@@ -1,4 +1,4 @@
-//! Removal of many records: by tag, by pattern, by clear.
+//! Removes many records at once: by tag, by pattern, or after a clear.
 
 use std::{collections::BTreeSet, ops::ControlFlow};
 
@@ -15,28 +15,29 @@ use crate::{
     table::{Commit, CommitOutcome, Engine, Now, Shard, Shared},
 };
 
-/// How far a removal got.
+/// The progress of a removal by tag or pattern.
 #[derive(Debug)]
 pub struct Removal {
-    /// Records removed.
+    /// The number of records removed.
     pub removed: u64,
     /// Ranges in which every matching record was removed.
     pub done: Vec<RangeId>,
-    /// Ranges in which there may be more: too many removals wait for copies, or rows for a backend. When those are done, ask again for
-    /// these.
+    /// The ranges that may have more matching records, because too many removals were waiting for replicas or for a
+    /// backend. Retry these once the backlog has drained.
     pub unfinished: Vec<RangeId>,
-    /// To be waited for before this is told, and to be settled with it; `None`: it may be told at once.
+    /// The commit to wait for before responding; pass its outcome to [`Removal::settle`]. `None` if there is nothing to
+    /// wait for.
     pub commit: Option<Commit>,
 }
 
 impl Removal {
-    /// Leaves out the ranges that were lost meanwhile.
+    /// Removes from `done` the ranges that this node lost before their effects were committed.
     pub fn settle(&mut self, outcome: &CommitOutcome) {
         let lost = outcome.lost_ranges();
         self.done.retain(|range| !lost.contains(range));
     }
 
-    /// Adds what was done in the ranges that were unfinished.
+    /// Merges the result of a retry on the unfinished ranges.
     pub fn add(&mut self, more: Self) {
         self.removed += more.removed;
         self.done.extend(more.done);
@@ -45,24 +46,24 @@ impl Removal {
     }
 }
 
-/// What a clear removed.
+/// The result of freeing the records of a cleared space.
 #[derive(Debug)]
 pub struct Purge {
-    /// Records that the clear removed on this node, also those freed before this call.
+    /// The number of records that the clear removed on this node, including those freed before this call.
     pub removed: u64,
-    /// The generation that holds now.
+    /// The space's current generation.
     pub generation: Generation,
-    /// The ranges that are served in the wanted epoch.
+    /// The ranges that this node serves in the requested epoch.
     pub done: Vec<RangeId>,
 }
 
-/// What a removal did, and where it could not go on.
+/// The running state of a removal.
 #[derive(Debug, Default)]
 struct Sweep {
     removed: u64,
-    /// Ranges in which too many effects wait for copies, or too many rows for a backend.
+    /// The ranges that were skipped because too many effects wait for replicas, or too many rows wait for a backend.
     full: BTreeSet<RangeId>,
-    /// Ranges in which nothing could be ordered for want of a lease.
+    /// The ranges that were skipped because the node had no lease.
     idle: BTreeSet<RangeId>,
 }
 
@@ -90,7 +91,7 @@ impl Engine {
         Ok(Removal { removed, done, unfinished: full.into_iter().collect(), commit })
     }
 
-    /// Removes what is to go in one shard; breaks off when it is stopped.
+    /// Removes the matching records of one shard. Returns `Break` if the removal is stopped.
     fn remove_in(
         &self,
         number: usize,
@@ -125,8 +126,8 @@ impl Engine {
         })
     }
 
-    /// Frees the records of generations before the one in force and says how many the clear at `selection.view` removed. Stopped, it
-    /// says in which ranges none is left.
+    /// Frees the records of earlier generations, and counts those that the clear at log index `selection.view` removed.
+    /// If it is stopped, it reports only the ranges that it has finished.
     pub fn purge(&self, selection: &Selection<'_>, now: Now, stop: Stop<'_>) -> Result<Purge, Fault> {
         let mut selected = self.select(selection, stop)?;
         let (number, generation) = (selected.info.number, selected.info.generation);
@@ -167,7 +168,7 @@ impl Engine {
 }
 
 impl Sweep {
-    /// Removes a record, if its range takes the order now.
+    /// Removes a record, unless the node has no lease or the range has too large a backlog.
     fn remove(&mut self, shared: &Shared, shard: &mut Shard, at: u32, now: Now) {
         let slot = shard.slots.get(at);
         let part = shard.part_index(shared, slot.hash);

@@ -1,4 +1,4 @@
-//! Reads over many records: a page in hash order, the first keys in key order, a count.
+//! Reads over many records: a page in hash order, the first keys in key order, or a count.
 
 use std::{collections::BinaryHeap, ops::ControlFlow};
 
@@ -22,16 +22,18 @@ use crate::{
 pub struct Page {
     /// The records, in the order of their hashes.
     pub items: Vec<Item>,
-    /// All matching records of the `done` ranges with a hash below this were returned; `None`: all of them.
+    /// The hash at which the next page starts, or `None` after the last page. All matching records of the `done` ranges
+    /// below it have been returned.
     pub next_hash: Option<u64>,
-    /// The ranges that were served in the wanted epoch through the whole page.
+    /// The ranges that were served in the requested epoch throughout the page.
     pub done: Vec<RangeId>,
-    /// To be waited for before this is told, and to be settled with it; `None`: it may be told at once.
+    /// The commit to wait for before responding; pass its outcome to [`Page::settle`]. `None` if there is nothing to
+    /// wait for.
     pub commit: Option<Commit>,
 }
 
 impl Page {
-    /// Leaves out the ranges that were lost meanwhile; `range_bits` as the engine was made.
+    /// Drops the ranges, and their items, that this node lost before the commit. `range_bits` must be the engine's.
     pub fn settle(&mut self, outcome: &CommitOutcome, range_bits: u8) {
         let lost = outcome.lost_ranges();
         if !lost.is_empty() {
@@ -44,31 +46,32 @@ impl Page {
 /// The first keys in key order.
 #[derive(Debug)]
 pub struct FirstKeys {
-    /// Ascending, bytewise.
+    /// The keys, in ascending byte order.
     pub keys: Vec<Box<str>>,
-    /// How many match in all.
+    /// The total number of matching keys.
     pub total: u64,
-    /// The ranges that were served in the wanted epoch.
+    /// The ranges that were served in the requested epoch.
     pub done: Vec<RangeId>,
-    /// To be waited for before this is told; `None`: it may be told at once. When it says that anything was lost, this is not
-    /// true for any set of ranges and has to be asked for again.
+    /// The commit to wait for before responding, if any. If it reports a lost range, the whole result is invalid and
+    /// must be computed again.
     pub commit: Option<Commit>,
 }
 
-/// How many records match.
+/// The result of counting matching records.
 #[derive(Debug)]
 pub struct Count {
-    /// Live records that match.
+    /// The number of live records that match.
     pub total: u64,
-    /// The ranges that were served in the wanted epoch.
+    /// The ranges that were served in the requested epoch.
     pub done: Vec<RangeId>,
-    /// To be waited for before this is told; `None`: it may be told at once. When it says that anything was lost, this is not
-    /// true for any set of ranges and has to be asked for again.
+    /// The commit to wait for before responding, if any. If it reports a lost range, the whole result is invalid and
+    /// must be computed again.
     pub commit: Option<Commit>,
 }
 
 impl Engine {
-    /// About how many records of a space this node holds, copies and due ones too. Never waits: shards that somebody holds are left out.
+    /// Estimates how many records of a space this node holds, including replicated and expired ones. It never blocks,
+    /// and skips shards that are locked.
     pub fn records_about(&self, namespace: NamespaceId, backend: Backend) -> u64 {
         let view = self.view.load();
         let Some(info) = view.space(namespace, backend) else { return 0 };
@@ -79,7 +82,8 @@ impl Engine {
         self.shards.iter().filter_map(records).sum()
     }
 
-    /// A page of records. Locks are held briefly, whatever the page; the records are shared, not copied. Stopped, it is as long as it got.
+    /// Returns a page of records, which are shared rather than copied. Locks are held only briefly, whatever the page
+    /// size. If the scan is stopped, the page ends early.
     pub fn scan(&self, request: &ScanRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Page, Fault> {
         let mut selected = self.select(&request.selection, stop)?;
         let info = selected.info.clone();
@@ -121,13 +125,14 @@ impl Engine {
         Ok(Page { items, next_hash, done, commit })
     }
 
-    /// The first keys in key order and how many there are. Memory is bounded by `keys_max`.
+    /// Returns the first matching keys in key order, and the total count. Memory use is bounded by `keys_max`.
     pub fn first_keys(&self, request: &FirstKeysRequest<'_>, now: Now, stop: Stop<'_>) -> Result<FirstKeys, Fault> {
         let mut selected = self.select(&request.selection, stop)?;
         self.first_of(&mut selected, request.keys_max, |selected, add| self.walk_each(selected, now, add))
     }
 
-    /// The first keys of records with tags, and how many there are. Only the union with a pattern has to look at other records.
+    /// Like [`Engine::first_keys`], for the records that carry any of the tags. It uses the tag index; only a union
+    /// with a pattern scans all records.
     pub fn tagged_keys(&self, request: &TaggedKeysRequest<'_>, now: Now, stop: Stop<'_>) -> Result<FirstKeys, Fault> {
         let TaggedKeysRequest { selection, tags, is_union, keys_max } = request;
         let Some(pattern) = selection.pattern.filter(|_| *is_union) else {
@@ -153,7 +158,7 @@ impl Engine {
         });
     }
 
-    /// The first keys, and the count, of the records that `walk` passes on.
+    /// Collects the first keys, and the count, of the records that `walk` visits.
     fn first_of(
         &self,
         selected: &mut Selected<'_>,
@@ -179,7 +184,7 @@ impl Engine {
         selected.whole(FirstKeys { keys: first.into_sorted_vec(), total, done, commit })
     }
 
-    /// How many live records match. Without a pattern this usually looks at no record.
+    /// Counts the live records that match. Without a pattern, this usually reads only per-range counters.
     pub fn count(&self, selection: &Selection<'_>, now: Now, stop: Stop<'_>) -> Result<Count, Fault> {
         let mut selected = self.select(selection, stop)?;
         let (total, done, commit) = self.settle_on(&mut selected, |selected| {

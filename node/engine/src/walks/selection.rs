@@ -1,4 +1,5 @@
-//! Walks over many records: in hash order, in holds of a shard's lock that are short whatever the number of records.
+//! The walk that all many-key operations share. It visits records in hash order, and holds a shard's lock only for a
+//! bounded number of them.
 
 use std::{ops::ControlFlow, sync::Arc, thread};
 
@@ -14,45 +15,46 @@ use crate::{
     table::{Change, Commit, Effect, Engine, Now, Shard, Shared, SpaceInfo, Tickets},
 };
 
-/// Looks at slots and buckets in one hold of a shard's lock.
+/// The number of slots and buckets that are examined per acquisition of a shard's lock.
 pub(crate) const LOOKS_PER_HOLD: usize = 256;
-/// After so many holds, a fraction of a time slice, a walk offers its processor to others. It would be interrupted inside a hold else,
-/// and whoever needs the shard would wait until it runs again.
+/// A walk yields its CPU after this many lock acquisitions, which is a fraction of a time slice. Otherwise it would be
+/// preempted while holding a lock, and block the shard until it runs again.
 const HOLDS_IN_A_ROW: u32 = 32;
 
-/// Asked before each hold of a lock but the first: whether a walk is to stop, as nobody waits for it any more or its time is over.
+/// Returns true if a walk should stop, because it was cancelled or its deadline has passed. It is called before every
+/// lock acquisition except the first.
 pub type Stop<'a> = &'a dyn Fn() -> bool;
 
-/// What a walk calls under the lock: the shard, the wanted ranges that it serves, slots of live and matching records in the
-/// order of their hashes, and the lowest hash that comes after them (`None`: there is none).
+/// The callback of a walk, which runs under the shard's lock. Its arguments are the shard, the requested ranges that it
+/// serves, the slots of live matching records in hash order, and the next hash after them, if there is one.
 pub(crate) type Visit<'a> = dyn FnMut(&mut Shard, &Served, &[u32], Option<u64>) -> ControlFlow<()> + 'a;
 
-/// Which records a walk wants, and which ranges it could not serve.
+/// The state of a walk: which records it selects, and which ranges it could not serve.
 pub(crate) struct Selected<'a> {
     stop: Stop<'a>,
-    /// Where the walk would have gone on when it was stopped.
+    /// The hash at which to resume, if the walk was stopped.
     pub stopped_at: Option<u64>,
-    /// Holds of a lock so far.
+    /// The number of lock acquisitions so far.
     holds: u32,
     pub info: Arc<SpaceInfo>,
     pattern: Option<Pattern>,
-    /// Ascending, one entry a range.
+    /// The requested ranges, sorted and without duplicates.
     ranges: Vec<RangeRef>,
-    /// Ranges that were not served in the wanted epoch at some moment of the walk; ascending.
+    /// The ranges that were not served in the requested epoch at some point during the walk, sorted.
     lost: Vec<RangeId>,
-    /// In-sync members without which a range is not served; 0 for reads.
+    /// The minimum number of in-sync replicas that a removal needs. It is 0 for reads.
     pub copies_min: u8,
 }
 
-/// The wanted ranges of one shard that it serves at this moment.
+/// The requested ranges that one shard currently serves.
 pub(crate) struct Served {
     first: usize,
-    /// Per range of the shard the epoch, if it is wanted and served.
+    /// For each range of the shard, its epoch if it is requested and served.
     epochs: Vec<Option<Epoch>>,
 }
 
 impl Served {
-    /// True when the hash is in one of the ranges.
+    /// Whether the hash is in one of these ranges.
     pub(crate) fn holds(&self, shared: &Shared, hash: u64) -> bool {
         self.epochs[(hash >> (64 - shared.range_bits)) as usize - self.first].is_some()
     }
@@ -79,8 +81,9 @@ impl Engine {
         })
     }
 
-    /// The wanted ranges that were served through the whole walk and still are, under a lease that holds after it; and what is
-    /// to be waited for before this is told, because the walk may have seen it: all that is not committed in these ranges.
+    /// Finishes a walk. Returns the ranges that were served throughout and still are, under a lease that still holds.
+    /// Also returns the commit that the response must wait for, because the walk may have seen uncommitted writes in
+    /// those ranges.
     pub(crate) fn done(&self, selected: &mut Selected<'_>) -> (Vec<RangeId>, Option<Commit>) {
         let mut tickets = Tickets::default();
         for number in self.shards_of(selected) {
@@ -103,7 +106,8 @@ impl Engine {
         (done, tickets.commit())
     }
 
-    /// Runs a walk whose result has to be that of the `done` ranges exactly: if one was lost on the way, again without it.
+    /// Runs a walk whose result must cover exactly the `done` ranges. If a range is lost on the way, the walk is
+    /// repeated without it.
     pub(crate) fn settle_on<T>(
         &self,
         selected: &mut Selected<'_>,
@@ -121,7 +125,7 @@ impl Engine {
         }
     }
 
-    /// Numbers of the shards that have wanted ranges, ascending.
+    /// Returns the indexes of the shards that have requested ranges, in ascending order.
     pub(crate) fn shards_of(&self, selected: &Selected<'_>) -> Vec<usize> {
         let shard =
             |wanted: &RangeRef| usize::from(wanted.range.0) >> (self.shared.range_bits - self.shared.shard_bits);
@@ -130,8 +134,8 @@ impl Engine {
         shards
     }
 
-    /// Gives `visit` the live, matching records with a hash of at least `from_hash`, bucket by bucket. Records that stay
-    /// through the whole walk come exactly once, whatever others do meanwhile.
+    /// Passes the live matching records with a hash of at least `from_hash` to `visit`, bucket by bucket. A record that
+    /// exists throughout the walk is visited exactly once, despite concurrent writes.
     pub(crate) fn walk(&self, selected: &mut Selected<'_>, from_hash: u64, now: Now, visit: &mut Visit<'_>) {
         for number in self.shards_of(selected) {
             if self.walk_shard(number, selected, from_hash, now, visit).is_break() {
@@ -140,7 +144,7 @@ impl Engine {
         }
     }
 
-    /// The same within one shard.
+    /// Like [`Engine::walk`], within one shard.
     pub(crate) fn walk_shard(
         &self,
         number: usize,
@@ -158,8 +162,8 @@ impl Engine {
             let from = from.max(shard.first_hash(&self.shared));
             selected.begin_hold(from)?;
             let held = self.walk_hold(selected, &mut shard, from, now, visit);
-            // To whoever waits for it. A walk that takes it again at once would leave them none for half a millisecond, and the one who
-            // acts by a new state needs it a thousand times.
+            // Hand the lock to a waiting thread. Relocking at once would starve waiters for half a millisecond, and
+            // applying a cluster state takes the lock a thousand times.
             MutexGuard::unlock_fair(shard);
             if selected.holds.is_multiple_of(HOLDS_IN_A_ROW) {
                 thread::yield_now();
@@ -169,8 +173,8 @@ impl Engine {
         ControlFlow::Continue(())
     }
 
-    /// Gives `visit` the live, matching records that carry any of `tags`, in no order. The index of tags finds them, so other records
-    /// cost nothing.
+    /// Passes the live matching records that carry any of `tags` to `visit`, in no particular order. It uses the tag
+    /// index, so other records cost nothing.
     pub(crate) fn walk_tagged(
         &self,
         selected: &mut Selected<'_>,
@@ -194,8 +198,8 @@ impl Engine {
         }
     }
 
-    /// The number of a shard's live, matching records, from the sums of its ranges. `None`: only a walk can tell, because there is a
-    /// pattern or the sums may include expired records.
+    /// Counts a shard's live records from its per-range counters. Returns `None` if a walk is needed, because there is
+    /// a pattern or the counters may include expired records.
     pub(crate) fn count_by_sums(&self, number: usize, selected: &mut Selected<'_>, now: Now) -> Option<u64> {
         if selected.pattern.is_some() {
             return None;
@@ -212,11 +216,12 @@ impl Engine {
         selected.begin_hold(shard.first_hash(&self.shared)).continue_value()?;
         let served = selected.serve(&mut shard);
         let parts = shard.parts.iter().zip(&served.epochs).filter(|(_, epoch)| epoch.is_some());
-        // The records of a range that is not listed are not in the wheel.
+        // An unlisted range's records are not in the expiry wheel, so its counter may include expired ones.
         parts.map(|(part, _)| part.is_listed.then(|| part.items(Some(space)))).sum()
     }
 
-    /// One hold of the lock. Continues with the hash where the next one begins, `None` at the end of the shard.
+    /// Visits as many buckets as one lock acquisition allows. Returns the hash at which to continue, or `None` at the
+    /// end of the shard.
     fn walk_hold(
         &self,
         selected: &mut Selected<'_>,
@@ -241,7 +246,7 @@ impl Engine {
                 looks += 1;
                 let slot = shard.slots.get(at);
                 let is_wanted = slot.hash >= from && served.holds(&self.shared, slot.hash);
-                // Who removes records takes also those that only few are shown.
+                // A removal also selects expired records that are still in their stale window.
                 let is_there = match selected.copies_min {
                     0 => shard.is_live(slot, now.mono_ms),
                     _ => shard.is_kept(slot, now.mono_ms),
@@ -272,7 +277,7 @@ impl Engine {
 }
 
 impl Shard {
-    /// The slots of a space's records that carry any of the tags, each once.
+    /// Returns the slots of a space's records that carry any of the tags, without duplicates.
     pub(crate) fn tagged_slots(&self, space: u16, tags: &[&str]) -> Vec<u32> {
         let Some(space) = self.space_at(space) else { return Vec::new() };
         let mut slots: Vec<u32> = tags.iter().flat_map(|tag| space.tags.slots(tag)).collect();
@@ -281,13 +286,15 @@ impl Shard {
         slots
     }
 
-    /// The slot, if it still holds a record of the space with any of the tags: it may have been freed and used again.
+    /// Returns the slot if it still holds a record of the space with any of the tags. It may have been freed and reused
+    /// while the shard was unlocked.
     pub(crate) fn still_tagged(&self, at: u32, space: u16, tags: &[&str]) -> Option<&Slot> {
         self.slots.live(at).filter(|slot| slot.space == space && slot.bytes().tags().any(|tag| tags.contains(&tag)))
     }
 }
 
-/// What has expired is hidden by its deadline already, and where a value lies is nobody's business.
+/// Whether an effect changes what a walk returns. An expired record was already hidden by its deadline, and a move
+/// between tiers is invisible to clients.
 fn changes_what_is_shown(effect: &Effect) -> bool {
     !matches!(
         effect.change,
@@ -296,12 +303,13 @@ fn changes_what_is_shown(effect: &Effect) -> bool {
 }
 
 impl Selected<'_> {
-    /// Breaks off what is to stop.
+    /// Returns `Break` if the walk should stop.
     pub(crate) fn go_on(&self) -> ControlFlow<()> {
         if (self.stop)() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 
-    /// Counts a hold of a lock, or breaks off a walk that is to stop. The first hold always happens, so a walk gets on however little time it has.
+    /// Counts a lock acquisition, or returns `Break` if the walk should stop. The first is always allowed, so that a
+    /// walk makes progress however little time it has.
     fn begin_hold(&mut self, from_hash: u64) -> ControlFlow<()> {
         let goes_on = if self.holds > 0 { self.go_on() } else { ControlFlow::Continue(()) };
         self.stopped_at = goes_on.is_break().then_some(from_hash);
@@ -309,22 +317,22 @@ impl Selected<'_> {
         goes_on
     }
 
-    /// The result of a walk that was to see all; a fault if it was stopped.
+    /// Returns the result of a walk that had to be complete, or `DeadlinePassed` if it was stopped.
     pub(crate) fn whole<T>(&self, result: T) -> Result<T, Fault> {
         if self.stopped_at.is_some() { Err(Fault::DeadlinePassed) } else { Ok(result) }
     }
 
-    /// True when the pattern matches the record's key, which is looked at only if there is a pattern.
+    /// Whether the pattern matches the record's key. Without a pattern, the key is not read.
     fn matches(&self, slot: &Slot) -> bool {
         self.pattern.is_none() || self.matches_key(slot.bytes().key())
     }
 
-    /// The same of a key.
+    /// Whether the pattern, if there is one, matches `key`.
     pub(crate) fn matches_key(&self, key: &str) -> bool {
         self.pattern.as_ref().is_none_or(|pattern| pattern.matches(key))
     }
 
-    /// The wanted ranges that a shard serves now; the others are lost. Under the shard's lock.
+    /// Returns the requested ranges that a locked shard serves now, and marks its other requested ranges as lost.
     pub(crate) fn serve(&mut self, shard: &mut Shard) -> Served {
         let first = usize::from(shard.parts[0].range.id().0);
         let mut served = Served { first, epochs: vec![None; shard.parts.len()] };
@@ -334,7 +342,8 @@ impl Selected<'_> {
             let Some(part) = shard.parts.get_mut(usize::from(wanted.range.0) - first) else { break };
             let range = &mut part.range;
             let is_served = match self.copies_min {
-                // While a clear is under way its purge is served, which looks at no records.
+                // While a clear is in progress, a range that this node does not lead is served only for the purge,
+                // which reads no records.
                 0 if !self.info.is_silent || self.holds == 0 => range.shows_all(wanted.epoch),
                 copies_min => range.serves(wanted.epoch) && range.answering() >= copies_min,
             };
@@ -350,19 +359,19 @@ impl Selected<'_> {
         served
     }
 
-    /// True when the range is one of those that are wanted still.
+    /// Whether the range is still among the requested ones.
     pub(crate) fn wants(&self, range: RangeId) -> bool {
         self.ranges.binary_search_by_key(&range, |wanted| wanted.range).is_ok()
     }
 
-    /// A range is not served, or not all that was to be done in it was done.
+    /// Marks a range as lost: it is not served, or the work in it is incomplete.
     pub(crate) fn lose(&mut self, range: RangeId) {
         if let Err(place) = self.lost.binary_search(&range) {
             self.lost.insert(place, range);
         }
     }
 
-    /// The same for all ranges of a shard.
+    /// Marks all ranges of a shard as lost.
     pub(crate) fn lose_all(&mut self, shard: &Shard) {
         for part in &shard.parts {
             self.lose(part.range.id());

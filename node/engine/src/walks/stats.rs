@@ -1,4 +1,4 @@
-//! Figures of the engine.
+//! The engine's statistics.
 
 use std::sync::Arc;
 
@@ -6,31 +6,32 @@ use ringhold_model::{NamespaceId, key::OWN_NAMESPACE, wire::SpaceStats};
 
 use crate::table::{Engine, Now, Shard, SpaceInfo};
 
-/// Looks at slots between two chances for others to take the locks.
+/// The number of slots that are examined per round when expired records are freed.
 const LOOKS: u32 = 4_096;
 
-/// Figures of the whole engine and of its spaces.
+/// Statistics of the whole engine and of its spaces.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Ranges whose primary the node is.
+    /// The number of ranges of which this node is the primary.
     pub primary_ranges: u32,
-    /// Bytes charged to all records the node holds, of every namespace.
+    /// The bytes charged to all records on this node, in every namespace.
     pub total_bytes: u64,
-    /// Records the node holds, of every namespace, stale ones not yet freed included.
+    /// The number of records on this node, in every namespace, including expired ones that have not been freed.
     pub total_records: u64,
-    /// One entry per (namespace, backend).
+    /// One entry per space.
     pub spaces: Vec<SpaceStats>,
 }
 
 impl Engine {
-    /// The figures of one namespace, or of all: of the ranges that the node is primary of, the totals apart. What is due is freed first, in bounded steps, so that items and bytes count
-    /// live records only. Shards are read one after the other: figures of a busy node belong to slightly different moments.
+    /// Returns the statistics of one namespace, or of all. Expired records are freed first, so that only live records
+    /// are counted. The shards are read one after another, so on a busy node the figures are from slightly different
+    /// moments.
     pub fn stats(&self, namespace: Option<NamespaceId>, now: Now) -> Counts {
         self.free_due(now);
         self.counts(namespace, now)
     }
 
-    /// The same without freeing anything: records that have expired of late may be among the items.
+    /// Like [`Engine::stats`], but frees nothing, so recently expired records may be counted.
     pub fn counts(&self, namespace: Option<NamespaceId>, now: Now) -> Counts {
         let view = self.view.load();
         let is_wanted = |info: &&Arc<SpaceInfo>| match namespace {
@@ -49,7 +50,7 @@ impl Engine {
         }
     }
 
-    /// Frees all that is due now.
+    /// Frees all expired records.
     pub fn free_due(&self, now: Now) {
         loop {
             let mut budget = LOOKS;

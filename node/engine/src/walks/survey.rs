@@ -1,4 +1,4 @@
-//! A look at all records of a space: how many, of what type, under which prefix, for how long.
+//! Scans a space's records and breaks them down by type, key prefix and remaining TTL.
 
 use std::{collections::HashMap, ops::ControlFlow};
 
@@ -12,36 +12,36 @@ use ringhold_model::{
 use super::selection::{Selected, Stop};
 use crate::table::{Commit, Engine, Now, PREFIXES_MAX, Shard, Shared, prefix_of};
 
-/// Prefixes that one look tells apart; those that come first do.
+/// The maximum number of distinct prefixes in one survey. Prefixes beyond the first ones found are counted together.
 const ROWS_MAX: usize = PREFIXES_MAX * 4;
 
-/// What a look found.
+/// The result of a survey.
 #[derive(Debug)]
 pub struct Found {
-    /// Of the `done` ranges.
+    /// The figures for the `done` ranges.
     pub survey: Survey,
-    /// The ranges that were served in the wanted epoch.
+    /// The ranges that were served in the requested epoch.
     pub done: Vec<RangeId>,
-    /// To be waited for before this is told; `None`: it may be told at once. When it says that anything was lost, this is not
-    /// true for any set of ranges and has to be asked for again.
+    /// The commit to wait for before responding, if any. If it reports a lost range, the whole result is invalid and
+    /// must be computed again.
     pub commit: Option<Commit>,
 }
 
-/// What is known before it is written down.
+/// The running totals of a survey, before they are scaled.
 #[derive(Default)]
 struct Look {
     seen: Amount,
     types: HashMap<DataType, Amount>,
     prefixes: HashMap<Box<str>, Amount>,
-    /// Keys without a prefix.
+    /// The keys without a prefix.
     plain: Amount,
     other_prefixes: Amount,
     ttl: [Amount; TTL_BUCKETS],
 }
 
 impl Engine {
-    /// Looks at the records in bounded steps, as a walk does, until `records_max` of them were seen or it is stopped. The rest is then
-    /// taken to be like them; how many there are in all is known without a look.
+    /// Surveys records until `records_max` have been seen or the walk is stopped. The result is then extrapolated to
+    /// the total, which the per-range counters provide.
     pub fn survey(&self, request: &SurveyRequest<'_>, now: Now, stop: Stop<'_>) -> Result<Found, Fault> {
         let mut selected = self.select(&request.selection, stop)?;
         let (survey, done, commit) = self.settle_on(&mut selected, |selected| {
@@ -57,7 +57,8 @@ impl Engine {
         Ok(Found { survey, done, commit })
     }
 
-    /// Records of the space in the wanted ranges, from the ranges' own counts, in which due ones are until they are freed.
+    /// Returns the space's totals in the requested ranges, from the per-range counters. They include expired records
+    /// that have not been freed.
     fn led(&self, selected: &Selected<'_>) -> Amount {
         let mut held = Amount::default();
         for number in self.shards_of(selected) {
@@ -90,9 +91,9 @@ impl Look {
         }
     }
 
-    /// The figures, scaled from the records seen to all.
+    /// Scales the figures from the records that were seen to `total`.
     fn written(self, total: Amount) -> Survey {
-        // More may have been seen than is held now.
+        // Records may have been removed since they were seen.
         let total = Amount { items: total.items.max(self.seen.items), bytes: total.bytes.max(self.seen.bytes) };
         let seen = self.seen;
         let scaled = |amount: Amount| Amount {
@@ -116,7 +117,7 @@ impl Look {
     }
 }
 
-/// `part` of `seen`, as a part of `total`.
+/// Returns `part * total / seen`, saturating.
 fn scale(part: u64, total: u64, seen: u64) -> u64 {
     let scaled = u128::from(part) * u128::from(total) / u128::from(seen.max(1));
     u64::try_from(scaled).unwrap_or(u64::MAX)
