@@ -1,4 +1,4 @@
-//! Newtypes for everything that could be confused with another number.
+//! Newtypes for ids and counters, so that the compiler rejects one kind of number in place of another.
 
 use std::{fmt, str::FromStr};
 
@@ -19,67 +19,74 @@ macro_rules! id {
 }
 
 id!(
-    /// One cluster, drawn at random when it is formed. Zero means "not known yet".
+    /// The id of a cluster, chosen at random when the cluster is formed. Zero means "not known yet".
     ClusterId(u64)
 );
 id!(
-    /// A member of the cluster for as long as its data folder lives. Handed out by the replicated counter
-    /// `ClusterState::next_node`, so an id is never reused, not even after its node was wiped.
+    /// The id of a node, which lasts as long as its data folder. Ids come from the replicated counter
+    /// `ClusterState::next_node`, so they are never reused, not even after a node is wiped.
     NodeId(u64)
 );
 id!(
-    /// One run of a node's process: the log index of the `NodeStart` entry that announced it. Memory does not outlive it.
+    /// One run of a node's process, identified by the log index of its `NodeStart` entry. The node's in-memory data is
+    /// lost when the incarnation ends.
     Incarnation(u64)
 );
 id!(
-    /// One term of a range under one primary: the log index of the entry that began it. Grows with every change of primary.
+    /// A period during which a range has the same primary, identified by the log index of the entry that began it. It
+    /// increases with every change of primary.
     Epoch(u64)
 );
 id!(
-    /// Membership of one node in one range: the log index at which the node was added to it.
+    /// One uninterrupted period during which a node is a replica of a range, identified by the log index at which the
+    /// node was added.
     MembershipId(u64)
 );
 id!(
-    /// One of the equal parts of the hash space, numbered from the lowest hash up.
+    /// The id of a range, one of the equal parts of the hash space. Ranges are numbered in hash order.
     RangeId(u16)
 );
 id!(
-    /// A namespace, numbered by the log index that created it; never reused.
+    /// The id of a namespace: the log index of the entry that created it. It is never reused.
     NamespaceId(u64)
 );
 id!(
-    /// How often a (namespace, backend) was cleared: the log index of the last clear. Records of older ones are invisible.
+    /// The generation of a space (one namespace on one backend): the log index of its last clear. Records of older
+    /// generations are invisible.
     Generation(u64)
 );
 id!(
-    /// An API key, drawn at random; it stands in the key's text.
+    /// The id of an API key. It is chosen at random and is part of the key's secret string.
     KeyId(u64)
 );
 id!(
-    /// What all nodes of a cluster can do, whatever their releases: see `cluster::level`.
+    /// The set of features that all nodes of a cluster support, whichever releases they run. `cluster/level.rs`
+    /// explains the rules.
     FeatureLevel(u8)
 );
 id!(
-    /// One run of one router worker, drawn at random at its start.
+    /// The id of one run of a router worker, chosen at random when the worker starts.
     RouterId(u64)
 );
 
-/// Names one write: `n` counts up within one router worker's run. A retry carries the same id.
+/// The operation id of a write. A retry carries the same id, so that the write is applied only once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct OpId {
-    /// Who sent the operation.
+    /// The router worker that sent the operation.
     pub router: RouterId,
-    /// Its place in the order of that router's operations, from 1.
+    /// The operation's sequence number at that worker, starting at 1.
     pub n: u64,
 }
 
-/// The version of a record: the epoch of its range and its place in that epoch's order of effects.
-/// Totally ordered within a range; clients see it as an opaque string and as the ETag.
+/// The version of a record: the position, in its range's history, of the effect that wrote it.
+///
+/// Versions are totally ordered within a range. Clients see a version as an opaque string and as the ETag.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Version {
     /// The range's epoch when the record was written.
     pub epoch: Epoch,
-    /// Counts the effects of that epoch, from 1.
+    /// The effect's sequence number. A range numbers its effects from 1 without gaps, and the numbering continues
+    /// across epochs (rule S1).
     pub seq: u64,
 }
 
@@ -89,7 +96,7 @@ impl fmt::Display for Version {
     }
 }
 
-/// The text is no version that this cluster ever gave out.
+/// The error for a string that is not a well-formed version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no version")]
 pub struct NoVersion;
@@ -97,14 +104,15 @@ pub struct NoVersion;
 impl FromStr for Version {
     type Err = NoVersion;
 
-    /// Reads exactly what `Display` writes: versions are compared as texts by clients, so each has one text.
+    /// Parses exactly what `Display` writes. Clients compare versions as strings, so each version must have only one
+    /// spelling.
     fn from_str(text: &str) -> Result<Self, NoVersion> {
         let (epoch, seq) = text.split_once('-').ok_or(NoVersion)?;
         Ok(Self { epoch: Epoch(plain(epoch)?), seq: plain(seq)? })
     }
 }
 
-/// A number without sign and leading zeros.
+/// Parses a decimal number that has no sign and no leading zeros.
 fn plain(digits: &str) -> Result<u64, NoVersion> {
     let is_plain = digits.bytes().all(|byte| byte.is_ascii_digit()) && (digits == "0" || !digits.starts_with('0'));
     if is_plain { digits.parse().map_err(|_| NoVersion) } else { Err(NoVersion) }

@@ -1,5 +1,7 @@
-//! API keys as the cluster keeps them: who holds one, what it opens, and how its text is recognised. The text itself is
-//! nowhere in the state; its hash is enough to recognise it, and too long to be guessed back.
+//! API keys in the replicated state: their names, their permissions and the hashes of their secrets.
+//!
+//! The state never contains a secret. The hash is enough to verify one, and secrets are too long to be found by brute
+//! force.
 
 use std::fmt;
 
@@ -8,25 +10,25 @@ use thiserror::Error;
 
 use crate::{ids::KeyId, key::is_namespace, pattern::PATTERN_BYTES_MAX};
 
-/// Most keys of a cluster: routers hold all of them, and get them with every change of the state.
+/// The maximum number of API keys in a cluster. Routers hold all keys, and receive them with every change of the state.
 pub const ACCESS_KEYS_MAX: usize = 1_000;
-/// Longest name of a key, in bytes.
+/// The maximum length of an API key's name, in bytes.
 pub const ACCESS_NAME_BYTES_MAX: usize = 256;
-/// Most namespaces, and most patterns, that one key is bound to.
+/// The maximum number of namespaces, and of patterns, to which one API key can be restricted.
 pub const ACCESS_BOUNDS_MAX: usize = 100;
 
-/// What a key may be used for. `admin` holds the other two.
+/// The permissions of an API key. `admin` includes `read` and `write`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scopes {
-    /// Looking at items and figures.
+    /// Allows reading items and statistics.
     pub read: bool,
-    /// Changing items.
+    /// Allows changing items.
     pub write: bool,
-    /// Configuration, cluster, namespaces and keys.
+    /// Allows managing the configuration, the cluster, namespaces and API keys.
     pub admin: bool,
 }
 
-/// SHA-256 of a key's text.
+/// The SHA-256 hash of an API key's secret.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SecretHash(pub [u8; 32]);
 
@@ -36,102 +38,103 @@ impl fmt::Debug for SecretHash {
     }
 }
 
-/// One text under which a key is known.
+/// One secret that is accepted for an API key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeySecret {
-    /// Its hash.
+    /// The hash of the secret.
     pub hash: SecretHash,
-    /// When it ends, in milliseconds since 1970, because it was replaced; `None`: it is the present one.
+    /// The Unix time in milliseconds at which a replaced secret expires. `None` for the current secret.
     pub ends_at_ms: Option<u64>,
 }
 
 /// An API key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AccessKey {
-    /// For people.
+    /// A human-readable name.
     pub name: String,
-    /// What it opens.
+    /// The key's permissions.
     pub scopes: Scopes,
-    /// Names of the namespaces that it opens; empty: all. They need not exist yet.
+    /// The names of the namespaces that the key may access, which need not exist yet. An empty list allows all
+    /// namespaces.
     pub namespaces: Vec<String>,
-    /// Patterns of the cache's keys that it opens; empty: all.
+    /// Glob patterns of the cache keys that the API key may access. An empty list allows all cache keys.
     pub patterns: Vec<String>,
-    /// When it was made, in milliseconds since 1970.
+    /// The Unix time in milliseconds at which the key was created.
     pub created_at_ms: u64,
-    /// When it ends; `None`: never.
+    /// The Unix time in milliseconds at which the key expires, or `None` if it never does.
     pub expires_at_ms: Option<u64>,
-    /// When it was used last, to about a minute.
+    /// The Unix time in milliseconds of the key's last use, accurate to about a minute.
     pub last_used_ms: Option<u64>,
-    /// The present text, and the one that it replaced, if any; the present one last.
+    /// The secret that was last replaced, if any, followed by the current secret.
     pub secrets: Vec<KeySecret>,
 }
 
-/// A change of the API keys.
+/// A command that changes the API keys.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AccessCommand {
-    /// Makes a key.
+    /// Creates an API key.
     Put {
-        /// Its id, drawn by the router.
+        /// The id of the new key, chosen by the router.
         id: KeyId,
-        /// What it opens.
+        /// The key's name, permissions and secret.
         key: AccessKey,
     },
-    /// Gives a key another text; the present one stays good for a while.
+    /// Replaces an API key's secret. The old secret stays valid for a grace period.
     Rotate {
-        /// Which.
+        /// The key to rotate.
         id: KeyId,
-        /// Hash of the new text.
+        /// The hash of the new secret.
         hash: SecretHash,
-        /// When the present text ends, in milliseconds since 1970.
+        /// The Unix time in milliseconds at which the old secret expires.
         old_ends_at_ms: u64,
     },
-    /// Ends a key.
+    /// Deletes an API key.
     Revoke {
-        /// Which.
+        /// The key to delete.
         id: KeyId,
     },
-    /// Keys were used.
+    /// Records when API keys were last used.
     NoteUses {
-        /// Which, and when last, in milliseconds since 1970.
+        /// Each used key, with the Unix time of its last use in milliseconds.
         uses: Vec<(KeyId, u64)>,
     },
-    /// Makes a key with a limit of its own.
+    /// Creates an API key that has its own rate limit.
     PutLimited {
-        /// Its id, drawn by the router.
+        /// The id of the new key, chosen by the router.
         id: KeyId,
-        /// What it opens.
+        /// The key's name, permissions and secret.
         key: AccessKey,
-        /// Requests a minute, in the whole cluster; 0: no limit.
+        /// The limit in requests per minute across the cluster, or 0 for no limit.
         per_minute: u32,
     },
-    /// Brings back a key from a backup, with all its secrets. A key with this id stays unchanged, so that a secret which was rotated
-    /// away does not return.
+    /// Restores an API key from a backup, with all its secrets. An existing key with this id stays unchanged, so that a
+    /// secret which was rotated away does not become valid again.
     Restore {
-        /// The id that it had.
+        /// The key's original id.
         id: KeyId,
-        /// The key.
+        /// The key's name, permissions and secrets.
         key: AccessKey,
-        /// Its own limit of requests per minute, if it has one.
+        /// The key's own rate limit in requests per minute, if it has one.
         per_minute: Option<u32>,
     },
 }
 
-/// Why a change of the API keys was refused.
+/// The reason why an [`AccessCommand`] was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum AccessRejection {
-    /// No key with this id.
+    /// No API key has this id.
     #[error("no such key")]
     Unknown,
-    /// A key's name, scopes or bounds are out of bounds.
+    /// The key is invalid, or its id is already in use. The string gives the reason.
     #[error("{0}")]
     Bad(String),
-    /// The bound on keys is reached.
+    /// The cluster already has the maximum number of API keys.
     #[error("the cluster has {0} API keys, which is the maximum; revoke one first")]
     TooMany(usize),
 }
 
 impl AccessKey {
-    /// Says what is out of bounds.
+    /// Validates the name, scopes, namespaces and patterns, and returns a message for the first problem.
     pub fn check(&self) -> Result<(), String> {
         let Self { name, scopes, namespaces, patterns, .. } = self;
         if name.is_empty() || name.len() > ACCESS_NAME_BYTES_MAX || name.chars().any(char::is_control) {

@@ -1,5 +1,7 @@
-//! What administrators did, as the cluster remembers it: in the replicated state, so that an entry is there exactly when its
-//! change is, and survives whatever the change survives. Bounded in entries and in the length of every text.
+//! The audit log of administrative actions.
+//!
+//! The log is part of the replicated state, so an entry is committed atomically with its change and is equally durable.
+//! The number of entries and the length of their strings are limited.
 
 use std::{
     cell::Cell,
@@ -12,58 +14,60 @@ use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
 use super::command::Command;
 
-/// Most changes that are remembered.
+/// The maximum number of administrative changes that the audit log keeps.
 pub const AUDIT_CHANGES_MAX: usize = 1_000;
-/// The most clears and changes of keyspace notifications that are kept. They have their own list, because they need only the `write` scope,
-/// and a tenant must not be able to push the administrators' changes out of the log.
+/// The maximum number of clears and changes to keyspace notifications that the audit log keeps. They have their own
+/// list, because they need only the `write` scope, and a tenant must not be able to push the administrators' changes
+/// out of the log.
 pub const AUDIT_CLEARS_MAX: usize = 200;
-/// Longest text in an entry, in bytes; the rest is cut off.
+/// The maximum length of a string in an audit entry, in bytes. Longer strings are truncated.
 pub const AUDIT_TEXT_BYTES_MAX: usize = 256;
 
-/// Who made a call, by the word of the router that took it.
+/// The origin of an audited request, as reported by the router that received it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Caller {
-    /// A key, a token or an address.
+    /// The caller's identity: an API key, a token or a network address.
     pub who: String,
-    /// The request's id, which its answer and the access log name too.
+    /// The request id, which also appears in the response and in the access log.
     pub request_id: String,
-    /// When the router took it, in milliseconds since 1970.
+    /// The Unix time in milliseconds at which the router received the request.
     pub at_ms: u64,
 }
 
-/// A command that is not audited itself: reading one from bytes goes no deeper than that, whatever the bytes say.
+/// A command that is not [`Command::Audited`]. Deserialization rejects nested audited commands, so malformed input
+/// cannot cause unbounded recursion.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct PlainCommand(Box<Command>);
 
-/// A field before and after a change.
+/// The value of one field before and after a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FieldChange {
-    /// Its name, as the API has it.
+    /// The field's name in the REST API.
     pub field: String,
-    /// Its value before; `None`: there was nothing that had it.
+    /// The old value, or `None` if the field did not exist.
     pub before: Option<String>,
-    /// Its value afterwards.
+    /// The new value, or `None` if the field no longer exists.
     pub after: Option<String>,
 }
 
-/// One thing that was done, or refused by the rule book.
+/// One administrative action that the state machine applied or rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditEntry {
-    /// Its place in the cluster's log: names the entry, and orders all of them.
+    /// The action's Raft log index, which identifies and orders the entries.
     pub index: u64,
-    /// Who did it.
+    /// The origin of the request.
     pub caller: Caller,
-    /// What, as a word: `config.change`.
+    /// The name of the action, such as `config.change`.
     pub action: String,
-    /// To what: a namespace, a node, a key.
+    /// The target of the action, such as a namespace, a node or an API key.
     pub subject: String,
-    /// What is different since.
+    /// The fields that the action changed.
     pub changes: Vec<FieldChange>,
-    /// Why it was refused; `None`: it was done.
+    /// The reason why the action was rejected, or `None` if it was applied.
     pub refusal: Option<String>,
 }
 
-/// The newest entries, ascending by index in each list.
+/// The most recent audit entries, in two lists that are each sorted by log index.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditLog {
     changes: VecDeque<Arc<AuditEntry>>,
@@ -71,12 +75,12 @@ pub struct AuditLog {
 }
 
 impl Command {
-    /// This command as one that `caller` gave.
+    /// Wraps this command so that the audit log records it under `caller`.
     pub fn audited(self, caller: Caller) -> Self {
         Self::Audited { caller, command: PlainCommand::new(self) }
     }
 
-    /// What is to be done, whoever gave the command.
+    /// Returns the command without its [`Command::Audited`] wrapper, if it has one.
     pub fn plain(&self) -> &Self {
         match self {
             Self::Audited { command, .. } => command.get(),
@@ -86,7 +90,7 @@ impl Command {
 }
 
 impl PlainCommand {
-    /// `command` without what made it audited.
+    /// Wraps `command`, first removing its [`Command::Audited`] wrapper if it has one.
     pub fn new(command: Command) -> Self {
         match command {
             Command::Audited { command, .. } => command,
@@ -94,12 +98,12 @@ impl PlainCommand {
         }
     }
 
-    /// The command.
+    /// Returns a reference to the wrapped command.
     pub const fn get(&self) -> &Command {
         &self.0
     }
 
-    /// The command itself.
+    /// Returns the wrapped command.
     pub fn into_inner(self) -> Command {
         *self.0
     }
@@ -118,7 +122,7 @@ impl<'de> Deserialize<'de> for PlainCommand {
 }
 
 impl AuditLog {
-    /// Adds the newest entry.
+    /// Appends an entry to the list of clears or of changes, dropping that list's oldest entry if it is full.
     pub(super) fn note(&mut self, entry: AuditEntry, is_clear: bool) {
         let (list, max) = match is_clear {
             true => (&mut self.clears, AUDIT_CLEARS_MAX),
@@ -147,7 +151,7 @@ impl AuditLog {
         }
     }
 
-    /// At most `max` entries below the index `before`, the newest first.
+    /// Returns up to `max` entries whose index is below `before`, newest first.
     pub fn page(&self, before: u64, max: usize) -> Vec<Arc<AuditEntry>> {
         let older = |list: &'_ VecDeque<Arc<AuditEntry>>| {
             list.iter().rev().filter(|entry| entry.index < before).take(max).cloned().collect::<Vec<_>>()
@@ -158,12 +162,12 @@ impl AuditLog {
         page
     }
 
-    /// How many entries there are.
+    /// Returns the number of entries.
     pub fn len(&self) -> usize {
         self.changes.len() + self.clears.len()
     }
 
-    /// True when nothing was done yet.
+    /// Returns whether the log has no entries.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }

@@ -1,4 +1,4 @@
-//! What may be proposed to the rule book, and what it answers.
+//! The commands that can be proposed to the state machine, and their results.
 
 use std::collections::BTreeSet;
 
@@ -19,375 +19,389 @@ use crate::{
     ids::{ClusterId, FeatureLevel, Generation, Incarnation, NamespaceId, NodeId},
 };
 
-/// Names a proposal, so that one that is sent again (its answer was lost) is not applied twice.
+/// The id of a proposal. It ensures that a proposal is applied only once, even if it is retried after a lost response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RequestId {
-    /// Random number of the proposing process; 0: the proposal is not deduplicated.
+    /// A random number that identifies the proposing process. Zero turns deduplication off.
     pub proposer: u64,
-    /// Counts its proposals.
+    /// The proposal's sequence number at that process.
     pub n: u64,
 }
 
 impl RequestId {
-    /// True for proposals without a name: they are never deduplicated.
+    /// Returns whether the proposal has no id, in which case it is never deduplicated.
     pub const fn is_anonymous(self) -> bool {
         self.proposer == 0
     }
 }
 
-/// A command and its name.
+/// A command together with the id that deduplicates it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposal {
-    /// Name for deduplication.
+    /// The proposal's id.
     pub request: RequestId,
-    /// What to do.
+    /// The command to apply.
     pub command: Command,
 }
 
-/// A node that takes part in forming the cluster.
+/// A founding node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seed {
-    /// The id it was given in the formation.
+    /// The id that the node is assigned when the cluster is formed.
     pub id: NodeId,
-    /// Identity of its data folder.
+    /// The random id of the node's data folder.
     pub birth: u64,
-    /// Where it is reached.
+    /// The node's network addresses.
     pub addresses: Addresses,
 }
 
 /// A change of the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// First entry of a cluster.
+    /// Forms the cluster. This is the first command in the log.
     Form {
-        /// Its identity.
+        /// The id of the new cluster.
         cluster: ClusterId,
-        /// Seed of the key hash.
+        /// The seed of the key hash.
         hash_seed: u64,
-        /// Log2 of the number of ranges (1 to 16).
+        /// The base-2 logarithm of the number of ranges, from 1 to 16.
         range_bits: u8,
         /// The founding nodes.
         seeds: Vec<Seed>,
-        /// Config of the namespace `default` on its backend.
+        /// The initial configuration of the namespace `default`, for the backend that it names.
         config: CacheConfig,
-        /// Backend of requests that name none.
+        /// The backend for requests that do not specify one.
         default_backend: Backend,
     },
-    /// A new node asks for an id. The same `birth` gets the same id again. A living node with the same RPC address but
-    /// another `birth` lost its data folder: it becomes `Gone`, and the new node takes over its ranges, empty.
+    /// Assigns an id to a new node. Registering the same `birth` again returns the same id.
+    ///
+    /// If an existing node has the same RPC address but a different `birth`, its data folder was wiped. That node
+    /// becomes `Gone`, and the ranges that only it held restart empty on the new node.
     Register {
-        /// Identity of its data folder.
+        /// The random id of the node's data folder.
         birth: u64,
-        /// Where it is reached.
+        /// The node's network addresses.
         addresses: Addresses,
-        /// Failure domain.
+        /// The node's failure domain.
         zone: String,
-        /// Share of the ranges, 100 is plain.
+        /// The node's relative share of the ranges. The default is 100.
         weight: u32,
     },
-    /// A process began on a node's data folder; its memory is empty. Retires the node's former incarnation.
+    /// Records that a node's process has started, with empty memory. This ends the memberships of its previous
+    /// incarnation.
     NodeStart {
-        /// The node.
+        /// The node that started.
         node: NodeId,
-        /// Identity of its data folder; a mismatch is refused.
+        /// The random id of the node's data folder. The command is rejected if it differs from the registered one.
         birth: u64,
-        /// Count of starts; a lower one than known is refused.
+        /// The number of times that the node has started. The command is rejected if a later start is already recorded.
         boot: u64,
-        /// Where it is reached now.
+        /// The node's current network addresses.
         addresses: Addresses,
-        /// Failure domain.
+        /// The node's failure domain.
         zone: String,
-        /// Share of the ranges.
+        /// The node's relative share of the ranges.
         weight: u32,
     },
-    /// The leader's new target. Ranges that were never assigned are assigned at once.
+    /// Stores the leader's new plan. Ranges that have never been assigned get their planned replicas immediately.
     SetPlan {
-        /// Per range the owners, the wanted primary first.
+        /// The planned replicas of each range, with the primary first.
         owners: Vec<Vec<NodeId>>,
-        /// `applied` of the state that the plan was computed from; one from an outdated set of nodes, or from before the
-        /// present plan, is refused.
+        /// The applied index of the state from which the plan was computed. The command is rejected if the nodes or the
+        /// plan have changed since then.
         computed_at: u64,
-        /// Active nodes that are left out because they are down for too long.
+        /// Active nodes that the plan leaves out because they have been down for too long.
         absent: BTreeSet<NodeId>,
     },
-    /// Makes other in-sync members the primaries of ranges, each in a new epoch without a pending member (rule C2). Proposed by
-    /// the leader, or by a primary that is about to stop.
+    /// Makes other in-sync members the primaries of ranges. Each range starts a new epoch and drops its pending member
+    /// (rule C2). Proposed by the leader, or by a primary that is about to stop.
     Handover {
-        /// The ranges and who becomes primary.
+        /// The ranges and their new primaries.
         moves: Vec<Move>,
     },
-    /// Makes a namespace; an existing one of that name is answered as it is.
+    /// Creates a namespace. If the name is already taken, returns the id of the existing namespace.
     CreateNamespace {
-        /// Its name.
+        /// The name of the namespace.
         name: String,
     },
-    /// Removes a namespace with all it holds. The namespace `default` stays.
+    /// Removes a namespace and all its items. The namespace `default` cannot be removed.
     RemoveNamespace {
-        /// Which one.
+        /// The namespace to remove.
         namespace: NamespaceId,
     },
-    /// Clears a (namespace, backend): its records become invisible at once.
+    /// Clears one namespace on one backend by starting a new generation, which immediately hides all existing records.
     Clear {
-        /// The namespace.
+        /// The namespace to clear.
         namespace: NamespaceId,
-        /// The backend.
+        /// The backend to clear.
         backend: Backend,
     },
-    /// Replaces the config of (namespace, `config.backend`).
+    /// Replaces a namespace's configuration for the backend `config.backend`.
     PutConfig {
-        /// The namespace.
+        /// The namespace to configure.
         namespace: NamespaceId,
-        /// The new config.
+        /// The new configuration.
         config: CacheConfig,
     },
-    /// Changes fields of the config of (namespace, backend), starting from what it inherits if it has none of its own.
+    /// Changes some fields of a namespace's configuration for one backend. A namespace without its own configuration
+    /// starts from the inherited one.
     PatchConfig {
-        /// The namespace.
+        /// The namespace to configure.
         namespace: NamespaceId,
-        /// The backend.
+        /// The backend to configure.
         backend: Backend,
-        /// The fields.
+        /// The fields to change.
         patch: ConfigPatch,
-        /// New backend of requests that name none, for the whole cluster.
+        /// If set, the new cluster-wide backend for requests that do not specify one.
         default_backend: Option<Backend>,
     },
-    /// Nodes begin to be filled with a copy (rule C1). Proposed by the leader.
+    /// Adds pending members to ranges, whose primaries then start to fill them (rule C1). Proposed by the leader.
     AddPending {
-        /// The ranges and whom they get.
+        /// The ranges and the nodes to add to them.
         moves: Vec<Move>,
     },
-    /// Pending copies are given up; void once promoted.
+    /// Removes pending members from ranges. It has no effect on a member that has already been promoted.
     CancelPending {
-        /// Which.
+        /// The pending members to remove.
         changes: Vec<Change>,
     },
-    /// Pending copies hold everything and acknowledge every write: they are in sync. Proposed by the primary (rule C1).
+    /// Promotes pending members to in-sync, once they have all records and acknowledge every write. Proposed by the
+    /// primary (rule C1).
     Promote {
-        /// Which.
+        /// The pending members to promote.
         changes: Vec<Change>,
     },
-    /// In-sync copies that said themselves that they serve no longer are members no more. Proposed by the primary after their
-    /// word, or by such a copy itself (rules C3, C5); never takes the primary or the last member.
+    /// Removes in-sync members that have declared that they no longer serve (rules C3, C5). Proposed by the primary
+    /// after that declaration, or by the member itself. It never removes the primary or the last member.
     Removed {
-        /// Which.
+        /// The members to remove.
         changes: Vec<Change>,
     },
-    /// The lease of a node's process ended: it is taken out of every range that has another in-sync member among `alive`, and
-    /// out of every pending place. Elsewhere it stays listed (rule L7). Proposed by the leader.
+    /// Records that a node's lease has expired. Proposed by the leader.
+    ///
+    /// The node is removed from every range in which it is pending, or which has another in-sync member among `alive`.
+    /// It stays a member of its other ranges (rule L7).
     NodeDown {
-        /// The node.
+        /// The node whose lease expired.
         node: NodeId,
-        /// Its process; void when another one has started.
+        /// The incarnation that held the lease. The command is rejected if the node has restarted since.
         incarnation: Incarnation,
-        /// Processes that held a lease when this was decided.
+        /// The incarnations that held a lease when the leader proposed the command.
         alive: Vec<(NodeId, Incarnation)>,
     },
-    /// Ranges none of whose members lives begin again, empty, at another node (rule C6). Proposed by the leader.
+    /// Resets ranges that have no live member, so that they restart empty on another node (rule C6). Proposed by the
+    /// leader.
     Reset {
-        /// The ranges and where they begin.
+        /// The ranges and their new primaries.
         restarts: Vec<Restart>,
     },
-    /// Changes the data plane's settings.
+    /// Changes the cluster-wide replication settings.
     PatchSettings {
-        /// The fields.
+        /// The fields to change.
         patch: SettingsPatch,
     },
-    /// A node is to hand over all it holds (`Active` → `Leaving`), or not after all.
+    /// Starts or cancels the draining of a node, which moves all its replicas to other nodes (`Active` → `Leaving`).
     Drain {
-        /// The node.
+        /// The node to drain.
         node: NodeId,
-        /// True: `Leaving` → `Active`.
+        /// Whether to cancel the drain instead (`Leaving` → `Active`).
         cancel: bool,
     },
-    /// A node never returns: it becomes `Gone`. Refused while it holds a range's last copy, unless forced: that begins again.
+    /// Removes a node permanently, making it `Gone`. If the node holds a range's last replica, the command is rejected
+    /// unless `force` is set.
     RemoveNode {
-        /// The node.
+        /// The node to remove.
         node: NodeId,
-        /// Whether data may be lost.
+        /// Whether to accept data loss: ranges that only this node holds are reset to empty.
         force: bool,
     },
-    /// Sets a node's share of the ranges.
+    /// Overrides a node's weight, which is its relative share of the ranges.
     SetWeight {
-        /// The node.
+        /// The node whose weight changes.
         node: NodeId,
-        /// 100 is plain; `None`: what the node itself says at its start.
+        /// The new weight, where 100 is the default. `None` restores the weight that the node reported when it started.
         weight: Option<u32>,
     },
-    /// Keeps copies of a (namespace, backend) from answering reads (rule O1), until an `EndSilence` names this entry.
+    /// Suspends replica reads of one namespace on one backend during a clear, so that only primaries serve reads (rule
+    /// O1). This *silence* lasts until an `EndSilence` names this entry's log index.
     Silence {
-        /// The namespace.
+        /// The namespace that is being cleared.
         namespace: NamespaceId,
-        /// The backend.
+        /// The backend that is being cleared.
         backend: Backend,
     },
-    /// Every pending copy is given up, and the present layout becomes the plan. What the plan wanted beyond it to restore lost
-    /// copies stays wanted.
+    /// Cancels rebalancing: drops all pending members and makes the current layout the plan. Replicas that were planned
+    /// to replace lost ones stay in the plan.
     CancelMoves,
-    /// Ends the silence that began at `since`; void when it ended already.
+    /// Ends the suspension of replica reads that [`Command::Silence`] began. It has no effect if that suspension has
+    /// already ended.
     EndSilence {
-        /// The namespace.
+        /// The namespace that was cleared.
         namespace: NamespaceId,
-        /// The backend.
+        /// The backend that was cleared.
         backend: Backend,
-        /// What [`Reply::Silenced`] said, or `Namespace::silent`.
+        /// The log index of the `Silence` entry, from [`Reply::Silenced`] or `Namespace::silent`.
         since: u64,
     },
-    /// Something about API keys.
+    /// Changes the API keys.
     Access(AccessCommand),
-    /// A process that is about to start says which keys it encrypts values with; one that says nothing has none.
+    /// Records the encryption keys of a node's process, before its `NodeStart`. A process that does not propose this
+    /// has no keys.
     NoteValueKeys {
-        /// Its node.
+        /// The node that is starting.
         node: NodeId,
-        /// Identity of the node's data folder; a mismatch is refused.
+        /// The random id of the node's data folder. The command is rejected if it differs from the registered one.
         birth: u64,
-        /// The keys, without their secrets.
+        /// The ids and fingerprints of the keys, without the key material.
         keys: ValueKeys,
     },
-    /// All nodes can do more than before. Proposed by the leader.
+    /// Raises the cluster's feature level, once all nodes support the new level. Proposed by the leader.
     RaiseLevel {
-        /// What they can do.
+        /// The new feature level.
         level: FeatureLevel,
-        /// The processes of all nodes that ever started and are not gone; void when they are others by then.
+        /// The current incarnations of all nodes that have started and are not `Gone`. The command has no effect if
+        /// this list is out of date.
         nodes: Vec<(NodeId, Incarnation)>,
     },
-    /// Sets what a namespace may spend.
+    /// Sets a namespace's quota.
     SetQuota {
-        /// The namespace.
+        /// The namespace to limit.
         namespace: NamespaceId,
-        /// All of its limits.
+        /// The new quota, which replaces all previous limits.
         quota: Quota,
     },
-    /// A command that an administrator gave, to be noted with what it changed.
+    /// Applies an administrator's command and records it, with its changes, in the audit log.
     Audited {
-        /// Who.
+        /// The origin of the request.
         caller: Caller,
-        /// What.
+        /// The command to apply.
         command: PlainCommand,
     },
-    /// In-sync copies that are away are members no more: something in their ranges waits for them (rule L9). Proposed by the
-    /// primary; never takes the primary or the last member.
+    /// Removes unreachable in-sync members because requests in their ranges are waiting for them (rule L9). Proposed by
+    /// the primary. It never removes the primary or the last member.
     Exclude {
-        /// Which.
+        /// The members to remove.
         changes: Vec<Change>,
     },
     /// Sets a namespace's quota and its reservation in one step. [`Command::SetQuota`] leaves the reservation unchanged.
     SetQuotaAndReservation {
-        /// The namespace.
+        /// The namespace to limit.
         namespace: NamespaceId,
-        /// All of its limits.
+        /// The new quota, which replaces all previous limits.
         quota: Quota,
-        /// Reserved bytes; 0 removes the figure, `None` keeps it.
+        /// The number of bytes to reserve. 0 removes the memory reservation, and `None` leaves it unchanged.
         reserved_memory: Option<u64>,
-        /// Reserved items; 0 removes the figure, `None` keeps it.
+        /// The number of items to reserve. 0 removes the item reservation, and `None` leaves it unchanged.
         reserved_items: Option<u64>,
     },
-    /// Sets `notify-keyspace-events`.
+    /// Sets a namespace's `notify-keyspace-events`.
     SetNotifications {
-        /// The namespace.
+        /// The namespace to configure.
         namespace: NamespaceId,
         /// The new value.
         flags: NotifyFlags,
     },
 }
 
-/// What the rule book answers to a command that it applied.
+/// The state machine's result for a command that it accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// Done; nothing more to say.
+    /// The command succeeded and has no result value.
     Done,
-    /// The id of the registered node, and the id of the wiped node whose place it takes.
+    /// The id of the registered node, and the id of the wiped node that it replaces, if any.
     Registered(NodeId, Option<NodeId>),
     /// The node's new incarnation.
     Started(Incarnation),
-    /// The namespace, made or found.
+    /// The id of the new or existing namespace.
     Namespace(NamespaceId),
-    /// The new generation.
+    /// The generation that the clear started.
     Cleared(Generation),
-    /// The config that holds now and its version.
+    /// The configuration that is now in effect, and its version.
     Config(CacheConfig, u64),
-    /// How many of the proposed changes were made; the others were void.
+    /// The number of proposed changes that were applied. The others were out of date and had no effect.
     Moved(u32),
-    /// How many ranges were touched, and how many of them began again, empty.
+    /// The number of ranges that the command changed, and how many of them it reset to empty.
     Ranges {
-        /// Ranges that changed.
+        /// The number of ranges that changed.
         touched: u32,
-        /// Those that lost their data.
+        /// The number of changed ranges that lost their data.
         reset: u32,
     },
-    /// Copies are silent, with the log index since when.
+    /// The log index of the `Silence` entry, from which replica reads are suspended.
     Silenced(u64),
 }
 
-/// Why the rule book refused a command; the state is as before.
+/// The reason why the state machine rejected a command. A rejected command has no effect.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum Rejection {
-    /// `Form` came twice.
+    /// `Form` was proposed to a cluster that is already formed.
     #[error("the cluster is already formed")]
     AlreadyFormed,
-    /// Anything but `Form` came first.
+    /// A command other than `Form` was proposed before the cluster was formed.
     #[error("the cluster is not formed yet")]
     NotFormed,
-    /// No node with this id, or its data folder is another one.
+    /// No node has this id, or the node was registered with a different data folder.
     #[error("node {0} is not known here (or its data folder was replaced)")]
     UnknownNode(NodeId),
-    /// The node was removed.
+    /// The node was removed permanently.
     #[error("node {0} was removed for good; start it with an empty data folder to join as a new node")]
     NodeGone(NodeId),
-    /// The start is older than one that is already known.
+    /// A later start of the node is already recorded.
     #[error("node {0} has started again since")]
     OldStart(NodeId),
-    /// The plan was computed from an older state.
+    /// The nodes or the plan have changed since the proposed plan was computed.
     #[error("the plan is outdated")]
     OldPlan,
-    /// The plan does not fit the state.
+    /// The proposed plan is inconsistent with the state, for example because it uses an inactive node.
     #[error("the plan is invalid: {0}")]
     BadPlan(String),
-    /// No namespace with this id.
+    /// No namespace has this id.
     #[error("no such namespace")]
     UnknownNamespace,
-    /// The name breaks the rules.
+    /// The namespace name is invalid.
     #[error("a namespace is named by 1 to 64 letters, digits, dots, dashes or underscores")]
     BadNamespaceName,
-    /// The bound on namespaces is reached.
+    /// The cluster already has the maximum number of namespaces.
     #[error("the cluster has {0} namespaces, the most it may have; delete one first")]
     TooManyNamespaces(usize),
     /// The namespace `default` cannot be removed.
     #[error("the namespace `default` cannot be removed; clear it instead")]
     DefaultNamespace,
-    /// A config value is out of bounds or not built.
+    /// A configuration value is invalid, or the cluster cannot support it.
     #[error("{0}")]
     BadConfig(String),
-    /// A node's zone or weight is out of bounds.
+    /// A change to a node is not allowed, for example because its zone or weight is invalid or it is the last active
+    /// node.
     #[error("the node is refused: {0}")]
     BadNode(String),
-    /// What the cluster would be formed from is out of bounds.
+    /// A parameter of `Form` is invalid.
     #[error("the cluster cannot be formed: {0}")]
     BadFormation(String),
-    /// The node holds the last copy of that many ranges.
+    /// The node cannot be removed without `force`, because it holds the last replica of some ranges.
     #[error(
         "node {node} holds the only replica of {ranges} ranges; drain it first, or force the removal and lose their items"
     )]
     LastCopies {
-        /// The node.
+        /// The node that was to be removed.
         node: NodeId,
-        /// How many.
+        /// The number of ranges that have no other replica.
         ranges: u32,
     },
-    /// A process that has been followed by another.
+    /// The command refers to an incarnation that is not the node's current one.
     #[error("node {0} runs as another process by now")]
     OldIncarnation(NodeId),
-    /// A data plane setting is out of bounds.
+    /// A replication setting is out of range.
     #[error("{0}")]
     BadSettings(String),
-    /// Something about API keys.
+    /// A change to the API keys was rejected.
     #[error("{0}")]
     Access(AccessRejection),
-    /// Some node could not read the command.
+    /// The command needs a higher feature level, because some node's release cannot decode it.
     #[error(
         "not all nodes run a release that can do this: upgrade the others, and remove those that are gone for good"
     )]
     NeedsUpgrade,
 }
 
-/// Result of a command, as remembered and sent.
+/// The result of a command, as it is returned to the proposer and remembered for retries.
 pub type Outcome = Result<Reply, Rejection>;

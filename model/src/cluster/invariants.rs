@@ -1,4 +1,4 @@
-//! What holds in every state that the rule book can reach. Tests and the simulation ask after each step.
+//! The invariants of every reachable cluster state. Tests and the simulation check them after each step.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::{
 };
 
 impl ClusterState {
-    /// Every invariant that this state breaks, in words; empty for a sound state.
+    /// Returns a description of each invariant that this state violates. The list is empty for a valid state.
     pub fn broken_invariants(&self) -> Vec<String> {
         let mut broken = Vec::new();
         if !self.is_formed() {
@@ -87,7 +87,7 @@ impl ClusterState {
         match self.nodes.get(&id) {
             None => broken(format!("member {id} is unknown")),
             Some(node) if node.state == NodeState::Gone => broken(format!("member {id} is gone")),
-            // Memory does not outlive an incarnation, so no membership does.
+            // A restart loses the node's data, so a membership must not be older than the node's current incarnation.
             Some(node) if node.incarnation.is_some_and(|Incarnation(began)| membership.0 < began) => {
                 broken(format!("member {id} was added at {membership}, before its process began"));
             }

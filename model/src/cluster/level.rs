@@ -1,23 +1,29 @@
-//! How nodes of two releases share one log: nobody writes what another could not read.
+//! Feature levels, which let nodes of two releases share one Raft log during a rolling upgrade.
 //!
-//! A cluster is upgraded one process after the other, nodes first or routers first. The cluster's [`level`](super::ClusterState::level) is
-//! what *all* nodes can do. It rises when the last of them was upgraded, and never falls. Until then nobody writes what the last release
-//! cannot read:
+//! A cluster is upgraded one process at a time, nodes first or routers first. The cluster's
+//! [`level`](super::ClusterState::level) is the set of features that *all* nodes support. It rises after the last node
+//! is upgraded, and never falls. Until then, no process may write anything that the previous release cannot read:
 //!
-//! - **A new command** goes to the end of [`Command`], and here, with the level of the next release. The leader refuses it until the cluster is
-//!   there. The same goes for a command that the last release reads but decides otherwise: replicas that apply one entry differently are no
-//!   replicas. A leader of the last release appends those all the same, so the rule book refuses them too
+//! - **A new command** is added at the end of [`Command`], and to [`Command::level`] with the level of the next
+//!   release. The leader rejects it until the cluster reaches that level. The same applies to a command that the
+//!   previous release can decode but would apply differently, because the nodes' states would diverge. A leader of the
+//!   previous release still appends such commands, so the state machine rejects them too
 //!   ([`Command::is_refused_below_its_level`]).
-//! - **Types inside commands never change**, because a log outlives releases; a golden test keeps their bytes. What needs one more field is
-//!   another command, or another variant.
-//! - **A new field of the state** needs a new format version with golden bytes of its own. Snapshots are written without it until the level
-//!   rises, and states for older routers always. A *type* of the state that changes is copied to the older format's file as it was.
-//! - **A message to a node** may have new variants and forms only when the level of the view allows it. An **answer** has the form that was
-//!   asked for; where that does not say it, `call.hello.level` tells what the caller can do. A message whose fields change gets a new
-//!   [`Method`](crate::wire::Method); the old one stays for a release.
-//! - **Faults** are told in the nearest words that the caller knows ([`Fault::for_level`](crate::wire::Fault::for_level)).
-//! - `PROTOCOL_VERSION` is that of the frames: with another one, two nodes do not speak at all. It does not change for messages.
-//! - [`FeatureLevel::CURRENT`] goes up once per release, with the first change that needs it. The new level gets a name of its own.
+//! - **Types inside commands never change**, because a log outlives releases. A golden test checks their bytes. To add
+//!   a field, add a new command or variant.
+//! - **A new field of the state** needs a new format version with its own golden bytes. Snapshots omit the field until
+//!   the level rises, and states sent to older routers always omit it. Before a *type* in the state changes, copy its
+//!   old definition to the older format's file.
+//! - **A request to a node** may use new variants and encodings only if the level in the sender's view allows them. A
+//!   **response** uses the encoding that the request asked for; otherwise `call.hello.level` gives the caller's level.
+//!   A message whose fields change gets a new [`Method`](crate::wire::Method), and the old method stays for one
+//!   release.
+//! - **A `Fault`** is converted to the closest variant that the caller knows
+//!   ([`Fault::for_level`](crate::wire::Fault::for_level)).
+//! - `PROTOCOL_VERSION` covers only the framing and the handshake, and peers with different versions cannot connect.
+//!   Changes to messages do not raise it.
+//! - [`FeatureLevel::CURRENT`] rises once per release, with the first change that needs it. The new level gets its own
+//!   constant.
 
 use super::{AccessCommand, ClusterState, Command};
 use crate::{
@@ -26,18 +32,18 @@ use crate::{
 };
 
 impl FeatureLevel {
-    /// Programs from before there were levels.
+    /// Builds that predate feature levels.
     pub const V0: Self = Self(0);
     /// Commit 1168c6a: quotas, the audit log, sealed values, write-through and write-behind.
     pub const V1: Self = Self(1);
-    /// Commit 1f45d4b: typed values, binary keys, structures, leases on misses and pub/sub.
+    /// Commit 1f45d4b: typed values, binary keys, structures, claims on missing values, and pub/sub.
     pub const V2: Self = Self(2);
     /// Release 0.2.0: reservations, commands at their owners, lists and the change feed.
     pub const V3: Self = Self(3);
     /// Release 0.3.0: fences around clears and invalidations, holds that report staged writes, and an audit log that callers share fairly.
     pub const V4: Self = Self(4);
-    /// The level of this program, as it announces it to its peers. A gate never compares with this constant, which moves with each
-    /// release: it names the level that introduced its feature.
+    /// The level that this build supports and announces to its peers. It changes with each release, so a feature gate
+    /// must compare with the level that introduced the feature, never with this constant.
     pub const CURRENT: Self = Self::V4;
 
     /// The former name of [`Self::V0`].
@@ -52,12 +58,13 @@ impl FeatureLevel {
 }
 
 impl Command {
-    /// Whether a program of the first level read this, and refused what it did not know in it.
+    /// Returns whether the state machine itself must check this command's level. Builds of level 0 can decode these
+    /// commands, but reject the newer options in them.
     pub(super) const fn is_refused_below_its_level(&self) -> bool {
         matches!(self, Self::PutConfig { .. } | Self::PatchConfig { .. } | Self::Clear { .. } | Self::Silence { .. })
     }
 
-    /// The cluster's level from which on this may be proposed.
+    /// Returns the lowest feature level at which this command may be proposed.
     pub const fn level(&self) -> FeatureLevel {
         match self {
             Self::PutConfig { config: CacheConfig { strategy, .. }, .. }
@@ -66,7 +73,7 @@ impl Command {
             {
                 strategy.level()
             }
-            // Programs of the first level refuse them.
+            // Builds of level 0 reject these options.
             Self::PutConfig { config, .. }
                 if config.compression_enabled
                     || config.encryption_enabled
@@ -120,14 +127,14 @@ impl Command {
             },
             Self::SetQuotaAndReservation { .. } | Self::SetNotifications { .. } => FeatureLevel::V3,
             Self::Exclude { .. } => FeatureLevel::V2,
-            // Proposed only when all nodes can read it.
+            // The leader proposes this command only when all nodes can decode it.
             Self::RaiseLevel { .. } => FeatureLevel::V0,
         }
     }
 }
 
 impl Strategy {
-    /// The cluster's level from which on all nodes know it.
+    /// Returns the feature level that introduced this strategy.
     pub const fn level(self) -> FeatureLevel {
         match self {
             Self::Gdsf => FeatureLevel::V2,
@@ -140,7 +147,8 @@ impl Strategy {
 }
 
 impl ClusterState {
-    /// Whether a member that is away stays one until something waits for it (rule L9): all nodes can read `Exclude`.
+    /// Returns whether an unreachable replica stays a member until a request has to wait for it (rule L9). This
+    /// requires that all nodes can decode `Exclude`.
     pub fn keeps_members(&self) -> bool {
         self.level >= Command::Exclude { changes: Vec::new() }.level()
     }

@@ -1,7 +1,17 @@
-//! The cluster's replicated state and its rule book: state + command → new state and reply, or a rejection.
+//! The cluster's replicated state, and the state machine that applies commands to it.
 //!
-//! Pure: the Raft state machine calls [`ClusterState::apply`] and nothing else decides. Knows nothing of openraft, disks or
-//! connections, and holds nothing of the cached data.
+//! Raft calls [`ClusterState::apply`] for each committed proposal, which either changes the state or is rejected. The
+//! code is deterministic and knows nothing of openraft, disks or connections. The state holds no cached data.
+//!
+//! The state machine enforces these rules of `docs/correctness.md`:
+//!
+//! - It records the last entry that concerns each node, which the node must apply before it gets a lease (L5).
+//! - The end of a lease never removes a range's last replica (L7).
+//! - A range has at most one pending member, and a new epoch drops it (C1, C2). A reset is void if the range's members
+//!   have changed (C6).
+//! - A clear starts a new generation (O1).
+//!
+//! Reading order: `state` → `command`, `step` → `apply` → `invariants` → `target`, `moves` → `level`, `format`.
 
 mod access;
 mod apply;

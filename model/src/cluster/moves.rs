@@ -1,7 +1,7 @@
-//! What a change would move, told before it is made.
+//! Dry runs, which show the replicas that a change would move before it is made.
 //!
-//! An operator who is about to drain a node asks: `state.preview(&[drain])`, then `then.target_without(&absent)` for the plan
-//! that the leader would make of it, then `then.moves_towards(&owners)` for the steps to get there.
+//! To preview a drain, call `state.preview(&[drain])` for the resulting state, `target_without(&absent)` on that state
+//! for the plan that the leader would compute, and `moves_towards(&owners)` for the steps to reach that plan.
 
 use super::{
     command::{Command, Proposal, Rejection, RequestId},
@@ -9,25 +9,26 @@ use super::{
 };
 use crate::ids::{NodeId, RangeId};
 
-/// What is to happen to one range.
+/// The changes that bring one range in line with the plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannedMove {
-    /// The range.
+    /// The range that changes.
     pub range: RangeId,
-    /// Who sends the copies: the present primary.
+    /// The current primary, which fills the new replicas.
     pub from: NodeId,
-    /// Nodes that get a copy which they do not have in sync yet; in the order of the plan.
+    /// The planned nodes that have no in-sync replica yet, in the order of the plan.
     pub fills: Vec<NodeId>,
-    /// Nodes that let go of theirs.
+    /// The nodes whose replicas are removed.
     pub drops: Vec<NodeId>,
-    /// The new primary; `None`: the present one stays.
+    /// The new primary, or `None` if the primary stays the same.
     pub primary: Option<NodeId>,
 }
 
 impl ClusterState {
-    /// The state after `commands`, if they came right now; the first that is refused ends it. This state stays as it is.
+    /// Returns the state that would result from applying `commands` now, or the first rejection. `self` is not changed.
     ///
-    /// The answer is a forecast: other entries may come before the real ones. It remembers neither answers nor who did what.
+    /// The result is only a forecast, because other entries may be committed before the real commands. It omits the
+    /// audit log and the remembered outcomes of proposals.
     pub fn preview(&self, commands: &[Command]) -> Result<Self, Rejection> {
         let mut state = self.without_memory();
         for command in commands {
@@ -37,9 +38,11 @@ impl ClusterState {
         Ok(state)
     }
 
-    /// What separates the actual layout from `owners` (per range, the wanted primary first), by range; ranges that are as
-    /// they should be are left out. A copy that is being filled counts as missing. Ranges that were never assigned need
-    /// nothing: the first plan assigns them at once.
+    /// Returns the moves that turn the current layout into `owners`, which lists each range's replicas with the primary
+    /// first.
+    ///
+    /// Ranges that already match are omitted, and so are unassigned ranges, which the first plan assigns directly. A
+    /// pending member counts as a missing replica.
     pub fn moves_towards(&self, owners: &[Vec<NodeId>]) -> Vec<PlannedMove> {
         let ranges = (0..=u16::MAX).map(RangeId).zip(&self.ranges).zip(owners);
         ranges.filter_map(|((range, record), wanted)| planned(range, record, wanted)).collect()

@@ -1,9 +1,10 @@
-//! Who brings which command.
+//! Separates the commands that only nodes may propose from those that routers may propose too.
 
 use super::command::Command;
 
 impl Command {
-    /// Whether only nodes propose it; routers bring what clients and operators ask for.
+    /// Returns whether only nodes may propose this command. Routers propose the others on behalf of clients and
+    /// operators.
     pub fn is_for_nodes(&self) -> bool {
         match self {
             Self::Form { .. }

@@ -1,18 +1,19 @@
-//! What a tenant may spend.
+//! Per-namespace quotas.
 
 use serde::{Deserialize, Serialize};
 
-/// Limits of one namespace in the whole cluster, over all backends; 0: none.
+/// The limits of one namespace, across the whole cluster and all backends. 0 means no limit.
 ///
-/// Unlike the limits of a configuration they make no room: what passes them is refused.
+/// Unlike the limits in a cache configuration, a quota never causes evictions: a request that would exceed it is
+/// rejected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quota {
-    /// Bytes charged to its items, copies not counted.
+    /// The maximum number of bytes charged to the namespace's items, counting each item once regardless of replicas.
     pub max_memory: u64,
-    /// Its items, copies not counted.
+    /// The maximum number of items, counting each item once regardless of replicas.
     pub max_items: u64,
-    /// Reads and writes of single keys a second; each item of a batch is one.
+    /// The maximum number of single-key reads and writes per second. Each item of a batch counts as one operation.
     pub max_operations_per_second: u64,
-    /// Largest value, in bytes of JSON.
+    /// The maximum size of a value, in bytes.
     pub max_value_size: u64,
 }

@@ -1,7 +1,7 @@
-//! Reservations: the part of a namespace that the writes of other namespaces do not evict.
+//! Reservations, which protect part of a namespace from eviction by other namespaces' writes.
 //!
-//! A reservation is a figure for the whole cluster, without replicas, like a quota. Limits belong to single nodes and count replicas. This
-//! module converts the one into the other, to decide whether the reservations fit.
+//! Like a quota, a reservation applies to the whole cluster and counts each item once. Memory and item limits apply to
+//! single nodes and count replicas. This module converts between the two, to decide whether the reservations fit.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -10,18 +10,18 @@ use serde::{Deserialize, Serialize};
 use super::state::ClusterState;
 use crate::{config::Backend, ids::NodeId, key::DEFAULT_NAMESPACE};
 
-/// The reservation of one namespace on the backend `memory`, in the whole cluster and without replicas.
+/// The reservation of one namespace on the backend `memory`, across the whole cluster and not counting replicas.
 ///
-/// A figure of 0 is not set. A namespace is protected while it is within every figure that is set.
+/// A field of 0 is unset. A namespace is protected from eviction while its usage is within every field that is set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reservation {
-    /// Bytes charged to the namespace's items.
+    /// The number of reserved bytes, measured as they are charged to items.
     pub memory: u64,
-    /// Number of items.
+    /// The number of reserved items.
     pub items: u64,
 }
 
-/// The reservations need more than half of a node's limit.
+/// A limit of which the reservations need more than the allowed half on some node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Overbooking {
     /// The name of the limit in the configuration: `max_memory` or `max_items`.
@@ -33,7 +33,7 @@ pub struct Overbooking {
 }
 
 impl ClusterState {
-    /// The limits under which the reservations do not fit on the nodes of the current plan; empty if they fit.
+    /// Returns the limits that the reservations exceed on the nodes of the current plan. The list is empty if they fit.
     pub fn overbookings(&self) -> Vec<Overbooking> {
         if self.reservations.is_empty() {
             return Vec::new();
@@ -51,7 +51,8 @@ impl ClusterState {
         memory.into_iter().chain(items).collect()
     }
 
-    /// The fraction of all keys that the plan puts on its fullest node, replicas included. Without a plan it is 1.
+    /// Returns the fraction of all keys that the plan puts on its fullest node, replicas included, as a numerator and a
+    /// denominator. Without a plan the fraction is 1.
     fn fullest_node(&self) -> (u128, u128) {
         let mut ranges = BTreeMap::<NodeId, u128>::new();
         for owner in self.plan.iter().flat_map(|plan| plan.owners.iter().flatten()) {
@@ -59,8 +60,9 @@ impl ClusterState {
         }
         let Some(&most) = ranges.values().max() else { return (1, 1) };
         let (replicas, nodes, all) = (ranges.values().sum::<u128>(), ranges.len() as u128, self.ranges.len() as u128);
-        // Ranges seldom divide evenly among equal nodes. Within 3 %, which the nodes' slack covers, the average counts: it gives operators
-        // the round figure that they expect.
+        // Ranges seldom divide evenly among equal nodes. If the fullest node is within 3 % of the average, use the
+        // average, which gives operators the round number that they expect. The nodes' spare capacity covers the
+        // difference.
         if most <= replicas.div_ceil(nodes) + replicas / nodes / 32 { (replicas, nodes * all) } else { (most, all) }
     }
 }

@@ -1,4 +1,4 @@
-//! What Raft replicates.
+//! The cluster state that Raft replicates.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -20,53 +20,56 @@ use crate::{
     key::range_of,
 };
 
-/// Where a node is reached.
+/// The network addresses of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Addresses {
-    /// `host:port` of the internal port (framed RPC: data, Raft, control).
+    /// The `host:port` of the internal RPC port, which carries data, Raft and control traffic.
     pub rpc: String,
-    /// `host:port` of the HTTP port with health and metrics.
+    /// The `host:port` of the HTTP port for health checks and metrics.
     pub health: String,
 }
 
-/// Where a node stands in its life. `down` is derived, never stored.
+/// The lifecycle state of a node. Whether a node is down is derived from its lease and never stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NodeState {
-    /// Known, not started or not caught up yet; holds no range.
+    /// The node is registered, but its first `NodeStart` has not been applied. Plans give it no ranges.
     Joining,
-    /// May hold ranges.
+    /// The node may hold ranges.
     Active,
-    /// Hands its ranges over.
+    /// The node is being drained: its replicas are moving to other nodes.
     Leaving,
-    /// Will never return; the id is burned.
+    /// The node was removed permanently. Its id is never reused.
     Gone,
 }
 
-/// One member of the cluster.
+/// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Node {
-    /// Random identity drawn with the node's data folder: tells a wiped node from a restarted one.
+    /// A random id that is created with the node's data folder. It distinguishes a wiped node from a restarted one.
     pub birth: u64,
-    /// How often the process has started on this data folder; the higher start knows the newer addresses.
+    /// The number of times that the node has started on this data folder. Addresses from a later start replace those
+    /// from an earlier one.
     pub boot: u64,
-    /// The running (or last) process; `None` until its first `NodeStart`.
+    /// The current or most recent incarnation, or `None` before the node's first `NodeStart`.
     pub incarnation: Option<Incarnation>,
-    /// Where it is reached.
+    /// The node's network addresses.
     pub addresses: Addresses,
-    /// Failure domain; empty: none given.
+    /// The node's failure domain, or an empty string if none is configured.
     pub zone: String,
-    /// Share of the ranges relative to other nodes, in percent of a plain node (100).
+    /// The node's relative share of the ranges, as reported by the node. The default is 100.
     pub weight: u32,
-    /// Where it stands.
+    /// The node's lifecycle state.
     pub state: NodeState,
-    /// Log index of the last entry that changed what this node is to some range; see [`ClusterState::touched_at`].
+    /// The log index of the last entry that changed this node's role in any range. The node gets no lease until it has
+    /// applied that entry (rule L5).
     pub touched_at: u64,
-    /// Share of the ranges that an operator set; it counts instead of `weight`, also after a restart.
+    /// The weight that an operator has set. It overrides `weight` and survives restarts.
     pub set_weight: Option<u32>,
 }
 
 impl Node {
-    /// Share of the ranges that counts: what an operator set, else what the node says itself.
+    /// Returns the effective weight: the operator's override if there is one, and otherwise the weight that the node
+    /// reported.
     pub fn weight(&self) -> u32 {
         self.set_weight.unwrap_or(self.weight)
     }
@@ -75,155 +78,160 @@ impl Node {
 /// A node's membership in a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// The node.
+    /// The node that holds the replica.
     pub node: NodeId,
-    /// Which of its memberships in this range.
+    /// The id that distinguishes this membership from the node's earlier ones in the same range.
     pub membership: MembershipId,
 }
 
 impl Member {
-    /// Whether `other` names this membership, and not an earlier one of the same node.
+    /// Returns whether `other` is the same membership, as opposed to an earlier membership of the same node.
     pub fn is(self, other: Self) -> bool {
         self.node == other.node && (self.membership == other.membership || FailPoint::IgnoreMembershipIds.is_set())
     }
 }
 
-/// Who holds a range: the *actual* layout.
+/// The *actual* layout of one range: its primary and its other members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RangeRecord {
-    /// Log index of the last change of primary; zero: never assigned.
+    /// The log index of the last change of primary, or zero if the range has never been assigned.
     pub epoch: Epoch,
-    /// Orders the range's effects; `None` only before the first assignment.
+    /// The node that orders the range's writes. It is `None` only before the first assignment.
     pub primary: Option<NodeId>,
-    /// The copies that every acknowledged write has reached, the primary's included.
+    /// The members that have every acknowledged write, including the primary.
     pub in_sync: Vec<Member>,
-    /// The copy that is being filled.
+    /// The member that is being filled, if any.
     pub pending: Option<Member>,
-    /// How often the range lost all its copies and began empty.
+    /// The number of times that the range lost all its replicas and was reset to empty.
     pub resets: u32,
 }
 
-/// Where each range *should* live; the actual layout moves toward it step by step.
+/// The placement that each range *should* have. The leader moves the actual layout toward it step by step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Plan {
-    /// Log index of the entry that set it.
+    /// The log index of the entry that set this plan.
     pub id: u64,
-    /// Per range its owners, the wanted primary first.
+    /// The planned replicas of each range, with the primary first.
     pub owners: Vec<Vec<NodeId>>,
-    /// Active nodes that own nothing in it because they were down for too long when it was computed.
+    /// Active nodes that the plan leaves out because they had been down for too long when it was computed.
     pub absent: BTreeSet<NodeId>,
 }
 
-/// A tenant.
+/// A tenant's separate key space.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Namespace {
-    /// Its name, unique.
+    /// The unique name of the namespace.
     pub name: String,
-    /// Per backend that was cleared the generation of its records; absent: zero.
+    /// The current generation on each backend. A backend that was never cleared has no entry and is at generation zero.
     pub generations: BTreeMap<Backend, Generation>,
-    /// Backends of which only primaries answer reads, because clears are under way; with the log index at which each clear asked
-    /// for it. Never empty sets.
+    /// The backends on which only primaries serve reads because clears are in progress. Each has the log indexes of
+    /// those clears' `Silence` entries, and is removed when that set becomes empty.
     pub silent: BTreeMap<Backend, BTreeSet<u64>>,
-    /// What it may spend.
+    /// The namespace's quota.
     pub quota: Quota,
 }
 
 impl Namespace {
-    /// A namespace that was never cleared.
+    /// Creates a namespace that has no quota and has never been cleared.
     pub(super) fn named(name: &str) -> Self {
         Self { name: name.to_owned(), generations: BTreeMap::new(), silent: BTreeMap::new(), quota: Quota::default() }
     }
 }
 
-/// A configuration and the log index that set it.
+/// A cache configuration and its version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigRecord {
-    /// What holds.
+    /// The configuration in effect.
     pub config: CacheConfig,
-    /// Log index of the last change.
+    /// The log index of the entry that last changed the configuration.
     pub version: u64,
 }
 
-/// Replicated settings of the data plane.
+/// The cluster-wide settings for replication and rebalancing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Settings {
-    /// Copies that a range should have.
+    /// The number of replicas that each range should have, including the primary.
     pub replication_factor: u8,
-    /// Fewest in-sync copies with which a range accepts writes.
+    /// The minimum number of in-sync replicas with which a range accepts writes.
     pub min_in_sync: u8,
-    /// No copy moves for the sake of balance; lost copies are still restored.
+    /// Whether rebalancing is paused. Lost replicas are still replaced.
     pub moves_paused: bool,
-    /// Most bytes a second that one node sends to copies that are being filled; 0: no bound.
+    /// The maximum rate at which one node sends data to pending members, in bytes per second. 0 means no limit.
     pub fill_bytes_per_s: u64,
-    /// How long a node may be down before its copies are restored elsewhere, in seconds.
+    /// The number of seconds for which a node may be down before its replicas are recreated on other nodes.
     pub rehome_after_s: u32,
-    /// How long a range may be without any member that holds a lease before it begins again, empty; in seconds.
+    /// The number of seconds for which a range may have no member with a lease before it is reset to empty.
     pub reset_after_s: u32,
 }
 
-/// Data plane settings to change; `None` stays.
+/// A partial update of [`Settings`]. Fields that are `None` stay unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingsPatch {
-    /// See [`Settings::replication_factor`].
+    /// The new [`Settings::replication_factor`].
     pub replication_factor: Option<u8>,
-    /// Fewest in-sync copies with which a range accepts writes.
+    /// The new [`Settings::min_in_sync`].
     pub min_in_sync: Option<u8>,
-    /// Whether copies stay where they are.
+    /// The new [`Settings::moves_paused`].
     pub moves_paused: Option<bool>,
-    /// Bound on filling copies, bytes a second; 0: none.
+    /// The new [`Settings::fill_bytes_per_s`].
     pub fill_bytes_per_s: Option<u64>,
-    /// Seconds until copies of a node that is down are restored elsewhere.
+    /// The new [`Settings::rehome_after_s`].
     pub rehome_after_s: Option<u32>,
-    /// Seconds until a range without any living member begins again.
+    /// The new [`Settings::reset_after_s`].
     pub reset_after_s: Option<u32>,
 }
 
-/// Everything that Raft replicates; identical on all nodes at the same `applied`.
+/// The whole state that Raft replicates. It is identical on all nodes that have the same applied index.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterState {
-    /// Which cluster this is; zero until `Form` was applied.
+    /// The id of the cluster, which is zero until `Form` is applied.
     pub cluster: ClusterId,
-    /// Seed of the key hash and of the ring.
+    /// The seed of the key hash and of the hash ring.
     pub hash_seed: u64,
-    /// The hash space is cut into `2^range_bits` ranges.
+    /// The base-2 logarithm of the number of ranges.
     #[serde(deserialize_with = "range_bits")]
     pub range_bits: u8,
-    /// Log index of the last command applied; the *view index* that requests and replies carry.
+    /// The applied index: the log index of the last command that was applied. Requests and responses carry it as
+    /// `view`.
     pub applied: u64,
-    /// The id that the next new node gets.
+    /// The id for the next node that registers.
     pub next_node: u64,
-    /// Log index of the last change of what plans are computed from: which nodes are active, their zones and weights.
+    /// The log index of the last change to the inputs of the plan: the set of active nodes, their zones and weights,
+    /// and the replication factor.
     pub nodes_changed_at: u64,
-    /// Log index of the last entry that every node must act by before it serves on: clears and their silences, namespaces that
-    /// went, configs.
+    /// The log index of the last entry that every node must apply before it continues to serve (rule L5). Such entries
+    /// are clears and their silences, removals of namespaces, and changes of configuration, settings or keyspace
+    /// notifications.
     pub barrier_at: u64,
-    /// All nodes, gone ones included.
+    /// All nodes, including those that are `Gone`.
     pub nodes: BTreeMap<NodeId, Node>,
-    /// Per range who holds it.
+    /// The actual layout, indexed by range id.
     pub ranges: Vec<RangeRecord>,
-    /// Where ranges should live; `None` until the leader computed the first.
+    /// The planned layout, or `None` until the leader has computed its first plan.
     pub plan: Option<Plan>,
     /// All namespaces.
     pub namespaces: BTreeMap<NamespaceId, Namespace>,
-    /// Configs by (namespace, backend); what is absent inherits from the namespace `default`.
+    /// The cache configurations by namespace and backend. A namespace without an entry inherits from the namespace
+    /// `default`.
     pub configs: BTreeMap<(NamespaceId, Backend), ConfigRecord>,
-    /// Backend of requests that name none.
+    /// The backend for requests that do not specify one.
     pub default_backend: Option<Backend>,
-    /// Data plane settings.
+    /// The settings for replication and rebalancing.
     pub settings: Settings,
-    /// API keys.
+    /// All API keys.
     pub keys: BTreeMap<KeyId, AccessKey>,
-    /// Log index of the last change of what they open, or to whom.
+    /// The log index of the last entry that created, rotated or revoked an API key.
     pub keys_changed_at: u64,
-    /// What all nodes can do.
+    /// The feature level that all nodes support.
     pub level: FeatureLevel,
-    /// Requests a minute of the keys that have a limit of their own; 0: no limit.
+    /// The rate limits of the API keys that have their own, in requests per minute. 0 means no limit.
     pub key_limits: BTreeMap<KeyId, u32>,
-    /// What administrators did lately.
+    /// The audit log of recent administrative actions.
     pub audit: AuditLog,
-    /// Answers of recent proposals, oldest first: a proposal that is sent again is answered, not applied again.
+    /// The outcomes of recent proposals, oldest first. A retried proposal gets its stored outcome and is not applied
+    /// again.
     pub(super) answered: VecDeque<(RequestId, Outcome)>,
-    /// What nodes encrypt values with, as their last processes said; those without keys say nothing.
+    /// The encryption keys that each node last reported. A node that never had keys has no entry.
     pub value_keys: BTreeMap<NodeId, ValueKeys>,
     /// The reservations of the namespaces that have one. Format 3 ends before this field.
     pub reservations: BTreeMap<NamespaceId, Reservation>,
@@ -233,7 +241,8 @@ pub struct ClusterState {
     pub deposed_at: BTreeMap<NodeId, u64>,
 }
 
-/// At most 16, zero before a cluster is formed: what is read may be damaged, and hashes are shifted by it.
+/// Deserializes `range_bits` and rejects values above 16, because the input may be corrupt and the value is used as a
+/// shift count. Zero is valid before the cluster is formed.
 pub(super) fn range_bits<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u8, D::Error> {
     let bits = u8::deserialize(deserializer)?;
     if bits <= 16 { Ok(bits) } else { Err(D::Error::custom("a hash space is cut into at most 2^16 ranges")) }
@@ -253,15 +262,16 @@ impl Default for Settings {
 }
 
 impl ClusterState {
-    /// True once the cluster was formed.
+    /// Returns whether `Form` has been applied.
     pub fn is_formed(&self) -> bool {
         self.cluster != ClusterId(0)
     }
 
-    /// This state as routers need it: without the memory of answers, which only those who apply commands use and which can
-    /// be larger than all the rest, and without the audit log, which is asked for by itself.
+    /// Returns a copy of this state for routers, without the outcomes of recent proposals and without the audit log.
+    /// Only the state machine needs the outcomes, which can be larger than all the rest, and the audit log has its own
+    /// RPC method.
     pub fn without_memory(&self) -> Self {
-        // A clone of everything else; field by field, so that a new field is not forgotten.
+        // List every field, so that adding a field to the struct causes a compile error here.
         let Self {
             cluster,
             hash_seed,
@@ -302,34 +312,34 @@ impl ClusterState {
         }
     }
 
-    /// The range that holds `hash`.
+    /// Returns the range that contains `hash`.
     pub fn range_of(&self, hash: u64) -> RangeId {
         range_of(hash, self.range_bits)
     }
 
-    /// The record of a range; `None` when the id is beyond the number of ranges.
+    /// Returns the layout of a range, or `None` if the id is out of bounds.
     pub fn range(&self, range: RangeId) -> Option<&RangeRecord> {
         self.ranges.get(usize::from(range.0))
     }
 
-    /// Id of the namespace with this name.
+    /// Returns the id of the namespace with this name.
     pub fn namespace_id(&self, name: &str) -> Option<NamespaceId> {
         self.namespaces.iter().find(|(_, ns)| ns.name == name).map(|(id, _)| *id)
     }
 
-    /// Generation of the records of a (namespace, backend).
+    /// Returns the current generation of a namespace on a backend.
     pub fn generation(&self, namespace: NamespaceId, backend: Backend) -> Generation {
         self.namespaces.get(&namespace).and_then(|ns| ns.generations.get(&backend)).copied().unwrap_or_default()
     }
 
-    /// The log index of the last entry that the change feed has to order its events by: a new primary, a new namespace, a clear or a new
-    /// configuration. It never falls.
+    /// Returns the feed index, by which the change feed orders events. It is the log index of the latest new primary,
+    /// new namespace, clear or configuration change, and it never decreases.
     pub fn feed_index(&self) -> u64 {
         let epochs = self.ranges.iter().map(|record| record.epoch.0);
         epochs.chain(self.namespaces.keys().next_back().map(|id| id.0)).fold(self.barrier_at, u64::max)
     }
 
-    /// Ranges whose primary is `node`.
+    /// Returns the ranges whose primary is `node`.
     pub fn primaries_of(&self, node: NodeId) -> impl Iterator<Item = (RangeId, &RangeRecord)> {
         self.ranges
             .iter()

@@ -1,41 +1,45 @@
-//! What commands say of single ranges. Each step names what it was decided by, and is void when that has changed.
+//! The per-range steps that commands contain. Each step names the state on which it was based, and has no effect if
+//! that state has changed.
 
 use serde::{Deserialize, Serialize};
 
 use super::state::Member;
 use crate::ids::{Epoch, NodeId, RangeId};
 
-/// Something about one range and one node; void when the range's epoch is another one by then.
+/// A step that gives a node a role in a range, as a pending member or as the new primary. It has no effect if the
+/// range's epoch has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Move {
-    /// The range.
+    /// The range to change.
     pub range: RangeId,
-    /// Its epoch when this was decided; another one voids it.
+    /// The range's epoch when the step was proposed.
     pub epoch: Epoch,
-    /// Which node.
+    /// The node that gets the role.
     pub to: NodeId,
 }
 
-/// A range begins again, empty; void when its epoch or its in-sync members are others by then.
+/// A step that resets a range to empty. It has no effect if the range's epoch or its in-sync members have changed (rule
+/// C6).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restart {
-    /// The range.
+    /// The range to reset.
     pub range: RangeId,
-    /// Its epoch when this was decided.
+    /// The range's epoch when the step was proposed.
     pub epoch: Epoch,
-    /// Where it begins.
+    /// The node that becomes the primary and only member.
     pub to: NodeId,
-    /// Its in-sync members when this was decided, none of which lives.
+    /// The range's in-sync members when the step was proposed, all of which were down.
     pub members: Vec<Member>,
 }
 
-/// Something about one membership in a range; void when the range's epoch or the membership is another one by then.
+/// A step that promotes or removes one member of a range. It has no effect if the range's epoch has changed or the
+/// membership has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
-    /// The range.
+    /// The range to change.
     pub range: RangeId,
-    /// Its epoch when this was decided.
+    /// The range's epoch when the step was proposed.
     pub epoch: Epoch,
-    /// Which membership.
+    /// The member to promote or remove.
     pub member: Member,
 }

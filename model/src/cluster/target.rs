@@ -1,4 +1,4 @@
-//! The plan that the present nodes call for.
+//! Computes the plan for the current set of nodes.
 
 use std::collections::BTreeSet;
 
@@ -9,24 +9,24 @@ use crate::{
 };
 
 impl ClusterState {
-    /// The nodes that may own ranges: the active ones.
+    /// Returns the active nodes, on which ranges may be placed.
     pub fn candidates(&self) -> Vec<Candidate> {
         self.candidates_without(&BTreeSet::new())
     }
 
-    /// The nodes that may own ranges, but for those that are down for too long.
+    /// Returns the active nodes except those in `absent`, which have been down for too long.
     pub fn candidates_without(&self, absent: &BTreeSet<NodeId>) -> Vec<Candidate> {
         let able = self.nodes.iter().filter(|(id, node)| node.state == NodeState::Active && !absent.contains(id));
         able.map(|(id, node)| Candidate { id: *id, weight: node.weight(), zone: node.zone.clone() }).collect()
     }
 
-    /// Where the ranges should live now, as close to the stored plan as the rules allow. Its ranges are without owners
-    /// when no node may own any; such a placement is not to be proposed.
+    /// Computes a placement for the active nodes that differs as little as possible from the stored plan. If no node
+    /// can hold ranges, the ranges in the result have no replicas, and the result must not be proposed.
     pub fn target(&self) -> Placement {
         self.target_without(&BTreeSet::new())
     }
 
-    /// [`target`](Self::target) without the nodes that are down for too long.
+    /// Like [`target`](Self::target), but leaves out the nodes in `absent`, which have been down for too long.
     pub fn target_without(&self, absent: &BTreeSet<NodeId>) -> Placement {
         let copies = usize::from(self.settings.replication_factor);
         let previous = self.plan.as_ref().map(|plan| plan.owners.as_slice());

@@ -1,26 +1,27 @@
-//! Which keys nodes encrypt values with: the cluster knows their names and marks, never the keys.
+//! The keys with which nodes encrypt values. The cluster state has only their ids and fingerprints, never the key
+//! material.
 
 use serde::{Deserialize, Serialize};
 
-/// Most keys of a node.
+/// The maximum number of encryption keys of one node.
 pub const VALUE_KEYS_MAX: usize = 16;
-/// Longest id of a key, in bytes.
+/// The maximum length of an encryption key's id, in bytes.
 pub const VALUE_KEY_ID_BYTES_MAX: usize = 32;
 
-/// A key for values, as it is told to others.
+/// The public description of an encryption key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValueKey {
-    /// What people call it; may be empty.
+    /// The name that the operator gave the key, which may be empty.
     pub id: String,
-    /// Made from the key's bytes: equal keys have equal marks, and nobody finds the key by it.
+    /// A fingerprint of the key material. Equal keys have equal fingerprints, and the key cannot be derived from it.
     pub mark: u32,
 }
 
-/// The keys of one process of a node.
+/// The encryption keys of one process of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ValueKeys {
-    /// Which process, as its node counts them.
+    /// The node's start count (`Node::boot`), which identifies the process.
     pub boot: u64,
-    /// The first one writes, all of them read.
+    /// The keys. The first one encrypts, and all of them can decrypt.
     pub keys: Vec<ValueKey>,
 }

@@ -1,4 +1,4 @@
-//! A state, and short words to change it: for tests.
+//! A test fixture: a cluster state with shorthands for applying commands.
 
 use super::{
     Addresses, Change, ClusterState, Command, Member, Move, Outcome, Proposal, RangeRecord, Rejection, Reply,
@@ -9,7 +9,8 @@ use crate::{
     ids::{ClusterId, FeatureLevel, Incarnation, MembershipId, NamespaceId, NodeId, RangeId},
 };
 
-/// A rule book under test. Every entry is anonymous unless said otherwise, and every state is checked.
+/// A state machine under test. It checks the invariants after every command. Proposals have no id unless the test
+/// passes one.
 #[derive(Clone)]
 pub(super) struct World {
     pub(super) state: ClusterState,
@@ -38,7 +39,8 @@ impl World {
         Self { state: ClusterState::default() }
     }
 
-    /// `seeds` founders of this release, ids from 1, births from 101, none started.
+    /// Forms a cluster at the current feature level with `seeds` nodes, none of which has started. Node ids count from
+    /// 1 and births from 101.
     pub(super) fn formed(seeds: u64) -> Self {
         let mut world = Self::unformed();
         assert_eq!(world.apply(form(seeds)), Ok(Reply::Done));
@@ -46,7 +48,7 @@ impl World {
         world
     }
 
-    /// The founders have started; there is no plan yet.
+    /// Forms a cluster whose nodes have started, but which has no plan yet.
     pub(super) fn started(seeds: u64) -> Self {
         let mut world = Self::formed(seeds);
         for id in 1..=seeds {
@@ -55,13 +57,13 @@ impl World {
         world
     }
 
-    /// The founders have started and hold the ranges in turn, one copy each.
+    /// Forms a cluster whose ranges are assigned round-robin, with one replica each.
     pub(super) fn serving(seeds: u64) -> Self {
         Self::copied(seeds, 1)
     }
 
-    /// The founders have started and hold the ranges in turn: of three founders and two copies, range 0 is held by 1 and 2,
-    /// range 1 by 2 and 3, range 2 by 3 and 1, range 3 by 1 and 2; the first is the primary.
+    /// Forms a cluster whose ranges are assigned round-robin. With three nodes and two replicas, ranges 0 to 3 are on
+    /// nodes (1, 2), (2, 3), (3, 1) and (1, 2), with the primary first.
     pub(super) fn copied(seeds: u64, copies: u64) -> Self {
         let mut world = Self::started(seeds);
         let owners = |at| (at..at + copies).map(|at| NodeId(at % seeds + 1)).collect();
@@ -81,7 +83,7 @@ impl World {
         outcome
     }
 
-    /// Applies a command that is to be refused, and checks that it changed nothing.
+    /// Applies a command that must be rejected, and asserts that it changed nothing.
     pub(super) fn refused(&mut self, command: Command) -> Rejection {
         let mut before = self.state.clone();
         let rejection = self.apply(command).unwrap_err();
@@ -103,18 +105,18 @@ impl World {
         self.apply(set_plan(owners, computed_at))
     }
 
-    /// Something about a range in its present epoch.
+    /// Returns a [`Move`] to node `to` in the range's current epoch.
     pub(super) fn step(&self, range: u16, to: u64) -> Move {
         Move { range: RangeId(range), epoch: self.range(range).epoch, to: NodeId(to) }
     }
 
-    /// A range that begins again, as it is now.
+    /// Returns a [`Restart`] on node `to` that matches the range's current epoch and members.
     pub(super) fn restart(&self, range: u16, to: u64) -> Restart {
         let record = self.range(range);
         Restart { range: RangeId(range), epoch: record.epoch, to: NodeId(to), members: record.in_sync.clone() }
     }
 
-    /// Something about a member of a range in its present epoch, in sync or pending.
+    /// Returns a [`Change`] for the node's current in-sync or pending membership in the range.
     pub(super) fn change(&self, range: u16, node: u64) -> Change {
         let record = self.range(range);
         let mut members = record.in_sync.iter().chain(&record.pending);
@@ -122,24 +124,24 @@ impl World {
         Change { range: RangeId(range), epoch: record.epoch, member }
     }
 
-    /// A range gets one more copy, filled at once.
+    /// Adds the node to the range as a pending member and promotes it.
     pub(super) fn fill(&mut self, range: u16, node: u64) {
         assert_eq!(self.apply(Command::AddPending { moves: vec![self.step(range, node)] }), Ok(Reply::Moved(1)));
         assert_eq!(self.apply(Command::Promote { changes: vec![self.change(range, node)] }), Ok(Reply::Moved(1)));
     }
 
-    /// A node's present process.
+    /// Returns the node's current incarnation.
     pub(super) fn run_of(&self, node: u64) -> Incarnation {
         self.state.nodes[&NodeId(node)].incarnation.unwrap()
     }
 
-    /// The lease of `node` ended while those of `alive` ran.
+    /// Applies `NodeDown` for `node`, with the nodes in `alive` still holding leases.
     pub(super) fn down(&mut self, node: u64, alive: &[u64]) -> Outcome {
         let alive = alive.iter().map(|id| (NodeId(*id), self.run_of(*id))).collect();
         self.apply(Command::NodeDown { node: NodeId(node), incarnation: self.run_of(node), alive })
     }
 
-    /// Nodes in sync, in the order in which they came.
+    /// Returns the ids of the range's in-sync nodes, in the order in which they joined.
     pub(super) fn in_sync(&self, range: u16) -> Vec<u64> {
         self.range(range).in_sync.iter().map(|member| member.node.0).collect()
     }

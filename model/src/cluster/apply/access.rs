@@ -1,4 +1,4 @@
-//! API keys. The clock is that of the router which proposes: rules see only the times in the command.
+//! Applies changes to API keys. The state machine has no clock, so all timestamps come from the proposing router.
 
 use crate::{
     cluster::{
@@ -58,7 +58,8 @@ impl ClusterState {
         Ok(Reply::Done)
     }
 
-    /// The text that a former rotation left over ends at once: a key is never known under more than two.
+    /// Replaces the key's current secret. A secret left from an earlier rotation is dropped immediately, so a key never
+    /// has more than two.
     fn rotate_key(&mut self, index: u64, id: KeyId, hash: SecretHash, old_ends_at_ms: u64) -> Outcome {
         let key = self.keys.get_mut(&id).ok_or_else(|| rejected(AccessRejection::Unknown))?;
         key.secrets.retain(|secret| secret.ends_at_ms.is_none());
@@ -77,7 +78,8 @@ impl ClusterState {
         Ok(Reply::Done)
     }
 
-    /// Keys that were revoked meanwhile are passed over. Nobody needs to look at keys anew for this.
+    /// Updates the keys' last-use times, skipping keys that have been revoked. No permission changes, so
+    /// `keys_changed_at` stays the same.
     fn note_key_uses(&mut self, uses: &[(KeyId, u64)]) -> Reply {
         for (id, at_ms) in uses {
             if let Some(key) = self.keys.get_mut(id) {

@@ -1,4 +1,4 @@
-//! Commands of administrators, noted with what they changed.
+//! Applies audited commands, and records in the audit log which fields they changed.
 
 use crate::{
     cluster::{
@@ -11,10 +11,10 @@ use crate::{
     ids::{FeatureLevel, KeyId, NamespaceId, NodeId},
 };
 
-/// Field by field what a command may change.
+/// The names and values of the fields that a command may change.
 type Fields = Vec<(&'static str, String)>;
 
-/// What a command is about.
+/// The target of an audited command.
 #[derive(Clone, Copy)]
 enum Subject {
     Config(NamespaceId, Backend),
@@ -26,7 +26,8 @@ enum Subject {
 }
 
 impl ClusterState {
-    /// Applies a command, and notes who gave it and what is different since. One that is refused is noted too.
+    /// Applies a command and appends an audit entry with its caller and the changed fields. Rejected commands are
+    /// recorded too.
     pub(super) fn audited(&mut self, index: u64, caller: &Caller, command: &Command) -> Outcome {
         let subject = Subject::of(command);
         let (name, before) = (subject.name(self), subject.fields(self));
@@ -90,7 +91,8 @@ impl Subject {
         }
     }
 
-    /// Its fields in `state`, named as the API names them; empty where there is none. Secrets are not among them.
+    /// Returns the subject's fields under their REST API names, or an empty list if the subject does not exist. Secrets
+    /// are never included.
     fn fields(self, state: &ClusterState) -> Fields {
         match self {
             Self::Config(namespace, backend) => config_fields(state, namespace, backend),
@@ -201,7 +203,7 @@ fn settings_fields(state: &ClusterState) -> Fields {
     ]
 }
 
-/// The fields that differ, each name once.
+/// Returns one change for each field whose value differs between `before` and `after`.
 fn changes(before: Fields, after: Fields) -> Vec<FieldChange> {
     let value =
         |fields: &Fields, name: &str| fields.iter().find(|(field, _)| *field == name).map(|(_, value)| cut(value));

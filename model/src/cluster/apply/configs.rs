@@ -1,4 +1,4 @@
-//! Configurations and how namespaces inherit them.
+//! Applies changes to cache configurations, and resolves their inheritance from the namespace `default`.
 
 use crate::{
     cluster::{
@@ -11,8 +11,8 @@ use crate::{
 };
 
 impl ClusterState {
-    /// The config that holds for (namespace, backend) and its version: its own, else the one of the namespace `default`,
-    /// else the built-in one with version 0.
+    /// Returns the effective configuration of a namespace on a backend, and its version. It falls back to the
+    /// configuration of the namespace `default`, and then to the built-in defaults with version 0.
     pub fn config_of(&self, namespace: NamespaceId, backend: Backend) -> (CacheConfig, u64) {
         let own = self.configs.get(&(namespace, backend));
         let inherited = || self.configs.get(&(self.namespace_id(DEFAULT_NAMESPACE)?, backend));
@@ -47,7 +47,7 @@ impl ClusterState {
         if let Some(wanted) = default_backend {
             self.default_backend = Some(wanted);
         }
-        // A patch of nothing does not detach the namespace from what it inherits.
+        // An empty patch stores nothing, so that the namespace continues to inherit its configuration.
         if patch.is_empty() {
             return Ok(Reply::Config(config, version));
         }

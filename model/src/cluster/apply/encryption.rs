@@ -1,7 +1,7 @@
-//! While values are encrypted, every node that serves must be able to read what the others write.
+//! Ensures that, while encryption is on, every serving node can decrypt the values that any other node writes.
 //!
-//! A process says by which keys it works before it starts. Its start, and a config that turns encryption on, are refused while the
-//! keys do not fit together: so no value is ever written that a node which takes over its range cannot read.
+//! A process reports its keys before it starts. A start, or a configuration that turns encryption on, is rejected if
+//! the nodes' keys are incompatible. So a node that takes over a range can always decrypt its values.
 
 use crate::{
     cluster::{
@@ -24,7 +24,7 @@ impl ClusterState {
             let text = format!("at most {VALUE_KEYS_MAX} keys with ids of {VALUE_KEY_ID_BYTES_MAX} bytes");
             return Err(Rejection::BadNode(text));
         }
-        // What an older process says late changes nothing.
+        // Ignore a delayed report from an earlier process of the node.
         if self.value_keys.get(&id).is_none_or(|known| known.boot <= keys.boot) {
             self.value_keys.insert(id, keys.clone());
         }
@@ -32,7 +32,8 @@ impl ClusterState {
         Ok(Reply::Done)
     }
 
-    /// Whether a process of a node may start with the keys that it said.
+    /// Rejects the start of a process whose reported keys are incompatible with those of the serving nodes, if
+    /// encryption is on.
     pub(super) fn check_start(&self, id: NodeId, boot: u64) -> Result<(), Rejection> {
         if !self.configs.values().any(|record| record.config.encryption_enabled) {
             return Ok(());
@@ -43,7 +44,7 @@ impl ClusterState {
         misfit.map_or(Ok(()), |misfit| Err(Rejection::BadNode(format!("values are encrypted, and {misfit}; {REMEDY}"))))
     }
 
-    /// Whether a config may take the place of the present one, as far as encryption goes.
+    /// Rejects a configuration that turns encryption on while the serving nodes' keys are incompatible.
     pub(super) fn check_encryption(&self, namespace: NamespaceId, config: &CacheConfig) -> Result<(), Rejection> {
         let is_on = |backend: Backend| self.config_of(namespace, backend).0.encryption_enabled;
         if !config.encryption_enabled || is_on(config.backend) {
@@ -57,7 +58,8 @@ impl ClusterState {
         })
     }
 
-    /// The nodes that serve, and their keys. One whose next process has spoken already serves no longer.
+    /// Returns the serving nodes and their keys. A node whose next process has already reported keys has stopped, so it
+    /// is skipped.
     fn serving_keys(&self) -> impl Iterator<Item = (NodeId, &[ValueKey])> {
         let serves =
             |node: &Node| matches!(node.state, NodeState::Active | NodeState::Leaving) && node.incarnation.is_some();
@@ -71,7 +73,8 @@ impl ClusterState {
     }
 }
 
-/// Why one of two nodes cannot read what the other writes; a node goes with itself if it has a key.
+/// Returns the reason why one of two nodes cannot decrypt the other's values, if there is one. Passing the same node
+/// twice checks that it has a key.
 fn misfit(one: (NodeId, &[ValueKey]), other: (NodeId, &[ValueKey])) -> Option<String> {
     let unread = |(writer, keys): (NodeId, &[ValueKey]), (reader, known): (NodeId, &[ValueKey])| {
         let Some(writing) = keys.first() else { return Some(format!("node {writer} has no key")) };

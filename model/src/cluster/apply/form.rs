@@ -1,4 +1,4 @@
-//! The first entry of a cluster.
+//! Applies `Form`, the first command of a cluster.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! The cluster can do what all of its nodes can.
+//! Applies `RaiseLevel`, which raises the cluster's feature level.
 
 use crate::{
     cluster::{
@@ -9,7 +9,8 @@ use crate::{
 };
 
 impl ClusterState {
-    /// Void when a node has come, gone or started again since that was decided: it may be of another release.
+    /// Raises the level, unless a node has joined, left or restarted since the proposal was made, because that node may
+    /// run a different release.
     pub(super) fn raise_level(&mut self, level: FeatureLevel, nodes: &[(NodeId, Incarnation)]) -> Reply {
         let living = self.nodes.iter().filter(|(_, node)| node.state != NodeState::Gone);
         let is_same = living.filter_map(|(id, node)| Some((*id, node.incarnation?))).eq(nodes.iter().copied());

@@ -1,4 +1,4 @@
-//! Members are lost: who leads instead, and what begins again, empty.
+//! Handles the loss of members: chooses new primaries, and resets ranges that have no replica left.
 
 use crate::{
     cluster::{
@@ -8,12 +8,12 @@ use crate::{
     ids::{Incarnation, NodeId, RangeId},
 };
 
-/// What became of ranges.
+/// The effect of a node's loss on the ranges.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Toll {
-    /// Ranges that changed.
+    /// The number of ranges that changed.
     pub(super) touched: u32,
-    /// Those that lost their data.
+    /// The number of changed ranges that lost their data.
     pub(super) reset: u32,
 }
 
@@ -24,7 +24,8 @@ impl From<Toll> for Reply {
 }
 
 impl ClusterState {
-    /// Whoever is down leaves where somebody who is alive has everything; the others wait for it (rule L7).
+    /// Removes a node whose lease has expired from every range that has another live in-sync member. The other ranges
+    /// keep the node and wait for it to return (rule L7).
     pub(super) fn node_down(
         &mut self,
         index: u64,
@@ -51,8 +52,9 @@ impl ClusterState {
         Ok(toll.into())
     }
 
-    /// Takes `leaver` out of every range. Where it was the last member the range begins again, empty, at the next of
-    /// `heirs`, of which there is always one; this counts as a reset when `had_memory`.
+    /// Removes `leaver` from every range. A range whose last member it was restarts empty on the next node from
+    /// `heirs`, which must not run out. That counts as a reset only if `had_memory` is set, meaning that the leaver may
+    /// have held data.
     pub(super) fn end_memberships(
         &mut self,
         index: u64,
@@ -76,8 +78,8 @@ impl ClusterState {
         toll
     }
 
-    /// `record` when `leaver` is no member of it any more, or as close to that as can be: it stays in sync where no other
-    /// member `lives`. `None` when it is nothing to the range.
+    /// Returns `record` without `leaver`, with a new primary if necessary. Returns `None` if nothing changes, because
+    /// `leaver` is not a member or no other in-sync member is alive.
     fn left(
         &self,
         index: u64,
@@ -97,7 +99,8 @@ impl ClusterState {
         Some(if record.primary == Some(leaver) { rest.led_by(index, next) } else { rest })
     }
 
-    /// Who leads best among the members that live: the first that the plan names, else the longest in sync.
+    /// Chooses a new primary among the live in-sync members: the first one in the plan, or else the one that has been
+    /// in sync longest.
     fn successor(&self, range: RangeId, record: &RangeRecord, lives: &impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let fits = |id: &NodeId| record.has_member(*id) && lives(*id);
         let planned = self.plan.as_ref().and_then(|plan| plan.owners.get(usize::from(range.0)));
@@ -105,13 +108,13 @@ impl ClusterState {
         by_plan.or_else(|| record.in_sync.iter().map(|member| member.node).find(fits))
     }
 
-    /// Whether this is the node's current process, as far as the log knows.
+    /// Returns whether `incarnation` is the node's current one and the node is not `Gone`.
     fn runs_as(&self, id: NodeId, incarnation: Incarnation) -> bool {
         let is_it = |node: &Node| node.state != NodeState::Gone && node.incarnation == Some(incarnation);
         self.nodes.get(&id).is_some_and(is_it)
     }
 
-    /// The ids of all ranges, ascending.
+    /// Returns the ids of all ranges in ascending order.
     pub(super) fn range_ids(&self) -> impl Iterator<Item = RangeId> + use<> {
         (0..=u16::MAX).map(RangeId).take(self.ranges.len())
     }

@@ -1,4 +1,4 @@
-//! Operators drain nodes, remove them for good, and say how much they take.
+//! Applies the operator commands that drain a node, remove it permanently or set its weight.
 
 use super::nodes::WEIGHT_MAX;
 use crate::{
@@ -80,7 +80,8 @@ impl ClusterState {
         }
     }
 
-    /// Who may take over what `id` holds, by id.
+    /// Returns the other active nodes with a weight above zero, which can take over the ranges of `id`. They are sorted
+    /// by id.
     fn heirs_besides(&self, id: NodeId) -> Vec<NodeId> {
         let others = self.candidates().into_iter().filter(|other| other.id != id && other.weight > 0);
         others.map(|other| other.id).collect()

@@ -1,12 +1,15 @@
-//! The rule book: every change of the replicated state, and nothing else, happens here.
+//! The state machine. Every change of the replicated state happens in this folder, with one file per kind of command.
 //!
-//! Rules that hold for all commands:
-//! - The log index of an entry is the only source of fresh numbers (incarnation, epoch, membership, generation, version), so all
-//!   replicas compute the same ones.
-//! - A rejection leaves everything as it was, except `applied` and the memory of answers.
-//! - Records of ranges are written in one place (`roles`), which notes whom an entry touched.
-//! - A proposal that comes again is answered from memory. The memory is bounded: a retry has to come within the next
-//!   [`ANSWERS_MAX`] proposals.
+//! These invariants hold for all commands:
+//!
+//! - New incarnations, epochs, membership ids, generations and configuration versions are the entry's log index, so all
+//!   nodes compute the same values.
+//! - A rejected command changes only `applied`, the remembered outcomes and, if it is audited, the audit log.
+//! - Range layouts are written only in `roles`, which records the nodes whose role an entry changed (rule L5).
+//! - A retried proposal gets its remembered outcome, provided that it arrives within the next [`ANSWERS_MAX`]
+//!   proposals.
+//!
+//! Reading order: this file → `form`, `nodes` → `plan`, `ranges`, `roles` → `loss`, `members` → the rest in any order.
 
 mod access;
 mod audit;
@@ -32,15 +35,16 @@ use super::{
     state::ClusterState,
 };
 
-/// How many answers are remembered for proposals that are sent again. They travel in every snapshot, so they are few; a
-/// proposer retries within seconds, and commands are rare.
+/// The number of outcomes that are remembered for retried proposals. It is small because every snapshot includes them,
+/// and it suffices because proposers retry within seconds and commands are rare.
 pub const ANSWERS_MAX: usize = 1_024;
 
 impl ClusterState {
-    /// Applies the entry at `index`. Indexes ascend; gaps are entries that are not commands.
+    /// Applies the proposal at log index `index`. Indexes must increase, but may skip Raft entries that are not
+    /// commands.
     ///
     /// # Panics
-    /// In debug builds, when `index` is not above `applied`: the caller applied an entry twice.
+    /// In debug builds, if `index` is not above `applied`, which means that the caller applied an entry twice.
     pub fn apply(&mut self, index: u64, proposal: &Proposal) -> Outcome {
         debug_assert!(index > self.applied, "entry {index} comes after {}", self.applied);
         self.applied = index;
@@ -61,7 +65,7 @@ impl ClusterState {
                 self.form(index, (*cluster, *hash_seed), *range_bits, seeds, config, *default_backend)
             }
             _ if !self.is_formed() => Err(Rejection::NotFormed),
-            // In words that nodes of the last release can read in a snapshot.
+            // The outcome is stored in snapshots, so use a variant that nodes of the previous release can decode.
             _ if command.is_refused_below_its_level() && command.level() > self.level => {
                 Err(Rejection::BadConfig(Rejection::NeedsUpgrade.to_string()))
             }
@@ -105,7 +109,7 @@ impl ClusterState {
         }
     }
 
-    /// The outcome of the proposal with this id, if it has been applied and is still remembered.
+    /// Returns the outcome of the proposal with this id, if it has been applied and is still remembered.
     pub fn answer_to(&self, request: RequestId) -> Option<&Outcome> {
         if request.is_anonymous() {
             return None;
@@ -124,7 +128,7 @@ impl ClusterState {
     }
 }
 
-/// Commands after which no node may serve by the state before.
+/// Returns whether every node must apply this command before it continues to serve.
 fn is_barrier(command: &Command) -> bool {
     matches!(
         command,

@@ -1,4 +1,4 @@
-//! Namespaces and their generations.
+//! Applies the commands that create, remove, limit and clear namespaces.
 
 use crate::{
     cluster::{
@@ -68,7 +68,7 @@ impl ClusterState {
         Ok(Reply::Silenced(index))
     }
 
-    /// Copies stay silent for the other clears that are under way.
+    /// Ends one clear's suspension of replica reads. They stay suspended while other clears are in progress.
     pub(super) fn end_silence(&mut self, id: NamespaceId, backend: Backend, since: u64) -> Outcome {
         let namespace = self.namespaces.get_mut(&id).ok_or(Rejection::UnknownNamespace)?;
         if let Some(clears) = namespace.silent.get_mut(&backend) {

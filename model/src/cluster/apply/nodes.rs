@@ -1,4 +1,4 @@
-//! Nodes come, start again, and lose their memory or their disk.
+//! Applies the registration and the start of a node, including restarts and wiped data folders.
 
 use std::iter;
 
@@ -10,16 +10,16 @@ use crate::{
     ids::{Incarnation, NodeId},
 };
 
-/// Weight of a plain node.
+/// The default weight of a node.
 pub const WEIGHT_PLAIN: u32 = 100;
-/// Largest weight: a node a hundred times as big as a plain one. The ring gets a point for every part of a weight, so it
-/// is bounded. Weight 0 is legal: such a node takes no ranges.
+/// The maximum weight of a node, 100 times the default. It is limited because the number of a node's points on the hash
+/// ring grows with its weight. A weight of 0 is valid and gives the node no ranges.
 pub const WEIGHT_MAX: u32 = 10_000;
-/// Longest name of a zone, in bytes.
+/// The maximum length of a zone's name, in bytes.
 pub const ZONE_BYTES_MAX: usize = 64;
 
 impl Node {
-    /// One that has not started yet.
+    /// Creates a node that is registered but has not started yet.
     pub(super) fn new(birth: u64, addresses: &Addresses, zone: &str, weight: u32) -> Self {
         Self {
             birth,
@@ -86,7 +86,7 @@ impl ClusterState {
         }
         self.check_start(id, boot)?;
         let Some(node) = self.nodes.get_mut(&id) else { return Err(Rejection::UnknownNode(id)) };
-        // A node that is leaving goes on with that.
+        // A restart does not cancel a drain.
         let state = if node.state == NodeState::Leaving { NodeState::Leaving } else { NodeState::Active };
         let planned_as = basis(node);
         node.boot = boot;
@@ -98,18 +98,19 @@ impl ClusterState {
         if planned_as != basis(node) {
             self.nodes_changed_at = index;
         }
-        // Without an earlier incarnation nothing was lost now: what the node took over from a wiped one was counted then.
+        // A node's first start loses no data, so it does not count as a reset. Ranges inherited from a wiped node were
+        // counted at registration.
         self.end_memberships(index, id, iter::repeat(id), known.1.is_some());
         Ok(Reply::Started(Incarnation(index)))
     }
 
-    /// A living node whose data folder was replaced: it answers at this address no more. An empty address names nobody.
+    /// Returns the node that is registered at this RPC address and is not `Gone`. An empty address matches no node.
     fn living_at(&self, rpc: &str) -> Option<NodeId> {
         let lives_here = |node: &Node| node.state != NodeState::Gone && node.addresses.rpc == rpc;
         self.nodes.iter().find(|(_, node)| !rpc.is_empty() && lives_here(node)).map(|(id, _)| *id)
     }
 
-    /// The node whose place `id` took when it was registered, read back for a registration that is repeated.
+    /// Returns the wiped node that `id` replaced, so that a repeated registration gets the same result as the first.
     fn replaced_by(&self, id: NodeId) -> Option<NodeId> {
         let rpc = self.nodes.get(&id).map(|node| node.addresses.rpc.as_str()).filter(|rpc| !rpc.is_empty())?;
         let is_its_trace = |node: &Node| node.state == NodeState::Gone && node.addresses.rpc == rpc;
@@ -119,7 +120,7 @@ impl ClusterState {
     fn replace_wiped(&mut self, index: u64, wiped: NodeId, heir: NodeId) {
         let Some(node) = self.nodes.get_mut(&wiped) else { return };
         let had_memory = node.incarnation.is_some();
-        // A leaving one may be in the plan still, when moves were cancelled.
+        // A draining node may still be in the plan if moves were cancelled, so its removal also needs a new plan.
         if node.state != NodeState::Joining {
             self.nodes_changed_at = index;
         }
@@ -128,7 +129,7 @@ impl ClusterState {
     }
 }
 
-/// What plans are computed from; `None`: the node is not planned with.
+/// Returns the node's zone and weight, on which the plan depends, or `None` if the node is not active.
 fn basis(node: &Node) -> Option<(String, u32)> {
     (node.state == NodeState::Active).then(|| (node.zone.clone(), node.weight()))
 }

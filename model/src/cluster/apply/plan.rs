@@ -1,4 +1,4 @@
-//! The plan: set by the leader, or made of the present layout.
+//! Applies `SetPlan`, which stores the leader's plan, and `CancelMoves`, which makes the current layout the plan.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +33,7 @@ impl ClusterState {
         Ok(Reply::Done)
     }
 
-    /// Before the first plan there is nothing to cancel.
+    /// Drops all pending members and replaces the plan with the current layout. It does nothing before the first plan.
     pub(super) fn cancel_moves(&mut self, index: u64) -> Reply {
         let mut touched = 0;
         for range in self.range_ids() {
@@ -46,15 +46,17 @@ impl ClusterState {
                 self.ranges.iter().zip(&plan.owners).map(|(record, wanted)| self.settled(record, wanted)).collect();
             let owns = |id: &NodeId| owners.iter().any(|owners| owners.contains(id));
             let absent = plan.absent.into_iter().filter(|id| !owns(id)).collect();
-            // A plan that nodes have outdated stays due: it may be the one that restores what they lost.
+            // An outdated plan keeps its old id, so that the leader still computes a new one, which may be needed to
+            // replace lost replicas.
             let id = if plan.id < self.nodes_changed_at { plan.id } else { index };
             self.plan = Some(Plan { id, owners, absent });
         }
         Reply::Ranges { touched, reset: 0 }
     }
 
-    /// Owners that call for no move: the primary, members that were wanted, other members. As many as were wanted, so that
-    /// a range that has too many copies still lets one go; where copies are missing, those wanted in their place.
+    /// Returns the planned replicas of a range that require the fewest moves: the primary, then members that are in
+    /// `wanted`, then other members, then active nodes from `wanted`. The result is limited to the length of `wanted`,
+    /// so surplus replicas are still removed and missing ones still added.
     fn settled(&self, record: &RangeRecord, wanted: &[NodeId]) -> Vec<NodeId> {
         let members = || record.in_sync.iter().map(|member| member.node);
         let kept = wanted.iter().copied().filter(|id| record.has_member(*id));
@@ -64,7 +66,7 @@ impl ClusterState {
         all.filter(|id| seen.insert(*id)).take(wanted.len()).collect()
     }
 
-    /// `owners` without repetitions, if they fit the state.
+    /// Validates `owners` against the state, and returns it with duplicate nodes removed from each range.
     fn checked_owners(&self, index: u64, owners: &[Vec<NodeId>], computed_at: u64) -> Result<Vec<Vec<NodeId>>, String> {
         if computed_at >= index {
             return Err(format!("it was computed at {computed_at}, which is still to come"));

@@ -1,6 +1,8 @@
-//! Steps of single ranges: a copy is added, filled, promoted, retired; the primary changes hands.
+//! Applies the steps that change one range: adding, promoting and removing members, handing over the primary role, and
+//! resetting.
 //!
-//! Every step names the epoch in which it was decided, and most the membership; when the range has moved on, it is void.
+//! Every step names the epoch in which it was proposed, and most also name a membership. A step has no effect if either
+//! has changed.
 
 use crate::{
     cluster::{
@@ -34,8 +36,8 @@ impl ClusterState {
         })
     }
 
-    /// Copies that serve no longer, by their own word or because they are away. The primary is a member, so whoever may go is
-    /// never the last one.
+    /// Removes in-sync members that have stopped serving or are unreachable. The primary is never removed, so the range
+    /// always keeps a member.
     pub(super) fn removed(&mut self, index: u64, changes: &[Change]) -> Reply {
         self.each(index, changes, |_, record, change| {
             let may_go = record.in_sync.contains(&change.member) && record.primary != Some(change.member.node);
@@ -58,7 +60,8 @@ impl ClusterState {
         })
     }
 
-    /// Makes every step that `decide` does not find void and whose epoch is the range's.
+    /// Applies each step whose epoch is current and for which `decide` returns a new layout. Returns the number of
+    /// steps that changed a range.
     fn each<S: Step>(
         &mut self,
         index: u64,
@@ -76,8 +79,8 @@ impl ClusterState {
         Reply::Moved(made)
     }
 
-    /// Whether a replica may be added at this node. From feature level 4 on, a draining node may get one too, so that a stopping node can
-    /// leave its last replicas there if no other node is up.
+    /// Returns whether a replica may be added on this node. From feature level 4 on, this includes draining nodes, so
+    /// that a stopping node can evacuate its last replicas there if no other node is up.
     pub fn may_get_replicas(&self, id: NodeId) -> bool {
         let is_draining = self.nodes.get(&id).is_some_and(|node| node.state == NodeState::Leaving);
         self.is_active(id) || (is_draining && self.level >= FeatureLevel::V4)
@@ -88,7 +91,7 @@ impl ClusterState {
     }
 }
 
-/// Something about one range, decided in one of its epochs.
+/// A step that applies to one range in one epoch.
 trait Step {
     fn place(&self) -> (RangeId, Epoch);
 }
@@ -112,7 +115,8 @@ impl Step for Change {
 }
 
 impl RangeRecord {
-    /// The first term: all `owners` hold the same, nothing. There is at least one.
+    /// Returns the layout of an empty range in a new epoch. All `owners` are in sync because there is no data yet.
+    /// `owners` must not be empty.
     pub(super) fn begun(index: u64, owners: &[NodeId]) -> Self {
         Self {
             epoch: Epoch(index),
@@ -123,25 +127,28 @@ impl RangeRecord {
         }
     }
 
-    /// A term under `primary`, alone and empty; `is_loss`: data went with it.
+    /// Returns the layout of this range after it restarts empty with `primary` as its only member. `is_loss` increments
+    /// the count of resets.
     pub(super) fn begun_again(&self, index: u64, primary: NodeId, is_loss: bool) -> Self {
         let resets = self.resets.saturating_add(u32::from(is_loss));
         Self { resets, ..Self::begun(index, &[primary]) }
     }
 
-    /// A new term of the same members under `primary`. What was being filled was filled by the former one: it starts anew.
+    /// Returns this layout in a new epoch under `primary`. The pending member is dropped, because the former primary
+    /// was filling it.
     pub(super) fn led_by(&self, index: u64, primary: NodeId) -> Self {
         Self { epoch: Epoch(index), primary: Some(primary), pending: None, ..self.clone() }
     }
 
-    /// As it is, but for `node`, which is not in sync any more. The primary is the caller's business.
+    /// Returns this layout with `node` removed from the in-sync members. If `node` is the primary, the caller must
+    /// choose a new one.
     pub(super) fn without(&self, node: NodeId) -> Self {
         let mut record = self.clone();
         record.in_sync.retain(|member| member.node != node);
         record
     }
 
-    /// True when `node` is in sync.
+    /// Returns whether `node` is an in-sync member.
     pub(super) fn has_member(&self, node: NodeId) -> bool {
         self.in_sync.iter().any(|member| member.node == node)
     }

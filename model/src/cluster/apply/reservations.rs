@@ -1,7 +1,7 @@
-//! Admission of reservations: together they get at most half of either limit of a node.
+//! Admission of reservations: together they may use at most half of a node's memory limit and half of its item limit.
 //!
-//! Only a change that makes the reservations fit worse is refused. After the loss of a node they may not fit, and an operator must then be
-//! able to lower them one at a time.
+//! A change is rejected only if it causes or worsens overbooking. The reservations may stop fitting when a node is
+//! lost, and an operator must then be able to lower them one at a time.
 
 use crate::{
     cluster::{
@@ -14,7 +14,8 @@ use crate::{
 };
 
 impl ClusterState {
-    /// Sets both the quota and the reservation, or neither. A figure of `None` stays as it is.
+    /// Sets both the quota and the reservation, or neither. A `memory` or `items` of `None` leaves that part of the
+    /// reservation unchanged.
     pub(super) fn set_quota_and_reservation(
         &mut self,
         id: NamespaceId,

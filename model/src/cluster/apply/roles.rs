@@ -1,13 +1,15 @@
-//! The one place where records of ranges are written: it notes whose role an entry changed.
+//! The only place that writes range layouts, so that it can record the nodes whose role an entry changed.
 //!
-//! A lease is given only to a node that acts by the last entry that touched it (rule L5), so no command may forget this.
+//! A node gets a lease only after it has applied the last entry that changed its role (rule L5), so no command may
+//! bypass this module.
 
 use crate::{
     cluster::state::{ClusterState, RangeRecord},
     ids::{FeatureLevel, MembershipId, NodeId, RangeId},
 };
 
-/// What a node is to a range. A new term of the same primary is a new membership too: it began again.
+/// A node's role in one range. A reset onto the same primary also changes the role, because it assigns a new membership
+/// id.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Role {
     in_sync: Option<MembershipId>,
@@ -16,7 +18,8 @@ struct Role {
 }
 
 impl ClusterState {
-    /// Puts `record` in the place of the one of `range`; false when that changes nothing.
+    /// Replaces the layout of `range`, and updates `touched_at` and `deposed_at` for the affected nodes. Returns
+    /// whether the layout changed.
     pub(super) fn put_range(&mut self, index: u64, range: RangeId, record: RangeRecord) -> bool {
         let Some(place) = self.ranges.get_mut(usize::from(range.0)) else { return false };
         if *place == record {

@@ -1,4 +1,4 @@
-//! The data plane's settings.
+//! Validates and applies changes to the replication settings.
 
 use crate::{
     cluster::{
@@ -8,18 +8,19 @@ use crate::{
     ids::FeatureLevel,
 };
 
-/// Most copies of a range, and most that a write may ask for.
+/// The maximum of `replication_factor` and of `min_in_sync`.
 pub const COPIES_MAX: u8 = 5;
-/// Most bytes of the owners in a plan; the rest of its entry is for nodes that are absent.
+/// The maximum encoded size of a plan's replica lists, in bytes. The rest of the 64 KiB log entry is left for the list
+/// of absent nodes.
 const PLAN_BYTES_MAX: usize = 60_000;
-/// Longest that the cluster waits for a node that is down, in seconds: a day.
+/// The maximum of `rehome_after_s` and of `reset_after_s`, in seconds: one day.
 pub const WAIT_MAX_S: u32 = 86_400;
 
 impl ClusterState {
     pub(super) fn patch_settings(&mut self, index: u64, patch: &SettingsPatch) -> Outcome {
         let settings = patch.applied_to(&self.settings);
         settings.check().map_err(Rejection::BadSettings)?;
-        // The last release does not know this bound.
+        // Builds of level 0 do not check the plan's size, and all nodes must reach the same decision.
         let is_more = settings.replication_factor > self.settings.replication_factor;
         if is_more && self.level > FeatureLevel::V0 {
             check_plan(self.ranges.len(), settings.replication_factor).map_err(Rejection::BadSettings)?;
@@ -32,7 +33,8 @@ impl ClusterState {
     }
 }
 
-/// A plan names the copies of all ranges in one entry of the log, which has 64 KiB; a node's id takes two bytes of them.
+/// Rejects a replication factor whose plan would not fit into one 64 KiB log entry. Each range takes one byte, plus two
+/// for each replica's node id.
 fn check_plan(ranges: usize, copies: u8) -> Result<(), String> {
     let copies_max = PLAN_BYTES_MAX
         .checked_div(ranges)
@@ -46,7 +48,7 @@ fn check_plan(ranges: usize, copies: u8) -> Result<(), String> {
 }
 
 impl SettingsPatch {
-    /// `settings` with the fields of this patch in place.
+    /// Returns `settings` with this patch applied.
     pub fn applied_to(&self, settings: &Settings) -> Settings {
         Settings {
             replication_factor: self.replication_factor.unwrap_or(settings.replication_factor),
@@ -60,7 +62,7 @@ impl SettingsPatch {
 }
 
 impl Settings {
-    /// Says what is out of bounds.
+    /// Validates the settings, and returns a message for the first value that is out of range.
     pub fn check(&self) -> Result<(), String> {
         let Self { replication_factor: copies, min_in_sync, rehome_after_s, reset_after_s, .. } = *self;
         if !(1..=COPIES_MAX).contains(&copies) {

@@ -1,7 +1,10 @@
-//! The bytes of a [`ClusterState`], as snapshots hold them: one byte of version, then postcard.
+//! The serialized form of a [`ClusterState`] in snapshots: one version byte, followed by the postcard encoding.
 //!
-//! A change of any type that the state is made of is a new version, with a migration from the one before beside it; the
-//! golden test fails until both exist. One version a release is enough: the newest may still change until then.
+//! Changing any type in the state requires a new format version and a migration from the previous one. The golden test
+//! fails until both exist. One version per release is enough, because the newest version may change until it is
+//! released.
+//!
+//! `v1`, `v2` and `v3` convert the older versions, and `saved` adds a checksum for backups.
 
 mod saved;
 mod v1;
@@ -14,44 +17,44 @@ use thiserror::Error;
 use super::state::ClusterState;
 use crate::ids::FeatureLevel;
 
-/// The newest version that this program writes.
+/// The newest format version that this build writes.
 pub const FORMAT_VERSION: u8 = 4;
 
-/// Why bytes are not a state.
+/// An error in encoding or decoding a cluster state.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum FormatFault {
-    /// There are no bytes at all.
+    /// The input is empty.
     #[error("the cluster state is empty")]
     Empty,
-    /// Written by a program that this one does not understand.
+    /// The input has a format version that this build does not know.
     #[error(
         "the cluster state has format {found}; this program reads up to {FORMAT_VERSION}: run a newer version of it"
     )]
     UnknownVersion {
-        /// The version found.
+        /// The version byte of the input.
         found: u8,
     },
-    /// The version is known, the rest is damaged.
+    /// The version is known, but the rest of the input is corrupt.
     #[error("the cluster state is damaged: {0}")]
     Damaged(postcard::Error),
-    /// More bytes than the state needs.
+    /// This number of bytes remains after the end of the state.
     #[error("the cluster state is followed by {0} bytes that do not belong to it")]
     TrailingBytes(usize),
-    /// A backup that is not as it was written.
+    /// A backup's checksum does not match its contents.
     #[error("the backup is damaged or cut short: its checksum is wrong")]
     Changed,
-    /// The state cannot be written; a bug.
+    /// The state cannot be serialized, which indicates a bug.
     #[error("the cluster state cannot be written: {0}")]
     Unwritable(postcard::Error),
 }
 
 impl ClusterState {
-    /// This state as bytes of the newest version that all nodes read.
+    /// Serializes this state in the newest format version that all nodes can read.
     pub fn to_bytes(&self) -> Result<Vec<u8>, FormatFault> {
         self.to_bytes_for(self.level)
     }
 
-    /// This state as bytes that a program of `level` reads. What such a program does not know is left out.
+    /// Serializes this state for a process at feature level `level`, omitting the fields that it does not know.
     pub fn to_bytes_for(&self, level: FeatureLevel) -> Result<Vec<u8>, FormatFault> {
         let bytes = match level {
             FeatureLevel::V0 => postcard::to_extend(&v2::ClusterState::from(self.clone()), vec![v2::VERSION]),
@@ -61,7 +64,7 @@ impl ClusterState {
         bytes.map_err(FormatFault::Unwritable)
     }
 
-    /// Reads a state of any version that this program knows.
+    /// Deserializes a state in any format version that this build knows.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, FormatFault> {
         match bytes.split_first() {
             None => Err(FormatFault::Empty),
@@ -74,7 +77,7 @@ impl ClusterState {
     }
 }
 
-/// All of `body` as one value.
+/// Deserializes one value from `body`, and rejects trailing bytes.
 fn whole<T: DeserializeOwned>(body: &[u8]) -> Result<T, FormatFault> {
     match postcard::take_from_bytes(body).map_err(FormatFault::Damaged)? {
         (value, []) => Ok(value),

@@ -1,4 +1,4 @@
-//! A state as operators keep it: the bytes of a snapshot, and a checksum behind them.
+//! The backup format of the cluster state: the bytes of a snapshot, followed by a checksum.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -6,14 +6,14 @@ use super::FormatFault;
 use crate::cluster::state::ClusterState;
 
 impl ClusterState {
-    /// This state as a backup.
+    /// Serializes this state as a backup, without the audit log and the outcomes of recent proposals.
     pub fn to_saved(&self) -> Result<Vec<u8>, FormatFault> {
         let mut bytes = self.without_memory().to_bytes()?;
         bytes.extend(xxh3_64(&bytes).to_le_bytes());
         Ok(bytes)
     }
 
-    /// Reads a backup of any version that this program knows.
+    /// Verifies a backup's checksum and deserializes it, in any format version that this build knows.
     pub fn from_saved(bytes: &[u8]) -> Result<Self, FormatFault> {
         let (state, sum) = bytes.split_last_chunk::<8>().ok_or(FormatFault::Changed)?;
         if xxh3_64(state) != u64::from_le_bytes(*sum) {

@@ -9,7 +9,7 @@ use crate::{
     ids::{ClusterId, Epoch, FeatureLevel, Generation, Incarnation, KeyId, MembershipId, NamespaceId, NodeId, RangeId},
 };
 
-/// Bytes written by the first version that had a format. They must stay readable for ever.
+/// A state in format version 1. These bytes must always stay readable.
 const GOLDEN_V1: &str = concat!(
     "01f0bdf3d589cf959a124d0108030202010b03010206623a3734303006623a37353030017a960101020c000006633a37",
     "34303006633a373530300179640002030101010103000003010101010300000103020101010102010764656661756c74",
@@ -18,7 +18,8 @@ const GOLDEN_V1: &str = concat!(
     "000102000507010a",
 );
 
-/// Bytes of [`sample_v2`]. They must stay readable for ever, and be written while there are nodes that read no others.
+/// The encoding of [`sample_v2`] in format version 2. It must always stay readable, and is still written while the
+/// cluster is at level 0.
 const GOLDEN_V2: &str = concat!(
     "02f0bdf3d589cf959a124d0112050f0d04010b03010206623a3734303006623a37353030017a9601020500020c030103",
     "06623a3734303006623a37353030017a960101050128030d03010406623a3734303006623a37353030017a9601010c00",
@@ -35,7 +36,7 @@ const GOLDEN_V2: &str = concat!(
     "7406800101110207",
 );
 
-/// Bytes of [`sample`].
+/// The encoding of [`sample`] in format version 3.
 const GOLDEN_V3: &str = concat!(
     "03f0bdf3d589cf959a124d0116050f1504010b03010206623a3734303006623a37353030017a9601020500020c030103",
     "06623a3734303006623a37353030017a960101050128030d03010406623a3734303006623a37353030017a9601010c00",
@@ -88,7 +89,7 @@ fn applied(commands: Vec<Command>) -> ClusterState {
     state
 }
 
-/// What [`GOLDEN_V1`] holds, as the first version would have seen it.
+/// Returns the state that [`GOLDEN_V1`] encodes.
 fn sample_v1() -> ClusterState {
     let mut state = applied(vec![
         form(1),
@@ -113,7 +114,7 @@ fn sample_v1() -> ClusterState {
     state
 }
 
-/// What was new with version 3, on top of [`sample_v2`].
+/// Returns [`sample_v2`] plus the fields that format version 3 added.
 fn sample() -> ClusterState {
     let mut state = sample_v2();
     state.level = FeatureLevel::V1;
@@ -135,7 +136,7 @@ fn sample() -> ClusterState {
     state
 }
 
-/// The same of the second version.
+/// Returns the state that [`GOLDEN_V2`] encodes.
 fn sample_v2() -> ClusterState {
     let (namespace, backend) = (NamespaceId(6), Backend::Memory);
     let to = |range, to| Move { range: RangeId(range), epoch: Epoch(5), to: NodeId(to) };
@@ -193,7 +194,8 @@ fn access_key() -> AccessKey {
     }
 }
 
-/// Every kind of answer of that time, with texts that no change of wording touches.
+/// Returns every kind of outcome of format version 2. Their strings are fixed, so that rewording a message cannot
+/// change the golden bytes.
 fn outcomes_v2() -> Vec<Outcome> {
     let text = || "t".to_owned();
     let rejections = vec![

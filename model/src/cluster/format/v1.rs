@@ -1,7 +1,7 @@
-//! Version 1: ranges had one copy each, and nodes no leases.
+//! Format version 1, in which each range had one replica and nodes had no leases.
 //!
-//! Types that are the same today are taken from there; one that changes is to be copied here as it was. Enums have only
-//! grown at their ends since.
+//! Unchanged types are imported from the current state. Before changing one of them, copy its old definition here.
+//! Enums can be shared as long as variants are only appended.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,7 +17,7 @@ use crate::{
     ids::{ClusterId, Generation, Incarnation, NamespaceId, NodeId},
 };
 
-/// The version that is read here.
+/// The version byte of this format.
 pub(super) const VERSION: u8 = 1;
 
 #[derive(Deserialize)]
@@ -96,8 +96,8 @@ enum Reply {
     Config(CacheConfig, u64),
 }
 
-/// Nobody holds a lease of a cluster of that time: its processes are followed by new ones, which are touched when they start.
-/// So `touched_at` and `barrier_at` begin at zero. The number of copies stays as it was stored.
+/// `touched_at` and `barrier_at` start at zero. That is safe because no process holds a lease in a version 1 cluster,
+/// and each node's restart updates its `touched_at`. The stored replication factor is kept.
 impl From<ClusterState> for state::ClusterState {
     fn from(old: ClusterState) -> Self {
         Self {
@@ -165,7 +165,7 @@ impl From<ConfigRecord> for state::ConfigRecord {
     }
 }
 
-/// `lfu` did not age then.
+/// In version 1 the `lfu` policy had no aging.
 impl From<CacheConfig> for config::CacheConfig {
     fn from(old: CacheConfig) -> Self {
         Self {

@@ -1,8 +1,8 @@
-//! Version 2: from before there were feature levels. Written for nodes and routers of that release, too, while the cluster's
-//! level is the first; what came later is empty then.
+//! Format version 2, which predates feature levels. It is still written for nodes and routers at level 0, where all
+//! newer fields are empty.
 //!
-//! Types that are the same today are taken from there; one that changes is to be copied here as it was, with both conversions.
-//! Enums have only grown at their ends since.
+//! Unchanged types are imported from the current state. Before changing one of them, copy its old definition here, with
+//! conversions in both directions. Enums can be shared as long as variants are only appended.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -19,7 +19,7 @@ use crate::{
     ids::{ClusterId, Generation, KeyId, NamespaceId, NodeId},
 };
 
-/// The version that is read and written here.
+/// The version byte of this format.
 pub(super) const VERSION: u8 = 2;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,10 +1,12 @@
-//! Version 3, of feature levels 1 and 2: the current state without its last three fields, from the reservations on.
+//! Format version 3, for feature levels 1 and 2: the current state without its last three fields, starting at
+//! `reservations`.
 //!
-//! Postcard writes a struct as its fields in order, so version 3 is a prefix of version 4. The golden tests fail if that stops being true.
+//! Postcard writes a struct as its fields in order, so version 3 is a prefix of version 4. The golden tests fail if
+//! that stops being true.
 
 use crate::cluster::state::ClusterState;
 
-/// The version that is read and written here.
+/// The version byte of this format.
 pub(super) const VERSION: u8 = 3;
 
 /// Postcard's encoding of three empty maps.

@@ -10,7 +10,8 @@ use crate::{
     ids::{ClusterId, Epoch, Incarnation, KeyId, MembershipId, NamespaceId, NodeId, RangeId},
 };
 
-/// Bytes of [`first_commands`] as the releases without levels wrote them. Logs hold them for ever.
+/// The encoding of [`first_commands`] by builds of level 0. Old Raft logs contain these bytes, so they must never
+/// change.
 const GOLDEN: &str = concat!(
     "0003040501010703613a3103613a32000080808032904e901cac0200000000010703613a3103613a32017a6402010702",
     "03613a3103613a32017a6403010101080102040102050105017406060706000806000080808032904e901cac02000000",
@@ -20,7 +21,7 @@ const GOLDEN: &str = concat!(
     "081701090202020202020202020202020202020202020202020202020202020202020202081702091703010907",
 );
 
-/// Every command of that time.
+/// Returns one example of every command of level 0.
 fn first_commands() -> Vec<Command> {
     let (node, namespace, backend) = (NodeId(1), NamespaceId(6), Backend::Memory);
     let addresses = Addresses { rpc: "a:1".into(), health: "a:2".into() };
@@ -129,7 +130,8 @@ fn members_stay_while_they_are_away_once_all_nodes_can_read_how_one_is_excluded(
     }
 }
 
-/// A leader of that release appends what it refuses itself and new nodes take: replicas of one log would differ for good.
+/// A leader of the previous release appends commands that its own state machine rejects. If upgraded nodes accepted
+/// them, the nodes' states would diverge permanently.
 #[test]
 fn a_policy_that_the_last_release_does_not_know_waits_for_all_nodes() {
     let mut world = World::started(1);

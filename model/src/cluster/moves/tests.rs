@@ -29,7 +29,7 @@ fn moves_name_who_is_filled_by_whom_who_lets_go_and_who_leads() {
         primary: primary.map(NodeId),
     };
     let expected = [
-        planned(0, 1, &[4, 3], &[1, 2], Some(4)), // 4 is pending only
+        planned(0, 1, &[4, 3], &[1, 2], Some(4)), // Node 4 is only pending, so it still counts as a fill.
         planned(1, 2, &[], &[], Some(3)),
         planned(2, 3, &[], &[4], None),
         planned(3, 4, &[2], &[], None),

@@ -1,4 +1,4 @@
-//! The entries that the audit log keeps when it is full.
+//! Tests of which entries the audit log keeps when it is full.
 
 use crate::{
     cluster::{Caller, Command, audit::AUDIT_CHANGES_MAX, world::World},
@@ -6,7 +6,7 @@ use crate::{
     ids::FeatureLevel,
 };
 
-/// Every command that a credential without the `admin` scope can put into the log.
+/// Returns every command that a credential without the `admin` scope can put into the audit log.
 fn commands_of_tenants(world: &World) -> [Command; 2] {
     let namespace = world.default_namespace();
     [
@@ -15,7 +15,7 @@ fn commands_of_tenants(world: &World) -> [Command; 2] {
     ]
 }
 
-/// The actions of the administrator that are left after a tenant has filled the log, the newest first.
+/// Returns the administrator's actions that remain after a tenant has flooded the audit log, newest first.
 fn actions_left_after_flood(level: FeatureLevel) -> Vec<String> {
     let by = |who: &str| Caller { who: who.into(), ..Caller::default() };
     let mut world = World::copied(3, 2);

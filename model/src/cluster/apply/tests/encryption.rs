@@ -4,7 +4,8 @@ use crate::{
     ids::NodeId,
 };
 
-/// `a1` is a key with the id `a` and the mark 1.
+/// Returns the command with which a node reports its encryption keys. `a1` stands for a key with the id `a` and the
+/// fingerprint 1.
 fn say(node: u64, boot: u64, keys: &[&str]) -> Command {
     let key = |text: &&str| ValueKey { id: text[..1].to_owned(), mark: text[1..].parse().unwrap() };
     let keys = ValueKeys { boot, keys: keys.iter().map(key).collect() };
@@ -21,7 +22,7 @@ fn encryption(world: &World, is_on: bool) -> Command {
     }
 }
 
-/// Nodes that have started with these keys.
+/// Returns a cluster with one started node for each list of encryption keys.
 fn started(keys: &[&[&str]]) -> World {
     let mut world = World::formed(keys.len() as u64);
     for (id, keys) in (1..).zip(keys) {
@@ -96,7 +97,7 @@ fn keys_change_one_node_after_the_other_and_all_at_once() {
             assert!(world.start(node, boot).is_ok(), "node {node} with {keys:?}");
         }
     }
-    // All were stopped: whoever comes first waits until the others have said what they bring.
+    // All nodes restart with a new key. The first node cannot start until the others have reported the new key too.
     world.apply(say(1, 5, &["c3"])).unwrap();
     assert!(world.start(1, 5).is_err());
     world.apply(say(2, 5, &["c3"])).unwrap();

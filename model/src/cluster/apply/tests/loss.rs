@@ -72,7 +72,8 @@ fn a_pending_copy_that_is_down_is_given_up() {
     assert_eq!((world.range(0).pending, world.in_sync(1)), (None, vec![2]));
 }
 
-/// Range 0 is held by 1, 2, 3 and 4, in this order; the plan prefers 3, and 5 is pending.
+/// Returns a cluster in which range 0 is on nodes 1, 2, 3 and 4, in this order, and node 5 is pending. Of the in-sync
+/// members, the plan lists node 3 first.
 fn with_a_wish_for_3() -> World {
     let mut world = World::copied(5, 4);
     let mut owners = world.state.plan.clone().unwrap().owners;

@@ -65,7 +65,8 @@ fn a_drain_is_cancelled_also_when_nobody_else_is_active() {
 
 #[test]
 fn the_wipe_of_a_draining_node_calls_for_a_new_plan() {
-    // When moves were cancelled it is in the plan still, and nobody else would be filled in its place.
+    // After `CancelMoves` the draining node is still in the plan. Without a new plan, its lost replicas would never be
+    // replaced.
     let mut world = World::copied(3, 2);
     world.apply(drain(2, false)).unwrap();
     world.plan(vec![vec![NodeId(1), NodeId(3)]; 4]).unwrap();

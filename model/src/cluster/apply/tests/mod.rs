@@ -1,4 +1,4 @@
-//! Tests of the rule book: tables by theme, and properties over random sequences of commands.
+//! Tests of the state machine: examples grouped by topic, and property tests over random command sequences.
 
 mod access;
 mod audit;

@@ -6,7 +6,7 @@ use crate::{
     ids::{Epoch, FeatureLevel, MembershipId, NodeId, RangeId},
 };
 
-/// `made` of the steps are made; all others are void, so that sending the same again makes none.
+/// Asserts that `command` applies exactly `made` of its steps, and that applying it again changes nothing.
 fn assert_makes(world: &mut World, command: &Command, made: u32) {
     assert_eq!(world.apply(command.clone()), Ok(Reply::Moved(made)));
     let before = world.state.clone();
@@ -46,16 +46,16 @@ fn only_an_active_node_that_is_no_member_is_added_and_one_at_a_time() {
     let unknown = Move { range: RangeId(9), epoch: world.range(0).epoch, to: NodeId(3) };
     let moves = vec![
         earlier(world.step(0, 3)),
-        world.step(0, 1), // the primary
-        world.step(0, 2), // a copy
-        world.step(0, 4), // leaving
-        world.step(0, 5), // joining
-        world.step(0, 9), // unknown
+        world.step(0, 1), // Ignored: node 1 is the primary.
+        world.step(0, 2), // Ignored: node 2 is already a replica.
+        world.step(0, 4), // Ignored: node 4 is draining.
+        world.step(0, 5), // Ignored: node 5 has not started.
+        world.step(0, 9), // Ignored: node 9 does not exist.
         unknown,
-        world.step(0, 3), // good
-        world.step(0, 3), // is pending by then
-        world.step(1, 1), // good
-        world.step(1, 4), // another is pending
+        world.step(0, 3), // This step is applied.
+        world.step(0, 3), // Ignored: the previous step made node 3 pending.
+        world.step(1, 1), // This step is applied.
+        world.step(1, 4), // Ignored: range 1 already has a pending member.
     ];
     assert_makes(&mut world, &Command::AddPending { moves }, 2);
     assert_eq!(world.range(0).pending.unwrap().node, NodeId(3));
@@ -72,7 +72,7 @@ fn nothing_happens_to_ranges_that_were_never_assigned() {
     assert_makes(&mut world, &Command::Reset { restarts }, 0);
 }
 
-/// A range's epoch and membership as they are, and each wrong in one way.
+/// Returns variants of `good` that each have one wrong field.
 fn near_misses(good: Change) -> Vec<Change> {
     let member = good.member;
     vec![
@@ -105,7 +105,8 @@ fn cancelling_and_promoting_need_the_very_membership() {
     assert_eq!(world.in_sync(0), [1, 2]);
 }
 
-/// The two ways in which a copy goes alone: by its own word, and because its range waits for it.
+/// The two commands that remove a single replica: `Removed` after it has stopped serving, and `Exclude` when it is
+/// unreachable.
 const ENDS: [fn(Vec<Change>) -> Command; 2] =
     [|changes| Command::Removed { changes }, |changes| Command::Exclude { changes }];
 
@@ -155,12 +156,12 @@ fn a_handover_is_a_new_epoch_of_the_same_members_without_a_pending_one() {
     let index = world.state.applied + 1;
     let moves = vec![
         earlier(world.step(0, 2)),
-        world.step(0, 1), // is the primary
-        world.step(0, 3), // is not in sync
-        world.step(0, 9), // unknown
-        world.step(0, 2), // good
-        world.step(1, 3), // good
-        world.step(0, 1), // void by then
+        world.step(0, 1), // Ignored: node 1 is already the primary.
+        world.step(0, 3), // Ignored: node 3 is only pending.
+        world.step(0, 9), // Ignored: node 9 does not exist.
+        world.step(0, 2), // This step is applied.
+        world.step(1, 3), // This step is applied.
+        world.step(0, 1), // Ignored: the handover to node 2 ended this epoch.
     ];
     assert_makes(&mut world, &Command::Handover { moves }, 2);
     let record = world.range(0);

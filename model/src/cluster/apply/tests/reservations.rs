@@ -1,4 +1,4 @@
-//! Admission of reservations.
+//! Tests of the admission of reservations.
 
 use crate::{
     cluster::{

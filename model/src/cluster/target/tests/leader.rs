@@ -1,4 +1,4 @@
-//! A leader and primaries that do what the state asks for, without data and at once.
+//! A simulated leader and primaries that carry out the plan instantly, because the ranges hold no data.
 
 use std::collections::BTreeSet;
 
@@ -11,21 +11,21 @@ use crate::{
     ids::{ClusterId, Incarnation, NodeId, RangeId},
 };
 
-/// Steps of one kind that one round takes at most, so that most states on the way are seen.
+/// The maximum number of steps of one kind per round. It is small, so that the tests see most intermediate states.
 const STEPS_MAX: usize = 12;
-/// A cluster of 64 ranges that is not at rest by then never will be.
+/// The number of rounds after which a cluster of 64 ranges must have converged.
 const ROUNDS_MAX: u32 = 200;
 
-/// A cluster whose ranges hold nothing.
+/// A simulated cluster whose ranges hold no data.
 pub(super) struct Cluster {
     pub(super) state: ClusterState,
-    /// Nodes without a lease.
+    /// The nodes that have no lease.
     pub(super) down: BTreeSet<NodeId>,
     births: u64,
 }
 
 impl Cluster {
-    /// One node, started.
+    /// Forms a cluster of one started node.
     pub(super) fn formed() -> Self {
         let mut cluster = Self { state: ClusterState::default(), down: BTreeSet::new(), births: 1 };
         let seed = Seed { id: NodeId(1), birth: 1, addresses: addresses("n0") };
@@ -57,7 +57,7 @@ impl Cluster {
         self.down.remove(&node);
     }
 
-    /// A new node, or a wiped one when the host is taken.
+    /// Registers and starts a node. If the host is already in use, the new node replaces a wiped one.
     pub(super) fn join(&mut self, host: u8, weight: u32, zone: u8) {
         self.births += 1;
         let (birth, addresses) = (self.births, addresses(&format!("n{host}")));
@@ -68,7 +68,7 @@ impl Cluster {
         }
     }
 
-    /// Does what the state asks for; how many changes that were.
+    /// Runs one round of the leader's and primaries' duties, and returns the number of changes.
     pub(super) fn round(&mut self) -> usize {
         let taken_out = self.take_out();
         let mut made = self.plan() + taken_out;
@@ -91,7 +91,7 @@ impl Cluster {
         made + self.moves(Self::lost, |moves| Command::Reset { restarts: restarts(&state, moves) })
     }
 
-    /// Rounds until there is nothing left to do.
+    /// Runs rounds until one makes no change.
     pub(super) fn settle(&mut self) {
         for _ in 0..ROUNDS_MAX {
             if self.round() == 0 {
@@ -101,7 +101,7 @@ impl Cluster {
         panic!("no rest after {ROUNDS_MAX} rounds: {:?}", self.state);
     }
 
-    /// How often ranges lost their data.
+    /// Returns the total number of times that ranges lost their data.
     pub(super) fn resets(&self) -> u32 {
         self.state.ranges.iter().map(|record| record.resets).sum()
     }
@@ -137,7 +137,7 @@ impl Cluster {
         1
     }
 
-    /// Proposes `which` of all memberships, as `command`.
+    /// Applies `command` to the members that `which` selects.
     fn changes(
         &mut self,
         which: impl Fn(&RangeRecord, &Member, &[NodeId]) -> bool,
@@ -152,7 +152,7 @@ impl Cluster {
         self.made(command(changes), count)
     }
 
-    /// Proposes the node that `which` gives for ranges, as `command`.
+    /// Applies `command` to the ranges for which `which` returns a node.
     fn moves(
         &mut self,
         which: impl Fn(&Self, &RangeRecord, &[NodeId]) -> Option<NodeId>,
@@ -166,7 +166,7 @@ impl Cluster {
         self.made(command(moves), count)
     }
 
-    /// Nothing comes between, so no step is void.
+    /// Applies `command` and asserts that all `count` steps took effect, since nothing runs concurrently.
     fn made(&mut self, command: Command, count: usize) -> usize {
         if count > 0 {
             assert_eq!(self.apply(command.clone()), Ok(Reply::Moved(count as u32)), "{command:?}");

@@ -1,4 +1,4 @@
-//! A leader that follows its plans arrives.
+//! Tests that a leader which follows its plans brings the layout to the planned placement.
 
 mod leader;
 
@@ -12,10 +12,10 @@ use crate::{
     ids::NodeId,
 };
 
-/// What happens to a cluster whose leader keeps planning and moving. Nodes are counted off among those that are not gone.
+/// An event in a cluster whose leader keeps rebalancing. `nth` selects one of the nodes that are not `Gone`.
 #[derive(Clone, Debug)]
 enum Event {
-    /// A host that is taken already means that its disk was wiped.
+    /// A node joins. If the host is already in use, this simulates a wiped disk.
     Join {
         host: u8,
         weight: u32,
@@ -61,7 +61,7 @@ fn event() -> impl Strategy<Value = Event> {
 }
 
 impl Cluster {
-    /// Lets the event happen, unless that left nobody who could own a range.
+    /// Applies the event, unless it would leave no node that can hold ranges.
     fn happen(&mut self, event: &Event) {
         match event {
             Event::Join { host, weight, zone } => self.join(*host, *weight, *zone),
@@ -105,7 +105,7 @@ impl Cluster {
         *living[nth % living.len()].0
     }
 
-    /// Every range is held by whom the plan names, and as many as there should be.
+    /// Asserts that every range has exactly its planned replicas, and that their number is correct.
     fn assert_at_rest(&self) {
         let plan = self.state.plan.as_ref().unwrap();
         let able = self.state.candidates_without(&plan.absent).iter().filter(|node| node.weight > 0).count();
@@ -136,7 +136,8 @@ proptest! {
             cluster.happen(event);
             (0..*rounds).for_each(|_| _ = cluster.round());
         }
-        // The present layout is no longer the plan of a leader that was told to leave it so.
+        // `CancelMoves` may have frozen an unbalanced layout. Changing the replication factor and back forces a new
+        // plan.
         cluster.happen(&Event::Copies(copies % 3 + 1));
         cluster.happen(&Event::Copies(copies));
         cluster.settle();
@@ -163,7 +164,8 @@ proptest! {
     }
 }
 
-/// The plan counts on a node whose drain was cancelled: if it then dies, its copies must be restored elsewhere.
+/// `CancelMoves` keeps a draining node in the plan. If that node then dies, its replicas must be recreated on other
+/// nodes.
 #[test]
 fn what_a_draining_node_kept_when_moves_were_cancelled_begins_again_elsewhere_once_it_is_down() {
     let mut cluster = Cluster::formed();

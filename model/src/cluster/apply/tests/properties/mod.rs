@@ -1,4 +1,4 @@
-//! What holds after any sequence of commands, valid and invalid.
+//! Property tests of the state machine over random sequences of valid and invalid commands.
 
 mod steps;
 
@@ -15,8 +15,8 @@ use crate::{
     ids::{Epoch, FeatureLevel, MembershipId, NodeId},
 };
 
-/// Applies `drafts` with gaps between the indexes to three founders, who serve; gives the proposals too, so that they can be
-/// replayed.
+/// Applies `drafts` to a serving three-node cluster, leaving gaps between the log indexes. Returns the proposals, so
+/// that they can be replayed.
 fn run(
     drafts: &[(Draft, u64)],
     mut after_each: impl FnMut(&ClusterState, &ClusterState, &Command, &Outcome),
@@ -46,7 +46,8 @@ fn drafts() -> impl Strategy<Value = Vec<(Draft, u64)>> {
     vec((draft(), 0..3_u64), 0..80)
 }
 
-/// What `node` is to every range: in sync, pending, primary since.
+/// Returns the role of `node` in every range: its in-sync membership, its pending membership, and the epoch if it is
+/// the primary.
 fn roles(state: &ClusterState, node: NodeId) -> Vec<(Option<MembershipId>, Option<MembershipId>, Option<Epoch>)> {
     let role = |record: &RangeRecord| {
         let in_sync = record.in_sync.iter().find(|member| member.node == node).map(|member| member.membership);
@@ -56,7 +57,7 @@ fn roles(state: &ClusterState, node: NodeId) -> Vec<(Option<MembershipId>, Optio
     state.ranges.iter().map(role).collect()
 }
 
-/// The only commands that may change who is in sync other than by adding the pending one.
+/// Returns whether `command` may remove in-sync members. Other commands may only promote the pending member.
 fn ends_memberships(command: &Command) -> bool {
     use Command::{Exclude, NodeDown, NodeStart, Register, RemoveNode, Removed, Reset};
     matches!(
@@ -198,7 +199,7 @@ fn the_sequences_reach_every_command_both_ways() {
     assert!(counted.is_ok(), "{counted:?}");
     let did = mem::take(&mut *did.borrow_mut());
     println!("commands: [refused or void, made]\n{did:#?}");
-    // `CancelMoves` is never refused; a formed cluster is not formed again.
+    // `CancelMoves` is never rejected, and `Form` always is, because the cluster is already formed.
     let is_rare = |name: &str, made: usize| [("CancelMoves", 0), ("Form", 1)].contains(&(name, made));
     assert_eq!(did.len(), 24);
     for (name, counts) in &did {

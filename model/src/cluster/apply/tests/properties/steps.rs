@@ -1,4 +1,5 @@
-//! Commands from a small world, so that they meet: ids, births and addresses repeat, most epochs are the present ones.
+//! Generators of random commands. Ids, births and addresses come from small sets, and most epochs are current, so that
+//! commands interact.
 
 use proptest::{collection::vec, option, prelude::*};
 
@@ -11,7 +12,7 @@ use crate::{
     ids::{Epoch, Incarnation, MembershipId, NamespaceId, NodeId, RangeId},
 };
 
-/// One range and one node of it; some epochs and memberships are wrong.
+/// A random choice of a range and a node. `is_stale` makes the step's epoch or membership outdated.
 #[derive(Clone, Debug)]
 pub(super) struct Pick {
     range: u16,
@@ -30,10 +31,10 @@ pub(super) enum Step {
     Reset,
 }
 
-/// A command that is made complete from the state that it meets.
+/// A partial command, which is completed from the state to which it is applied.
 #[derive(Clone, Debug)]
 pub(super) enum Draft {
-    /// `birth` and `host` of a node that is new, unless given.
+    /// Registers a node. A `birth` or `host` of `None` is replaced with an unused one.
     Register {
         birth: Option<u64>,
         host: Option<u64>,
@@ -45,7 +46,7 @@ pub(super) enum Draft {
         boots: u64,
         zone: u8,
     },
-    /// `owners` are counted off among the active nodes, unless they are `raw`.
+    /// Sets a plan. `owners` are indexes into the active nodes, or literal node ids if `is_raw` is set.
     Plan {
         owners: Vec<Vec<u64>>,
         absent: Vec<u64>,
@@ -134,7 +135,7 @@ fn of_configs() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// `draft` as a command to a cluster in this state.
+/// Completes `draft` into a command for `state`.
 pub(super) fn command(state: &ClusterState, draft: &Draft) -> Command {
     match draft {
         Draft::Register { birth, host, weight } => Command::Register {
@@ -173,7 +174,7 @@ pub(super) fn command(state: &ClusterState, draft: &Draft) -> Command {
     }
 }
 
-/// Most namespaces and silences are present ones.
+/// Rewrites most namespace ids and `Silence` indexes in `command` to ones that exist in `state`.
 fn of_namespace(state: &ClusterState, mut command: Command) -> Command {
     use Command::{Clear, EndSilence, PatchConfig, PutConfig, RemoveNamespace, Silence};
     if let Clear { namespace, .. }
