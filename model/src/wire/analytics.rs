@@ -1,7 +1,7 @@
-//! How a (namespace, backend) is used and what it holds, in parts that merge exactly.
+//! Analytics of one namespace on one backend, in a form that routers can merge across nodes.
 //!
-//! Three calls: what a node has counted (`Method::Analytics`) and how its last hour was (`Method::History`), which cost next to
-//! nothing to ask, and what it finds when it looks at the records (`Method::Survey`). How each part merges is in `crate::stats`.
+//! `Method::Analytics` returns a node's usage counters, and `Method::History` its per-minute history of the last hour.
+//! Both are cheap. `Method::Survey` scans the records. The code that merges the responses is in `crate::stats`.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,212 +11,218 @@ use crate::{
     ids::{NamespaceId, RangeId},
 };
 
-/// Asks a node for what it has counted.
+/// A request for a node's usage counters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnalyticsRequest {
-    /// The namespace.
+    /// The namespace to report on.
     pub namespace: NamespaceId,
-    /// The backend.
+    /// The backend to report on.
     pub backend: Backend,
-    /// Most hot keys to return; bounds the answer.
+    /// The maximum number of hot keys to return, which limits the size of the response.
     pub hot_keys_max: u32,
 }
 
-/// The answer.
+/// The response to an [`AnalyticsRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnalyticsReply {
-    /// `applied` of the node's state.
+    /// The node's applied index.
     pub view: u64,
-    /// The figures.
+    /// The node's usage counters.
     pub usage: Usage,
 }
 
-/// What was counted of one (namespace, backend), by one node or by many, since the nodes' processes began.
+/// The usage counters of one namespace on one backend since the process started, either of one node or merged from
+/// several.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// Keys used most.
+    /// The most frequently used keys.
     pub hot_keys: HotKeys,
-    /// Use by prefix of the key.
+    /// Hits, misses and writes by key prefix.
     pub prefixes: Prefixes,
-    /// Use by minute, ascending; minutes without any are left out.
+    /// Usage per minute in ascending order. Minutes without activity are omitted.
     pub minutes: Vec<Minute>,
-    /// Operations of late.
+    /// The number of operations in the last 1, 5 and 15 minutes.
     pub recent: Recent,
-    /// Evictions by cause.
+    /// The number of evictions by cause.
     pub evictions: EvictionCauses,
-    /// Operations by kind, as the nodes executed them.
+    /// The count and latency of each kind of operation, measured at the nodes.
     pub operations: Vec<OperationTimes>,
-    /// Operations that a node failed, for a reason that a repetition does not change.
+    /// The number of operations that failed with an error that a retry would not fix.
     pub failed: u64,
-    /// Operations that a node could not do at that moment or in its role; routers ask again.
+    /// The number of operations that a node rejected temporarily, and that routers retry or run themselves.
     pub deferred: u64,
 }
 
-/// Keys used most in the last five to ten minutes, counted by a sketch of bounded size (Misra and Gries) at their ranges'
-/// primaries.
+/// The most frequently used keys of the last five to ten minutes. Primaries count them with a Misra-Gries sketch of
+/// fixed size.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HotKeys {
-    /// For how many milliseconds they were counted.
+    /// The length of the period that the counts cover, in milliseconds.
     pub window_ms: u64,
-    /// The keys, most used first.
+    /// The hot keys, in descending order of use.
     pub keys: Vec<HotKey>,
-    /// No key that is not listed was used more often than this.
+    /// An upper bound on the use count of any key that is not listed.
     pub unlisted_max: u64,
 }
 
-/// One of them.
+/// A frequently used key and its estimated use count.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HotKey {
-    /// The key.
+    /// The cache key.
     pub key: String,
-    /// It was used at least so often.
+    /// A lower bound on the number of uses.
     pub count: u64,
-    /// And at most so much more often.
+    /// The maximum undercount: the true number of uses is at most `count + error`.
     pub error: u64,
 }
 
-/// Use by prefix.
+/// Usage counters by key prefix.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Prefixes {
-    /// Each prefix once, in order of its text; `None`: keys without one.
+    /// The counters of each prefix, sorted by prefix. `None` collects the keys that have no prefix.
     pub rows: Vec<(Option<String>, KeyUse)>,
-    /// All prefixes beyond the number that is told apart.
+    /// The combined counters of the prefixes that exceed the limit on tracked prefixes.
     pub other: KeyUse,
 }
 
-/// How keys were used.
+/// The usage counters of a group of keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyUse {
-    /// Reads that found a live record.
+    /// The number of reads that found a live record.
     pub hits: u64,
-    /// Reads that did not.
+    /// The number of reads that found no live record.
     pub misses: u64,
-    /// Writes and deletions.
+    /// The number of writes and deletes.
     pub writes: u64,
 }
 
-/// Use in one minute.
+/// The usage counters of one minute.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Minute {
-    /// Minutes since 1970.
+    /// The minute, counted from the Unix epoch.
     pub minute: u64,
-    /// Reads and writes.
+    /// The number of reads and writes.
     pub operations: u64,
-    /// Reads that found a live record.
+    /// The number of reads that found a live record.
     pub hits: u64,
-    /// Reads that did not.
+    /// The number of reads that found no live record.
     pub misses: u64,
-    /// Records written.
+    /// The number of records written.
     pub sets: u64,
-    /// Live records removed by request.
+    /// The number of live records that clients deleted.
     pub deletes: u64,
-    /// Records removed to make room.
+    /// The number of records evicted.
     pub evictions: u64,
-    /// Records removed because their time was over.
+    /// The number of records removed because their TTL expired.
     pub expired: u64,
 }
 
-/// What was held at the end of a minute, and how long operations took in it; of the minute under way: until now.
+/// The stored data at the end of one minute, and the latency during that minute. For the current minute it has the
+/// values so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MinuteEnd {
-    /// Minutes since 1970.
+    /// The minute, counted from the Unix epoch.
     pub minute: u64,
-    /// Ranges whose primary answers.
+    /// The number of ranges whose primaries contributed to this sample.
     pub ranges: u64,
-    /// Live items in them, of one (namespace, backend).
+    /// The number of live items in those ranges, for the requested namespace and backend.
     pub items: u64,
-    /// Bytes charged to all records of the fullest node, and its limit; 0: none.
+    /// The bytes charged to all records on the fullest node, and that node's memory limit (0 for no limit).
     pub fullest: (u64, u64),
-    /// Time to serve one frame of point operations, in microseconds, whatever the namespace.
+    /// The time to serve one frame of single-key operations, in microseconds, across all namespaces.
     pub times_us: HistogramParts,
 }
 
-/// Operations in the last full tens of seconds that make up these times.
+/// The number of operations in recent time windows, counted in completed 10-second intervals.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recent {
-    /// One minute.
+    /// The number of operations in the last minute.
     pub minute: u64,
-    /// Five minutes.
+    /// The number of operations in the last 5 minutes.
     pub minutes_5: u64,
-    /// Fifteen minutes.
+    /// The number of operations in the last 15 minutes.
     pub minutes_15: u64,
 }
 
-/// Evictions by what made them necessary.
+/// The number of evictions by cause.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvictionCauses {
-    /// A write, at the limit of items.
+    /// Evictions for a write that would have exceeded the item limit.
     pub max_items: u64,
-    /// A write, at the limit of bytes.
+    /// Evictions for a write that would have exceeded the memory limit.
     pub max_memory: u64,
-    /// A limit that was lowered below what was held.
+    /// Evictions after a limit was lowered below the current usage.
     pub lowered_limit: u64,
-    /// A node that holds a copy of the range and was short of room.
+    /// Evictions because a node that holds a replica of the range was out of capacity.
     pub room_for_copies: u64,
 }
 
-/// How long operations of one kind took, from the request's arrival at the node to the encoded answer, in microseconds.
+/// The latency of one kind of operation, from the request's arrival at the node until the response is encoded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OperationTimes {
-    /// The kind.
+    /// The kind of operation.
     pub operation: Operation,
-    /// How many were executed, also where times are not tracked.
+    /// The number of operations executed. They are counted even if latency tracking is off.
     pub count: u64,
-    /// Sum of all times.
+    /// The sum of all latencies, in microseconds.
     pub sum_us: u64,
-    /// By upper bounds that are the same on every node; at most an eighth above the time itself. Empty: not tracked.
+    /// The latency histogram in microseconds, which is empty if tracking is off. All nodes use the same buckets, whose
+    /// upper bounds exceed the true latency by at most an eighth.
     pub times_us: HistogramParts,
 }
 
-/// Asks for a look at all records: the selection's pattern is not used.
+/// A request to scan all records and summarize them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SurveyRequest<'a> {
-    /// Which records.
+    /// The namespace, backend and ranges to scan. The pattern is ignored.
     #[serde(borrow)]
     pub selection: Selection<'a>,
-    /// After so many records the node stops, and answers for all by those that it has seen.
+    /// The maximum number of records to examine. If there are more, the node extrapolates from this sample.
     pub records_max: u64,
 }
 
-/// The answer.
+/// The response to a [`SurveyRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SurveyReply {
-    /// `applied` of the node's state.
+    /// The node's applied index.
     pub view: u64,
-    /// What was found in the `done` ranges.
+    /// The summary of the records in the `done` ranges.
     pub survey: Survey,
-    /// The ranges that the node held in the epoch asked for.
+    /// The ranges that the node held in the requested epoch.
     pub done: Vec<RangeId>,
 }
 
-/// What the live records of one (namespace, backend) are. Where `looked_at` is less than `items`, the distributions are
-/// those of the records that were looked at, scaled up; the hash of a key decides which, so they are a fair sample.
+/// A summary of the live records of one namespace on one backend.
+///
+/// If `looked_at` is less than `total.items`, the distributions are extrapolated from a sample. The sample is chosen by
+/// key hash, so it is unbiased.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Survey {
-    /// Records and their bytes.
+    /// The number and size of all records.
     pub total: Amount,
-    /// Records that were looked at.
+    /// The number of records that were examined.
     pub looked_at: u64,
-    /// By type of the value, in order.
+    /// The records by data type, sorted by type.
     pub types: Vec<(DataType, Amount)>,
-    /// By prefix of the key, in order of its text; `None`: keys without one.
+    /// The records by key prefix, sorted by prefix. `None` collects the keys that have no prefix.
     pub prefixes: Vec<(Option<String>, Amount)>,
-    /// All prefixes beyond the number that is told apart.
+    /// The records of the prefixes that exceed the limit on tracked prefixes.
     pub other_prefixes: Amount,
-    /// By remaining time to live: at most so many seconds (each bound of `TTL_BOUNDS_S` once), more, for ever.
+    /// The records by remaining TTL: one bucket for each bound in `TTL_BOUNDS_S`, one for longer TTLs, and one for
+    /// records that never expire.
     pub ttl: [Amount; TTL_BUCKETS],
 }
 
-/// Upper bounds of the buckets of remaining times, in seconds.
+/// The upper bounds of the TTL buckets, in seconds.
 pub const TTL_BOUNDS_S: [u64; TTL_BUCKETS - 2] = [60, 600, 3_600, 86_400, 604_800];
-/// The bounds, beyond them, never.
+/// The number of TTL buckets: one for each bound, one for longer TTLs, and one for records that never expire.
 pub const TTL_BUCKETS: usize = 7;
 
-/// Some records.
+/// The number and total size of a group of records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Amount {
-    /// How many.
+    /// The number of records.
     pub items: u64,
-    /// Bytes charged to them.
+    /// The bytes charged to the records.
     pub bytes: u64,
 }

@@ -1,70 +1,70 @@
-//! What backends that are written behind do not have yet, and what they refuse.
+//! Write-behind status: the queues of unwritten items, and the dead letters, which are items that a backend rejected.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{config::Backend, ids::NamespaceId};
 
-/// Asks a node how it stands with what is written behind.
+/// A request for a node's write-behind status, with an optional action on its dead letters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BehindRequest {
-    /// The namespace whose dead letters are meant.
+    /// The namespace whose dead letters the action applies to.
     pub namespace: NamespaceId,
-    /// What is to be done with them.
+    /// The action on the dead letters.
     pub letters: Letters,
 }
 
-/// What is to be done with the items that backends refused.
+/// An action on dead letters, which are write-behind items that a backend rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Letters {
-    /// Nothing.
+    /// Leaves the dead letters unchanged and lists none.
     Leave,
-    /// Tell at most so many.
+    /// Lists the dead letters.
     List {
-        /// Most of them.
+        /// The maximum number of dead letters to return.
         max: u32,
     },
-    /// Give them to the backend once more.
+    /// Retries writing the dead letters to their backend.
     Replay {
-        /// Only this one.
+        /// The key to retry, or `None` for all dead letters.
         key: Option<String>,
     },
-    /// Remove the items.
+    /// Removes the rejected items from the cache.
     Drop {
-        /// Only this one.
+        /// The key to remove, or `None` for all dead letters.
         key: Option<String>,
     },
 }
 
-/// The answer.
+/// The response to a [`BehindRequest`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BehindReply {
-    /// One for each backend that is or was written behind, of all namespaces.
+    /// One queue for each backend that uses or has used write-behind, covering all namespaces.
     pub queues: Vec<BehindQueue>,
-    /// The letters that were asked for, by key.
+    /// The dead letters that were requested, sorted by key.
     pub letters: Vec<DeadLetter>,
-    /// How many were replayed or dropped.
+    /// The number of dead letters that were retried or removed.
     pub done: u64,
 }
 
-/// How it stands with one backend.
+/// The status of one backend's write-behind queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BehindQueue {
-    /// Which.
+    /// The backend that the queue writes to.
     pub backend: Backend,
-    /// Items that it does not have as they are, of ranges whose primary the node is.
+    /// The number of items whose latest value is not in the backend yet, in ranges of which the node is the primary.
     pub waiting: u64,
-    /// For how long the oldest has been waiting, in milliseconds.
+    /// The time for which the oldest of these items has waited, in milliseconds.
     pub oldest_ms: u64,
-    /// Rows that it was given since the node's process began.
+    /// The number of rows written to the backend since the node started.
     pub written: u64,
-    /// How often it was tried again after it did not answer.
+    /// The number of retries after the backend failed to respond.
     pub retries: u64,
-    /// Items that it refuses.
+    /// The number of items that the backend rejects.
     pub dead_letters: u64,
 }
 
 impl BehindQueue {
-    /// Adds what another node has for the same backend.
+    /// Merges another node's status for the same backend into this one.
     pub fn add(&mut self, other: &Self) {
         self.waiting += other.waiting;
         self.oldest_ms = self.oldest_ms.max(other.oldest_ms);
@@ -74,21 +74,21 @@ impl BehindQueue {
     }
 }
 
-/// An item that a backend refuses.
+/// A write-behind item that its backend rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetter {
     /// The backend of the item.
     pub backend: Backend,
-    /// Its key.
+    /// The item's key.
     pub key: String,
-    /// Bytes of its value.
+    /// The size of the item's value, in bytes.
     pub bytes: u64,
-    /// What the backend said last.
+    /// The backend's most recent error message.
     pub reason: String,
-    /// How often it was given to it.
+    /// The number of attempts to write the item.
     pub attempts: u32,
-    /// Wall clock of the first refusal, milliseconds since 1970.
+    /// The Unix time of the first rejection, in milliseconds.
     pub since_ms: u64,
-    /// It is not tried again by itself.
+    /// Whether automatic retries have stopped.
     pub is_given_up: bool,
 }

@@ -1,36 +1,37 @@
-//! Typed message ↔ bytes.
+//! Encodes and decodes messages with postcard.
 
 use postcard::ser_flavors::Flavor;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// The bytes are not the expected message, or a message cannot be written.
+/// The error for a message that cannot be encoded or decoded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("malformed message: {0}")]
 pub struct WireError(#[from] postcard::Error);
 
-/// Writes a message.
+/// Encodes a message into a new buffer.
 pub fn encode<T: Serialize + ?Sized>(message: &T) -> Result<Vec<u8>, WireError> {
     Ok(postcard::to_stdvec(message)?)
 }
 
-/// Reads a message from the beginning of `bytes`, and gives what follows it.
+/// Decodes a message from the start of `bytes`, and returns it with the remaining bytes.
 pub fn decode_next<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8]), WireError> {
     Ok(postcard::take_from_bytes(bytes)?)
 }
 
-/// Reads a message that may borrow from `bytes`. Bytes left over are an error.
+/// Decodes a message, which may borrow from `bytes`. Trailing bytes are an error.
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, WireError> {
     let (message, rest) = decode_next(bytes)?;
     if rest.is_empty() { Ok(message) } else { Err(WireError(postcard::Error::DeserializeBadEncoding)) }
 }
 
-/// Appends a message to `out`. After an error `out` may end in a part of it.
+/// Appends the encoded message to `out`. After an error, `out` may end in a partial message.
 pub fn encode_onto<T: Serialize + ?Sized>(message: &T, out: &mut Vec<u8>) -> Result<(), WireError> {
     Ok(postcard::serialize_with_flavor(message, Append(out))?)
 }
 
-/// postcard's own flavors for growing buffers either own the vector or go byte by byte.
+/// A postcard flavor that appends slices to a borrowed vector. The built-in flavors either own the vector or append one
+/// byte at a time.
 struct Append<'a>(&'a mut Vec<u8>);
 
 impl Flavor for Append<'_> {

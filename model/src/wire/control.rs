@@ -1,4 +1,5 @@
-//! Bootstrap, membership and state: the calls of the control channel that are not openraft's own.
+//! The messages of the control channel for bootstrap, proposals and following the cluster state. openraft's own
+//! messages are defined elsewhere.
 
 use std::sync::Arc;
 
@@ -10,168 +11,170 @@ use crate::{
     ids::{ClusterId, NodeId},
 };
 
-/// A seed asks another to take part in forming `cluster`. Cluster formation needs the consent of *every* seed of the
-/// list, given durably to one cluster only, so that two clusters can never form from one list.
+/// A seed's request that another seed take part in forming `cluster`.
+///
+/// Forming a cluster needs the consent of *every* seed in the list, and a seed durably consents to only one cluster. So
+/// two clusters can never form from one list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsentRequest {
-    /// The cluster to be formed.
+    /// The id of the cluster to be formed.
     pub cluster: ClusterId,
-    /// The full list of seeds (`host:port` of the RPC port), sorted. Another list than the receiver's own is refused.
+    /// The sorted RPC addresses (`host:port`) of all seeds. The receiver rejects a list that differs from its own.
     pub seeds: Vec<String>,
-    /// Identity of the proposer's data folder.
+    /// The random id of the sender's data folder.
     pub birth: u64,
 }
 
-/// The seed's answer.
+/// The response to a [`ConsentRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ConsentReply {
-    /// It will take part, in this cluster and no other; durable.
+    /// The seed has durably agreed to form this cluster and no other.
     Granted {
-        /// Identity of its data folder.
+        /// The random id of the seed's data folder.
         birth: u64,
-        /// Where it is reached.
+        /// The seed's network addresses.
         addresses: Addresses,
     },
-    /// It is a member of a cluster already; join that one.
+    /// The seed already belongs to a cluster, which the sender should join instead.
     Member {
-        /// Which.
+        /// The cluster that the seed belongs to.
         cluster: ClusterId,
     },
-    /// It was started with another list of seeds.
+    /// The seed was started with a different list of seeds.
     OtherSeeds {
-        /// Its list.
+        /// The list with which the responding seed was started.
         seeds: Vec<String>,
     },
 }
 
-/// A node and where it is reached.
+/// An entry of an [`AddressBook`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KnownNode {
-    /// The node.
+    /// The node's id.
     pub node: NodeId,
-    /// Count of its process starts: the higher one knows the newer addresses.
+    /// The number of times that the node has started. An entry with a higher count has newer addresses.
     pub boot: u64,
-    /// Where it is reached.
+    /// The node's network addresses.
     pub addresses: Addresses,
 }
 
-/// Who is reached where.
+/// The addresses of all nodes that a node knows of.
 pub type AddressBook = Vec<KnownNode>;
 
-/// A node introduces itself.
+/// A request with which a node introduces itself to a peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnnounceRequest {
-    /// The cluster it belongs to; zero: none yet.
+    /// The sender's cluster, or zero if it has not joined one.
     pub cluster: ClusterId,
-    /// Itself; `None`: it has no id yet.
+    /// The sender's id and addresses, or `None` if it has no id yet.
     pub me: Option<KnownNode>,
 }
 
-/// What the other one knows.
+/// The response to an [`AnnounceRequest`], with the peer's knowledge of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AnnounceReply {
-    /// Its cluster; zero: none yet.
+    /// The peer's cluster, or zero if it has not joined one.
     pub cluster: ClusterId,
-    /// Who it is; `None`: it has no id yet.
+    /// The peer's id, or `None` if it has no id yet.
     pub node: Option<NodeId>,
-    /// The leader that it knows of.
+    /// The leader, if the peer knows of one.
     pub leader: Option<NodeId>,
-    /// Its address book.
+    /// The addresses of the nodes that the peer knows of.
     pub book: AddressBook,
 }
 
-/// Asks for a command to be applied; any node takes it and forwards to the leader.
+/// A request to apply a command. Any node accepts it and forwards it to the leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProposeRequest {
-    /// The command and its name.
+    /// The command and the id that deduplicates it.
     pub proposal: Proposal,
-    /// Milliseconds that the caller will wait.
+    /// The time for which the caller waits for the result, in milliseconds.
     pub timeout_ms: u32,
-    /// How often it was forwarded; at most 3.
+    /// The number of times that the request has been forwarded, at most 3.
     pub hops: u8,
 }
 
-/// The command was committed and applied at the answering leader.
+/// The response to a [`ProposeRequest`], sent after the leader has committed and applied the command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProposeReply {
-    /// Its log index.
+    /// The command's log index.
     pub index: u64,
-    /// What the rule book said.
+    /// The state machine's result.
     pub outcome: Result<Reply, Fault>,
 }
 
-/// Waits for a state with `applied` above `since`, at most `timeout_ms`.
+/// A state poll: a long poll for a cluster state that is newer than the caller's. It is unrelated to Redis' `WATCH`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchRequest {
-    /// `applied` of the state that the caller has; 0: none.
+    /// The applied index of the caller's state, or 0 if it has none.
     pub since: u64,
-    /// Milliseconds to wait.
+    /// The maximum time to wait for a newer state, in milliseconds.
     pub timeout_ms: u32,
 }
 
-/// The newest state, if it is newer, and how the node sees the cluster.
+/// The response to a state poll ([`WatchRequest`]).
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(try_from = "watch::Written")]
 pub struct WatchReply {
-    /// The state; `None`: nothing newer within the time.
+    /// The node's cluster state, or `None` if no newer state appeared before the timeout.
     pub state: Option<Box<ClusterState>>,
-    /// How the answering node sees the cluster.
+    /// The Raft status of the responding node.
     pub status: NodeStatus,
 }
 
-/// How a node sees the cluster.
+/// The Raft status of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStatus {
-    /// The node itself.
+    /// The node's own id, if it has one.
     pub node: Option<NodeId>,
-    /// The leader that it knows of and has heard from within an election timeout.
+    /// The leader, if the node has heard from it within the election timeout.
     pub leader: Option<NodeId>,
-    /// The Raft term.
+    /// The node's current Raft term.
     pub term: u64,
-    /// Index of the last entry in its log.
+    /// The index of the last entry in the node's log.
     pub last_log: u64,
-    /// Index of the last entry applied, of any kind.
+    /// The index of the last applied entry, including entries that are not commands.
     pub applied: u64,
-    /// Voters of the effective membership.
+    /// The voters in the effective Raft membership.
     pub voters: Vec<NodeId>,
-    /// Learners of the effective membership.
+    /// The learners in the effective Raft membership.
     pub learners: Vec<NodeId>,
 }
 
-/// Waits until the node has applied `index` and acts by it, at most `timeout_ms`.
+/// A request that waits until the node has applied log entry `index` and serves requests according to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BarrierRequest {
-    /// Log index of a command.
+    /// The log index of the command to wait for.
     pub index: u64,
-    /// Milliseconds to wait.
+    /// The maximum time to wait, in milliseconds.
     pub timeout_ms: u32,
 }
 
-/// It has.
+/// The response to a [`BarrierRequest`], sent once the node has applied the entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BarrierReply {
-    /// `applied` of the node's state.
+    /// The node's applied index.
     pub view: u64,
 }
 
-/// Asks for what administrators did, of a node that has applied `view`; waits for that at most `timeout_ms`.
+/// A request for a page of the audit log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRequest {
-    /// `applied` of the state that the caller has.
+    /// The caller's applied index. The node first waits until it has applied this index too.
     pub view: u64,
-    /// Only entries below this index.
+    /// An exclusive upper bound on the log index of the returned entries.
     pub before: u64,
-    /// Most entries.
+    /// The maximum number of entries to return.
     pub entries_max: u32,
-    /// Milliseconds to wait.
+    /// The maximum time to wait for the node to reach `view`, in milliseconds.
     pub timeout_ms: u32,
 }
 
-/// A page of the audit log, the newest entry first.
+/// A page of the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditReply {
-    /// The entries.
+    /// The entries, newest first.
     pub entries: Vec<Arc<AuditEntry>>,
-    /// How many the log holds in all.
+    /// The number of entries in the whole audit log.
     pub total: u64,
 }

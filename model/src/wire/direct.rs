@@ -1,5 +1,6 @@
-//! What travels most, written and read without serde: operations that read or store, and what became of them. The bytes are those that
-//! serde makes and reads, which does all else, so that nobody can tell.
+//! Hand-written encoders and decoders for the most frequent messages: single-key gets and sets, and their results.
+//!
+//! They produce and accept exactly the same bytes as serde, and fall back to serde for all other messages.
 
 use super::{
     codec::{WireError, decode, decode_next, encode_onto},
@@ -14,11 +15,11 @@ use crate::{
     value::Kind,
 };
 
-/// Most operations that room is made for before any is read.
+/// The maximum number of operations for which the decoder preallocates, because the count in a frame is untrusted.
 const FORESEEN_MAX: usize = 1_024;
 
 impl<'a> PointRequest<'a> {
-    /// Reads a whole message. Bytes left over are an error.
+    /// Decodes a complete request. Trailing bytes are an error.
     pub fn read(bytes: &'a [u8]) -> Result<Self, WireError> {
         let (head, mut rest) = PointFrame::read_head(bytes)?;
         let PointFrame { view, namespace, backend, router, lowest_open, retry, any_copy, ops: count } = head;
@@ -33,14 +34,14 @@ impl<'a> PointRequest<'a> {
     }
 }
 
-/// What comes before the operations: a list begins with its length.
+/// The header of a frame. `ops` is the number of operations, which postcard writes before the list's elements.
 impl PointFrame<usize> {
     fn read_head(bytes: &[u8]) -> Result<(Self, &[u8]), WireError> {
         let mut parts = Parts(bytes);
         parts.head().map_or_else(|| decode_next(bytes), |head| Ok((head, parts.0)))
     }
 
-    /// Begins a message.
+    /// Appends the header to `out`. The caller then appends the operations.
     pub fn write(&self, out: &mut Vec<u8>) {
         for word in [self.view, self.namespace.0, self.backend as u64, self.router.0, self.lowest_open] {
             number(out, word);
@@ -50,19 +51,20 @@ impl PointFrame<usize> {
     }
 }
 
-/// What a frame of one operation is about, for who prefetches. The rest of the frame is not checked.
+/// The location of the key in a frame with a single operation, decoded early so that the node can prefetch the record.
+/// The rest of the frame is not validated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Glimpse {
-    /// Where the key is.
+    /// The key's namespace and backend.
     pub space: (NamespaceId, Backend),
-    /// Its hash.
+    /// The hash of the namespace and the key.
     pub hash: u64,
     /// Whether the action is [`Action::Get`].
     pub is_get: bool,
 }
 
 impl Glimpse {
-    /// `None`: the bytes are no frame of one operation.
+    /// Decodes the start of a frame. Returns `None` unless the frame has exactly one operation.
     pub fn of(bytes: &[u8]) -> Option<Self> {
         let mut parts = Parts(bytes);
         let head = parts.head().filter(|head| head.ops == 1)?;
@@ -72,7 +74,7 @@ impl Glimpse {
 }
 
 impl<'a> PointOp<'a> {
-    /// Reads one from the beginning of `bytes`, and gives what follows it.
+    /// Decodes one operation from the start of `bytes`, and returns it with the remaining bytes.
     #[inline]
     pub fn read(bytes: &'a [u8]) -> Result<(Self, &'a [u8]), WireError> {
         let mut parts = Parts(bytes);
@@ -84,7 +86,7 @@ impl<'a> PointOp<'a> {
 }
 
 impl PointOp<'_> {
-    /// Appends it to a message. After an error `out` may end in a part of it.
+    /// Appends the encoded operation to `out`. After an error, `out` may end in a partial operation.
     pub fn write(&self, out: &mut Vec<u8>) -> Result<(), WireError> {
         number(out, self.hash);
         number(out, self.epoch.0);
@@ -120,7 +122,7 @@ impl PointOp<'_> {
                     }
                     rare => encode_onto(&rare, out)?,
                 }
-                // No history and no conditions.
+                // These bytes encode `history: None` and an empty `when`.
                 out.extend_from_slice(&[0, 0]);
             }
             action => encode_onto(action, out)?,
@@ -130,7 +132,7 @@ impl PointOp<'_> {
 }
 
 impl PointResult<'_> {
-    /// Appends it to a message. After an error `out` may end in a part of it.
+    /// Appends the encoded result to `out`. After an error, `out` may end in a partial result.
     pub fn write(&self, out: &mut Vec<u8>) -> Result<(), WireError> {
         match self {
             Self::Hit(item) => {
@@ -159,7 +161,7 @@ impl PointResult<'_> {
 }
 
 impl<'a> PointResult<'a> {
-    /// Reads one from the beginning of `bytes`, and gives what follows it.
+    /// Decodes one result from the start of `bytes`, and returns it with the remaining bytes.
     #[inline]
     pub fn read(bytes: &'a [u8]) -> Result<(Self, &'a [u8]), WireError> {
         let mut parts = Parts(bytes);
@@ -200,7 +202,7 @@ impl<'a> Parts<'a> {
         })
     }
 
-    /// One without history and conditions.
+    /// Decodes a record that has no history and no conditions. Returns `None` for other records, which serde decodes.
     #[inline(always)]
     fn record(&mut self) -> Option<NewRecord<'a>> {
         let (value, metadata) = (self.bytes()?, self.optional(Self::bytes)?);
@@ -261,7 +263,7 @@ mod tests {
         wire::{Condition, Fault, History, encode},
     };
 
-    /// Of all lengths.
+    /// Generates numbers of every encoded length.
     fn numbers() -> impl Generated<Value = u64> {
         (any::<u64>(), 0..64_u32).prop_map(|(bits, shift)| bits >> shift)
     }
@@ -340,7 +342,7 @@ mod tests {
                 prop_assert_eq!(PointRequest::read(&whole).ok(), decode(&whole).ok());
                 bytes.extend(b"after");
                 prop_assert_eq!(PointOp::read(&bytes), Ok((op, &b"after"[..])));
-                // Whatever else comes.
+                // The decoder must also agree with serde on corrupt and truncated input.
                 let place = at.index(bytes.len());
                 bytes[place] = byte;
                 prop_assert_eq!(PointOp::read(&bytes), decode_next(&bytes));
@@ -378,7 +380,7 @@ mod tests {
                 prop_assert_eq!(&written, &bytes);
                 bytes.extend(b"after");
                 prop_assert_eq!(PointResult::read(&bytes), Ok((result, &b"after"[..])));
-                // Whatever else comes.
+                // The decoder must also agree with serde on corrupt and truncated input.
                 let place = at.index(bytes.len());
                 bytes[place] = byte;
                 prop_assert_eq!(PointResult::read(&bytes), decode_next(&bytes));

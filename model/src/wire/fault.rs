@@ -1,4 +1,4 @@
-//! Why a node did not do what it was asked: typed, so that the caller can react without reading text.
+//! The errors that nodes return. They are typed, so that callers can react without parsing messages.
 
 use std::{borrow::Cow, fmt};
 
@@ -11,167 +11,173 @@ use crate::{
     ids::{Epoch, FeatureLevel, NodeId},
 };
 
-/// Why a call or one operation of it failed. Unless said otherwise, the operation was surely *not applied*.
+/// The error of a call, or of one operation in it. Unless a variant says otherwise, the operation was definitely *not
+/// applied*.
 #[derive(Clone, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum Fault {
-    /// The range has another epoch than the request assumed; fetch a state of at least `view` and try again.
+    /// The range is in a different epoch than the request assumed. The caller should fetch a state with an applied
+    /// index of at least `view` and retry.
     #[error("the range has moved on to epoch {epoch}")]
     WrongEpoch {
-        /// The epoch at this node.
+        /// The range's epoch according to this node.
         epoch: Epoch,
-        /// `applied` of this node's state.
+        /// This node's applied index.
         view: u64,
     },
-    /// This node is not the range's primary; fetch a state of at least `view` and try again.
+    /// This node is not the range's primary. The caller should fetch a state with an applied index of at least `view`
+    /// and retry.
     #[error("this node is not the primary of the range")]
     NotPrimary {
-        /// Who is, as far as this node knows.
+        /// The primary according to this node.
         primary: Option<NodeId>,
-        /// `applied` of this node's state.
+        /// This node's applied index.
         view: u64,
     },
-    /// The range is changing hands or the node lags behind the request's view; try again within the deadline.
+    /// The range's primary is changing, or the node is behind the request's view. The caller should retry until its
+    /// deadline.
     #[error("the range is changing hands; try again")]
     Busy,
-    /// The operation's id is below the router's lowest open one, or a retry met a range that lost its table of results:
-    /// whether it was applied cannot be told.
+    /// It is unknown whether the operation was applied. Either its id is below the router's lowest open id, or it is a
+    /// retry and the range has lost its remembered results.
     #[error("it is unknown whether the operation was applied")]
     Unknown,
-    /// The node works at its bound; try again later.
+    /// The node is at capacity. The caller should retry later.
     #[error("the node is overloaded")]
     Overloaded,
     /// The node is shutting down.
     #[error("the node is shutting down")]
     ShuttingDown,
-    /// The item can never fit under the limits of its namespace and backend.
+    /// The item is too large ever to fit within the limits of its namespace and backend.
     #[error("the item needs {bytes} bytes; the limit of a node is {max}")]
     TooLarge {
-        /// What the item would be charged, in bytes.
+        /// The bytes that would be charged to the item.
         bytes: u64,
-        /// The limit that it breaks, in bytes.
+        /// The limit that the item exceeds, in bytes.
         max: u64,
     },
-    /// The namespace is not (or no longer) known.
+    /// The namespace does not exist, or was removed.
     #[error("the namespace does not exist")]
     UnknownNamespace,
-    /// The deadline passed; a write may have been applied.
+    /// The deadline expired. A write may have been applied.
     #[error("the deadline passed")]
     DeadlinePassed,
-    /// There is no leader, or it could not reach a majority in time; a proposal's outcome is unknown.
+    /// There is no leader, or the leader could not reach a majority in time. A proposal may have been applied.
     #[error("the cluster has no leader that reaches a majority")]
     NoLeader,
-    /// The rule book refused the command.
+    /// The state machine rejected the command.
     #[error("{0}")]
     Rejected(Rejection),
-    /// The request is malformed or against the protocol; a bug or a stranger.
+    /// The request is malformed or violates the protocol, which indicates a bug or a foreign client.
     #[error("malformed request")]
     Malformed,
-    /// The connection belongs to another cluster or node than the one asked for.
+    /// The connection reached a different cluster or node than the caller expected.
     #[error("another cluster or node than the one asked for")]
     WrongPeer,
-    /// Not built yet.
+    /// The request is not supported with this release, feature level, configuration or certificate. The string gives
+    /// the reason.
     #[error("{0}")]
     Unsupported(String),
     /// The cluster is not formed yet.
     #[error("the cluster is not formed yet")]
     NotFormed,
-    /// The records before this one fill the reply; ask for fewer at once.
+    /// The results of earlier operations have filled the response. The caller should request fewer keys at once.
     #[error("the answer would be larger than {max} bytes; ask for fewer keys at once")]
     ReplyFull {
-        /// The bound of a reply, in bytes.
+        /// The maximum size of a response, in bytes.
         max: u64,
     },
-    /// The node holds no lease, so it must not serve; it may get one again.
+    /// The node has no lease, so it must not serve until the leader grants it a new one.
     #[error("the node holds no lease of the cluster's leader")]
     NoLease,
-    /// A copy cannot tell whether the last change of the key is acknowledged; the primary can.
+    /// This replica does not know whether the last write to the key was acknowledged. The primary can serve the read.
     #[error("this replica does not know yet whether the last write to the key was acknowledged")]
     NotCommitted,
-    /// Fewer copies are in sync than `min_in_sync` asks for; nothing was written.
+    /// The range has fewer in-sync replicas than `min_in_sync` requires, so nothing was written.
     #[error("{have} replicas are in sync, but a write needs {need}")]
     NotEnoughCopies {
-        /// In sync.
+        /// The number of in-sync replicas.
         have: u8,
-        /// Asked for.
+        /// The required number of in-sync replicas.
         need: u8,
     },
-    /// The backend that keeps the bytes did not do it; nothing was changed.
+    /// The external backend is unavailable or rejected the operation. Nothing was changed.
     #[error("the backend {backend} is not available: {reason}")]
     BackendDown {
-        /// The backend.
+        /// The backend that failed.
         backend: Backend,
-        /// What it said, or why it was not asked.
+        /// The backend's error message, or the reason why the node did not contact it.
         reason: String,
     },
-    /// The backend that keeps the bytes did not answer; what it was told may have been done.
+    /// The external backend did not respond. The operation may have been applied.
     #[error("the backend {backend} did not answer: {reason}")]
     BackendSilent {
-        /// The backend.
+        /// The backend that did not respond.
         backend: Backend,
-        /// What is known.
+        /// A description of the failure.
         reason: String,
     },
-    /// A value is there, but neither it nor anything else is answered in its place.
+    /// The item exists, but its value cannot be decoded, for example because the encryption key is missing. It is not
+    /// reported as a miss.
     #[error("the value cannot be read: {0}")]
     Unreadable(String),
-    /// The disk of this copy lost the item's value; the primary, or another copy, may have it.
+    /// The item's value is missing from this replica's disk. The primary or another replica may still have it.
     #[error("the disk of this replica lost the item's value")]
     ValueLost,
-    /// The namespace holds all that its quota allows; nothing was changed.
+    /// The write would exceed the namespace's quota, so nothing was changed.
     #[error("the namespace's quota of {0} is used up")]
     OverQuota(Allotted),
     /// The value is larger than the namespace's quota allows.
     #[error("the value is {bytes} bytes long; the namespace's quota allows {max}")]
     ValueTooLarge {
-        /// Its length, in bytes.
+        /// The size of the value, in bytes.
         bytes: u64,
-        /// The most, in bytes.
+        /// The quota's maximum value size, in bytes.
         max: u64,
     },
-    /// The namespace holds its whole share of the node's leases on misses; no token was given out.
+    /// The namespace has used up its share of the node's claims, which the API calls leases. No claim was granted.
     #[error("the namespace has too many open leases on this node; store or release some, or let them expire")]
     TooManyLeases,
     /// A transaction holds the key. The operation can wait for its turn with `Method::PointWait`.
     #[error("a transaction holds the key")]
     Held,
-    /// The transaction does not hold the key any more, or cannot get a hold at the moment. It has to start again.
+    /// The transaction has lost its hold on the key, or cannot get one at the moment. It must restart.
     #[error("the transaction lost its hold on a key")]
     HoldLost,
-    /// The program needs more than a node gives to one program; the router has to run it.
+    /// The program exceeds the node's limits for one program, so the router must run it.
     #[error("the command is too large for the node to run")]
     RunInRouter,
-    /// A backend has the key's value, so programs and holds do not work on it.
+    /// The key's value is in an external backend, where programs and holds are not supported.
     #[error("the key is kept by a backend, not in memory alone")]
     NotInMemory,
-    /// The program *was applied* by an earlier attempt, whose reply is not available any more.
+    /// An earlier attempt *has applied* the program, but its reply was too large to keep for a retry.
     #[error("the command was applied, but its reply was lost and was too large to keep for a retry")]
     ReplyLost,
-    /// A structure would grow beyond the limit of all structures.
+    /// The change would make a hash, set, sorted set or list exceed the size limit for structures.
     #[error("the structure would have {bytes} bytes; a hash, set, sorted set or list may have {max}")]
     StructureTooLarge {
-        /// Its size after the change, in bytes.
+        /// The size that the structure would have after the change, in bytes.
         bytes: u64,
-        /// The limit, in bytes.
+        /// The maximum size of a structure, in bytes.
         max: u64,
     },
-    /// The writes of a transaction can never fit on one of the nodes together. Since level 4.
+    /// The transaction's writes are together too large ever to fit on one of the nodes. Needs feature level 4.
     #[error("the transaction needs more {what} than a node may hold: at least {needed}, where the limit is {max}")]
     TransactionTooLarge {
-        /// Whether the figures count items or bytes.
+        /// Whether `needed` and `max` count items or bytes.
         what: Allotted,
         /// The amount that the transaction's writes would take on that node.
         needed: u64,
-        /// The limit that they break.
+        /// The limit that the writes exceed.
         max: u64,
     },
 }
 
-/// What a quota bounds.
+/// The resource that a quota or limit restricts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Allotted {
     /// The number of items.
     Items,
-    /// The bytes charged to them.
+    /// The bytes charged to items.
     Memory,
 }
 
@@ -185,7 +191,8 @@ impl fmt::Display for Allotted {
 }
 
 impl Fault {
-    /// This fault as a program of `level` reads it: the same, or the nearest that it knows.
+    /// Returns this error if a process at feature level `level` can decode it, and otherwise the closest variant that
+    /// it can.
     pub fn for_level(&self, level: FeatureLevel) -> Cow<'_, Self> {
         if let Self::TransactionTooLarge { needed, max, .. } = *self
             && level < FeatureLevel::V4
@@ -204,22 +211,23 @@ impl Fault {
             return Cow::Borrowed(self);
         }
         Cow::Owned(match self {
-            // Both are asked of another copy.
+            // Routers retry both errors on another replica.
             Self::ValueLost => Self::NotCommitted,
             Self::ValueTooLarge { bytes, max } => Self::TooLarge { bytes: *bytes, max: *max },
-            // Refused with this text, and not sent again.
+            // Routers pass the message of `Unsupported` on to the client and do not retry.
             Self::OverQuota(_) | Self::Unreadable(_) => Self::Unsupported(self.to_string()),
             Self::Rejected(Rejection::NeedsUpgrade) => Self::Rejected(Rejection::BadConfig(self.to_string())),
             _ => return Cow::Borrowed(self),
         })
     }
 
-    /// Whether the node left a program to the router. Later operations of the request on the same key must not overtake it.
+    /// Returns whether the node declined a program, so that the router must run it. The request's later operations on
+    /// the same key must wait for it.
     pub const fn is_declined(&self) -> bool {
         matches!(self, Self::RunInRouter | Self::NotInMemory | Self::ReplyFull { .. })
     }
 
-    /// True when the same operation may succeed on another attempt and was surely not applied by this one.
+    /// Returns whether this attempt was definitely not applied and a retry may succeed.
     pub const fn is_retryable(&self) -> bool {
         matches!(
             self,
@@ -242,7 +250,7 @@ mod tests {
     use super::*;
     use crate::wire::encode;
 
-    /// Variants of [`Fault`] and of [`Rejection`] that the first release knows.
+    /// The number of variants of [`Fault`] and of [`Rejection`] that builds of level 0 know.
     const FIRST_FAULTS: u8 = 21;
     const FIRST_REJECTIONS: u8 = 18;
 

@@ -4,20 +4,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{NamespaceId, RouterId};
 
-/// Raises, renews or lifts a fence. While it stands, a node grants no hold on an item that it covers.
+/// A request to raise, renew or lift a fence. While the fence is up, the node grants no hold on an item that it covers
+/// (rule O3).
 ///
-/// The response is a `bool`: whether no covered item is held any more. A fence ends by itself [`HOLD_MS`](super::HOLD_MS) after its last
-/// request.
+/// The response is a `bool`, which is true once no covered item is held. A fence expires [`HOLD_MS`](super::HOLD_MS)
+/// after its last request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FenceRequest<'a> {
-    /// The router and its number for the fence.
+    /// The id of the fence: the router worker, and a number that the worker chose.
     pub id: (RouterId, u64),
-    /// The namespaces. Only their items in the backend `memory` are covered, because only those have holds.
+    /// The namespaces that the fence covers. Only items in the backend `memory` are covered, because only those have
+    /// holds.
     pub namespaces: Vec<NamespaceId>,
     /// The fence covers items whose key matches this glob.
     #[serde(borrow)]
     pub pattern: Option<&'a str>,
-    /// It also covers items that have one of these tags.
+    /// The fence also covers items that have one of these tags.
     #[serde(borrow)]
     pub tags: Vec<&'a str>,
     /// Whether this request ends the fence.

@@ -1,12 +1,12 @@
-//! Statistics as releases of [`FeatureLevel::V0`](crate::FeatureLevel::V0) tell and read them. They are asked for until all nodes can do
-//! more; what is not in them is zero until then anyway, as its feature needs that level.
+//! The encoding of statistics at [`FeatureLevel::V0`](crate::FeatureLevel::V0). Routers request it until the cluster's
+//! level rises. The fields that it omits are zero until then, because their features need a higher level.
 
 use serde::{Deserialize, Serialize};
 
 use super::stats::{NodeStats, SpaceStats, StatsReply};
 use crate::{config::Backend, ids::NamespaceId};
 
-/// [`SpaceStats`] without its newest fields.
+/// [`SpaceStats`] in the encoding of level 0, which omits the compression and write-behind fields.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FirstSpaceStats(#[serde(with = "Written")] SpaceStats);
 
@@ -53,7 +53,7 @@ impl From<FirstSpaceStats> for SpaceStats {
 }
 
 impl<S> StatsReply<S> {
-    /// The same in another form.
+    /// Converts the per-space statistics to another encoding, such as [`FirstSpaceStats`].
     pub fn into_form<T: From<S>>(self) -> StatsReply<T> {
         let Self { view, stats } = self;
         StatsReply {
@@ -82,7 +82,7 @@ mod tests {
         wire::{decode, encode},
     };
 
-    /// What the first release writes for [`reply`].
+    /// The encoding of [`reply`] by builds of level 0.
     const GOLDEN: [u8; 28] = [9, 1, 2, 3, 4, 5, 6, 7, 0, 1, 8, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 0];
 
     fn reply() -> StatsReply {

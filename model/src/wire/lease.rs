@@ -1,4 +1,5 @@
-//! Leases: the right to serve, given by the leader for a short time (rules L1 to L7).
+//! The messages for leases. A lease is a node's right to serve, which the leader grants for a short time (rules L1 to
+//! L10).
 
 use serde::{Deserialize, Serialize};
 
@@ -7,100 +8,108 @@ use crate::{
     ids::{Incarnation, NodeId},
 };
 
-/// A node asks for a lease. The leader answers when a majority has confirmed, after this arrived, that it still leads.
+/// A node's request for a lease. The leader grants it only after a majority has confirmed its leadership since the
+/// request arrived (rule L2).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenewRequest {
-    /// Who asks.
+    /// The requesting node.
     pub node: NodeId,
-    /// Which of its processes.
+    /// The node's current incarnation.
     pub incarnation: Incarnation,
-    /// `applied` of the state that its data plane acts by.
+    /// The applied index of the state with which the node serves requests.
     pub data_plane_index: u64,
-    /// Nodes whose data port it could not reach for two seconds.
+    /// The nodes whose data port this node has been unable to reach for two seconds.
     pub unreachable: Vec<NodeId>,
-    /// It is about to stop: it should get no new role and be relieved of its primaries.
+    /// Whether the node is shutting down. The leader then gives it no new roles and moves its primaries to other nodes.
     pub is_stopping: bool,
 }
 
-/// [`RenewRequest`] with what the leader has to know to count a lease as the node does.
+/// A [`RenewRequest`] with the additional fields that the leader needs for rules L9 and L10.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaseRequest {
-    /// What is asked.
+    /// The request for the lease.
     pub renewal: RenewRequest,
-    /// How many leases this process gave up. It holds none that it asked for before the last time, and takes none of those any more.
+    /// The number of times that this process has given up its lease. It rejects any lease that it requested before the
+    /// last of those times (rule L10).
     pub given_up: u64,
-    /// Milliseconds since the node last heard the leader that it asks.
+    /// The time since the node last heard from this leader, in milliseconds.
     pub unheard_ms: u64,
-    /// Members without which ranges that it leads have to go on, unless they have a lease (rule L9).
+    /// The members that requests are waiting for, in ranges of which this node is the primary. The leader excludes
+    /// those that have no lease (rule L9).
     pub waits_for: Vec<Change>,
 }
 
 impl From<RenewRequest> for LeaseRequest {
-    /// What a node of the last release asks.
+    /// Converts the request of a node that runs an older release.
     fn from(renewal: RenewRequest) -> Self {
         Self { renewal, given_up: 0, unheard_ms: 0, waits_for: Vec::new() }
     }
 }
 
-/// The leader's word.
+/// The leader's response to a request for a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RenewReply {
-    /// A lease of this many milliseconds, counted from when the request was *sent*.
+    /// The lease is granted. Its duration counts from the time at which the request was *sent*.
     Granted {
-        /// Its length; the node takes 2 % off for its own clock.
+        /// The duration in milliseconds. The node subtracts 2 % to allow for clock drift.
         lease_ms: u32,
     },
-    /// None this time; ask again soon.
+    /// No lease was granted. The node should retry soon.
     Refused(LeaseRefusal),
 }
 
-/// Why there is no lease.
+/// The reason why a lease was not granted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LeaseRefusal {
-    /// The receiver does not lead; who does, as far as it knows.
+    /// The receiver is not the leader. It names the leader if it knows one.
     NotLeader(Option<NodeId>),
     /// No majority confirmed the leadership in time.
     NoMajority,
-    /// It is another process of the node that counts by now, or the node is gone.
+    /// The requesting incarnation is not the node's current one, or the node was removed.
     NotCurrent,
-    /// The node does not act yet by an entry that touches it (rule L5): at least this index.
+    /// The node must first apply the log up to this index, because that entry concerns it (rule L5).
     Behind(u64),
-    /// Something is being taken from the node (rule L4), or it is to lose its roles because others cannot reach it.
+    /// The node's removal from its roles has been proposed (rule L4), or is about to be because other nodes cannot
+    /// reach it.
     Leaving,
-    /// The node has not heard the leader for so long that it would not learn of a lease. Only to a [`LeaseRequest`].
+    /// The node has not heard from the leader for so long that it would not receive the grant. Only a [`LeaseRequest`]
+    /// gets this response.
     Unheard,
 }
 
-/// A new leader asks a voter (rule L6).
+/// A new leader's request for the time since a voter last heard from an earlier leader. It shows when that leader's
+/// leases have expired (rule L6).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderSilenceRequest {
-    /// The asker's term.
+    /// The new leader's term.
     pub term: u64,
 }
 
-/// How long no leader of an earlier term can have been confirmed by this voter.
+/// The response to a [`LeaderSilenceRequest`]: the time for which this voter has not confirmed any leader of an earlier
+/// term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeaderSilenceReply {
-    /// Milliseconds since it last accepted an append of an earlier term; since its start if it accepted none.
+    /// The milliseconds since the voter last accepted an append from an earlier term, or since it started if it has
+    /// accepted none.
     pub silent_ms: u64,
 }
 
-/// Who holds a lease (request: empty). Only the leader answers; others fail with `NoLeader`.
+/// The lease status of all nodes. The request is empty, and nodes other than the leader return `NoLeader`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeasesReply {
-    /// Per node that is not gone how it stands.
+    /// The status of each node that is not `Gone`.
     pub nodes: Vec<NodeLease>,
 }
 
-/// A node as the leader sees it.
+/// The lease status of one node, according to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeLease {
-    /// The node.
+    /// The node's id.
     pub node: NodeId,
-    /// Whether its lease runs, by the leader's count.
+    /// Whether the node's lease is still valid by the leader's clock.
     pub is_held: bool,
-    /// Milliseconds since its last renewal, or since this leader began.
+    /// The milliseconds since the node's last renewal, or since this leader was elected if there was none.
     pub since_ms: u64,
-    /// It said that it is about to stop.
+    /// Whether the node has reported that it is shutting down.
     pub is_stopping: bool,
 }

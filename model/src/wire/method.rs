@@ -1,21 +1,22 @@
-//! The calls, and the two kinds of connection that carry them.
+//! The RPC methods, and the two channels that carry them.
 
-/// Version of the frames and the handshake; peers with another one are refused, so nodes of two versions cannot be in one
-/// cluster. What messages hold changes without a new one: see `cluster/level.rs`.
+/// The version of the framing and the handshake. Peers with a different version are rejected, so a cluster cannot mix
+/// versions. Changes to messages use feature levels instead (see `cluster/level.rs`).
 pub const PROTOCOL_VERSION: u16 = 4;
 
-/// What a connection is for. Control runs on its own thread and connections, so that load never looks like death.
+/// The purpose of a connection. Control traffic has its own thread and connections, so that a busy node is never
+/// mistaken for a dead one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Channel {
-    /// Raft, bootstrap, watching the state, proposals, barriers.
+    /// Raft, bootstrap, state polls, proposals and barriers.
     Control = 1,
-    /// Cache traffic.
+    /// Cache requests and replication.
     Data = 2,
 }
 
 impl Channel {
-    /// The channel with this number.
+    /// Returns the channel with this wire number, if there is one.
     pub const fn from_u8(value: u8) -> Option<Self> {
         match value {
             1 => Some(Self::Control),
@@ -27,13 +28,13 @@ impl Channel {
 
 macro_rules! methods {
     ($($(#[$doc:meta])* $name:ident = $number:literal),+ $(,)?) => {
-        /// One call of the internal protocol.
+        /// A method of the internal RPC protocol.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[repr(u8)]
         pub enum Method { $($(#[$doc])* $name = $number),+ }
 
         impl Method {
-            /// The method with this number.
+            /// Returns the method with this wire number, if there is one.
             pub const fn from_u8(value: u8) -> Option<Self> {
                 match value { $($number => Some(Self::$name),)+ _ => None }
             }
@@ -42,95 +43,97 @@ macro_rules! methods {
 }
 
 methods! {
-    /// openraft's append entries (control).
+    /// Raft's `AppendEntries` (control channel).
     RaftAppend = 1,
-    /// openraft's vote (control).
+    /// Raft's `RequestVote` (control channel).
     RaftVote = 2,
-    /// openraft's snapshot chunk (control).
+    /// One chunk of Raft's `InstallSnapshot` (control channel).
     RaftSnapshot = 3,
-    /// Ask a seed to take part in forming a cluster (control).
+    /// Asks a seed to take part in forming a cluster (control channel).
     Consent = 4,
-    /// A node tells who and where it is, and learns the same (control).
+    /// Exchanges ids and addresses between two nodes (control channel).
     Announce = 5,
-    /// Propose a command, forwarded to the leader (control).
+    /// Proposes a command, which the node forwards to the leader (control channel).
     Propose = 6,
-    /// Wait for a newer state (control).
+    /// The state poll, which waits for a newer cluster state (control channel).
     Watch = 7,
-    /// Wait until the node has applied an index (control).
+    /// Waits until the node has applied a log index (control channel).
     Barrier = 8,
-    /// A node asks the leader for a lease (control).
+    /// Requests a lease from the leader, in the form that older releases use (control channel).
     Renew = 9,
-    /// A new leader asks how long ago an earlier one was last followed (control).
+    /// Asks a voter when it last heard from a leader of an earlier term (control channel).
     LeaderSilence = 10,
-    /// Who holds a lease, as the leader knows (control).
+    /// Asks the leader which nodes hold a lease (control channel).
     Leases = 11,
-    /// What administrators did (control).
+    /// Reads a page of the audit log (control channel).
     Audit = 12,
-    /// Whether a voter would vote for another leader now (control).
+    /// Asks a voter whether it would vote for a new leader now (control channel).
     PreVote = 13,
-    /// A leader makes way for another (control).
+    /// Notifies a voter that the leader wants another voter to take over (control channel).
     StepDown = 14,
-    /// A node asks the leader for a lease, and tells whether it hears it (control).
+    /// Requests a lease from the leader with a [`LeaseRequest`](super::LeaseRequest) (control channel).
     RenewLease = 15,
-    /// Reads and writes of single keys, one frame a node (data).
+    /// Reads and writes single keys, batched in one frame per node (data channel).
     Point = 32,
-    /// A page of records in hash order (data).
+    /// Returns a page of records in hash order (data channel).
     Scan = 33,
-    /// The first keys in key order (data).
+    /// Returns the first matching keys in key order (data channel).
     FirstKeys = 34,
-    /// How many records match (data).
+    /// Counts the matching records (data channel).
     Count = 35,
-    /// Remove the records that match (data).
+    /// Removes the matching records (data channel).
     Remove = 36,
-    /// Free the records of older generations and say how many there were (data).
+    /// Frees the records of older generations after a clear, and returns their number (data channel).
     Purge = 37,
-    /// Statistics as all releases tell and read them (data).
+    /// Returns a node's statistics in the encoding of level 0, which all releases can read (data channel).
     FirstStats = 38,
-    /// From node to node: everything that a primary has to say to one member (data).
+    /// Carries a batch of replication messages from a primary to another replica (data channel).
     Replicate = 39,
-    /// What a node holds, and the copies it is filling (data).
+    /// Returns a node's replica counts and the progress of its fills (data channel).
     Progress = 40,
-    /// How keys are used: what a node has counted (data).
+    /// Returns a node's usage counters (data channel).
     Analytics = 41,
-    /// What records there are: types, prefixes, times to live (data).
+    /// Scans the records and summarizes their types, prefixes and TTLs (data channel).
     Survey = 42,
-    /// From node to node: wait until a copy's own disk has what the copy was told (data).
+    /// Waits until a replica has written the replicated values to its own disk. Only primaries call it (data channel).
     Settle = 43,
-    /// Statistics (data).
+    /// Returns a node's statistics (data channel).
     Stats = 44,
-    /// How it stands with what is written behind, and what is to be done with what backends refused (data).
+    /// Returns the write-behind status, and lists, retries or drops dead letters (data channel).
     Behind = 45,
-    /// Publish and subscribe (data).
+    /// Publishes messages, changes subscriptions and polls mailboxes (data channel).
     PubSub = 46,
-    /// The first keys in key order of records with tags (data).
+    /// Returns the first keys, in key order, of the records that have given tags (data channel).
     TaggedKeys = 47,
-    /// Which release a node runs (data).
+    /// Returns the release that a node runs (data channel).
     Release = 48,
-    /// What a node held at the end of each minute of the last hour (data).
+    /// Returns a node's item count, memory use and latency for each minute of the last hour (data channel).
     History = 49,
-    /// Wait until somebody else has loaded what is missing (data).
+    /// Waits until another client's claim on a missing value has ended (data channel).
     ClaimEnd = 50,
-    /// The leader asks a primary to close ranges to new holds before it hands them over (control).
+    /// Asks a primary to grant no new holds in ranges that the leader is about to hand over (control channel).
     PrepareHandover = 16,
-    /// Like `Point`, but operations on keys that a transaction holds wait for their turn (data).
+    /// Like `Point`, but operations on keys that a transaction holds wait instead of failing (data channel).
     PointWait = 51,
-    /// Wait until a key holds a structure of some kind, for the blocking commands. Since level 3 (data).
+    /// Waits until a key holds a structure of a given kind, for the blocking commands. Needs feature level 3 (data
+    /// channel).
     KeyWait = 52,
-    /// Wrap or unwrap the data key of a backup. Since level 3 (data).
+    /// Wraps or unwraps the data key of a backup. Needs feature level 3 (data channel).
     DataKey = 53,
-    /// List the shared backends that hold rows of another cluster. Since level 3 (data).
+    /// Lists the shared backends that hold rows of another cluster. Needs feature level 3 (data channel).
     ForeignRows = 54,
-    /// Read the log of changes, waiting for new entries. Since level 3 (data).
+    /// Reads the change log, waiting for new entries. Needs feature level 3 (data channel).
     Changes = 55,
-    /// Why a node is in no cluster yet, as an optional text. It is asked before there is a feature level, so callers must accept that
-    /// older nodes refuse it (control).
+    /// Returns the reason why a node has not joined a cluster yet, as an optional string. No feature level is known at
+    /// that point, so callers must tolerate that older nodes reject the method (control channel).
     JoinObstacle = 17,
-    /// Raise or lift the fence around a clear or an invalidation. Since level 4 (data).
+    /// Raises or lifts the fence around a clear or an invalidation. Needs feature level 4 (data channel).
     Fence = 56,
 }
 
 impl Method {
-    /// Whether a node may be at it for long, looking at many records or waiting: it is told when its caller gives it up.
+    /// Returns whether the call may scan many records or wait for a long time. A caller that abandons such a call sends
+    /// the node a cancellation.
     pub const fn may_take_long(self) -> bool {
         matches!(
             self,
@@ -148,12 +151,13 @@ impl Method {
         )
     }
 
-    /// Whether a node may have applied writes by the time it knows that the response has to wait. It must not then claim to have done nothing.
+    /// Returns whether the node may already have applied writes when it finds that the response has to wait. It must
+    /// then not return an error that means "not applied".
     pub const fn writes_at_once(self) -> bool {
         matches!(self, Self::Point | Self::PointWait)
     }
 
-    /// Whether only nodes ask it of each other.
+    /// Returns whether only nodes may call this method, and routers may not.
     pub const fn is_for_nodes(self) -> bool {
         match self {
             Self::RaftAppend

@@ -1,7 +1,14 @@
-//! What Ringhold's processes say to each other: one method and one request and reply type per call.
+//! The messages that Ringhold's processes exchange. Each call has a [`Method`], a request type and a response type.
 //!
-//! Bodies are postcard. Types that carry keys or values borrow from the frame they were read from, so that a value is
-//! copied only into the socket buffer. A frame's outer shape (length, call id, method) belongs to `ringhold-rpc`.
+//! Bodies are encoded with postcard. Types that carry keys or values borrow from the received frame, so that a value is
+//! copied only into the socket buffer. The framing (length, call id, method) belongs to `ringhold-rpc`.
+//!
+//! Postcard encodes fields and variants by position, so their order is part of the protocol. `cluster/level.rs` has the
+//! rules for changing a message. Some released names differ from the glossary: response types end in `Reply`, `view` is
+//! an applied index, and a `copy` is a replica.
+//!
+//! Reading order: `method` → `codec`, `fault` → `point`, `outcome` → `structure`, `program` → `scan` → `control`,
+//! `lease`. `direct` and `parts` are hand-written encoders for the most frequent messages.
 
 mod analytics;
 mod backup;

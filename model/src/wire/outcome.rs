@@ -1,5 +1,5 @@
-//! What became of operations on single keys. One type for wire, nodes and routers, which differ in how they hold a record's bytes and
-//! in what they know of a failure.
+//! The results of single-key operations. The wire, nodes and routers share one type, which is generic over how it holds
+//! a record's bytes and over the error type.
 
 use std::borrow::Cow;
 
@@ -9,123 +9,126 @@ use serde::{Deserialize, Serialize};
 use super::{fault::Fault, point::Conflict, raw};
 use crate::{config::Strategy, ids::Version, value::Kind};
 
-/// Most bytes of records in one reply: a list of short keys must not be able to ask for memory without bound, and the frame has a bound of its
-/// own.
+/// The maximum size of the records in one response, in bytes. It keeps a small request from allocating unlimited memory
+/// or exceeding the frame size limit.
 pub const REPLY_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// Answers in the order of the operations.
+/// The response to a `PointRequest`, with the results in the order of its operations.
 pub type PointReply<'a> = PointAnswer<Vec<PointResult<'a>>>;
 
-/// The same, however the list of results is held.
+/// The response to a frame of single-key operations, generic over the container of the results.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PointAnswer<R> {
-    /// `applied` of the node's state.
+    /// The node's applied index.
     pub view: u64,
-    /// One result an operation.
+    /// One result for each operation.
     pub results: R,
 }
 
-/// What became of one operation, as a node tells it.
+/// The result of one operation, as a node sends it.
 pub type PointResult<'a> = Outcome<ItemRef<'a>>;
 
-/// What became of one operation: `I` is a record, `F` says why there is no outcome.
+/// The result of one operation. `I` is the record type and `F` is the error type.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome<I, F = Fault> {
-    /// The record.
+    /// The read found this record.
     Hit(I),
-    /// No live record.
+    /// The key has no live record.
     Miss,
-    /// Stored by every in-sync copy.
+    /// The record is stored on every in-sync replica.
     Stored {
-        /// The record's version.
+        /// The version of the stored record.
         version: Version,
-        /// Milliseconds it will live; `None`: it does not expire.
+        /// The record's TTL in milliseconds, or `None` if it never expires.
         ttl_ms: Option<u64>,
-        /// The strategy that governs it.
+        /// The strategy that applies to the record.
         strategy: Strategy,
-        /// How many copies hold it.
+        /// The number of replicas that hold the record.
         copies: u8,
     },
-    /// Not done: the record that is there does not allow it.
+    /// The write was not applied, because of the key's current record.
     Conflict(Conflict),
-    /// Removed, or there was nothing.
+    /// The delete succeeded, whether or not the key existed.
     Deleted {
-        /// True when a live record was removed.
+        /// Whether a live record was removed.
         found: bool,
     },
-    /// Incremented in every in-sync copy.
+    /// The increment is applied on every in-sync replica.
     Counted {
-        /// The sum.
+        /// The value after the increment.
         value: i64,
-        /// The record's version.
+        /// The record's new version.
         version: Version,
-        /// Milliseconds that remain; `None`: it does not expire.
+        /// The remaining TTL in milliseconds, or `None` if the record never expires.
         ttl_ms: Option<u64>,
-        /// How many copies hold it.
+        /// The number of replicas that hold the record.
         copies: u8,
     },
-    /// Stored by every in-sync copy; answers a swap.
+    /// The result of a swap: the new record is stored on every in-sync replica.
     Swapped {
-        /// The record's version.
+        /// The version of the new record.
         version: Version,
-        /// Milliseconds it will live; `None`: it does not expire.
+        /// The new record's TTL in milliseconds, or `None` if it never expires.
         ttl_ms: Option<u64>,
-        /// The strategy that governs it.
+        /// The strategy that applies to the new record.
         strategy: Strategy,
-        /// How many copies hold it.
+        /// The number of replicas that hold the new record.
         copies: u8,
-        /// The record that was there. Boxed, so that the results of reads stay small.
+        /// The record that was replaced, if any. It is boxed to keep `Outcome` small.
         previous: Option<Box<I>>,
     },
-    /// Given a new time to live in every in-sync copy.
+    /// The record's new TTL is set on every in-sync replica.
     Touched {
-        /// The record's version.
+        /// The record's version after the change.
         version: Version,
-        /// Milliseconds it will live; `None`: it does not expire.
+        /// The new TTL in milliseconds, or `None` if the record never expires.
         ttl_ms: Option<u64>,
     },
-    /// Not done, or nobody knows.
+    /// The operation failed. The error shows whether it may still have been applied.
     Failed(F),
-    /// The members of a structure are in every in-sync copy as the edit wants them.
+    /// The edit of a structure's members is applied on every in-sync replica.
     Edited {
-        /// The record's version. Where no member is left, the record is gone, and this was its last one.
+        /// The record's version. If the edit removed the last member, the record is deleted and this is its final
+        /// version.
         version: Version,
-        /// Members that came.
+        /// The number of members that were added.
         added: u32,
-        /// Members that have another value or score than before.
+        /// The number of members whose value or score changed.
         changed: u32,
-        /// Members that went.
+        /// The number of members that were removed.
         removed: u32,
-        /// How many there are now.
+        /// The number of members after the edit.
         length: u32,
-        /// How many copies hold it.
+        /// The number of replicas that hold the record.
         copies: u8,
     },
-    /// Somebody loads what is missing. Where another record is there than the caller has seen, a claim is a conflict.
+    /// The caller or another client has a claim to compute the missing value. If the record differs from the one that
+    /// the caller saw, the result is a `Conflict` instead.
     Claimed {
-        /// Stands for the version of the record in conditions, for as long as the claim holds.
+        /// The claim's token. While the claim lasts, conditions use it in place of the record's version.
         token: Version,
-        /// Whether it is the caller.
+        /// Whether the claim belongs to the caller.
         is_own: bool,
     },
-    /// A program has run. Since level 3, like what follows.
+    /// The program has run. This variant and the following ones need feature level 3.
     Ran {
-        /// Its replies in RESP, one after the other.
+        /// The program's RESP replies, concatenated.
         replies: Bytes,
-        /// Whether it changed the record. For a step of a transaction: whether the key has a staged write, which nodes report since level 4.
+        /// Whether the program changed the record. For a step of a transaction, it is whether the key has a staged
+        /// write, which nodes report from feature level 4 on.
         has_written: bool,
     },
     /// A transaction was committed on this key.
     Committed {
-        /// The version of the record that it stored; `None` if it stored none.
+        /// The version of the record that the transaction stored, or `None` if it stored none.
         version: Option<Version>,
-        /// Whether it changed the record.
+        /// Whether the transaction changed the record.
         has_written: bool,
     },
 }
 
 impl<I, F> Outcome<I, F> {
-    /// The same with the record and the failure in other forms.
+    /// Converts the record with `record` and the error with `failure`, and copies all other fields.
     pub fn map<'s, J, G>(&'s self, record: impl FnOnce(&'s I) -> J, failure: impl FnOnce(&'s F) -> G) -> Outcome<J, G> {
         match self {
             Self::Hit(item) => Outcome::Hit(record(item)),
@@ -151,7 +154,7 @@ impl<I, F> Outcome<I, F> {
         }
     }
 
-    /// Notes how many copies hold what was stored.
+    /// Sets the number of replicas that hold the written record, in the variants that report it.
     pub fn set_copies(&mut self, held: u8) {
         if let Self::Stored { copies, .. }
         | Self::Counted { copies, .. }
@@ -163,46 +166,46 @@ impl<I, F> Outcome<I, F> {
     }
 }
 
-/// A record as it is read, borrowing from the frame or from the engine's block.
+/// A record that was read, borrowing its bytes from a frame or from the engine's storage.
 pub type ItemRef<'a> = Item<&'a [u8]>;
 
-/// A record as it is read; `B` holds its bytes.
+/// A record that was read. `B` is the container of its bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(bound(serialize = "B: AsRef<[u8]>"))]
 pub struct Item<B> {
-    /// The value, as `data_type` says. Empty in listings that did not ask for it.
+    /// The value, encoded according to `data_type`. It is empty in listings that did not request values.
     #[serde(serialize_with = "raw::bytes")]
     pub value: B,
-    /// Length of the value in bytes, also when `value` was left out.
+    /// The length of the value in bytes, even if `value` was omitted.
     pub size: u64,
-    /// Text of a JSON object; `None`: null.
+    /// The metadata as the text of a JSON object, or `None` for JSON null.
     #[serde(serialize_with = "raw::optional_bytes")]
     pub metadata: Option<B>,
-    /// What the value is.
+    /// The type of the value.
     pub data_type: Kind,
-    /// The strategy that governs it.
+    /// The strategy that applies to the record.
     pub strategy: Strategy,
-    /// Milliseconds that remain, counted when the answer was made; `None`: it does not expire.
+    /// The remaining TTL in milliseconds when the response was built, or `None` if the record never expires.
     pub ttl_ms: Option<u64>,
-    /// Wall clock, milliseconds since 1970.
+    /// The Unix time in milliseconds at which the record was created.
     pub created_at_ms: u64,
-    /// Wall clock of the last read that hit (this one included), else of the write.
+    /// The Unix time in milliseconds of the last hit, including this read, or of the write if there was no hit.
     pub accessed_at_ms: u64,
-    /// Reads that hit, this one included.
+    /// The number of hits, including this read.
     pub access_count: u64,
-    /// Its version.
+    /// The record's version.
     pub version: Version,
 }
 
 impl<'a> ItemRef<'a> {
-    /// The value as JSON text.
+    /// Returns the value as JSON text.
     pub fn json(&self) -> Cow<'a, [u8]> {
         self.data_type.to_json(self.value)
     }
 }
 
 impl<B> Item<B> {
-    /// The same with its bytes held in another way.
+    /// Converts the value and the metadata with `hold`, and copies all other fields.
     pub fn map<'s, C>(&'s self, hold: impl Fn(&'s B) -> C) -> Item<C> {
         Item {
             value: hold(&self.value),
@@ -218,7 +221,7 @@ impl<B> Item<B> {
         }
     }
 
-    /// The same, borrowed.
+    /// Returns a borrowed view of this record.
     pub fn borrow(&self) -> ItemRef<'_>
     where
         B: AsRef<[u8]>,
@@ -267,7 +270,7 @@ mod tests {
         ]
     }
 
-    /// Nodes and routers of several releases work side by side.
+    /// The encoding must not change, because nodes and routers of different releases run together during an upgrade.
     #[test]
     fn the_bytes_of_a_reply_are_a_fixed_contract() {
         let reply = PointReply { view: 9, results: results() };

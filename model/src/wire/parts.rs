@@ -1,29 +1,31 @@
-//! What messages are made of, written and read without serde: for the few that travel most. The bytes are those that serde makes. Inlined
-//! into other crates, which call them a dozen times an item.
+//! The primitives of the postcard encoding, for the hand-written codecs of the most frequent messages.
+//!
+//! They produce exactly the same bytes as serde. They are always inlined, because other crates call them about a dozen
+//! times per item.
 
 use crate::{
     ids::{Epoch, Version},
     text,
 };
 
-/// The rest of a message. What gives `None` is left to serde.
+/// A cursor over the undecoded rest of a message. If a method returns `None`, the caller falls back to serde.
 #[derive(Debug)]
 pub struct Parts<'a>(pub &'a [u8]);
 
 impl<'a> Parts<'a> {
-    /// A version.
+    /// Reads a version.
     #[inline(always)]
     pub fn version(&mut self) -> Option<Version> {
         Some(Version { epoch: Epoch(self.number()?), seq: self.number()? })
     }
 
-    /// Takes a small number that has to come next.
+    /// Reads one byte, and returns `None` unless it equals `number`.
     #[inline(always)]
     pub fn is_next(&mut self, number: u8) -> Option<()> {
         (*self.0.split_off_first()? == number).then_some(())
     }
 
-    /// A number.
+    /// Reads a varint.
     #[inline(always)]
     pub fn number(&mut self) -> Option<u64> {
         let (value, length) = match *self.0 {
@@ -35,26 +37,26 @@ impl<'a> Parts<'a> {
         Some(value)
     }
 
-    /// A truth value.
+    /// Reads a boolean.
     #[inline(always)]
     pub fn flag(&mut self) -> Option<bool> {
         self.one_of(&[false, true])
     }
 
-    /// A text.
+    /// Reads a length-prefixed UTF-8 string.
     #[inline(always)]
     pub fn text(&mut self) -> Option<&'a str> {
         text::utf8(self.bytes()?)
     }
 
-    /// A byte string.
+    /// Reads a length-prefixed byte string.
     #[inline(always)]
     pub fn bytes(&mut self) -> Option<&'a [u8]> {
         let length = self.number()? as usize;
         self.0.split_off(..length)
     }
 
-    /// What may be missing.
+    /// Reads an `Option`, using `read` for its content.
     #[inline(always)]
     pub fn optional<T>(&mut self, read: impl FnOnce(&mut Self) -> Option<T>) -> Option<Option<T>> {
         match self.0.split_off_first()? {
@@ -64,21 +66,22 @@ impl<'a> Parts<'a> {
         }
     }
 
-    /// One of the variants of an enum that have no fields, of at most 128.
+    /// Reads a variant of a fieldless enum. `all` lists its variants in order, and may have at most 128.
     #[inline(always)]
     pub fn one_of<T: Copy>(&mut self, all: &[T]) -> Option<T> {
         all.get(usize::from(*self.0.split_off_first()?)).copied()
     }
 }
 
-/// Appends a byte string or a text.
+/// Appends a length-prefixed byte string, which is also the encoding of a `str`.
 #[inline(always)]
 pub fn bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     number(out, bytes.len() as u64);
     append(out, bytes);
 }
 
-/// Appends bytes. After a large value it leaves room for the fields that follow, which would otherwise double the buffer and copy it.
+/// Appends raw bytes. When the buffer must grow, it reserves a little extra for the following fields, which would
+/// otherwise double the buffer and copy a large value again.
 #[inline(always)]
 pub(super) fn append(out: &mut Vec<u8>, bytes: &[u8]) {
     if out.capacity() - out.len() < bytes.len() {
@@ -87,7 +90,7 @@ pub(super) fn append(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// Appends a number that may be missing.
+/// Appends an `Option<u64>`.
 #[inline(always)]
 pub fn optional(out: &mut Vec<u8>, value: Option<u64>) {
     out.push(u8::from(value.is_some()));
@@ -101,7 +104,7 @@ pub fn version(out: &mut Vec<u8>, version: Version) {
     number(out, version.seq);
 }
 
-/// Appends a number: seven bits a byte, the lowest first; the highest bit says that more follow.
+/// Appends a varint: seven bits per byte, least significant first, with the top bit set on every byte but the last.
 #[inline(always)]
 pub fn number(out: &mut Vec<u8>, value: u64) {
     match value {
@@ -112,12 +115,12 @@ pub fn number(out: &mut Vec<u8>, value: u64) {
     }
 }
 
-/// Bytes of the longest number.
+/// The maximum length of a varint, in bytes.
 const NUMBER_BYTES_MAX: usize = 10;
-/// The bits that say that more follow, of eight bytes.
+/// The continuation bits of eight varint bytes.
 const MORE: u64 = 0x8080_8080_8080_8080;
 
-/// Writes three or four bytes: times to live, and most counts.
+/// Appends a varint of three or four bytes, which covers TTLs and most counts.
 fn write_medium(out: &mut Vec<u8>, value: u32) {
     let word = value & 0x3fff | (value & 0x0fff_c000) << 2;
     let word = word & 0x007f_007f | (word & 0x3f80_3f80) << 1;
@@ -127,21 +130,23 @@ fn write_medium(out: &mut Vec<u8>, value: u32) {
     out.truncate(end);
 }
 
-/// Writes eight bytes at once: hashes and times are most of what is said about an item.
+/// Appends a varint of five to ten bytes, encoding eight bytes at once. Hashes and timestamps take this path, and they
+/// are most of an item's overhead.
 fn write_long(out: &mut Vec<u8>, value: u64) {
     let length = (value.ilog2() / 7 + 1) as usize;
     let word = value & 0x0fff_ffff | (value & 0x00ff_ffff_f000_0000) << 4;
     let word = word & 0x0000_3fff_0000_3fff | (word & 0x0fff_c000_0fff_c000) << 2;
     let word = word & 0x007f_007f_007f_007f | (word & 0x3f80_3f80_3f80_3f80) << 1;
     let more = if length > 8 { MORE } else { MORE >> (8 * (9 - length)) };
-    // The highest bit of the value is that of the ninth byte, which so says whether a tenth follows.
+    // Bit 63 of the value lands on the ninth byte's continuation bit, so it is set exactly when a tenth byte is needed.
     let all = u128::from(word | more) | u128::from(value >> 56 | 0x100) << 64;
     let end = out.len() + length;
     out.extend_from_slice(&all.to_le_bytes());
     out.truncate(end);
 }
 
-/// The number that `bytes` begin with, and its length; `usize::MAX` where there is none.
+/// Decodes the varint at the start of `bytes`, and returns its value and length. The length is `usize::MAX` if the
+/// varint is invalid.
 fn read_long(bytes: &[u8]) -> (u64, usize) {
     let Some(&[ref low @ .., ninth, tenth]) = bytes.first_chunk::<NUMBER_BYTES_MAX>() else { return read_last(bytes) };
     let word = u64::from_le_bytes(*low);
@@ -153,14 +158,14 @@ fn read_long(bytes: &[u8]) -> (u64, usize) {
     if ends != 0 {
         return (value, ends.trailing_zeros() as usize / 8 + 1);
     }
-    // Without a branch: half of all hashes have a tenth byte.
+    // Avoid a branch here: half of all hashes have a tenth byte, so it would be unpredictable.
     let has_tenth = ninth >> 7;
     let top = tenth * has_tenth;
     let length = if top > 1 { usize::MAX } else { 9 + usize::from(has_tenth) };
     (value | u64::from(ninth & 0x7f) << 56 | u64::from(top) << 63, length)
 }
 
-/// The same at the end of a message, where no number can be too long.
+/// Like `read_long`, for an input of fewer than ten bytes, in which a varint cannot overflow.
 #[cold]
 fn read_last(bytes: &[u8]) -> (u64, usize) {
     let Some(last) = bytes.iter().position(|byte| *byte < 0x80) else { return (0, usize::MAX) };

@@ -1,5 +1,5 @@
-//! Reads and writes of single keys. A batch is the same message with more operations: one frame a node. What they come to is in
-//! `outcome`.
+//! Requests that read and write single keys. A batch is the same message with more operations, in one frame per node.
+//! The results are defined in `outcome`.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,33 +15,36 @@ use crate::{
     value::{Form, Kind},
 };
 
-/// Operations for one node, in the client's order; items of one key are applied in that order.
+/// The operations for one node, in the client's order. Operations on the same key are applied in that order.
 pub type PointRequest<'a> = PointFrame<Vec<PointOp<'a>>>;
 
-/// The same, however the list of operations is held: a router writes how many there are, and then one after the other.
+/// A frame of single-key operations, generic over their container. A router encodes a `PointFrame<usize>` with the
+/// count, and then appends the operations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PointFrame<O> {
-    /// `applied` of the state that the router planned with. A node behind it first catches up.
+    /// The applied index of the state that the router used for routing. A node that is behind it catches up first.
     pub view: u64,
-    /// The namespace.
+    /// The namespace of all keys in the frame.
     pub namespace: NamespaceId,
-    /// The backend.
+    /// The backend of all keys in the frame.
     pub backend: Backend,
-    /// The router worker's run: first half of the operation ids.
+    /// The router worker, which is the `router` part of the frame's operation ids.
     pub router: RouterId,
-    /// Its lowest operation id without an answer; ids below it are refused and their results forgotten.
+    /// The worker's lowest operation id that has no response yet. The node rejects lower ids and discards their
+    /// remembered results.
     pub lowest_open: u64,
-    /// True when any operation here may have been executed, here or by a former primary: one without a remembered result is
-    /// done, or answers `Unknown` while the range may have forgotten results with all it held.
+    /// Whether any of the operations may already have been executed, by this node or by a former primary. An operation
+    /// without a remembered result is then executed, unless the range may have lost its results along with its data, in
+    /// which case it fails with `Unknown`.
     pub retry: bool,
-    /// True: in-sync copies may answer reads too, for keys whose last change they know to be acknowledged.
+    /// Whether any in-sync replica may serve reads, for keys whose last write it knows to be acknowledged.
     pub any_copy: bool,
-    /// The operations.
+    /// The operations, or their number in a frame header.
     pub ops: O,
 }
 
 impl<O> PointFrame<O> {
-    /// This request with other operations.
+    /// Returns a frame with the same header and with `ops` as its operations.
     pub fn with_ops<P>(&self, ops: P) -> PointFrame<P> {
         let Self { view, namespace, backend, router, lowest_open, retry, any_copy, .. } = *self;
         PointFrame { view, namespace, backend, router, lowest_open, retry, any_copy, ops }
@@ -51,117 +54,118 @@ impl<O> PointFrame<O> {
 /// One operation on one key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PointOp<'a> {
-    /// Hash of (namespace, key); see `key::key_hash`.
+    /// The hash of the namespace and the key, from `key::key_hash`.
     pub hash: u64,
-    /// Epoch of the key's range in the router's view.
+    /// The epoch of the key's range in the router's view.
     pub epoch: Epoch,
-    /// The key.
+    /// The key to operate on.
     pub key: &'a str,
-    /// What to do.
+    /// The action to perform on the key.
     #[serde(borrow)]
     pub action: Action<'a>,
 }
 
-/// What to do with a key.
+/// The action of a single-key operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Action<'a> {
-    /// Read; counts as an access.
+    /// Reads the record, and counts as an access.
     Get,
-    /// Read without counting or touching recency; for listings.
+    /// Reads the record without counting an access or updating its recency. Listings use it.
     Peek,
-    /// Write.
+    /// Stores a record.
     Set {
-        /// Second half of the operation id.
+        /// The sequence number of the operation id ([`OpId::n`](crate::OpId::n)).
         n: u64,
-        /// What to store.
+        /// The record to store.
         #[serde(borrow)]
         record: NewRecord<'a>,
     },
-    /// Remove.
+    /// Removes the record.
     Delete {
-        /// Second half of the operation id.
+        /// The sequence number of the operation id ([`OpId::n`](crate::OpId::n)).
         n: u64,
-        /// All must hold, or nothing is done; at most [`CONDITIONS_MAX`].
+        /// The conditions that must all hold for the delete to apply, at most [`CONDITIONS_MAX`].
         when: Vec<Condition>,
     },
-    /// Add to a whole number. TTL, metadata, tags, data type and strategy of a record that is there stay.
+    /// Adds to an integer value. An existing record keeps its TTL, metadata, tags, data type and strategy.
     Increment {
-        /// Second half of the operation id.
+        /// The sequence number of the operation id ([`OpId::n`](crate::OpId::n)).
         n: u64,
-        /// What to add.
+        /// The amount to add.
         by: i64,
-        /// What to add it to where no live record is.
+        /// The value to add it to if the key is missing.
         initial: i64,
-        /// The record to make where none is, and the conditions; its value does not count.
+        /// The conditions, and the attributes of the record to create if the key is missing. Its value is ignored.
         #[serde(borrow)]
         record: NewRecord<'a>,
     },
-    /// Write, and answer the record that was there.
+    /// Stores a record and returns the previous one.
     Swap {
-        /// Second half of the operation id.
+        /// The sequence number of the operation id ([`OpId::n`](crate::OpId::n)).
         n: u64,
-        /// What to store.
+        /// The record to store.
         #[serde(borrow)]
         record: NewRecord<'a>,
     },
-    /// Give a record that is there a new time to live.
+    /// Sets a new TTL on an existing record.
     Touch {
-        /// Second half of the operation id.
+        /// The sequence number of the operation id ([`OpId::n`](crate::OpId::n)).
         n: u64,
-        /// How long it lives, from now on.
+        /// The new TTL, counted from now.
         ttl: Ttl,
-        /// All must hold, or nothing is done; at most [`CONDITIONS_MAX`].
+        /// The conditions that must all hold for the TTL to change, at most [`CONDITIONS_MAX`].
         when: Vec<Condition>,
     },
-    /// Change members of a structure. Since level 2, like what follows.
+    /// Changes members of a structure. This variant and the following ones need feature level 2.
     Edit {
-        /// Second half of the operation id.
+        /// The sequence number of the operation id ([`OpId::n`](crate::OpId::n)).
         n: u64,
-        /// What changes.
+        /// The members to add, replace and remove.
         #[serde(borrow)]
         edit: Edit<'a>,
     },
-    /// Read members of a structure; counts as an access, but for [`Pick::Nothing`].
+    /// Reads members of a structure. It counts as an access, except with [`Pick::Nothing`].
     Pick(#[serde(borrow)] Pick<'a>),
-    /// Ask to be the one who loads what is missing.
+    /// Requests a claim, which is the right to compute a missing value. The REST API calls it a lease.
     Claim {
-        /// Second half of the operation id. Sent again, it is the same claim.
+        /// The sequence number of the operation id. A retry with the same id gets the same claim.
         n: u64,
-        /// Version of the record that the caller has seen; `None`: there was none. Of another one there is nothing to claim.
+        /// The version of the record that the caller saw, or `None` if it saw a miss. No claim is granted if the key
+        /// now has a different record.
         seen: Option<Version>,
-        /// How long the claim holds, in milliseconds.
+        /// The duration of the claim, in milliseconds.
         lease_ms: u64,
     },
-    /// Read what is there, even if it is stale: then none of its milliseconds remain. Counts as an access.
+    /// Reads the record even if it is stale, in which case its remaining TTL is zero. It counts as an access.
     Latest,
-    /// Run a program that only reads. Since level 3, like what follows.
+    /// Runs a read-only program. This variant and the following ones need feature level 3.
     Query(#[serde(borrow)] Program<'a>),
-    /// Run a program that may write. It makes at most one effect.
+    /// Runs a program that may write. It produces at most one effect.
     Run {
-        /// Second half of the operation id.
+        /// The sequence number of the operation id ([`OpId::n`](crate::OpId::n)).
         n: u64,
-        /// The program.
+        /// The program to run.
         #[serde(borrow)]
         program: Program<'a>,
-        /// All must hold, or the program does not run; at most [`CONDITIONS_MAX`].
+        /// The conditions that must all hold for the program to run, at most [`CONDITIONS_MAX`].
         when: Vec<Condition>,
     },
-    /// Take a step of a transaction that holds the key.
+    /// Executes one step of a transaction that holds the key.
     Transact {
-        /// Second half of the operation id. The steps on one key have ascending ids.
+        /// The sequence number of the operation id. The steps on one key have ascending numbers.
         n: u64,
-        /// Identifies the transaction among those of its router.
+        /// The id of the transaction, which is unique within its router worker.
         transaction: u64,
         /// Whether this is the first step on the key, which acquires the hold.
         acquires: bool,
-        /// The step.
+        /// The step to execute.
         #[serde(borrow)]
         step: Box<Step<'a>>,
     },
 }
 
 impl Action<'_> {
-    /// Second half of the operation id; reads have none.
+    /// Returns the sequence number of the operation id, or `None` for a read.
     pub fn n_mut(&mut self) -> Option<&mut u64> {
         match self {
             Self::Get | Self::Peek | Self::Pick(_) | Self::Latest | Self::Query(_) => None,
@@ -177,7 +181,7 @@ impl Action<'_> {
         }
     }
 
-    /// What must hold for it to be done; reads and claims have no conditions.
+    /// Returns the action's conditions, or `None` for reads, claims and transaction steps.
     pub fn when_mut(&mut self) -> Option<&mut Vec<Condition>> {
         match self {
             Self::Get
@@ -195,7 +199,7 @@ impl Action<'_> {
         }
     }
 
-    /// Whether it is a read that counts as an access.
+    /// Returns whether the action is a read that counts as an access.
     pub fn is_access(&self) -> bool {
         match self {
             Self::Get | Self::Latest => true,
@@ -205,43 +209,45 @@ impl Action<'_> {
         }
     }
 
-    /// True when it changes nothing but counts of accesses.
+    /// Returns whether the action changes nothing except access statistics.
     pub const fn is_read(&self) -> bool {
         matches!(self, Self::Get | Self::Peek | Self::Pick(_) | Self::Latest | Self::Query(_))
     }
 }
 
-/// Asks when a claim of somebody else is over. The answer is empty, and comes at once when the claim is not known.
+/// A request that waits until another client's claim has ended. The response is empty, and is sent immediately if the
+/// node does not know the claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClaimEndRequest {
-    /// The namespace.
+    /// The namespace of the claimed key.
     pub namespace: NamespaceId,
-    /// The backend.
+    /// The backend of the claimed key.
     pub backend: Backend,
-    /// Hash of (namespace, key).
+    /// The hash of the namespace and the key.
     pub hash: u64,
-    /// The claim's.
+    /// The token of the claim.
     pub token: Version,
 }
 
-/// Most conditions of one operation: two in headers, two in a body.
+/// The maximum number of conditions on one operation. A REST request can have two in its headers and two in its body.
 pub const CONDITIONS_MAX: usize = 4;
 
-/// What must be true of the live record under a key for a write to be done.
+/// A precondition of a write on the key's live record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Condition {
-    /// There is none.
+    /// The key has no live record.
     Absent,
-    /// There is one.
+    /// The key has a live record.
     Present,
-    /// There is one, and its version is one of these.
+    /// The key has a live record with one of these versions.
     OneOf(Vec<Version>),
-    /// There is none, or its version is none of these.
+    /// The key has no live record with any of these versions.
     NoneOf(Vec<Version>),
 }
 
 impl Condition {
-    /// Whether it holds where a record of this version is; `None`: no live record.
+    /// Returns whether the condition holds for a record with this version. `None` means that the key has no live
+    /// record.
     pub fn holds(&self, version: Option<Version>) -> bool {
         match self {
             Self::Absent => version.is_none(),
@@ -251,35 +257,35 @@ impl Condition {
         }
     }
 
-    /// Place of the first of `conditions` that does not hold.
+    /// Returns the index of the first of `conditions` that does not hold.
     pub fn first_unmet(conditions: &[Self], version: Option<Version>) -> Option<u8> {
         conditions.iter().position(|condition| !condition.holds(version)).map(|at| at as u8)
     }
 }
 
-/// Why a write was not done, though everything works. Nothing has changed.
+/// The reason why a write conflicts with the key's current record. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Conflict {
-    /// A condition does not hold.
+    /// One of the write's conditions does not hold.
     Unmet {
-        /// The first such, by its place in the list.
+        /// The index of the first condition that does not hold.
         at: u8,
-        /// Version of the record that is there; `None`: there is none.
+        /// The version of the current record, or `None` if the key is missing.
         version: Option<Version>,
     },
-    /// The value to be incremented is no whole number within 64 bits.
+    /// The value to increment is not a 64-bit integer.
     NotInteger {
-        /// Version of the record.
+        /// The version of the current record.
         version: Version,
     },
-    /// The sum does not fit into 64 bits.
+    /// The increment would overflow a 64-bit integer.
     Overflow {
-        /// Version of the record that is there; `None`: there is none.
+        /// The version of the current record, or `None` if the key is missing.
         version: Option<Version>,
     },
-    /// What is there is no structure, or another one than the operation works on.
+    /// The record is not a structure of the kind that the operation requires.
     OtherKind {
-        /// Version of the record.
+        /// The version of the current record.
         version: Version,
     },
 }
@@ -287,32 +293,33 @@ pub enum Conflict {
 /// A record to be stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewRecord<'a> {
-    /// The value, never empty; JSON text without insignificant whitespace. Nodes look inside only to increment.
+    /// The value, encoded according to `data_type`. JSON text has no insignificant whitespace.
     #[serde(serialize_with = "raw::bytes")]
     pub value: &'a [u8],
-    /// The metadata: the text of a JSON object; `None`: null.
+    /// The metadata as the text of a JSON object, or `None` for JSON null.
     #[serde(serialize_with = "raw::optional_bytes")]
     pub metadata: Option<&'a [u8]>,
-    /// The tags in the metadata, at most `key::TAGS_MAX`, distinct.
+    /// The distinct tags from the metadata, at most `key::TAGS_MAX`.
     #[serde(borrow)]
     pub tags: Vec<&'a str>,
-    /// What the value is.
+    /// The type of the value.
     pub data_type: Kind,
-    /// How a node is to hold it; never sent. Of a value that only a backend has, `value` is empty.
+    /// The form in which the node stores the value. It is never sent. For a stub, whose value is only in a backend,
+    /// `value` is empty.
     #[serde(skip)]
     pub form: Form,
-    /// The item's own strategy; `None`: the config's.
+    /// The item's own strategy, or `None` to use the configured one.
     pub strategy: Option<Strategy>,
-    /// How long it lives.
+    /// The record's TTL.
     pub ttl: Ttl,
-    /// What an import brings along; `None`: a new item.
+    /// The timestamps and access count of an imported item, or `None` for a new item.
     pub history: Option<History>,
-    /// All must hold, or nothing is stored; at most [`CONDITIONS_MAX`].
+    /// The conditions that must all hold for the record to be stored, at most [`CONDITIONS_MAX`].
     pub when: Vec<Condition>,
 }
 
 impl<'a> NewRecord<'a> {
-    /// A new item that is only its value.
+    /// Creates a record with the default TTL and no metadata, tags or conditions.
     pub fn new(value: &'a [u8], data_type: Kind) -> Self {
         Self {
             value,
@@ -327,20 +334,20 @@ impl<'a> NewRecord<'a> {
         }
     }
 
-    /// Length of the value, wherever it is kept.
+    /// Returns the length of the value in bytes, even if only a backend holds it.
     pub fn size(&self) -> u64 {
         self.form.stub.map_or(self.value.len() as u64, |stub| stub.size)
     }
 }
 
-/// The past of an imported item.
+/// The timestamps and access count that an imported item keeps from its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
-    /// Wall clock, milliseconds since 1970.
+    /// The Unix time in milliseconds at which the item was created.
     pub created_at_ms: u64,
-    /// Wall clock, milliseconds since 1970.
+    /// The Unix time in milliseconds of the item's last access.
     pub accessed_at_ms: u64,
-    /// Reads that hit.
+    /// The number of hits.
     pub access_count: u64,
 }
 

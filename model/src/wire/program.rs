@@ -11,33 +11,34 @@ use super::{
 };
 use crate::events::EventNames;
 
-/// The most commands in one program, which bounds the time for which it occupies a shard.
+/// The maximum number of commands in one program, which limits the time for which it locks a shard.
 pub const PROGRAM_COMMANDS_MAX: usize = 1_000;
-/// The most bytes of replies that a node makes for one program. Beyond that the router has to run it.
+/// The maximum size of the replies that a node builds for one program, in bytes. The router runs programs with larger
+/// replies itself.
 pub const PROGRAM_REPLY_BYTES_MAX: usize = 4 << 20;
 /// The longest script that a node compiles and runs, in bytes.
 pub const SCRIPT_BYTES_MAX: usize = 16 * 1024;
 /// How long a hold lasts after it was acquired or renewed, in milliseconds.
 pub const HOLD_MS: u64 = 2_500;
-/// The least time that is left of a hold when it is granted, in milliseconds.
+/// The minimum time that remains of a hold when it is granted, in milliseconds.
 ///
-/// For routers of feature level 4, the time of a hold counts from the arrival of the request for it. Otherwise a router that stalls while
-/// it is queued for a key would block that key for its wait and a whole hold after it.
+/// For routers of feature level 4, a hold's duration counts from the arrival of its request. Otherwise a router that
+/// stalls while it is queued for a key would block that key for its time in the queue plus a whole hold.
 pub const GRANT_MIN_MS: u64 = 400;
 
 /// Code that runs on one key in one atomic step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Program<'a> {
-    /// The code.
+    /// The commands or the script to run.
     #[serde(borrow)]
     pub code: Code<'a>,
     /// Whether the replies are encoded in RESP3 instead of RESP2.
     pub is_resp3: bool,
-    /// Whether running it counts as a use of the key.
+    /// Whether running the program counts as an access to the key.
     pub is_access: bool,
-    /// The seed of its random choices.
+    /// The seed for the program's random choices.
     pub seed: u64,
-    /// The largest string that it may build, in bytes.
+    /// The maximum length of a string that the program may build, in bytes.
     pub value_bytes_max: u64,
 }
 
@@ -50,7 +51,7 @@ pub enum Code<'a> {
     Script(#[serde(borrow)] Box<ScriptCode<'a>>),
 }
 
-/// A Lua script whose `KEYS` is the key of its operation alone.
+/// A Lua script whose only entry in `KEYS` is the operation's key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScriptCode<'a> {
     /// The SHA-1 of the text, by which the node finds the script if it has compiled it before.
@@ -58,7 +59,7 @@ pub struct ScriptCode<'a> {
     /// The source text.
     #[serde(serialize_with = "raw::bytes")]
     pub text: &'a [u8],
-    /// Its `ARGV`, packed by [`append_command`] with an empty name.
+    /// The script's `ARGV`, packed by [`append_command`] with an empty name.
     #[serde(serialize_with = "raw::bytes")]
     pub args: &'a [u8],
     /// Whether the script must not write.
@@ -72,7 +73,8 @@ pub fn append_command(out: &mut Vec<u8>, name: &str, args: &[impl AsRef<[u8]>]) 
     args.iter().for_each(|arg| bytes(out, arg.as_ref()));
 }
 
-/// Takes the next command from packed commands, puts its arguments into `args` and returns its name. `None`: the bytes are malformed.
+/// Decodes the next command from `packed`, puts its arguments into `args` and returns its name. Returns `None` if the
+/// bytes are malformed.
 pub fn take_command<'a>(packed: &mut &'a [u8], args: &mut Vec<&'a [u8]>) -> Option<&'a [u8]> {
     let mut parts = Parts(packed);
     let name = parts.bytes()?;
@@ -86,8 +88,9 @@ pub fn take_command<'a>(packed: &mut &'a [u8], args: &mut Vec<&'a [u8]>) -> Opti
 
 /// One step of a transaction on a key that it holds.
 ///
-/// Reads and writes work on a staged copy of the record, which nobody else sees before [`Step::Commit`]. They have the outcomes of the
-/// ordinary actions of the same meaning, but a staged write has no version yet. A failed step leaves the staged record as it was.
+/// Reads and writes work on a staged copy of the record, which is invisible to other requests until [`Step::Commit`].
+/// They have the same outcomes as the corresponding ordinary actions, except that a staged write has no version yet. A
+/// failed step leaves the staged record unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Step<'a> {
     /// Does nothing but acquire or renew the hold. The outcome is a miss.
@@ -114,7 +117,7 @@ pub enum Step<'a> {
         #[serde(borrow)]
         record: NewRecord<'a>,
     },
-    /// Changes members.
+    /// Changes members of a structure.
     Edit(#[serde(borrow)] Edit<'a>),
     /// Gives the record a new TTL.
     Touch(Ttl),
@@ -124,7 +127,8 @@ pub enum Step<'a> {
     Commit,
     /// Discards the staged record, and ends the hold. The outcome is a miss.
     Release,
-    /// Gives the preceding write its names for the change feed. The outcome is a miss.
+    /// Sets the keyspace notification names that the change feed reports for the preceding write. The outcome is a
+    /// miss.
     Name(EventNames),
 }
 

@@ -1,56 +1,57 @@
-//! What a node holds and which copies it is filling: for operators.
+//! A node's replica counts and the progress of its fills, which are shown to operators.
 
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{NodeId, RangeId};
 
-/// A node's report (request: empty).
+/// The response to `Method::Progress`, whose request is empty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProgressReply {
-    /// `applied` of the state that it acts by.
+    /// The applied index of the state with which the node serves requests.
     pub view: u64,
-    /// Whether it holds a lease.
+    /// Whether the node holds a lease.
     pub has_lease: bool,
-    /// Ranges that it serves as primary.
+    /// The number of ranges that the node serves as primary.
     pub primaries: u32,
-    /// Ranges that it is to serve as primary, but is still taking over.
+    /// The number of ranges of which the node is the new primary, but which it is still taking over.
     pub taking_over: u32,
-    /// Ranges of which it is an in-sync copy.
+    /// The number of ranges of which the node is an in-sync replica.
     pub copies: u32,
-    /// Ranges that it is being filled with.
+    /// The number of ranges of which the node is a pending member.
     pub pending: u32,
-    /// Writes that it acknowledged as the only copy, although more are wanted; since its start.
+    /// The number of writes since the node started that it acknowledged as the only replica, although the replication
+    /// factor is higher.
     pub single_copy_writes: u64,
-    /// Copies that it is filling now.
+    /// The fills that the node is currently sending.
     pub fills: Vec<Fill>,
-    /// Ranges that it has filled since its start, with records and bytes.
+    /// The totals of the fills that the node has sent since it started.
     pub filled: Filled,
 }
 
-/// A copy being filled.
+/// The progress of one fill, which transfers a range's records to a pending member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fill {
-    /// The range.
+    /// The range that is being transferred.
     pub range: RangeId,
-    /// Who is filled.
+    /// The pending member that receives the records.
     pub to: NodeId,
-    /// Records that were sent and taken.
+    /// The number of records that the pending member has acknowledged.
     pub records: u64,
-    /// About how many there are in all.
+    /// The approximate number of records in the range.
     pub records_total: u64,
-    /// Bytes that were sent and taken.
+    /// The number of bytes that the pending member has acknowledged.
     pub bytes: u64,
-    /// Milliseconds since it began.
+    /// The time since the fill began, in milliseconds.
     pub elapsed_ms: u64,
 }
 
-/// Sums over fills.
+/// The totals of a node's fills.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Filled {
-    /// Copies completed.
+    /// The number of completed fills.
     pub ranges: u64,
-    /// Records sent.
+    /// The number of records sent.
     pub records: u64,
-    /// Bytes sent.
+    /// The number of bytes sent.
     pub bytes: u64,
 }

@@ -1,5 +1,8 @@
-//! Publish and subscribe: a router opens a feed at one node, and who publishes tells all nodes that serve. So a message has reached every feed
-//! when they have answered, and a router whose feed is gone knows that it may have missed some.
+//! The messages for pub/sub. The names here say `feed` for a *mailbox*, which is unrelated to the change feed.
+//!
+//! A router worker opens a mailbox at one node, and a publisher sends each message to all serving nodes. Once they have
+//! all responded, the message has reached every mailbox. A worker whose mailbox is closed knows that it may have missed
+//! messages.
 
 use std::borrow::Cow;
 
@@ -8,111 +11,114 @@ use serde::{Deserialize, Serialize};
 use super::raw;
 use crate::ids::RouterId;
 
-/// Most bytes of messages in one answer; one alone may be longer.
+/// The maximum size of the messages in one response from a mailbox, in bytes. A single message may be larger.
 pub const FEED_REPLY_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// What a router asks of a node.
+/// A router's pub/sub request to a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PubSubRequest<'a> {
-    /// Give a message to all feeds that want it. Sent again under the same id, it is given once.
+    /// Delivers a message to all mailboxes that subscribe to it. A retry with the same id is delivered only once.
     Publish {
-        /// The router worker's run, and its number for the message.
+        /// The id of the message: the router worker, and the worker's sequence number for it.
         id: (RouterId, u64),
-        /// The message.
+        /// The message to deliver.
         #[serde(borrow)]
         message: Message<'a>,
     },
-    /// Change what a feed wants.
+    /// Changes the subscriptions of a mailbox.
     Subscribe {
-        /// Its name, a random number.
+        /// The id of the mailbox, a random number.
         feed: u64,
-        /// It begins with this.
+        /// Whether this request creates the mailbox.
         is_new: bool,
-        /// Each with the number of clients that want it; 0: none does any more.
+        /// The topics that changed, each with its number of subscribed clients. 0 removes the subscription.
         topics: Vec<(Topic, u64)>,
     },
-    /// Wait for messages.
+    /// Long-polls a mailbox for messages.
     Listen {
-        /// The feed.
+        /// The id of the mailbox.
         feed: u64,
-        /// Number of the next message; those before it have arrived.
+        /// The sequence number of the next message to return. This acknowledges all earlier messages.
         from: u64,
-        /// Longest wait for one, in milliseconds.
+        /// The maximum time to wait for a message, in milliseconds.
         wait_ms: u32,
     },
-    /// Tell what all feeds want.
+    /// Lists the subscriptions of all mailboxes.
     Survey,
-    /// List the subscriptions of one namespace, so that those of others cannot overflow the response. Needs `FeatureLevel::V3`.
+    /// Lists the subscriptions of one namespace, so that those of others cannot overflow the response. Needs
+    /// `FeatureLevel::V3`.
     SurveyNamespace {
         /// The name of the namespace.
         namespace: Cow<'a, str>,
     },
-    /// Like `Listen`, for a router that moves its feed before the node stops. Needs `FeatureLevel::V3`.
+    /// Like `Listen`, for a router that moves its mailbox to another node before this one stops. Needs
+    /// `FeatureLevel::V3`.
     ListenMovable {
-        /// The feed.
+        /// The id of the mailbox.
         feed: u64,
-        /// Number of the next message; those before it have arrived.
+        /// The sequence number of the next message to return. This acknowledges all earlier messages.
         from: u64,
-        /// Longest wait for one, in milliseconds.
+        /// The maximum time to wait for a message, in milliseconds.
         wait_ms: u32,
     },
-    /// End a feed that has moved. Needs `FeatureLevel::V3`.
+    /// Closes a mailbox that the router has moved to another node. Needs `FeatureLevel::V3`.
     Close {
-        /// The feed.
+        /// The id of the mailbox.
         feed: u64,
     },
 }
 
-/// A message on a channel.
+/// A message that is published on a pub/sub channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message<'a> {
-    /// Channels of different namespaces have nothing to do with each other.
+    /// The name of the namespace. Each namespace has its own channels.
     pub namespace: Cow<'a, str>,
-    /// The name of the channel, any bytes.
+    /// The name of the channel, which may contain any bytes.
     #[serde(serialize_with = "raw::bytes", deserialize_with = "raw::owned_bytes")]
     pub channel: Cow<'a, [u8]>,
-    /// Any bytes.
+    /// The body of the message, which may contain any bytes.
     #[serde(serialize_with = "raw::bytes", deserialize_with = "raw::owned_bytes")]
     pub payload: Cow<'a, [u8]>,
 }
 
-/// What clients subscribe to.
+/// A channel or a channel pattern that clients subscribe to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Topic {
-    /// The namespace.
+    /// The name of the namespace.
     pub namespace: String,
-    /// The name of a channel; of a pattern, its text.
+    /// The channel name or the pattern, as the client sent it.
     pub name: Vec<u8>,
-    /// Set where it stands for all channels that match.
+    /// For a pattern subscription, the glob that channel names are matched against. `None` for a single channel.
     pub pattern: Option<String>,
 }
 
-/// Answers `Publish`.
+/// The response to `Publish`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PublishReply {
-    /// `applied` of the node's state.
+    /// The node's applied index.
     pub view: u64,
-    /// Clients that get the message; `None`: the node holds no lease, and has ended its feeds.
+    /// The number of clients that receive the message. `None` means that the node has no lease and has closed its
+    /// mailboxes.
     pub receivers: Option<u64>,
 }
 
-/// Answers `Listen`, and `Subscribe` without messages.
+/// The response to `Listen`, and to `Subscribe`, for which it has no messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedReply<'a> {
-    /// False: the feed is gone, and messages may have been missed.
+    /// Whether the mailbox still exists. If it does not, messages may have been missed.
     pub is_open: bool,
-    /// Those from the asked one on.
+    /// The messages, starting at the requested sequence number.
     #[serde(borrow)]
     pub messages: Vec<Message<'a>>,
 }
 
-/// Answers `ListenMovable`.
+/// The response to `ListenMovable`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MovableFeedReply<'a> {
-    /// The response to `Listen`.
+    /// The mailbox's status and messages, as in the response to `Listen`.
     #[serde(borrow)]
     pub feed: FeedReply<'a>,
-    /// The id of each message, by which the router recognises those that reach both its old and its new feed.
+    /// The id of each message, with which the router deduplicates those that reach both its old and its new mailbox.
     pub ids: Vec<(RouterId, u64)>,
     /// Whether the node is about to stop.
     pub is_leaving: bool,

@@ -1,4 +1,5 @@
-//! Byte strings as they are written fastest. The bytes are those that serde writes of a `Vec`.
+//! Serde helpers that copy byte strings in one step instead of byte by byte. The encoding is the same as that of a
+//! `Vec<u8>`.
 
 use std::{borrow::Cow, fmt};
 
@@ -15,17 +16,17 @@ impl Serialize for Bytes<'_> {
     }
 }
 
-/// For a byte string: left alone, serde writes it element by element.
+/// Serializes a byte string in one step. By default, serde would write each byte separately.
 pub fn bytes<B: AsRef<[u8]>, S: Serializer>(bytes: &B, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes.as_ref())
 }
 
-/// For one that may be missing.
+/// Serializes an optional byte string in one step.
 pub fn optional_bytes<B: AsRef<[u8]>, S: Serializer>(bytes: &Option<B>, serializer: S) -> Result<S::Ok, S::Error> {
     bytes.as_ref().map(|bytes| Bytes(bytes.as_ref())).serialize(serializer)
 }
 
-/// For a list of byte strings.
+/// Serializes a list of byte strings, each in one step.
 pub fn list<S: Serializer>(all: &[&[u8]], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_seq(all.iter().map(|bytes| Bytes(bytes)))
 }

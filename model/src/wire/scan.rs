@@ -1,5 +1,7 @@
-//! Calls that touch many keys of a node. Each names the ranges it wants by epoch; ranges that the node does not hold in
-//! that epoch are left out of the answer's `done` list, and the router asks again with a newer view.
+//! The calls that scan, count or remove many keys on a node.
+//!
+//! Each request names its ranges with their epochs. The response's `done` list omits any range that the node does not
+//! hold in that epoch, and the router retries those with a newer view.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,169 +11,176 @@ use crate::{
     ids::{Epoch, Generation, NamespaceId, RangeId},
 };
 
-/// A range in a certain epoch.
+/// A range in a specific epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct RangeRef {
-    /// The range.
+    /// The id of the range.
     pub range: RangeId,
-    /// The epoch in the router's view.
+    /// The range's epoch in the router's view.
     pub epoch: Epoch,
 }
 
-/// Which records: those of a (namespace, backend) in `ranges` that match.
+/// The records that a call applies to: those of one namespace and backend that are in `ranges` and match `pattern`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Selection<'a> {
-    /// `applied` of the router's state; a node behind it first catches up.
+    /// The router's applied index. A node that is behind it catches up first.
     pub view: u64,
-    /// The namespace.
+    /// The namespace of the records.
     pub namespace: NamespaceId,
-    /// The backend.
+    /// The backend of the records.
     pub backend: Backend,
-    /// The ranges, ascending.
+    /// The ranges in ascending order.
     pub ranges: Vec<RangeRef>,
-    /// An fnmatch glob over the whole key; `None`: all.
+    /// An fnmatch glob that must match the whole key. `None` selects all keys.
     pub pattern: Option<&'a str>,
 }
 
-/// What a scan returns of each record.
+/// The parts of each record that a scan returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ScanContent {
-    /// Without value and metadata.
+    /// Everything except the value and the metadata.
     Info,
-    /// Everything.
+    /// The whole record.
     Full,
-    /// Without the value. Only for nodes that all are at [`FeatureLevel::V2`](crate::FeatureLevel::V2).
+    /// Everything except the value. Needs [`FeatureLevel::V2`](crate::FeatureLevel::V2).
     Described,
-    /// Everything, and after the [`ScanReply`] a `Vec<u64>` that says for each entry how many milliseconds it is kept as a stale item.
-    /// Since level 3.
+    /// The whole record. The [`ScanReply`] is followed by a `Vec<u64>` with each entry's stale window in milliseconds.
+    /// Needs feature level 3.
     Exported,
 }
 
-/// A page of records in hash order.
+/// A request for a page of records in hash order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScanRequest<'a> {
-    /// Which records.
+    /// The records to scan.
     #[serde(borrow)]
     pub selection: Selection<'a>,
-    /// Records with a lower hash are left out.
+    /// The lowest hash to include.
     pub from_hash: u64,
-    /// Most records to return (records of one hash are never split, so it may be passed by a few).
+    /// The maximum number of records to return. A page may exceed it slightly, because records with the same hash are
+    /// never split across pages.
     pub records_max: u32,
-    /// Stop after about this many bytes of keys, values and metadata; at least one record is returned.
+    /// The approximate maximum size of the page's keys, values and metadata, in bytes. At least one record is returned.
     pub bytes_max: u32,
-    /// What to return of each.
+    /// The parts of each record to return.
     pub content: ScanContent,
 }
 
-/// The page.
+/// A page of records, in response to a [`ScanRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScanReply<'a> {
-    /// `applied` of the node's state.
+    /// The node's applied index.
     pub view: u64,
-    /// Records in hash order.
+    /// The records in hash order.
     #[serde(borrow)]
     pub entries: Vec<ScanEntry<'a>>,
-    /// All matching records of the `done` ranges with a hash *below* this were returned; `None`: all of them.
+    /// The hash at which the next page starts: all matching records of the `done` ranges *below* it have been returned.
+    /// `None` on the last page.
     pub next_hash: Option<u64>,
-    /// The ranges that the node held in the epoch asked for, through the whole page.
+    /// The ranges that the node held in the requested epoch for the whole duration of the page.
     pub done: Vec<RangeId>,
 }
 
 /// One record of a page.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ScanEntry<'a> {
-    /// Hash of (namespace, key).
+    /// The hash of the namespace and the key.
     pub hash: u64,
-    /// The key.
+    /// The record's key.
     pub key: &'a str,
-    /// The record; value and metadata empty for `ScanContent::Info`.
+    /// The record, without the parts that the request's [`ScanContent`] omits.
     #[serde(borrow)]
     pub item: ItemRef<'a>,
 }
 
-/// The first keys in key order (bytewise).
+/// A request for the first matching keys in bytewise order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FirstKeysRequest<'a> {
-    /// Which records.
+    /// The records whose keys to list.
     #[serde(borrow)]
     pub selection: Selection<'a>,
-    /// Most keys to return; bounds the node's memory.
+    /// The maximum number of keys to return, which limits the node's memory use.
     pub keys_max: u32,
 }
 
-/// The first keys in key order of records with tags; answered as [`FirstKeysRequest`] is.
+/// A request for the first keys, in bytewise order, of records that have given tags. The response is a
+/// [`FirstKeysReply`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaggedKeysRequest<'a> {
-    /// Which records.
+    /// The ranges to search, and the key pattern.
     #[serde(borrow)]
     pub selection: Selection<'a>,
-    /// Tags, any of which selects a record.
+    /// The tags to search for. A record needs only one of them.
     #[serde(borrow)]
     pub tags: Vec<&'a str>,
-    /// Whether records that match the pattern are meant without such a tag too, as in [`RemoveRequest`]; else both must hold.
+    /// Whether a record is selected if it matches the pattern *or* has a tag, as in [`RemoveRequest`]. Otherwise it
+    /// must do both.
     pub is_union: bool,
-    /// Most keys to return; bounds the node's memory.
+    /// The maximum number of keys to return, which limits the node's memory use.
     pub keys_max: u32,
 }
 
-/// The keys.
+/// The response to a [`FirstKeysRequest`] or a [`TaggedKeysRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FirstKeysReply<'a> {
-    /// `applied` of the node's state.
+    /// The node's applied index.
     pub view: u64,
-    /// Ascending.
+    /// The keys in ascending order.
     #[serde(borrow)]
     pub keys: Vec<&'a str>,
-    /// How many match in all, in the `done` ranges.
+    /// The total number of matching records in the `done` ranges.
     pub total: u64,
-    /// The ranges that the node held in the epoch asked for.
+    /// The ranges that the node held in the requested epoch.
     pub done: Vec<RangeId>,
 }
 
-/// How many records match (request: [`Selection`]).
+/// The response to `Method::Count`, whose request is a [`Selection`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CountReply {
-    /// `applied` of the node's state.
+    /// The node's applied index.
     pub view: u64,
-    /// Live records that match, in the `done` ranges.
+    /// The number of matching live records in the `done` ranges.
     pub total: u64,
-    /// The ranges that the node held in the epoch asked for.
+    /// The ranges that the node held in the requested epoch.
     pub done: Vec<RangeId>,
 }
 
-/// Remove the records that match the pattern or carry any of the tags: the union of both. Each range does it in its own
-/// order; records written after the node began with their range survive.
+/// A request to remove the records that match the pattern or have any of the tags.
+///
+/// The deletes are ordered with the other writes of each range (rule O2). Records that are written after the node has
+/// started on their range are kept.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveRequest<'a> {
-    /// Which ranges; its `pattern` selects records (`None`: by tags alone).
+    /// The ranges to search, and the key pattern. Without a pattern, only the tags select records.
     #[serde(borrow)]
     pub selection: Selection<'a>,
-    /// Tags, any of which selects a record.
+    /// The tags to remove by. A record needs only one of them.
     #[serde(borrow)]
     pub tags: Vec<&'a str>,
 }
 
-/// How far it got.
+/// The response to a [`RemoveRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RemoveReply {
-    /// `applied` of the node's state.
+    /// The node's applied index.
     pub view: u64,
-    /// Records removed.
+    /// The number of records removed.
     pub removed: u64,
-    /// Ranges in which every matching record was removed.
+    /// The ranges in which every matching record was removed.
     pub done: Vec<RangeId>,
 }
 
-/// Answer to `Method::Purge` (request: [`Selection`] without pattern, whose `view` is the clear's log index): records of
-/// generations before `generation` are gone.
+/// The response to `Method::Purge`, which confirms that the records of generations before `generation` are freed. The
+/// request is a [`Selection`] without a pattern, whose `view` is the clear's log index.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PurgeReply {
-    /// `applied` of the node's state.
+    /// The node's applied index.
     pub view: u64,
-    /// Records freed by the clear of this generation, also when an earlier call or the background freed them.
+    /// The number of records that the clear removed, including those that an earlier call or background maintenance
+    /// freed.
     pub removed: u64,
-    /// The generation that holds now.
+    /// The current generation.
     pub generation: Generation,
-    /// The ranges that the node holds in the epoch asked for.
+    /// The ranges that the node holds in the requested epoch.
     pub done: Vec<RangeId>,
 }

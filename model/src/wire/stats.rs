@@ -1,4 +1,4 @@
-//! Statistics of a node, in parts that merge exactly.
+//! A node's statistics, in a form that routers can merge across nodes without losing precision.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,103 +7,103 @@ use crate::{
     ids::{Incarnation, NamespaceId, NodeId},
 };
 
-/// Asks a node for its figures.
+/// A request for a node's statistics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatsRequest {
-    /// Only this namespace; `None`: every one.
+    /// The namespace to report on, or `None` for all namespaces.
     pub namespace: Option<NamespaceId>,
 }
 
-/// The answer.
+/// The response to a [`StatsRequest`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StatsReply<S = SpaceStats> {
-    /// `applied` of the node's state.
+    /// The node's applied index.
     pub view: u64,
-    /// The figures.
+    /// The node's statistics.
     pub stats: NodeStats<S>,
 }
 
-/// A histogram as (value in microseconds, count) pairs; merges by adding counts.
+/// A histogram as pairs of a value in microseconds and a count. Histograms are merged by adding their counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistogramParts(pub Vec<(u64, u64)>);
 
-/// Figures of one node since its process began.
+/// The statistics of one node since its process started.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeStats<S = SpaceStats> {
-    /// Who.
+    /// The reporting node.
     pub node: NodeId,
-    /// Which run; counters start at zero with it.
+    /// The node's incarnation. Counters restart at zero with each incarnation.
     pub incarnation: Incarnation,
-    /// Milliseconds since the process began.
+    /// The time since the process started, in milliseconds.
     pub uptime_ms: u64,
-    /// Ranges whose primary the node is.
+    /// The number of ranges of which the node is the primary.
     pub primary_ranges: u32,
-    /// Bytes charged to all records the node holds, of every namespace.
+    /// The bytes charged to all records on the node, across all namespaces.
     pub total_bytes: u64,
-    /// Records the node holds, of every namespace, expired ones not yet freed included.
+    /// The number of records on the node across all namespaces, including expired ones that are not yet freed.
     pub total_records: u64,
-    /// Resident set size of the process in bytes; 0 where unknown.
+    /// The resident set size of the process in bytes, or 0 if it is unknown.
     pub rss_bytes: u64,
-    /// Time to serve one frame of point operations, in microseconds; `None`: tracking is off.
+    /// The time to serve one frame of single-key operations, in microseconds. `None` if latency tracking is off.
     pub latency_us: Option<HistogramParts>,
-    /// One entry per (namespace, backend) that holds or held something.
+    /// One entry for each combination of namespace and backend that holds or has held records.
     pub spaces: Vec<S>,
-    /// The backends outside that the node has.
+    /// The health of the external backends that the node is configured with.
     pub backends: Vec<BackendState>,
 }
 
-/// How a backend outside is, as one node sees it.
+/// The health of an external backend, as one node sees it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackendState {
-    /// Which.
+    /// The backend that this entry describes.
     pub backend: Backend,
-    /// What is wrong; `None`: it answered last time.
+    /// The backend's current error, or `None` if its last request succeeded.
     pub trouble: Option<String>,
 }
 
-/// Figures of one (namespace, backend) on one node.
+/// The statistics of one space (a namespace on a backend) on one node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpaceStats {
-    /// The namespace.
+    /// The namespace of the space.
     pub namespace: NamespaceId,
-    /// The backend.
+    /// The backend of the space.
     pub backend: Backend,
-    /// Live items of ranges whose primary the node is.
+    /// The number of live items in ranges of which the node is the primary.
     pub items: u64,
-    /// Bytes charged to them: key, value, metadata, tags and per-entry overhead.
+    /// The bytes charged to `items`: keys, values, metadata, tags and per-record overhead.
     pub bytes: u64,
-    /// Live items held as copies.
+    /// The number of live items that the node holds as a non-primary replica.
     pub copy_items: u64,
-    /// Bytes charged to them.
+    /// The bytes charged to `copy_items`.
     pub copy_bytes: u64,
-    /// Reads that found a live record.
+    /// The number of reads that found a live record.
     pub hits: u64,
-    /// Reads that did not.
+    /// The number of reads that found no live record.
     pub misses: u64,
-    /// Records written.
+    /// The number of records written.
     pub sets: u64,
-    /// Live records removed by request.
+    /// The number of live records that clients deleted.
     pub deletes: u64,
-    /// Records removed to make room.
+    /// The number of records evicted.
     pub evictions: u64,
-    /// Records removed because their time was over.
+    /// The number of records removed because their TTL expired.
     pub expired: u64,
-    /// Records removed by clear, tag or pattern.
+    /// The number of records removed by a clear, or by an invalidation by tag or pattern.
     pub invalidated: u64,
-    /// Evictions in the last full 10 seconds.
+    /// The number of evictions in the last completed 10-second interval.
     pub evictions_10s: u64,
-    /// Reads and writes in the last full 10 seconds.
+    /// The number of reads and writes in the last completed 10-second interval.
     pub ops_10s: u64,
-    /// Limit of bytes in force on this node; 0: none.
+    /// The memory limit in effect on this node, in bytes. 0 means no limit.
     pub max_memory: u64,
-    /// Limit of items in force on this node; 0: none.
+    /// The item limit in effect on this node. 0 means no limit.
     pub max_items: u64,
-    /// Bytes of the values that were written while compression was on.
+    /// The original size of the values that were written while compression was on, in bytes.
     pub uncompressed_bytes: u64,
-    /// What these values take where they are kept.
+    /// The stored size of the values that `uncompressed_bytes` counts, in bytes.
     pub compressed_bytes: u64,
-    /// Live items of ranges whose primary the node is that their backend does not have yet.
+    /// The number of write-behind items that are not in their backend yet, in ranges of which the node is the primary.
     pub unwritten_items: u64,
-    /// For how long the oldest of them has been waiting, in milliseconds.
+    /// The time for which the oldest unwritten item has waited, in milliseconds.
     pub unwritten_ms: u64,
 }

@@ -1,5 +1,5 @@
-//! What is done to single members of a structure, and what is read of them. A structure as a whole is read, written, removed and given a
-//! time to live like any other record.
+//! Requests that read or change individual members of a structure (a hash, set, sorted set or list). A whole structure
+//! is read, written, deleted and given a TTL like any other record.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,73 +11,81 @@ use super::{
 };
 use crate::{Epoch, NamespaceId, members::Member, value::Kind};
 
-/// A change of members. Of a structure that is not there yet it makes one; with its last member a structure goes.
+/// A change to the members of a structure. It creates the structure if the key is missing, and deletes it if no member
+/// is left.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Edit<'a> {
-    /// What the structure is; of a record of another kind that is there, nothing changes (`Conflict::OtherKind`).
+    /// The kind of structure. If the key holds another kind, the edit fails with `Conflict::OtherKind`.
     pub kind: Kind,
-    /// Names of members that go, before others come.
+    /// The names of the members to remove. They are removed before `put` is applied.
     #[serde(borrow, serialize_with = "raw::list")]
     pub remove: Vec<&'a [u8]>,
-    /// Members that come, or take the place of those of their name; the last of one name counts.
+    /// The members to add or replace. If a name occurs more than once, the last occurrence wins.
     #[serde(borrow)]
     pub put: Vec<Member<'a>>,
-    /// How long the structure lives from now on; `None`: as before, a new one until it is removed.
+    /// The structure's new TTL. With `None`, an existing structure keeps its TTL and a new one never expires.
     pub ttl: Option<Ttl>,
-    /// All must hold, or nothing is done; at most [`CONDITIONS_MAX`](super::CONDITIONS_MAX).
+    /// The conditions that must all hold for the edit to apply, at most [`CONDITIONS_MAX`](super::CONDITIONS_MAX).
     pub when: Vec<Condition>,
 }
 
 impl Edit<'_> {
-    /// One that changes nothing yet.
+    /// Creates an empty edit of a structure of this kind.
     pub fn new(kind: Kind) -> Self {
         Self { kind, remove: Vec::new(), put: Vec::new(), ttl: None, when: Vec::new() }
     }
 }
 
-/// Which members are to be read. The answer is a hit whose `value` [`Found::read`] understands; of a record that is no structure its `value`
-/// is empty, and its kind, version and time to live are told all the same.
+/// The members of a structure to read.
+///
+/// The result is a hit whose `value` is decoded with [`Found::read`]. If the record is not a structure, `value` is
+/// empty, but the hit still has the record's kind, version and TTL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Pick<'a> {
-    /// None: how many there are.
+    /// Selects no members, and returns only their number.
     Count,
-    /// Those of these names, each in its place.
+    /// Selects the members with these names. The result has one entry for each name, in the same order.
     Named(#[serde(borrow, serialize_with = "raw::list")] Vec<&'a [u8]>),
-    /// Those at these positions, each in its place. A position counts from the start of the structure's own order, and from there again
-    /// where it ends: so any random numbers pick random members.
+    /// Selects the members at these positions in the structure's internal order, with one entry for each position.
+    /// Positions wrap around, so random numbers select random members.
     At(Vec<u64>),
-    /// Those from a place on, in the structure's own order, until there are `members_max`; see [`Found::next`].
+    /// Selects a page of members in the structure's internal order, for cursor-based scans. [`Found::next`] has the
+    /// next cursor.
     From {
-        /// 0, or what an answer named as the next.
+        /// The cursor: 0 for the first page, and then [`Found::next`] of the previous page.
         place: u64,
-        /// Most members (those of one place are never split).
+        /// The maximum number of members. A page may exceed it, because members at the same cursor position are never
+        /// split across pages.
         members_max: u64,
     },
-    /// Of a sorted set, by score and then name. Of a list, in its order, with [`Span::Positions`].
+    /// Selects a span of a sorted set, ordered by score and then by name, or a span of a list with [`Span::Positions`].
     Ordered {
-        /// Where they lie.
+        /// The span to read.
         #[serde(borrow)]
         span: Span<'a>,
-        /// From the highest down.
+        /// Whether to read in descending order.
         is_reverse: bool,
-        /// So many are left out, in the direction of reading.
+        /// The number of members to skip, in the direction of reading.
         skip: u64,
-        /// Most members.
+        /// The maximum number of members to return.
         members_max: u64,
     },
-    /// None, of any record: what it is, and how long it lives. No access. The value of the answer is the time of the owner's wall clock, in
-    /// milliseconds since 1970, as 8 bytes, the lowest first. Since level 3 the size of the record's value follows in the same form.
+    /// Selects no members, and returns only the metadata of a record of any kind: its type, TTL and size. It does not
+    /// count as an access.
+    ///
+    /// The result's value is the primary's Unix time in milliseconds, as 8 little-endian bytes. From feature level 3
+    /// on, the size of the record's value follows in the same encoding.
     Nothing,
 }
 
 /// The longest time for which a node keeps a [`KeyWaitRequest`] open, in milliseconds.
 pub const KEY_WAIT_MS: u64 = 20_000;
 
-/// Asks a key's primary to respond as soon as the key holds a structure of some kind in memory. The response is a `bool`, which is false if
-/// [`KEY_WAIT_MS`] have passed first.
+/// Asks a key's primary to respond as soon as the key holds a structure of the given kind in memory. The response is a
+/// `bool`, which is false if [`KEY_WAIT_MS`] have passed first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyWaitRequest<'a> {
-    /// The index of the cluster state that the router has routed by.
+    /// The applied index of the state that the router used for routing.
     pub view: u64,
     /// The key's namespace.
     pub namespace: NamespaceId,
@@ -85,63 +93,64 @@ pub struct KeyWaitRequest<'a> {
     pub hash: u64,
     /// The epoch of the key's range. The wait fails when it ends.
     pub epoch: Epoch,
-    /// The key.
+    /// The key to wait for.
     pub key: &'a str,
     /// The kind to wait for. A value of another kind does not end the wait.
     pub kind: Kind,
 }
 
-/// A part of a sorted set.
+/// A contiguous part of a sorted set or a list.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Span<'a> {
-    /// From the first to the last of these positions, both included; in the direction of reading. Those below 0 count from the end: -1 is the
-    /// last.
+    /// The members between two inclusive positions, counted in the direction of reading. Negative positions count from
+    /// the end, so -1 is the last member.
     Positions(i64, i64),
-    /// Between two scores, as [`Score::to_bytes`](crate::members::Score::to_bytes) gives them.
+    /// The members between two scores, which are encoded with [`Score::to_bytes`](crate::members::Score::to_bytes).
     Scores(Bound<[u8; 8]>, Bound<[u8; 8]>),
-    /// Between two names, where all members have one score.
+    /// The members between two names, for a sorted set whose members all have the same score.
     Names(#[serde(borrow)] Bound<&'a [u8]>, #[serde(borrow)] Bound<&'a [u8]>),
-    /// The member of this name alone.
+    /// The single member with this name.
     Member(&'a [u8]),
 }
 
-/// One end of a part.
+/// One end of a [`Span`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Bound<T> {
-    /// There is none.
+    /// The span is unbounded at this end.
     Open,
-    /// What is there belongs to it.
+    /// An inclusive bound.
     Included(T),
-    /// What is there does not.
+    /// An exclusive bound.
     Excluded(T),
 }
 
-/// What a read of members finds.
+/// The result of a [`Pick`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Found<'a> {
-    /// How many members the structure has.
+    /// The total number of members in the structure.
     pub length: u64,
-    /// Of `Pick::Ordered`: how many the span holds, whatever was left out.
+    /// The number of members in the span of a `Pick::Ordered`, before `skip` and `members_max` are applied.
     pub matches: u64,
-    /// Of `Pick::Ordered`: how many members come before the span, in the direction of reading.
+    /// The number of members that precede the span of a `Pick::Ordered`, in the direction of reading.
     pub before: u64,
-    /// Of `Pick::From`: where the next page begins. `None`: this was the last.
+    /// The cursor of the next page of a `Pick::From`, or `None` on the last page.
     pub next: Option<u64>,
-    /// The members; `None`: there is none of this name. An answer has a bound in bytes: there may be fewer than were asked for, at least one.
+    /// The selected members, with `None` for a name that does not exist. The response's size limit may truncate the
+    /// list, but never below one member.
     #[serde(borrow)]
     pub members: Vec<Option<Member<'a>>>,
 }
 
 impl<'a> Found<'a> {
-    /// What the value of the answer holds.
+    /// Decodes the value of a hit that a [`Pick`] returned.
     ///
     /// # Errors
-    /// It is none: the record is no structure.
+    /// Fails if `value` is not an encoded `Found`, which is the case if the record is not a structure.
     pub fn read(value: &'a [u8]) -> Result<Self, WireError> {
         decode(value)
     }
 
-    /// Whether this has all the members that `pick` selects, and was not cut short by a bound on its size.
+    /// Returns whether the result has all the members that `pick` selects, and was not truncated by the size limit.
     pub fn is_complete(&self, pick: &Pick<'_>) -> bool {
         let count = self.members.len() as u64;
         match pick {

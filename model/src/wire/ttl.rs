@@ -2,45 +2,48 @@
 
 use serde::{Deserialize, Serialize};
 
-/// How long a record lives.
+/// The TTL of a record that is being written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ttl {
-    /// As the config says.
+    /// The configured default TTL.
     Default,
-    /// Until it is removed or evicted.
+    /// The record never expires, although it can still be deleted or evicted.
     Never,
-    /// This many milliseconds from now on.
+    /// The record expires this many milliseconds from now.
     Millis(u64),
-    /// Until this moment of the owner's wall clock, in milliseconds since 1970. Since level 2.
+    /// The record expires at this Unix time in milliseconds, by the primary's clock. Needs feature level 2.
     Until(u64),
-    /// For a while, and then stale: shown only to those who ask for that. Since level 2.
+    /// The record is fresh for a time and then stale. A stale record is returned only to reads that accept stale
+    /// values. Needs feature level 2.
     ThenStale {
-        /// How long it is fresh, in milliseconds; `None`: as the config says.
+        /// The time for which the record is fresh, in milliseconds, or `None` for the configured default TTL.
         ttl_ms: Option<u64>,
-        /// How long it is stale, in milliseconds.
+        /// The time for which the record is then kept as stale, in milliseconds.
         stale_ms: u64,
     },
-    /// The expiry of a record that is copied from another node. It keeps the exact moment if the two wall clocks agree, and the remaining
-    /// time otherwise. Since level 3.
+    /// The expiry of a record that is copied from another node. It keeps the exact expiry time if the two wall clocks
+    /// agree, and the remaining TTL otherwise. Needs feature level 3.
     Copied {
-        /// The moment by the wall clock of the source, in milliseconds since 1970.
+        /// The expiry as a Unix time in milliseconds, by the source's clock.
         until_ms: u64,
-        /// The milliseconds that remained when the source was read.
+        /// The remaining TTL when the source was read, in milliseconds.
         ttl_ms: u64,
     },
-    /// The exact deadline and the stale window of the record that is replaced. The fields are for a missing key; [`Ttl::or_keep`] fills
-    /// them in. They are plain numbers so that this variant does not enlarge every operation. Since level 3.
+    /// Keeps the expiry time and the stale window of the record that is replaced. The fields apply if the key is
+    /// missing, and [`Ttl::or_keep`] fills them in. They are plain numbers so that this variant does not enlarge every
+    /// operation. Needs feature level 3.
     Keep {
-        /// How long a new record is fresh, in milliseconds; 0: as the config says; `u64::MAX`: for ever.
+        /// The time for which a new record is fresh, in milliseconds. 0 means the configured default TTL, and
+        /// `u64::MAX` means no expiry.
         ttl_ms: u64,
-        /// How long a new record is stale, in milliseconds.
+        /// The time for which a new record is then kept as stale, in milliseconds.
         stale_ms: u64,
     },
 }
 
 impl Ttl {
-    /// Keeps the TTL of an existing record, and applies this one only if the key is missing. A moment cannot be such a fallback, and is
-    /// returned unchanged.
+    /// Returns a TTL that keeps an existing record's expiry and applies `self` only if the key is missing. An absolute
+    /// expiry time cannot be such a fallback, and is returned unchanged.
     #[must_use]
     pub fn or_keep(self) -> Self {
         let ttl_ms = match self {
@@ -52,7 +55,7 @@ impl Ttl {
         Self::Keep { ttl_ms, stale_ms: self.stale_ms() }
     }
 
-    /// The TTL that applies if the key is missing. It is never [`Ttl::Keep`].
+    /// Returns the TTL that applies if the key is missing. It is never [`Ttl::Keep`].
     #[must_use]
     pub fn for_new_item(self) -> Self {
         match self {
@@ -64,12 +67,12 @@ impl Ttl {
         }
     }
 
-    /// Whether it depends on the record that is replaced.
+    /// Returns whether this is [`Ttl::Keep`], whose result depends on the record that is replaced.
     pub const fn is_kept(self) -> bool {
         matches!(self, Self::Keep { .. })
     }
 
-    /// How long the record is stale before it goes, in milliseconds.
+    /// Returns the stale window of [`Ttl::ThenStale`] in milliseconds, and 0 for all other variants.
     pub const fn stale_ms(self) -> u64 {
         if let Self::ThenStale { stale_ms, .. } = self { stale_ms } else { 0 }
     }

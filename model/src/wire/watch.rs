@@ -1,7 +1,8 @@
-//! A [`WatchReply`] as it travels, so that routers and nodes of two releases understand each other.
+//! The wire encoding of [`WatchReply`], the response to a state poll. It lets routers and nodes of different releases
+//! understand each other.
 //!
-//! The releases from before there were levels wrote an `Option<ClusterState>`. What is written here begins with the same byte where
-//! it goes to one of those, and with another where it holds a state in a format that says its version.
+//! Builds of level 0 encode the state as an `Option<ClusterState>`, whose two tags match the first two variants of
+//! `State`. The third variant carries the state in a versioned format.
 
 use serde::{Deserialize, Serialize, Serializer, ser::Error as _};
 
@@ -11,7 +12,7 @@ use crate::{
     ids::FeatureLevel,
 };
 
-/// See the module.
+/// A [`WatchReply`] as it is encoded on the wire.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Written {
     state: State,
@@ -26,7 +27,7 @@ enum State {
 }
 
 impl WatchReply {
-    /// This reply as a program of `level` reads it.
+    /// Returns this response in the encoding that a process at feature level `level` can read.
     pub fn for_level(&self, level: FeatureLevel) -> Result<impl Serialize + use<>, FormatFault> {
         let state = match &self.state {
             None => State::NothingNew,
