@@ -11,10 +11,10 @@ use ringhold_rpc::{Call, Deadline, Handled};
 use super::{Node, found::write, many::read};
 use crate::tiering::{Store, fault_of};
 
-/// Rows that are listed at once.
+/// Number of rows in one page of a scan.
 const ROWS_MAX: usize = 512;
 
-/// Answers `Method::DataKey`.
+/// Handles `Method::DataKey`.
 pub(super) fn data_key(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (node, body) = (node.clone(), call.body);
     Handled::later(async move {
@@ -25,7 +25,7 @@ pub(super) fn data_key(node: &Arc<Node>, call: Call<'_>) -> Handled {
     })
 }
 
-/// Answers `Method::ForeignRows`.
+/// Handles `Method::ForeignRows`.
 pub(super) fn foreign_rows(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (node, body, deadline) = (node.clone(), call.body, call.deadline);
     Handled::later(async move {
@@ -44,7 +44,8 @@ pub(super) fn foreign_rows(node: &Arc<Node>, call: Call<'_>) -> Handled {
     })
 }
 
-/// Checks the first page of a folder that has any rows. The restore counts this cluster's own rows separately.
+/// Returns whether the first non-empty page of a folder has rows of another cluster. The restore counts this cluster's
+/// own rows separately.
 async fn begins_with_foreign_rows(
     store: &Store,
     folder: &str,

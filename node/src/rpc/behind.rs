@@ -1,4 +1,4 @@
-//! How it stands with what is written behind, and what is to be done with what backends refused.
+//! Reports the write-behind queues, and lists, retries or drops their dead letters.
 
 use std::sync::Arc;
 
@@ -8,10 +8,10 @@ use ringhold_rpc::{Call, Handled};
 use super::Node;
 use crate::tiering::behind::{drop_refused, queues};
 
-/// Most dead letters in one answer.
+/// Maximum number of dead letters in one response.
 const LETTERS_MAX: usize = 10_000;
 
-/// Answers `Method::Behind`.
+/// Handles `Method::Behind`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (node, body, deadline) = (node.clone(), call.body, call.deadline);
     Handled::later(async move {

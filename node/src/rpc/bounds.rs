@@ -1,4 +1,4 @@
-//! When a look at many records ends before it has seen them all.
+//! The time limits that end a walk over many records early.
 
 use std::{cell::OnceCell, time::Duration};
 
@@ -7,40 +7,42 @@ use ringhold_model::wire::Method;
 use ringhold_rpc::Deadline;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-/// Longest look at all records for a survey. What it has not seen by then is taken to be like what it has.
+/// Time limit of a survey. The records not seen by then are extrapolated from those that were.
 const SURVEY_MAX: Duration = Duration::from_millis(1_500);
-/// Longest look for one page. It ends where it got to then, and the walk goes on from there.
+/// Time limit for gathering one page of a scan. The next page continues where this one stopped.
 const PAGE_MAX: Duration = Duration::from_millis(50);
 
-/// When a look stops by itself, to tell how far it got.
+/// The limits at which a walk stops and returns a partial result.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bounds {
-    /// Counted from its beginning.
+    /// The maximum duration, measured from the start of the walk.
     longest: Duration,
     pub(super) until: Deadline,
 }
 
 impl Bounds {
-    /// Those of a call that is to be answered by `deadline`.
+    /// Returns the bounds for a call that must respond by `deadline`.
     pub(super) fn of(method: Method, deadline: Deadline) -> Self {
         let left = deadline.remaining();
         let (longest, until) = match method {
             Method::Scan => (PAGE_MAX, left),
             Method::Survey => (SURVEY_MAX, left / 2),
             Method::Remove | Method::Purge => (left, left * 9 / 10),
-            // Of these a part is worth nothing. They end with those who wait for them.
+            // A partial result of these methods is useless, so they stop only when the caller stops waiting.
             _ => (Duration::MAX, Duration::MAX),
         };
         Self { longest, until: Deadline::after(until) }
     }
 
-    /// `look`, to be run on any thread: it is told to stop at these bounds, and as soon as the guard is dropped.
+    /// Wraps `look` so that it can run on any thread, and is asked to stop at these bounds or as soon as the returned
+    /// guard is dropped.
     pub(super) fn hold<T>(self, look: impl FnOnce(Stop<'_>) -> T) -> (impl FnOnce() -> T, DropGuard) {
         let is_unwanted = CancellationToken::new();
         let wanted = is_unwanted.clone().drop_guard();
         let look = move || {
-            // The first check decides whether the work begins at all, and a refusal fails the request. The work's own time limit starts
-            // there, so that it can only make the result shorter, even if the thread is preempted.
+            // The first check decides whether the work begins at all, and a refusal fails the request. The work's own
+            // time limit starts only then, so that it can shorten the result but never fail it, even if the thread is
+            // preempted.
             let limit = OnceCell::new();
             look(&|| {
                 let is_spent = limit.get().copied().is_some_and(Deadline::has_passed);
@@ -64,7 +66,7 @@ mod tests {
         Bounds::of(method, Deadline::after(Duration::from_millis(ms)))
     }
 
-    /// How often it asked until it was told to stop.
+    /// Polls `stop` until it returns true, and returns the number of polls before that.
     fn ask_until_told(stop: Stop<'_>) -> u64 {
         (0..).find(|_| stop()).expect("numbers do not end")
     }

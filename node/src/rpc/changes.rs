@@ -1,4 +1,4 @@
-//! Serves the node's logs of changes to the routers.
+//! Serves the node's change logs, from which the routers build the change feed.
 
 use std::{future::poll_fn, sync::Arc, time::Duration};
 
@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::{Node, found::write, many::read};
 
-/// Answers `Method::Changes`.
+/// Handles `Method::Changes`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (node, request, deadline) = (node.clone(), read::<ChangesRequest>(&call.body), call.deadline);
     Handled::later(async move {
@@ -23,7 +23,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     })
 }
 
-/// The end of the log, once no write is left that could commit without being logged.
+/// Returns the end of the log, after waiting for earlier writes that could commit without being logged.
 async fn end(engine: &Engine, request: &ChangesRequest, deadline: Deadline) -> Result<ChangesPage, Fault> {
     if let Some(commit) = engine.earlier_writes()?
         && !timeout(deadline.remaining(), commit).await.is_ok_and(|outcome| outcome.lost.is_empty())

@@ -1,4 +1,4 @@
-//! Waiting until somebody else has loaded what is missing.
+//! Lets a caller wait for the end of a claim, while another client computes the missing value.
 
 use std::{sync::Arc, time::Duration};
 
@@ -8,7 +8,7 @@ use ringhold_rpc::{Call, Handled};
 
 use super::Node;
 
-/// Answers `Method::ClaimEnd`.
+/// Handles `Method::ClaimEnd`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let Ok(ClaimEndRequest { namespace, backend, hash, token }) = decode(&call.body) else {
         return Handled::Failed(Fault::Malformed);
@@ -17,7 +17,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     match engine.claim_end(RecordLocation { namespace, backend, hash }, token, node.clock.now()) {
         None => Handled::Replied,
         Some((end, left_ms)) => Handled::later(async move {
-            // Either way there is news.
+            // Whether the claim ends or expires, the caller should read the key again.
             let _ = tokio::time::timeout(Duration::from_millis(left_ms), end).await;
             Ok(Vec::new())
         }),

@@ -1,11 +1,11 @@
-//! Raises and lifts the fences around clears and invalidations.
+//! Raises and lifts the fences around clears and invalidations (rule O3).
 
 use ringhold_model::wire::Fault;
 use ringhold_rpc::{Call, Handled};
 
 use super::{Node, many::read};
 
-/// Answers `Method::Fence` on the connection's task, so that the requests of one router take effect in their order.
+/// Handles `Method::Fence` on the connection's task, so that the requests of one router take effect in order.
 pub(super) fn call(node: &Node, call: Call<'_>) -> Handled {
     let engine = node.engine().ok_or(Fault::NotFormed);
     let is_free = engine.and_then(|engine| engine.fence(&read(&call.body)?, node.clock.now()));

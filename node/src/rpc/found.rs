@@ -1,4 +1,4 @@
-//! What a call over many keys found, until it may be told.
+//! The results of multi-key calls, from the end of the walk until the response is encoded.
 
 use bytes::Bytes;
 use ringhold_engine::{Commit, CommitOutcome, Count, Engine, FirstKeys, Page, Purge, Removal, Surveyed};
@@ -14,12 +14,12 @@ use serde::Serialize;
 
 use super::many::read;
 
-/// Most bytes of keys in one reply; a walk by cursor has no such bound.
+/// Maximum total size of the keys in one response, in bytes. Cursor-based scans are not subject to it.
 const KEYS_BYTES_MAX: usize = 48 * 1024 * 1024;
 
-/// See the module.
+/// The result of a walk. It may depend on writes that are not committed yet.
 pub(super) enum Found {
-    /// What to tell of each record, too.
+    /// A page of a scan, and which parts of each record to return.
     Page(Page, ScanContent),
     FirstKeys(FirstKeys),
     Count(Count),
@@ -28,7 +28,7 @@ pub(super) enum Found {
     Survey(Box<Surveyed>),
 }
 
-/// A page whose values a backend outside keeps.
+/// A page whose values must be loaded from an external backend.
 pub(super) struct Outside<'a> {
     pub(super) page: &'a mut Page,
     pub(super) namespace: NamespaceId,
@@ -36,7 +36,7 @@ pub(super) struct Outside<'a> {
 }
 
 impl Found {
-    /// What has to be waited for first.
+    /// Takes the commit that must complete before the result may be returned.
     pub(super) fn take_commit(&mut self) -> Option<Commit> {
         match self {
             Self::Page(page, _) => page.commit.take(),
@@ -48,7 +48,7 @@ impl Found {
         }
     }
 
-    /// The page some of whose values a backend keeps; `None`: there is none. `body`: what was asked.
+    /// Returns the page if some of its values must be loaded from a backend. `body` is the encoded request.
     pub(super) fn needs_rows(&mut self, body: &Bytes) -> Result<Option<Outside<'_>>, Fault> {
         let Self::Page(page, ScanContent::Full | ScanContent::Exported) = self else { return Ok(None) };
         let Selection { namespace, backend, .. } = read::<ScanRequest<'_>>(body)?.selection;
@@ -56,10 +56,10 @@ impl Found {
         Ok(is_outside.then_some(Outside { page, namespace, backend }))
     }
 
-    /// Leaves out what did not come to be.
+    /// Removes the parts of the result that depend on writes that were not committed.
     ///
     /// # Errors
-    /// `Busy`, on which the caller asks again: what is left cannot be told apart from what is not.
+    /// `Busy` if the result is an aggregate from which those parts cannot be removed. The caller then retries.
     pub(super) fn settle(&mut self, outcome: &CommitOutcome, range_bits: u8) -> Result<(), Fault> {
         match self {
             Self::Page(page, _) => page.settle(outcome, range_bits),
@@ -72,10 +72,10 @@ impl Found {
         Ok(())
     }
 
-    /// Gives the page's sealed values back their texts. `body`: what was asked.
+    /// Unseals the values in the page. `body` is the encoded request.
     ///
     /// # Errors
-    /// One of them cannot be read. The page is refused then: it would hide that there is an item.
+    /// A value cannot be unsealed. The whole page fails, because omitting the item would hide that it exists.
     pub(super) fn open(&mut self, engine: &Engine, body: &Bytes) -> Result<(), Fault> {
         let Self::Page(page, ScanContent::Full | ScanContent::Exported) = self else { return Ok(()) };
         if !page.items.iter().any(|item| item.block.is_apart()) {
@@ -85,7 +85,7 @@ impl Found {
         page.items.iter_mut().try_for_each(|item| engine.open((namespace, backend), item))
     }
 
-    /// The encoded reply.
+    /// Encodes the response.
     pub(super) fn encode(self, view: u64) -> Result<Vec<u8>, Fault> {
         match self {
             Self::Page(page, content) => encode_page(view, &page, content),

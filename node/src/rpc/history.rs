@@ -1,5 +1,5 @@
-//! The last hour by minute, for what cannot be counted: how much was held, and how long operations took. The node looks at itself
-//! when a minute ends, whatever its load.
+//! Per-minute history of the last hour, for figures that are not plain counters: memory use, items and latencies. The
+//! node takes a sample at the end of every minute, regardless of its load.
 
 use std::{collections::VecDeque, iter};
 
@@ -14,31 +14,31 @@ use ringhold_model::{
 
 use super::Node;
 
-/// How a node was when each minute ended, the last one last.
+/// The samples of the last hour, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct History(Mutex<VecDeque<Look>>);
 
-/// A node at one moment.
+/// A sample of the node's figures.
 #[derive(Debug, Default)]
 struct Look {
-    /// The minute that ends, since 1970.
+    /// The minute that this sample ends, in minutes since the Unix epoch.
     minute: u64,
     ranges: u64,
-    /// Live items of these ranges, by (namespace, backend).
+    /// The live items in the ranges that this node leads, by namespace and backend.
     items: Vec<((NamespaceId, Backend), u64)>,
-    /// Bytes, and their limit.
+    /// The bytes in use, and their limit.
     held: (u64, u64),
-    /// Since the process began.
+    /// The cumulative latency histogram since the process started.
     times_us: HistogramParts,
 }
 
 impl History {
-    /// Whether a minute has ended since the last look.
+    /// Returns whether a minute has ended since the last sample.
     pub(crate) fn is_due(&self, now: Now) -> bool {
         self.0.lock().back().is_none_or(|last| last.minute + 1 != minute(now))
     }
 
-    /// Notes how the node is as a minute ends.
+    /// Takes the sample for the minute that has just ended.
     pub(crate) fn note(&self, node: &Node) {
         let ended = minute(node.clock.now()).saturating_sub(1);
         if let Some(look) = Look::at(node, None, ended) {
@@ -46,7 +46,8 @@ impl History {
         }
     }
 
-    /// How the minutes of the last hour ended, and how the present one is. `None`: the node is no member of a cluster yet.
+    /// Returns the figures for each minute of the last hour, including the current one. Returns `None` if the node has
+    /// not joined a cluster yet.
     pub(crate) fn tell(&self, node: &Node, asked: &AnalyticsRequest) -> Option<Vec<MinuteEnd>> {
         let now = Look::at(node, Some(asked.namespace), minute(node.clock.now()))?;
         Some(self.until(&now, (asked.namespace, asked.backend)))
@@ -54,7 +55,7 @@ impl History {
 
     fn keep(&self, look: Look) {
         let mut looks = self.0.lock();
-        // What is yet to come, after the clock was set back, is told anew when it comes.
+        // Drop expired samples, and also those that lie in the future because the clock was set back.
         looks.retain(|known| known.minute < look.minute && known.minute + MINUTES_KEPT > look.minute);
         looks.push_back(look);
     }
@@ -100,7 +101,7 @@ mod tests {
     const SPACE: (NamespaceId, Backend) = (NamespaceId(1), Backend::Memory);
 
     fn look(minute: u64) -> Look {
-        // One more operation a minute, and one more item.
+        // Each minute adds one operation and one item.
         let times_us = HistogramParts(vec![(40, minute), (90, 7)]);
         Look { minute, ranges: 4, items: vec![(SPACE, minute)], held: (minute * 100, 9_000), times_us }
     }

@@ -8,9 +8,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::{Node, found::write, many::read};
 
-/// Answers `Method::KeyWait`.
+/// Handles `Method::KeyWait`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
-    // A copy, so that the wait does not keep the connection's read buffer alive.
+    // Copy the body, so that the wait does not keep the connection's read buffer alive.
     let (node, body, deadline) = (node.clone(), bytes::Bytes::copy_from_slice(&call.body), call.deadline);
     Handled::later(async move {
         let request: KeyWaitRequest<'_> = read(&body)?;

@@ -1,4 +1,4 @@
-//! How long frames of point operations take to serve.
+//! The latency histogram of point requests.
 
 use std::time::Duration;
 
@@ -6,25 +6,25 @@ use hdrhistogram::Histogram;
 use parking_lot::Mutex;
 use ringhold_model::wire::HistogramParts;
 
-/// Longest time told apart, in microseconds (one minute).
+/// The highest latency that the histogram distinguishes, in microseconds (one minute).
 const MAX_US: u64 = 60_000_000;
 
-/// One histogram, in microseconds with two significant digits; locked for nanoseconds at a time.
+/// A histogram in microseconds, with two significant digits. Its lock is held only for nanoseconds.
 #[derive(Debug)]
 pub(crate) struct Latency(Mutex<Histogram<u64>>);
 
 impl Latency {
-    /// Nothing recorded yet.
+    /// Creates an empty histogram.
     pub(crate) fn new() -> Self {
         Self(Mutex::new(Histogram::new_with_bounds(1, MAX_US, 2).expect("the bounds are legal constants")))
     }
 
-    /// Notes one frame.
+    /// Records the latency of one request.
     pub(crate) fn record(&self, duration: Duration) {
         self.0.lock().saturating_record((duration.as_micros() as u64).clamp(1, MAX_US));
     }
 
-    /// What was recorded, for merging.
+    /// Returns the recorded counts in a form that can be merged across nodes.
     pub(crate) fn parts(&self) -> HistogramParts {
         let histogram = self.0.lock();
         HistogramParts(

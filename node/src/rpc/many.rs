@@ -1,4 +1,5 @@
-//! Calls over many keys: run on blocking threads in bounded steps, answered when what they rest on is committed.
+//! Serves multi-key calls. They walk the records on blocking threads in bounded steps, and respond once the writes that
+//! they depend on are committed.
 
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
@@ -24,12 +25,12 @@ use super::{
 };
 use crate::tiering::{index_rebuild, local, removals, requests};
 
-/// Most records of a space for which nobody has to wait for a turn: a look at them takes a millisecond.
+/// A walk over a space with at most this many records needs no turn, because it takes about a millisecond.
 const SHORT_RECORDS_MAX: u64 = 10_000;
-/// Before a removal is tried again that did not get on.
+/// Pause before retrying a removal that made no progress.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Answers the calls over many keys.
+/// Handles all multi-key and statistics calls.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (node, method, body, deadline) = (node.clone(), call.method, call.body, call.deadline);
     let (start, level) = (Instant::now(), call.hello.level);
@@ -48,7 +49,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     })
 }
 
-/// A page for a router of an older release, which gets the kinds that it cannot decode as JSON.
+/// Re-encodes a page for a router of an older release, converting values of kinds that it cannot decode to JSON.
 fn for_level(page: &[u8], level: FeatureLevel) -> Result<Vec<u8>, Fault> {
     let mut page: ScanReply<'_> = decode(page).map_err(|_| Fault::Malformed)?;
     let is_unknown = |entry: &ScanEntry<'_>| level < entry.item.data_type.level();
@@ -87,7 +88,8 @@ async fn run(
     answer(node, (method, body, namespace, backend), turn, deadline).await
 }
 
-/// Looks at the records in its turn, and waits for what the answer rests on.
+/// Walks the records while holding `turn`, waits for the commits and backend calls that the result depends on, and
+/// encodes the response.
 async fn answer(
     node: &Arc<Node>,
     (method, body, namespace, backend): (Method, Bytes, NamespaceId, Backend),
@@ -117,7 +119,8 @@ async fn answer(
                 rows_gone(node, backend, deadline).await?;
                 let has_journal = node.engine().is_some_and(Engine::has_behind);
                 let has_rows = backend != Backend::Memory || node.engine().is_some_and(Engine::has_tiers);
-                // A primary whose own disk never had a row has none on its replicas' disks to wait for, and one of them may be down.
+                // If this primary's disk has never held a row, neither have its replicas' disks, so do not wait for
+                // replicas that may be down.
                 let is_local = match node.stores.get(backend) {
                     Some(store) if !store.is_shared() => store.ledger.has_rows().await,
                     _ => false,
@@ -135,8 +138,8 @@ async fn answer(
     }
 }
 
-/// Runs a look on a blocking thread, for as long as this future is not dropped: it is when the caller's connection ends, its deadline
-/// passes, or it gives the call up.
+/// Runs a walk on a blocking thread. The walk stops when this future is dropped, which happens if the caller
+/// disconnects, cancels or times out.
 async fn looking<T: Send + 'static>(
     node: &Arc<Node>,
     bounds: Bounds,
@@ -147,7 +150,8 @@ async fn looking<T: Send + 'static>(
     blocking(node, look).await
 }
 
-/// A removal goes on in the ranges where too much waited, for copies or for a backend, while there is time.
+/// Continues a removal, while time remains, in the ranges where it was paused by backpressure from replicas or a
+/// backend.
 async fn go_on(
     node: &Arc<Node>,
     removal: &mut Removal,
@@ -173,7 +177,7 @@ async fn go_on(
     Ok(())
 }
 
-/// Waits until the rows of what was removed are.
+/// Waits until the rows of the removed records have been deleted.
 async fn rows_gone(node: &Node, backend: Backend, deadline: Deadline) -> Result<(), Fault> {
     removals::settled(node, backend, deadline).await?;
     match node.engine().is_some_and(Engine::has_behind) {
@@ -189,11 +193,11 @@ fn remove_from(node: &Node, body: &Bytes, ranges: &[RangeId], stop: Stop<'_>) ->
     engine.remove(&request, node.clock.now(), stop)
 }
 
-/// How far a look got.
+/// The state of a call after its walk.
 enum Looked {
-    /// The encoded reply.
+    /// The call is complete, with this encoded response.
     Told(Vec<u8>),
-    /// Copies have to hold what it rests on first, or a backend has to give the bytes, or to remove them.
+    /// The call must still wait for a commit, or for a backend to load or delete rows.
     Waits { view: u64, found: Found, commit: Option<Commit> },
 }
 
@@ -204,11 +208,11 @@ pub(crate) async fn blocking<T: Send + 'static>(
     if node.is_single_threaded {
         return work();
     }
-    // A blocking task fails only by a panic, which was reported where it happened.
+    // A blocking task fails only on a panic, which has already been reported.
     tokio::task::spawn_blocking(work).await.unwrap_or(Err(Fault::Unknown))
 }
 
-/// What a call on records is about.
+/// The space and operation that a multi-key call addresses.
 struct Subject {
     /// The view that the router planned with; this node first catches up with it.
     view: u64,
@@ -216,7 +220,7 @@ struct Subject {
     operation: Operation,
 }
 
-/// `None`: the call asks for figures.
+/// Decodes the subject of a call. Returns `None` for statistics calls, which have none.
 fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
     let (selection, operation) = match method {
         Method::Scan => (read::<ScanRequest<'_>>(body)?.selection, Operation::Scan),
@@ -231,9 +235,9 @@ fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
     Ok(Some(Subject { view: selection.view, key: (selection.namespace, selection.backend), operation }))
 }
 
-/// Figures, which the node has at hand.
+/// Serves a statistics call, which needs no walk.
 fn tell(node: &Node, method: Method, body: &Bytes, deadline: Deadline) -> Result<Vec<u8>, Fault> {
-    // It may have waited long for its thread.
+    // The call may have waited a long time for a blocking thread.
     if deadline.has_passed() {
         return Err(Fault::DeadlinePassed);
     }
@@ -256,7 +260,7 @@ fn tell(node: &Node, method: Method, body: &Bytes, deadline: Deadline) -> Result
 }
 
 fn look(node: &Node, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Looked, Fault> {
-    // It may have waited long for its thread.
+    // The call may have waited a long time for a blocking thread.
     if stop() {
         return Err(Fault::DeadlinePassed);
     }
@@ -282,7 +286,7 @@ fn look(node: &Node, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Loo
     told(node, found, body, view).map(Looked::Told)
 }
 
-/// The encoded reply, with values as they were written.
+/// Unseals the values in the result and encodes the response.
 fn told(node: &Node, mut found: Found, body: &Bytes, view: u64) -> Result<Vec<u8>, Fault> {
     found.open(node.engine().ok_or(Fault::NotFormed)?, body)?;
     found.encode(view)

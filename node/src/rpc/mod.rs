@@ -1,9 +1,12 @@
-//! The data plane's service: calls of the data channel → engine.
+//! The node's data-channel service, which turns RPC calls into engine operations.
 //!
-//! Worker threads, each with a runtime of its own, take connections in turn. Calls on single keys are answered on the
-//! connection's task, straight into its outgoing buffer, unless copies have to hold what they wrote first; calls over many keys
-//! run on the runtime's blocking threads in bounded steps, few of them at once (`turns`), so that they never hold up the others.
-//! Other nodes' messages about copies come here too.
+//! Connections are distributed over worker threads, each with its own runtime. A single-key call runs on the
+//! connection's task and writes its response directly into the outgoing buffer, unless it must wait for replicas (rule
+//! S5) or a held key (rule S6). Multi-key calls run on blocking threads in bounded steps, and only a few at a time
+//! (`turns`), so that they never delay single-key calls. Replication messages from other nodes arrive here too.
+//!
+//! Reading order: `worker` → `node` (shared state and dispatch) → `point` → `waiting` → `many` → `turns`, `bounds`,
+//! `found` → `replicate` → the files for single methods and statistics.
 
 mod backup;
 mod behind;

@@ -1,4 +1,4 @@
-//! What the parts of a running node share.
+//! The state that all parts of a running node share, and the dispatch of data-channel calls.
 
 use std::{
     fmt,
@@ -39,18 +39,19 @@ use crate::{
     },
 };
 
-/// Longest wait for a state that a router has seen already; the router then tries again.
+/// Maximum time to wait for a cluster state that a router has already seen. After that, the router retries.
 const CATCH_UP_WAIT: Duration = Duration::from_millis(50);
 /// The node is idle after this long without a request, a replication message or a new cluster state. No failover or hold lasts as long.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 /// The period of the background loops on an idle node.
 const IDLE_PERIOD: Duration = Duration::from_millis(400);
 
-/// A node's engine and control plane. Answers the calls of the data channel.
+/// The shared state of a running node, including its engine and the handle of its control plane.
 pub(crate) struct Node {
-    /// Made when the first state tells how many ranges there are. Written by the housekeeping thread alone.
+    /// Created by the housekeeping thread, once the first cluster state gives the number of ranges.
     engine: OnceLock<Engine>,
-    /// `applied` of the state that the engine has applied. Written by the housekeeping thread alone; tells those who wait for it.
+    /// The applied index of the engine's cluster state. Only the housekeeping thread writes it, and requests can wait
+    /// on it.
     applied_index: watch::Sender<u64>,
     pub(crate) control: Handle,
     pub(crate) clock: Clock,
@@ -59,39 +60,39 @@ pub(crate) struct Node {
     pub(crate) times: Times,
     pub(crate) history: History,
     pub(crate) turns: Arc<Turns>,
-    /// Messages between clients.
+    /// The routers' pub/sub mailboxes.
     pub(crate) pubsub: PubSub,
-    /// From when a message leaves for a copy until its answer is here.
+    /// The round-trip times of replication messages.
     pub(crate) replication: Histogram,
     pub(crate) metrics_enabled: bool,
-    /// See [`Options::release`](crate::Options::release).
+    /// The release version, from [`Options::release`](crate::Options::release).
     pub(crate) release: &'static str,
-    /// See [`Node::apply_gate`](crate::Node::apply_gate).
+    /// A lock with which tests pause the applying of cluster states; see [`Node::apply_gate`](crate::Node::apply_gate).
     pub(crate) apply_gate: Arc<tokio::sync::Mutex<()>>,
-    /// Rung by the engine, heard by the links.
+    /// The signals with which the engine wakes the replication tasks.
     pub(crate) wakes: Arc<Wakes>,
     pub(crate) reach: Reach,
-    /// How other nodes are reached. Set once, by the links.
+    /// The connector for calls to other nodes. It is set once, when replication starts.
     pub(crate) connector: OnceLock<Arc<dyn Connector>>,
     pub(crate) writing: Writing,
     /// The requests that wait for held keys.
     pub(crate) waiting: Waiting,
-    /// Backends outside.
+    /// The external backends.
     pub(crate) stores: Stores,
-    /// How other nodes are asked about their disks.
+    /// The connections for asking replicas to sync their disks.
     pub(crate) copies: Copies,
-    /// What a former run left on this node's disks; the housekeeping thread takes it.
+    /// The rows that the previous incarnation left on this node's disks, until the housekeeping thread takes them.
     pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
     /// Compresses and encrypts values.
     pub(crate) sealer: Arc<Sealer>,
-    /// It was told to stop. Set once.
+    /// Whether the node has been asked to stop. It is never cleared.
     leaving: AtomicBool,
-    /// Every copy that the plan wants here was complete once in this run. Set once.
+    /// Whether all planned replicas have been in sync at some point since startup. It is never cleared.
     filled: AtomicBool,
     started: Instant,
-    /// Nothing runs on blocking threads: for simulations, which order everything themselves.
+    /// Whether blocking work runs inline, so that simulations control the order of all events.
     pub(crate) is_single_threaded: bool,
-    /// See [`Options::chunk_bytes`].
+    /// The size of a fill chunk, passed on as [`Options::chunk_bytes`].
     pub(crate) chunk_bytes: usize,
 }
 
@@ -140,12 +141,12 @@ impl Node {
         }
     }
 
-    /// The engine, once this run of the node is part of a cluster.
+    /// Returns the engine, or `None` until this incarnation has joined a cluster.
     pub(crate) fn engine(&self) -> Option<&Engine> {
         self.engine.get()
     }
 
-    /// The engine, made on the first call.
+    /// Returns the engine, creating it on the first call.
     pub(crate) fn engine_for(&self, range_bits: u8) -> &Engine {
         self.engine.get_or_init(|| {
             let lease = Arc::new(ServingLease(self.control.lease()));
@@ -169,22 +170,23 @@ impl Node {
         })
     }
 
-    /// Notes that the engine acts by the state at `index`.
+    /// Publishes that the engine has applied the state at `index`.
     pub(crate) fn set_applied_index(&self, index: u64) {
         self.pace.note_activity();
         self.applied_index.send_replace(index);
         self.control.set_data_plane_index(index);
     }
 
-    /// Tells by which state the engine acts; zero before it acts by any.
+    /// Subscribes to the engine's applied index, which is zero until the first state is applied.
     pub(crate) fn applied_index(&self) -> watch::Receiver<u64> {
         self.applied_index.subscribe()
     }
 
-    /// Waits until the engine acts by the state at `index`, at most [`CATCH_UP_WAIT`] and until `deadline`.
+    /// Waits until the engine has applied the state at `index`, for at most [`CATCH_UP_WAIT`] and not beyond
+    /// `deadline`.
     ///
     /// # Errors
-    /// `Busy`, on which the caller tries again; `NotFormed` before this run is part of a cluster.
+    /// `Busy` on a timeout, after which the caller retries. `NotFormed` if this incarnation has not joined a cluster.
     pub(crate) async fn caught_up(&self, index: u64, deadline: Deadline) -> Result<&Engine, Fault> {
         let wait = Deadline::after(CATCH_UP_WAIT).earlier(deadline).remaining();
         let mut applied_index = self.applied_index.subscribe();
@@ -195,40 +197,40 @@ impl Node {
         }
     }
 
-    /// Waits without bound until the engine acts by the state at `index`.
+    /// Waits, without a timeout, until the engine has applied the state at `index`.
     pub(crate) async fn wait_until_applied(&self, index: u64) {
         // The sender lives in `self`, so the wait cannot fail.
         let _ = self.applied_index.subscribe().wait_for(|reached| *reached >= index).await;
     }
 
-    /// Says, here and to the leader, that this node is about to stop.
+    /// Marks this node as stopping, and reports that to the leader.
     pub(crate) fn set_leaving(&self) {
         self.leaving.store(true, Relaxed);
         self.control.set_stopping();
     }
 
-    /// Whether it is about to stop.
+    /// Returns whether this node is stopping.
     pub(crate) fn is_leaving(&self) -> bool {
         self.leaving.load(Relaxed)
     }
 
-    /// Notes that every copy that the plan wants here is complete.
+    /// Records that all planned replicas on this node are in sync.
     pub(crate) fn set_filled(&self) {
         self.filled.store(true, Relaxed);
     }
 
-    /// Whether every copy that the plan wants here was complete once in this run.
+    /// Returns whether all planned replicas have been in sync at some point since startup.
     pub(crate) fn is_filled(&self) -> bool {
         self.filled.load(Relaxed)
     }
 
-    /// What it holds and fills; `None` before it is a member of a cluster.
+    /// Returns the status of the node's replicas and fills, or `None` before it has joined a cluster.
     pub(crate) fn progress(&self) -> Option<ProgressReply> {
         let progress = self.engine()?.progress(self.clock.now());
         Some(ProgressReply { has_lease: self.control.lease().holds_now(), ..progress })
     }
 
-    /// The node's figures; `None` before it is a member of a cluster.
+    /// Returns the node's statistics, or `None` before it has joined a cluster.
     pub(crate) fn stats(&self, namespace: Option<NamespaceId>) -> Option<NodeStats> {
         let mut counts = self.engine()?.stats(namespace, self.clock.now());
         counts.spaces.retain(|space| space.backend == Backend::Memory || self.stores.get(space.backend).is_some());
@@ -252,8 +254,8 @@ impl Node {
         })
     }
 
-    /// What is counted of one (namespace, backend); all zero when there is no such space here, `None` before it is a member of a
-    /// cluster.
+    /// Returns the usage counters of one space, which are all zero if it does not exist here. Returns `None` before the
+    /// node has joined a cluster.
     pub(crate) fn usage(&self, request: &AnalyticsRequest) -> Option<Usage> {
         let engine = self.engine()?;
         let (namespace, backend) = (request.namespace, request.backend);
@@ -264,7 +266,7 @@ impl Node {
     }
 }
 
-/// Resident set size of the process in bytes; 0 where the system does not tell.
+/// Returns the resident set size of the process in bytes, or 0 if the system does not report it.
 fn resident_bytes() -> u64 {
     let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
     let pages: u64 = statm.split_whitespace().nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0);
@@ -292,7 +294,7 @@ impl Service for DataService {
 }
 
 impl DataService {
-    /// Answers for a span of its own, if it is kept.
+    /// Handles a call inside a server span, if the trace is sampled.
     fn traced(&self, caller: TraceContext, call: Call<'_>) -> Handled {
         let name = format!("{:?}", call.method);
         let Some(mut span) = Span::begin(Kind::Server, name, Some(caller)) else { return self.answer(call) };

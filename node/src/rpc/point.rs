@@ -1,4 +1,5 @@
-//! Calls on single keys: done at once, on the connection's task, and answered as soon as copies hold what was written.
+//! Serves single-key calls. They execute immediately on the connection's task, and respond as soon as all replicas have
+//! their writes (rule S5).
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -15,17 +16,18 @@ use ringhold_rpc::{Call, Deadline, Handled, ReplyBuffer};
 use super::{Node, times::Job, waiting::is_held};
 use crate::tiering::requests;
 
-/// How the sender of a request wants it served.
+/// The sender's parameters for serving a request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Terms {
     pub(crate) deadline: Deadline,
     /// The feature level of the sender's release.
     pub(crate) level: FeatureLevel,
-    /// Whether operations on held keys wait for their turn. Those of old routers always do, because these know nothing of holds.
+    /// Whether operations on held keys wait for the hold to end. Always true for older routers, which do not know about
+    /// holds.
     pub(crate) waits: bool,
 }
 
-/// Answers `Method::Point` and `Method::PointWait`.
+/// Handles `Method::Point` and `Method::PointWait`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let Call { method, body, reply, deadline, hello, .. } = call;
     let terms =
@@ -51,23 +53,24 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     }
 }
 
-/// Whether a frame on memory has to do with a backend, too. What the cluster counts for itself never has.
+/// Returns whether a request on `memory` also involves an external backend. Requests in the cluster's internal
+/// namespace never do.
 fn is_outside(node: &Node, engine: &Engine, request: &PointRequest<'_>) -> bool {
     let may_lack = node.stores.may_lack_items() || node.stores.replicas_lacking_since() != 0;
     request.namespace != OWN_NAMESPACE && (may_lack || engine.writes_through(request))
 }
 
-/// Whether a backend has to be asked for values that memory let go of.
+/// Returns whether any hit has an evicted cached value, which must be loaded from a backend.
 fn lacks_values(outcomes: &[Outcome]) -> bool {
     outcomes.iter().any(|outcome| matches!(outcome, Outcome::Hit(item) if item.block.is_uncached()))
 }
 
-/// The router is ahead: this node first catches up with its view.
+/// Serves a request from a router with a newer view, after this node has caught up with it.
 async fn late(node: Arc<Node>, view: u64, body: Bytes, terms: Terms) -> Result<Vec<u8>, Fault> {
     let executed = {
         let engine = node.caught_up(view, terms.deadline).await?;
         let request = PointRequest::read(&body).map_err(|_| Fault::Malformed)?;
-        // What it has seen meanwhile may have changed that.
+        // Check `is_outside` again below, because the newer state may have changed its result.
         let job = Job::of(&request, terms.level);
         (!is_outside(&node, engine, &request)).then(|| (job, engine.execute(&request, node.clock.at(job.start))))
     };
@@ -77,14 +80,14 @@ async fn late(node: Arc<Node>, view: u64, body: Bytes, terms: Terms) -> Result<V
     }
 }
 
-/// The fast path of writes: they are answered once the replicas have them.
+/// The fast path for writes: waits for the commit, and then encodes the response.
 async fn settled(node: Arc<Node>, job: Job, mut outcomes: Vec<Outcome>, commit: Commit) -> Result<Vec<u8>, Fault> {
     let _written = node.writing.begin();
     commit.await.settle(&mut outcomes);
     encoded(&node, job, &mut outcomes)
 }
 
-/// Answers an executed request that may still have to wait for held keys, for replicas, and for values that only a backend has.
+/// Completes an executed request that may still have to wait for held keys, for replicas, or for values from a backend.
 async fn finish(node: Arc<Node>, body: Bytes, job: Job, executed: Executed, terms: Terms) -> Result<Vec<u8>, Fault> {
     let _written = node.writing.begin();
     let engine = node.engine().ok_or(Fault::NotFormed)?;
@@ -115,7 +118,7 @@ fn put(node: &Node, engine: &Engine, job: Job, outcomes: &mut [Outcome], reply: 
     Ok(())
 }
 
-/// Why something failed, in words that a program of `level` reads.
+/// Replaces faults with equivalents that a router at feature level `level` can decode.
 fn tell_as_known(outcomes: &mut [Outcome], level: FeatureLevel) {
     for outcome in outcomes {
         if let Outcome::Failed(fault) = outcome
@@ -126,18 +129,19 @@ fn tell_as_known(outcomes: &mut [Outcome], level: FeatureLevel) {
     }
 }
 
-/// Gives sealed values as they were written, as long as those fit into one reply: a short one may stand for a long one. Routers of older
-/// releases get the kinds that they cannot decode as JSON.
+/// Unseals values, as long as they fit into one response; a small compressed value may expand a lot. For routers of
+/// older releases, converts values of kinds that they cannot decode to JSON.
 fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
     let mut room = REPLY_BYTES_MAX as u64;
     for outcome in outcomes {
         let (item, otherwise) = match outcome {
             Outcome::Hit(item) => (item, None),
-            // It is applied; without the record the answer would not be true.
+            // The swap has been applied, so if its previous value cannot be returned, the outcome is reported as
+            // unknown.
             Outcome::Swapped { previous: Some(item), .. } => (&mut **item, Some(Fault::Unknown)),
             _ => continue,
         };
-        // A structure that a read returns without its members is the result of a pick.
+        // A structure that a read returns without its members is the result of a `Pick`.
         let is_picked = otherwise.is_none() && item.data_type().is_structure() && !item.block.is_apart();
         if item.block.is_apart() {
             let left = room.checked_sub(item.info().size).ok_or(Fault::ReplyFull { max: REPLY_BYTES_MAX as u64 });
@@ -151,19 +155,19 @@ fn open(engine: &Engine, job: Job, outcomes: &mut [Outcome]) {
             }
         }
         if job.level < item.data_type().level() {
-            // Routers below level 2 send no picks.
+            // Routers below feature level 2 never send a `Pick`.
             if is_picked && job.level >= FeatureLevel::V2 { item.make_kind_json() } else { item.make_json() }
         }
     }
 }
 
-/// The results, with records only as long as they fit into one reply.
+/// Converts outcomes into wire results, failing those whose values no longer fit into the response.
 fn bounded(outcomes: &[Outcome]) -> impl Iterator<Item = PointResult<'_>> {
-    // The engine has bounded the replies of programs already, and they cannot be left out any more.
+    // The engine has already bounded the replies of programs. They cannot be omitted, so their space is reserved first.
     let replies =
         outcomes.iter().map(|outcome| if let Outcome::Ran { replies, .. } = outcome { replies.len() } else { 0 });
     let mut room = REPLY_BYTES_MAX.saturating_sub(replies.sum());
-    // A request that the engine has executed in several parts can have more, and must still fit into a frame.
+    // A request that the engine executed in several parts can exceed that bound, but must still fit into a frame.
     let mut replies_room = REPLY_BYTES_MAX + REPLY_BYTES_MAX / 2;
     outcomes.iter().map(move |outcome| {
         let result = outcome.map(Item::full, Fault::clone);
@@ -176,7 +180,8 @@ fn bounded(outcomes: &[Outcome]) -> impl Iterator<Item = PointResult<'_>> {
                 return result;
             }
             PointResult::Hit(item) => (item, Fault::ReplyFull { max: REPLY_BYTES_MAX as u64 }),
-            // It is applied; without the record the answer would not be true.
+            // The swap has been applied, so if its previous value cannot be returned, the outcome is reported as
+            // unknown.
             PointResult::Swapped { previous: Some(item), .. } => (&**item, Fault::Unknown),
             _ => return result,
         };

@@ -1,8 +1,10 @@
-//! Messages on their way from who publishes to the feeds of routers. Nothing is kept: a feed that does not take its messages, or whose node
-//! could not serve for a moment, ends, and its router tells its clients.
+//! Delivers published messages to the routers' mailboxes. Messages are not persisted: a mailbox is closed if its router
+//! stops polling or this node's lease lapses, and the router then informs its clients.
 //!
-//! A namespace that publishes faster than a router takes its messages is slowed down: the node refuses the message, and the publishing
-//! router sends it again. The feed stays open, so the subscribers of other namespaces notice nothing.
+//! A namespace that publishes faster than a router receives gets backpressure: the node rejects the message, and the
+//! publishing router retries. The mailbox stays open, so the subscribers of other namespaces are not affected.
+//!
+//! On the wire, a mailbox is called a `feed`.
 
 mod feed;
 
@@ -25,19 +27,19 @@ use tokio::time::Instant;
 use self::feed::{Feed, Published};
 use super::Node;
 
-/// Most feeds: one a worker of a router.
+/// Maximum number of mailboxes. Each router worker has one.
 const FEEDS_MAX: usize = 4_096;
-/// A full feed that nobody listens to for so long is over, so that a stopped router does not hold up publishers. Its router has given it
-/// up by then.
+/// A full mailbox that has not been polled for this long is closed, so that a stopped router does not block publishers.
+/// By then, its router has abandoned it.
 const FEED_STALL: Duration = Duration::from_secs(2);
-/// A feed that nobody listens to for so long is over.
+/// Any mailbox that has not been polled for this long is closed.
 const FEED_SILENCE: Duration = Duration::from_secs(5);
-/// Messages that are remembered, so that one that is sent again is given once.
+/// Number of recent message ids that are kept, so that a retried publish is delivered only once.
 const RECENT_MAX: usize = 16_384;
-/// Longest wait of a router: often enough to notice that the lease was interrupted.
+/// Maximum duration of a router's long poll. It is short enough to notice an interrupted lease.
 const WAIT_MAX: Duration = Duration::from_millis(500);
 
-/// All feeds of this node.
+/// All pub/sub mailboxes on this node.
 #[derive(Debug, Default)]
 pub(crate) struct PubSub(Mutex<State>);
 
@@ -45,13 +47,13 @@ pub(crate) struct PubSub(Mutex<State>);
 struct State {
     feeds: HashMap<u64, Feed>,
     recent: HashMap<(RouterId, u64), u64>,
-    /// The same, the oldest first.
+    /// The keys of `recent`, oldest first.
     order: VecDeque<(RouterId, u64)>,
-    /// Until when the lease was known to hold, by the clock of leases.
+    /// The time up to which the lease is known to be uninterrupted, on the lease clock.
     covered_until_ms: u64,
 }
 
-/// Answers `Method::PubSub`.
+/// Handles `Method::PubSub`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let Ok(request) = decode::<PubSubRequest<'_>>(&call.body) else { return Handled::Failed(Fault::Malformed) };
     let (pubsub, lease) = (&node.pubsub, node.control.lease());
@@ -106,14 +108,14 @@ fn listen(node: &Arc<Node>, (feed, from): (u64, u64), wait_ms: u32, is_movable: 
 }
 
 impl PubSub {
-    /// Whether a router has yet to move its subscribers away from this node.
+    /// Returns whether a router has yet to move its subscribers away from this node.
     pub(crate) fn has_movable_feeds(&self) -> bool {
         let is_awaited =
             |feed: &Feed| feed.is_movable && feed.has_subscribers() && feed.heard_at.elapsed() < FEED_STALL;
         self.0.lock().feeds.values().any(is_awaited)
     }
 
-    /// Waits for messages of a feed; `None`: it is over.
+    /// Waits up to `wait` for messages in a mailbox. Returns `None` if the mailbox is closed.
     async fn listen(&self, lease: &Lease, (feed, from): (u64, u64), wait: Duration) -> Option<Vec<Arc<Published>>> {
         let news = self.0.lock().hear(lease, feed, from)?.news.clone();
         let end = Instant::now() + wait;
@@ -128,7 +130,8 @@ impl PubSub {
 }
 
 impl State {
-    /// Whether this node may serve. Who published while it might not have left it out, so its feeds are over then.
+    /// Returns whether this node holds a lease. If the lease has lapsed since the last call, closes all mailboxes,
+    /// because publishers may have skipped this node in the meantime.
     fn serves(&mut self, lease: &Lease) -> bool {
         let (until_ms, remaining_ms) = (lease.until_ms(), lease.remaining_ms());
         if remaining_ms == 0 || until_ms - remaining_ms > self.covered_until_ms {
@@ -140,7 +143,8 @@ impl State {
         remaining_ms > 0
     }
 
-    /// Ends the stalled feeds that have no room for a message. False: a live feed has none, and the message has to be sent again later.
+    /// Closes the stalled mailboxes that are too full for a message. Returns false if a live mailbox is too full, in
+    /// which case the publisher must retry later.
     fn make_room(&mut self, id: (RouterId, u64), message: &Message<'_>) -> bool {
         let mut has_room = true;
         self.feeds.retain(|_, feed| {
@@ -204,7 +208,8 @@ impl State {
         true
     }
 
-    /// A feed whose router is there, without the messages that have arrived.
+    /// Records a router's poll and drops the messages before `from`, which it has received. Returns `None` if the
+    /// mailbox is closed.
     fn hear(&mut self, lease: &Lease, id: u64, from: u64) -> Option<&mut Feed> {
         if !self.serves(lease) {
             return None;
@@ -215,7 +220,7 @@ impl State {
         Some(feed)
     }
 
-    /// The topics of all feeds, in one namespace or in all, each with its number of clients.
+    /// Returns the subscribed topics of one namespace or of all, each with its number of clients across all mailboxes.
     fn survey(&self, namespace: Option<&str>) -> Vec<(Topic, u64)> {
         let mut all: HashMap<Topic, u64> = HashMap::new();
         for (topic, clients) in self.feeds.values().flat_map(|feed| feed.topics(namespace)) {

@@ -1,4 +1,4 @@
-//! What nodes say to each other: a primary's messages to this member, taken at once, on the connection's task.
+//! Handles replication calls from other nodes. A primary's messages are applied immediately, on the connection's task.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use ringhold_rpc::{Call, Handled, Hello, ReplyBuffer};
 use super::Node;
 use crate::tiering::local;
 
-/// Answers `Method::Replicate`.
+/// Handles `Method::Replicate`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     if !is_peer(call.hello, node.control.cluster_id()) {
         return Handled::Failed(Fault::WrongPeer);
@@ -26,8 +26,9 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     }
 }
 
-/// The primary is ahead: this node first acts by its view, however long that takes within the call's deadline. Calls of the
-/// connection that come after may be taken before this one then; what arrives out of order is refused and said again.
+/// Applies a request from a primary with a newer view, once this node has caught up with it. Later calls on the
+/// connection may overtake this one; the engine rejects out-of-order effects, and the primary sends them again (rule
+/// S1).
 fn late(node: Arc<Node>, view: u64, body: Bytes) -> Handled {
     Handled::later(async move {
         node.wait_until_applied(view).await;
@@ -40,7 +41,7 @@ fn late(node: Arc<Node>, view: u64, body: Bytes) -> Handled {
     })
 }
 
-/// Answers `Method::Settle`.
+/// Handles `Method::Settle`.
 pub(super) fn settle(node: &Arc<Node>, call: Call<'_>) -> Handled {
     if !is_peer(call.hello, node.control.cluster_id()) {
         return Handled::Failed(Fault::WrongPeer);
@@ -49,12 +50,12 @@ pub(super) fn settle(node: &Arc<Node>, call: Call<'_>) -> Handled {
     Handled::later(async move { local::serve(&node, &body, deadline).await })
 }
 
-/// True for a node of this very cluster. Both must know which that is.
+/// Returns whether the caller is a node of this cluster. Both sides must already know their cluster id.
 fn is_peer(hello: &Hello, own: ClusterId) -> bool {
     hello.from.is_some() && own != ClusterId::default() && hello.cluster == own
 }
 
-/// Answers `Method::Progress`.
+/// Handles `Method::Progress`.
 pub(super) fn progress(node: &Node, reply: &mut ReplyBuffer) -> Handled {
     let Some(progress) = node.progress() else { return Handled::Failed(Fault::NotFormed) };
     match reply.write(&progress) {

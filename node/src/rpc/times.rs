@@ -1,5 +1,4 @@
-//! How long a node takes for each kind of operation, per (namespace, backend): histograms whose bounds are the same on every
-//! node, so that they merge exactly.
+//! Latency histograms per operation and space. All nodes use the same bucket bounds, so their histograms merge exactly.
 
 use std::{
     collections::BTreeMap,
@@ -23,25 +22,25 @@ use tokio::time::Instant;
 
 use super::latency::Latency;
 
-/// Each doubling of the time has so many buckets, so that a bound is at most an eighth above the time.
+/// Number of buckets per doubling of the latency, so that a bucket's bound is at most an eighth above the true value.
 const STEPS: u64 = 8;
-/// Buckets, the last one from a minute on.
+/// Number of buckets. The last one holds all latencies from about a minute upwards.
 const BUCKETS: usize = 192;
 
 type Key = (NamespaceId, Backend);
 
-/// Times and failures of all spaces.
+/// The latencies and failure counts of all spaces.
 #[derive(Debug)]
 pub(crate) struct Times {
-    /// Of all frames of operations on single keys. `None`: no times are kept; counts always are.
+    /// The latency of all point requests. `None` if latency tracking is off; operations are counted either way.
     latency: Option<Latency>,
     spaces: RwLock<BTreeMap<Key, SpaceTimes>>,
 }
 
-/// Relaxed throughout: mere counts.
+/// The counters of one space. They are only statistics, so relaxed ordering is enough.
 #[derive(Debug, Default)]
 struct SpaceTimes {
-    /// By operation; made at its first one.
+    /// One histogram per operation, allocated on first use.
     operations: [OnceLock<Box<Buckets>>; Operation::ALL.len()],
     failed: AtomicU64,
     deferred: AtomicU64,
@@ -60,12 +59,12 @@ pub(crate) struct Job {
     pub(super) start: Instant,
     pub(super) key: Key,
     pub(super) operation: Operation,
-    /// What the caller's program can do.
+    /// The feature level of the caller's release.
     pub(super) level: FeatureLevel,
 }
 
 impl Job {
-    /// A frame of operations on single keys, which begins now.
+    /// Starts timing a point request.
     pub(crate) fn of(request: &PointRequest<'_>, level: FeatureLevel) -> Self {
         let operation = match &*request.ops {
             [op] => match op.action {
@@ -93,7 +92,7 @@ impl Times {
         Self { latency: is_tracking.then(Latency::new), spaces: RwLock::default() }
     }
 
-    /// Notes a frame that was executed, and which of its operations failed.
+    /// Records an executed point request and its failed operations.
     pub(super) fn note(&self, engine: &Engine, job: Job, outcomes: &[Outcome]) {
         let took = self.latency.as_ref().map(|latency| {
             let took = job.start.elapsed();
@@ -110,7 +109,7 @@ impl Times {
         });
     }
 
-    /// Notes a call over many keys.
+    /// Records a multi-key call.
     pub(super) fn note_call(&self, engine: &Engine, job: Job, fault: Option<&Fault>) {
         self.at_space(engine, job.key, |space| match fault {
             None => space.note(job.operation, self.latency.is_some().then(|| job.start.elapsed())),
@@ -118,19 +117,19 @@ impl Times {
         });
     }
 
-    /// What was noted of all frames of operations on single keys, for merging.
+    /// Returns the latency histogram of all point requests, in a form that can be merged across nodes.
     pub(crate) fn latency(&self) -> Option<HistogramParts> {
         self.latency.as_ref().map(Latency::parts)
     }
 
-    /// What was noted: operations, failed ones, deferred ones.
+    /// Returns a space's per-operation histograms, and its numbers of failed and deferred operations.
     pub(crate) fn of(&self, key: Key) -> (Vec<OperationTimes>, u64, u64) {
         let spaces = self.spaces.read();
         let Some(space) = spaces.get(&key) else { return Default::default() };
         (space.operations(), space.failed.load(Relaxed), space.deferred.load(Relaxed))
     }
 
-    /// What was noted of all spaces together.
+    /// Returns the per-operation histograms, summed over all spaces.
     pub(crate) fn all(&self) -> Vec<OperationTimes> {
         let mut all = ringhold_model::wire::Usage::default();
         for space in self.spaces.read().values() {
@@ -139,14 +138,14 @@ impl Times {
         all.operations
     }
 
-    /// Notes something of a space, whose figures are made at its first call, unless the engine knows no such space.
+    /// Calls `note` with a space's counters, creating them on first use. Does nothing if the engine has no such space.
     fn at_space(&self, engine: &Engine, key: Key, note: impl FnOnce(&SpaceTimes)) {
         if let Some(space) = self.spaces.read().get(&key) {
             return note(space);
         }
         if engine.has_space(key.0, key.1) {
             let mut spaces = self.spaces.write();
-            // Namespaces that were removed meanwhile: there never are more entries than namespaces at this moment.
+            // Drop the entries of deleted namespaces, which keeps the map bounded.
             spaces.retain(|(namespace, backend), _| engine.has_space(*namespace, *backend));
             note(spaces.entry(key).or_default());
         }
@@ -202,7 +201,8 @@ impl Buckets {
     }
 }
 
-/// The bucket of a time: one a microsecond at first, then [`STEPS`] a doubling.
+/// Returns the bucket for a latency. The first buckets are one microsecond wide; after that, there are [`STEPS`] per
+/// doubling.
 fn bucket(us: u64) -> usize {
     if us < STEPS {
         return us as usize;
@@ -211,7 +211,7 @@ fn bucket(us: u64) -> usize {
     ((doublings * STEPS + (us >> doublings)) as usize).min(BUCKETS - 1)
 }
 
-/// The longest time of a bucket.
+/// Returns a bucket's inclusive upper bound in microseconds.
 fn bound(bucket: usize) -> u64 {
     let bucket = bucket as u64;
     if bucket < STEPS {

@@ -1,13 +1,16 @@
-//! Turns of calls that look at very many records: few run at once, so that processors are left for reads, writes and leases.
+//! Limits the number of concurrent walks over many records, so that CPU time is left for reads, writes and lease
+//! renewals. A *turn* is the permit to run one walk.
 //!
 //! ```text
 //! lists, counts ──► equal ones together ─┐
 //! surveys ───────────────────────────────┴► LISTS_MAX ──┐
-//! pages of walks ─────────────────────────► PAGES_MAX ──┼──► blocking threads
+//! pages of scans ─────────────────────────► PAGES_MAX ──┼──► blocking threads
 //! removals by tag or pattern ─────────────► REMOVALS_MAX┘
 //! ```
-//! So lists hold up no removal and no walk by cursor. Equal lists share one look only until it begins: whoever asks has to see all that was
-//! acknowledged before. How many calls wait is bounded by `in_flight_max` of their connections.
+//!
+//! The queues are separate, so lists delay neither removals nor cursor-based scans. Identical lists share one walk, but
+//! only if it has not started yet, because a caller must see every write that was acknowledged before its call. The
+//! connections' `in_flight_max` bounds the number of waiting calls.
 
 use std::{
     collections::HashMap,
@@ -33,16 +36,16 @@ use tokio::{
     time::timeout_at,
 };
 
-/// Lists, counts and surveys that look at records at the same time.
+/// Maximum number of concurrent lists, counts and surveys.
 const LISTS_MAX: usize = 2;
-/// Pages of walks and exports that are gathered at the same time.
+/// Maximum number of scan and export pages that are gathered concurrently.
 const PAGES_MAX: usize = 2;
-/// Removals by tag or pattern that look for records at the same time.
+/// Maximum number of concurrent removals by tag or pattern.
 const REMOVALS_MAX: usize = 2;
-/// All of them together.
+/// Maximum number of concurrent walks of all kinds.
 pub(super) const TURNS_MAX: usize = LISTS_MAX + PAGES_MAX + REMOVALS_MAX;
 
-/// Given back when it is dropped.
+/// The permit to run one walk. It is released on drop.
 pub(super) struct Turn {
     _shared: OwnedSemaphorePermit,
     _own: OwnedSemaphorePermit,
@@ -83,12 +86,12 @@ pub(super) type Question = (Method, Bytes);
 
 type Replying = BoxFuture<'static, Result<Bytes, Fault>>;
 
-/// See the module.
+/// The queues in which walks wait for their turn.
 pub(crate) struct Turns {
     lists: Queue,
     pages: Queue,
     removals: Queue,
-    /// Lists that have not begun.
+    /// The lists that have not started yet, which identical requests can still join.
     waiting: Mutex<HashMap<Question, Waiting>>,
 }
 
@@ -97,7 +100,7 @@ struct Waiting {
     has_begun: Arc<AtomicBool>,
 }
 
-/// One look for all who ask the same. It ends when the last of them waits no longer.
+/// One walk that is shared by identical requests. It is cancelled when the last of them stops waiting.
 struct Look {
     reply: Shared<Replying>,
     has_begun: Arc<AtomicBool>,
@@ -115,10 +118,11 @@ impl Default for Turns {
 }
 
 impl Turns {
-    /// Waits for a turn; `None`: the method needs none.
+    /// Waits for a turn. Returns `None` if the method needs none.
     ///
     /// # Errors
-    /// `Overloaded`, when half of the time is over: with less left the look would mostly be for nothing.
+    /// `Overloaded` once half of the remaining time has passed, because the walk would then probably not finish in
+    /// time.
     pub(super) async fn take(
         &self,
         method: Method,
@@ -135,7 +139,7 @@ impl Turns {
         turn.map_err(|_| Fault::Overloaded)
     }
 
-    /// Answers a list by one look for all equal ones that wait for their turn; `look` begins it.
+    /// Serves a list with one walk that all identical waiting requests share. `look` starts that walk.
     ///
     /// # Errors
     /// `Overloaded`, as for [`Turns::take`].
@@ -177,7 +181,7 @@ impl Turns {
         let (entry, begun) = (Entry { turns: self.clone(), question: question.clone() }, has_begun.clone());
         let reply = async move {
             let turn = entry.turns.lists.take(namespace).await;
-            // Nobody joins from here on.
+            // From here on, no other request can join this walk.
             drop(entry);
             begun.store(true, SeqCst);
             look(turn).await.map(Bytes::from)
@@ -190,7 +194,7 @@ impl Turns {
     }
 }
 
-/// A list that waits, until it begins or nobody waits for it any more.
+/// A guard that removes a list from `waiting` when its walk starts or is cancelled.
 struct Entry {
     turns: Arc<Turns>,
     question: Question,
@@ -202,7 +206,7 @@ impl Drop for Entry {
     }
 }
 
-/// Half of the time that is left.
+/// Returns the deadline halfway between now and `deadline`.
 fn half(deadline: Deadline) -> Deadline {
     Deadline::after(deadline.remaining() / 2)
 }
@@ -215,7 +219,7 @@ mod tests {
 
     use super::*;
 
-    /// A node that lists when it is told to, and counts how often it does.
+    /// A fake node whose walks are counted, and block until a gate opens.
     #[derive(Clone)]
     struct Lister {
         turns: Arc<Turns>,
@@ -228,7 +232,7 @@ mod tests {
             Self { turns: Arc::default(), looks: Arc::default(), gate: Arc::new(watch::Sender::new(false)) }
         }
 
-        /// The answer is the number of the look.
+        /// Requests a list. The response is the number of the walk that served it.
         async fn list(&self, what: &'static str, ms: u64) -> Result<Vec<u8>, Fault> {
             let (looks, mut gate) = (self.looks.clone(), self.gate.subscribe());
             let look = async move |turn| {
@@ -254,7 +258,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn equal_lists_that_wait_share_a_look_and_none_joins_one_that_has_begun() {
         let node = Lister::new();
-        // Two have the turns, so all others wait.
+        // The first two requests take both turns, so all others wait.
         let (a, b, c, d, other, ()) = join!(
             node.list("a", 1_000),
             node.list("a", 1_000),

@@ -1,4 +1,4 @@
-//! Lets operations wait for keys that transactions hold.
+//! Lets operations wait for keys that transactions hold (rule S6).
 
 use std::{
     sync::atomic::{AtomicUsize, Ordering::Relaxed},
@@ -14,13 +14,14 @@ use ringhold_model::{
 use super::point::Terms;
 use crate::clock::Clock;
 
-/// The most requests that wait on a node. It is well below the calls that a connection may have open, so that waiters cannot keep out the
-/// commit that they wait for. Further requests are answered with `Held`, and their routers retry after a pause.
+/// Maximum number of requests that wait for held keys on a node. It is well below a connection's limit of calls in
+/// flight, so that waiters cannot keep out the commit that they wait for. Further requests get `Held`, and their
+/// routers retry after a pause.
 const WAITING_MAX: usize = 512;
 /// A wait ends this long before the request's deadline, so that the router still learns that nothing was applied.
 const REPLY_TIME: Duration = Duration::from_millis(100);
 
-/// Counts the requests that wait.
+/// The number of requests that are waiting for held keys.
 #[derive(Debug, Default)]
 pub(crate) struct Waiting(AtomicUsize);
 
@@ -51,8 +52,8 @@ pub(crate) fn is_held(outcome: &Outcome) -> bool {
 }
 
 impl Waiting {
-    /// Repeats the operations that met a hold, each time the first of them has its turn. Returns the outcomes of the whole request once the
-    /// replicas have acknowledged its writes.
+    /// Retries the operations that met a hold, each time the first of them has its turn. Returns the outcomes of the
+    /// whole request once the replicas have acknowledged its writes.
     pub(crate) async fn finish(
         &self,
         engine: &Engine,
@@ -62,7 +63,7 @@ impl Waiting {
         Terms { deadline, waits, level }: Terms,
     ) -> Vec<Outcome> {
         let mut later: Vec<(Vec<usize>, Commit)> = Vec::new();
-        // Requests that only wait for replicas give their count back before they do.
+        // Every request increments the count, but releases it again before it waits for replicas.
         let may_wait = self.0.fetch_add(1, Relaxed) < WAITING_MAX && waits;
         let (mut waiter, arrived_ms) = (Waiter { all: self, engine, place: None }, clock.now().mono_ms);
         while let Some(first) = outcomes.iter().position(is_held).filter(|_| may_wait) {
@@ -85,7 +86,8 @@ impl Waiting {
             let places: Vec<usize> = (first..outcomes.len()).filter(|at| is_held(&outcomes[*at])).collect();
             let ops: Vec<PointOp<'_>> = places.iter().map(|at| request.ops[*at].clone()).collect();
             let now = clock.now();
-            // Older routers rely on a hold for its whole time after the response.
+            // Older routers expect a hold to last its full duration from the response, so their waiting time is not
+            // deducted.
             let waited_ms = if level >= FeatureLevel::V4 { now.mono_ms.saturating_sub(arrived_ms) } else { 0 };
             let executed = engine.execute_after_wait(&request.with_ops(ops), queued.turn, waited_ms, now);
             places.iter().zip(executed.outcomes).for_each(|(at, outcome)| outcomes[*at] = outcome);

@@ -1,4 +1,4 @@
-//! The threads that serve data connections. What goes on to copies is sent from there, too.
+//! The worker threads, which serve data connections and also run the replication tasks.
 
 use std::{io, sync::Arc, thread, time::Duration};
 
@@ -14,38 +14,39 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use super::turns::TURNS_MAX;
 use crate::housekeeping::END_MAX;
 
-/// For how long the memory of overwritten records waits for others.
+/// Interval at which a worker frees the spare buffers that it keeps from overwritten records.
 const SPARES_KEPT: Duration = Duration::from_secs(1);
 
-/// Threads of one worker for what blocks: those that look at many records leave some for disks and large replies.
+/// Maximum number of blocking threads per worker: one for each concurrent walk, plus a few for disk access and large
+/// responses.
 const BLOCKING_THREADS_MAX: usize = TURNS_MAX + 4;
 
-/// Connections on their way to the workers. The lock is fair, so waiting workers take connections in turn.
+/// Accepted connections that wait for a worker. The lock is fair, so the workers take connections in turn.
 type Queue = Arc<Mutex<mpsc::Receiver<DataConnection>>>;
 
-/// The running threads.
+/// The handle of the running worker threads.
 #[derive(Debug)]
 pub(crate) struct Workers {
     threads: Vec<thread::JoinHandle<()>>,
     runtimes: Vec<runtime::Handle>,
-    /// Closed when all have drained their connections.
+    /// A channel that closes when all workers have drained their connections.
     draining: mpsc::Receiver<()>,
     end: CancellationToken,
 }
 
 impl Workers {
-    /// Where the threads run tasks, until the [end](Workers::end).
+    /// Returns the workers' runtimes, which run tasks until [`end`](Workers::end) is called.
     pub(crate) fn runtimes(&self) -> Vec<runtime::Handle> {
         self.runtimes.clone()
     }
 
-    /// Waits until all have drained their connections, after the cancellation.
+    /// Waits until all workers have drained their connections after the cancellation.
     pub(crate) async fn drained(&mut self) {
-        // Nobody ever sends anything.
+        // No message is ever sent, so `recv` returns only when the channel closes.
         let _ = self.draining.recv().await;
     }
 
-    /// Ends the threads and all that still runs there.
+    /// Stops and joins the threads, cancelling any tasks that are still running.
     pub(crate) fn end(self) -> io::Result<()> {
         self.end.cancel();
         let join =
@@ -54,7 +55,7 @@ impl Workers {
     }
 }
 
-/// Starts `count` workers that serve what comes out of `connections`, within the limits, until `cancel`.
+/// Starts `count` workers that serve the connections from `connections` until `cancel`.
 pub(crate) fn spawn_workers(
     count: usize,
     connections: mpsc::Receiver<DataConnection>,

@@ -1,17 +1,17 @@
-//! How many frames wait until copies hold what they wrote: a node that stops waits for them first.
+//! Counts the requests whose writes are waiting for replicas, so that a stopping node can let them finish.
 
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 use tokio::sync::Notify;
 
-/// Counted by the workers, waited for at the end.
+/// The number of requests with uncommitted writes. The workers update it, and the handover waits for it to reach zero.
 #[derive(Debug, Default)]
 pub(crate) struct Writing {
     count: AtomicUsize,
     none: Notify,
 }
 
-/// One frame, until it is dropped.
+/// A guard that counts one request until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Written<'a>(&'a Writing);
 
@@ -21,7 +21,7 @@ impl Writing {
         Written(self)
     }
 
-    /// Waits for a moment in which no frame waits.
+    /// Waits until no request has uncommitted writes.
     pub(crate) async fn none(&self) {
         loop {
             let none = self.none.notified();

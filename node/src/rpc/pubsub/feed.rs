@@ -1,4 +1,4 @@
-//! One router worker's subscriptions, and the messages that wait for it.
+//! A mailbox: one router worker's subscriptions, and the messages that wait for it.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -12,7 +12,7 @@ use ringhold_model::{
 };
 use tokio::{sync::Notify, time::Instant};
 
-/// Bytes of waiting messages that all namespaces of a feed share.
+/// Capacity of the message buffer that all namespaces of a mailbox share, in bytes.
 pub(super) const SHARED_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Bytes that each namespace may have waiting when the shared buffer is full; one message always fits.
 const OWN_BYTES_MAX: usize = 256 * 1024;
@@ -28,15 +28,15 @@ pub(super) struct Feed {
     waiting_bytes: usize,
     /// The share of `waiting_bytes` of each namespace that has messages waiting.
     bytes_by_namespace: HashMap<String, usize>,
-    /// Number of the first message that waits.
+    /// The sequence number of the oldest waiting message.
     first: u64,
     pub(super) heard_at: Instant,
     pub(super) news: Arc<Notify>,
-    /// Whether its router moves it to another node before this one stops.
+    /// Whether the router can move this mailbox to another node before this node stops.
     pub(super) is_movable: bool,
 }
 
-/// Numbers of subscribed clients.
+/// The number of subscribed clients for each channel and pattern of a namespace.
 #[derive(Debug, Default)]
 struct Subscriptions {
     channels: HashMap<Vec<u8>, u64>,
@@ -74,7 +74,7 @@ impl Feed {
         }
     }
 
-    /// The topics of one namespace, or of all, each with its number of clients.
+    /// Returns the topics of one namespace or of all, each with its number of clients.
     pub(super) fn topics(&self, namespace: Option<&str>) -> impl Iterator<Item = (Topic, u64)> {
         let wanted = self.namespaces.iter().filter(move |(name, _)| namespace.is_none_or(|wanted| wanted == *name));
         wanted.flat_map(|(namespace, own)| {
@@ -84,7 +84,7 @@ impl Feed {
         })
     }
 
-    /// How many clients get a message; `text` is its channel's, as patterns see it.
+    /// Returns how many clients receive a message. `text` is its channel in the form that patterns match against.
     pub(super) fn clients_of(&self, message: &Message<'_>, text: &str) -> u64 {
         let Some(own) = self.namespaces.get(&*message.namespace) else { return 0 };
         let matching = own.patterns.matching(text).into_iter();
@@ -92,7 +92,7 @@ impl Feed {
             + matching.map(|(_, clients)| clients).sum::<u64>()
     }
 
-    /// Whether a message fits into the shared buffer or into its namespace's own share.
+    /// Returns whether a message fits into the shared buffer or into its namespace's own share.
     pub(super) fn has_room(&self, message: &Message<'_>) -> bool {
         self.waiting_bytes + size(message) <= SHARED_BYTES_MAX
             || self.bytes_by_namespace.get(&*message.namespace).is_none_or(|own| own + size(message) <= OWN_BYTES_MAX)
@@ -109,7 +109,8 @@ impl Feed {
         self.waiting.push_back(published.clone());
     }
 
-    /// Drops the messages before number `from`, which the router has received. `None`: it asks for one that never existed.
+    /// Drops the messages before number `from`, which the router has received. Returns `None` if `from` is beyond the
+    /// messages that were ever queued.
     pub(super) fn acknowledge(&mut self, from: u64) -> Option<()> {
         while self.first < from {
             let (_, arrived) = &*self.waiting.pop_front()?;
@@ -124,7 +125,7 @@ impl Feed {
         Some(())
     }
 
-    /// The messages for one response.
+    /// Returns the oldest waiting messages that fit into one response, but at least one if any are waiting.
     pub(super) fn next(&self) -> Vec<Arc<Published>> {
         let mut bytes = 0;
         let fits = |published: &&Arc<Published>| {
@@ -136,9 +137,9 @@ impl Feed {
     }
 }
 
-/// The approximate memory use of a message, in bytes.
+/// Returns the approximate memory use of a message, in bytes.
 fn size(message: &Message<'_>) -> usize {
-    /// Of its parts, and of its place.
+    /// Estimated overhead of a message's allocations and its queue slot, in bytes.
     const PARTS_BYTES: usize = 128;
     message.namespace.len() + message.channel.len() + message.payload.len() + PARTS_BYTES
 }
