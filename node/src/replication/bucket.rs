@@ -1,13 +1,13 @@
-//! The pace at which copies are filled.
+//! Limits the rate at which new replicas are filled.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// What may be sent at once after a pause.
+/// The burst size, expressed as time at the configured rate.
 const BURST: Duration = Duration::from_millis(100);
 
-/// A token bucket in bytes. May be overdrawn by one message, which is then waited for.
+/// A token bucket that counts bytes. One message may overdraw it, which delays the following ones.
 #[derive(Debug)]
 pub(super) struct Bucket {
     level: f64,
@@ -15,12 +15,12 @@ pub(super) struct Bucket {
 }
 
 impl Bucket {
-    /// Full from now on.
+    /// Creates a full bucket.
     pub(super) const fn new(now: Instant) -> Self {
         Self { level: f64::INFINITY, filled_at: now }
     }
 
-    /// How many bytes may be sent now, at `rate` bytes a second; rate 0: no bound.
+    /// Returns how many bytes may be sent now, at `rate` bytes per second. A rate of 0 means unlimited.
     pub(super) fn allowance(&mut self, rate: u64, now: Instant) -> usize {
         if rate == 0 {
             self.level = f64::INFINITY;
@@ -33,7 +33,7 @@ impl Bucket {
         self.level.max(0.0) as usize
     }
 
-    /// Notes that `bytes` were sent.
+    /// Records that `bytes` were sent.
     pub(super) fn take(&mut self, bytes: u64) {
         self.level -= bytes as f64;
     }

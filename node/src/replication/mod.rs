@@ -1,15 +1,19 @@
-//! What this node says, as a primary, to the members of its ranges: one task a peer, on the threads that take writes in. What a frame has
-//! written, or all that came in at once, so leaves as one message, and nobody wakes another thread for it.
+//! Sends this node's replication messages to the other members of its ranges, with one task per peer.
+//!
+//! The tasks run on the worker threads that accept writes. All writes that arrive together therefore leave as one
+//! message, without waking another thread.
 //!
 //! ```text
 //!  worker: write ─► engine ── wake(peer) ──► peer's task ── Replicate, a few in flight, in order ──► peer: engine
 //!     ▲                                          │                                                       │
-//!     └── committed ◄── engine ◄── answers ◄─────┴───────────────────────────────────────────────────────┘
+//!     └── committed ◄── engine ◄── responses ◄───┴───────────────────────────────────────────────────────┘
 //! ```
 //!
-//! What is sent is decided by the engine whenever there is room in a peer's window, so that a busy range fills large
-//! messages by itself and a quiet one waits for nothing. The tasks know of connections, failures and pace, and nothing of
-//! ranges. Whoever cannot be reached is told to the control plane, whose leader takes its roles away.
+//! Whenever a peer's window has capacity, the engine decides what to send. A busy range thus batches automatically, and
+//! a quiet one is not delayed. The engine also enforces the ordering (rule S1); the tasks handle only connections,
+//! failures and rate limits. Unreachable peers are reported to the control plane, whose leader reassigns their roles.
+//!
+//! Reading order: `run` → `peer` → `wakes` → `reach` → `bucket`.
 
 mod bucket;
 mod peer;

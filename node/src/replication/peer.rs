@@ -1,4 +1,4 @@
-//! One peer: what there is to say to it, said in order, with a few requests in flight.
+//! The replication task of one peer, which sends requests in order and keeps a few in flight.
 
 use std::{mem, pin::Pin, sync::Arc, time::Duration};
 
@@ -20,25 +20,27 @@ use tokio::{
 
 use super::{reach::Failing, run::Shared};
 
-/// Requests in flight to one peer: one that is being applied, one that arrives, one on its way, one that is being made.
+/// Maximum number of small requests in flight to one peer. Four keep the pipeline full: one is built, one sent, one
+/// received and one applied.
 const WINDOW: usize = 4;
-/// Bytes of one request; a single record may be larger. So few that all that is done with them is done near the processor.
+/// Target size of a request in bytes, small enough to stay in the CPU cache. A single record may exceed it.
 const REQUEST_BYTES_MAX: usize = 128 << 10;
-/// Where there is more to say than fits into a request, others follow at once, until so many bytes are in flight: far peers are to get no
-/// less than near ones.
+/// Maximum bytes in flight to one peer. Full requests are pipelined up to this limit, so that distant peers get the
+/// same throughput as near ones.
 const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
-/// A busy peer is told of commits no more often: mostly the next effect of a range does it. Until then the copy does not answer reads of what
-/// was written. What is left after the last write the next nudge tells.
+/// Minimum interval between separate commit notices to a peer; usually a range's next effect carries the notice. Until
+/// it arrives, the replica does not serve reads of the written keys. The notice for the last write is sent on the next
+/// tick.
 const TELL_EVERY: Duration = Duration::from_millis(10);
-/// A request without an answer for so long has failed, whatever became of it: it is said again.
+/// Timeout of a replication request. After it, the request's content is sent again, whether or not it arrived.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
-/// Pauses after a failure.
+/// Bounds of the exponential backoff after a failure.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
-/// A peer that nothing was heard from for so long is asked whether it is there, while that is of interest.
+/// While this node is stopping, a peer that has not responded for this long is probed.
 const PROBE_AFTER: Duration = Duration::from_millis(500);
 
-/// One run of a peer, and where it is.
+/// A peer's current incarnation and address.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Target {
     pub(super) incarnation: Incarnation,
@@ -50,11 +52,11 @@ pub(super) struct Peer {
     id: NodeId,
     shared: Arc<Shared>,
     wake: Arc<Notify>,
-    /// Ends the task when its sender is gone.
+    /// The peer's current target. The task ends when the sender is dropped.
     target: watch::Receiver<Target>,
     caller: Caller,
     flights: FuturesOrdered<Flight>,
-    /// What they take of the window.
+    /// The total weight of the requests in flight, in bytes.
     in_flight: usize,
     backoff: Backoff,
     failing: Failing,
@@ -62,18 +64,19 @@ pub(super) struct Peer {
     told_at: Instant,
 }
 
-/// A request on its way; its outcome.
+/// A request in flight, which resolves to its result.
 type Flight = Pin<Box<dyn Future<Output = Landed> + Send>>;
 
 struct Landed {
-    /// What was said; `None`: the question whether the peer is there.
+    /// The batch that was sent, or `None` for a probe.
     batch: Option<Batch>,
     weight: usize,
     sent_at: Instant,
     reply: Result<Bytes, CallError>,
 }
 
-/// What a request of so many bytes takes of the window.
+/// Returns how much of the window a request of this size occupies. A request that is not full counts as a quarter of
+/// the window.
 fn weight_of(bytes: usize) -> usize {
     let part = IN_FLIGHT_BYTES_MAX / WINDOW;
     if bytes < REQUEST_BYTES_MAX { part } else { bytes.min(part) }
@@ -97,7 +100,7 @@ impl Peer {
         }
     }
 
-    /// Serves the peer until it is none any more.
+    /// Replicates to the peer until it leaves the cluster or this node shuts down.
     pub(super) async fn run(mut self) {
         loop {
             self.send();
@@ -114,7 +117,7 @@ impl Peer {
         self.shared.node.reach.find(self.id);
     }
 
-    /// Sends what there is as far as the window allows.
+    /// Sends pending messages until the window is full.
     fn send(&mut self) {
         let node = self.shared.node.clone();
         let Some(engine) = node.engine() else { return };
@@ -138,7 +141,8 @@ impl Peer {
         }
     }
 
-    /// There is nothing to say. A peer that was lost is called all the same, to learn when it is there again.
+    /// Sends an empty request to an idle peer if its reachability matters: it is marked unreachable, or this node is
+    /// stopping.
     fn probe(&mut self, engine: &Engine) {
         if !self.shared.node.reach.is_lost(self.id) {
             if !self.shared.asks_all() {
@@ -194,14 +198,14 @@ impl Peer {
         self.shared.node.reach.find(self.id);
     }
 
-    /// What is in flight counts as not said; after a pause it is said again.
+    /// Handles a failed request: treats everything in flight as unsent, and backs off before the retry.
     async fn failed(&mut self, sent_at: Instant, error: &CallError) {
         tracing::debug!(node.id = self.id.0, %error, "a message to a peer failed");
         if self.failing.failed(sent_at, Instant::now()) {
             self.shared.node.reach.lose(self.id);
         }
         if matches!(error, CallError::TimedOut) {
-            // The connection may be one that nobody reads from any more.
+            // After a timeout the connection may be half-open, so replace it.
             self.reconnect();
         }
         self.forget_flights();
@@ -219,8 +223,8 @@ impl Peer {
         }
     }
 
-    /// The peer started anew, or moved: what failed with its former run, the pause before the next attempt above all, says
-    /// nothing about it.
+    /// Reconnects after the peer has restarted or changed its address, and resets the backoff and failure state of its
+    /// former incarnation.
     fn meet(&mut self) {
         self.reconnect();
         self.forget_flights();

@@ -1,4 +1,4 @@
-//! Which peers cannot be reached.
+//! Tracks which peers are unreachable, and reports them to the control plane.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -7,10 +7,10 @@ use ringhold_model::NodeId;
 use ringhold_raft::Handle;
 use tokio::time::Instant;
 
-/// A peer that is not heard from for so long, although there is something to send to it, counts as unreachable.
+/// A peer counts as unreachable once all requests to it have failed for this long.
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The peers that count as unreachable. Written by the peers' tasks; the lock is held for a moment.
+/// The set of unreachable peers. The peers' tasks update it, and hold its lock only briefly.
 pub(crate) struct Reach {
     control: Handle,
     lost: Mutex<BTreeSet<NodeId>>,
@@ -27,7 +27,7 @@ impl Reach {
         Self { control, lost: Mutex::default() }
     }
 
-    /// Whether a peer counts as unreachable.
+    /// Returns whether a peer counts as unreachable.
     pub(crate) fn is_lost(&self, node: NodeId) -> bool {
         self.lost.lock().contains(&node)
     }
@@ -54,18 +54,18 @@ impl Reach {
     }
 }
 
-/// Since when a peer fails.
+/// The start of a peer's current run of failures.
 #[derive(Debug, Default)]
 pub(super) struct Failing(Option<Instant>);
 
 impl Failing {
-    /// A call that was sent at `sent_at` failed by `now`. True: it counts as unreachable.
+    /// Records that a request sent at `sent_at` has failed. Returns true if the peer now counts as unreachable.
     pub(super) fn failed(&mut self, sent_at: Instant, now: Instant) -> bool {
         let since = *self.0.get_or_insert(sent_at);
         now.saturating_duration_since(since) >= PATIENCE
     }
 
-    /// It answered, or there is nothing to send to it.
+    /// Ends the run of failures, because the peer has responded or there is nothing to send to it.
     pub(super) fn over(&mut self) {
         self.0 = None;
     }

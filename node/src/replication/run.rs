@@ -1,4 +1,4 @@
-//! A task for every other node that runs, and the ticks.
+//! Keeps one replication task running for each other node, and drives the replication timer.
 
 use std::{
     collections::BTreeMap,
@@ -33,23 +33,23 @@ use super::{
 };
 use crate::rpc::Node;
 
-/// How often the engine looks for what nobody announces, and filling goes on that had to wait.
+/// Interval at which the engine checks for time-based work and throttled fills resume.
 const TICK: Duration = Duration::from_millis(50);
 
-/// What the tasks have in common.
+/// The state shared by all peer tasks.
 pub(super) struct Shared {
     pub(super) node: Arc<Node>,
     pub(super) callers: Callers,
-    /// Shared by all peers: the bound is the node's.
+    /// The rate limiter for fills. All peers share it, because the limit applies per node.
     bucket: Mutex<Bucket>,
-    /// Bytes a second for filling; written when the state changes.
+    /// The fill rate in bytes per second, updated with each new cluster state.
     fill_rate: AtomicU64,
-    /// A peer had to wait with filling; the next tick wakes it.
+    /// Set when a fill was throttled, so that the next tick wakes the peer tasks.
     has_waiting: AtomicBool,
 }
 
 impl Shared {
-    /// Bytes that may be sent now to fill copies.
+    /// Returns how many bytes of fill traffic may be sent now.
     pub(super) fn may_fill(&self, now: Instant) -> usize {
         let allowance = self.bucket.lock().allowance(self.fill_rate.load(Relaxed), now);
         if allowance == 0 {
@@ -58,20 +58,20 @@ impl Shared {
         allowance
     }
 
-    /// Notes bytes that were sent to fill copies.
+    /// Charges sent fill traffic to the rate limiter.
     pub(super) fn note_filled(&self, bytes: u64) {
         if bytes > 0 {
             self.bucket.lock().take(bytes);
         }
     }
 
-    /// Whether it is of interest which peers are there at all.
+    /// Returns whether idle peers should be probed too. A stopping node needs to know which of them are reachable.
     pub(super) fn asks_all(&self) -> bool {
         self.node.is_leaving()
     }
 }
 
-/// The running tasks.
+/// The handle of the running replication tasks.
 #[derive(Debug)]
 pub(crate) struct Links {
     task: JoinHandle<()>,
@@ -79,8 +79,8 @@ pub(crate) struct Links {
 }
 
 impl Links {
-    /// Starts them on the runtimes of those who write: what one frame has written is then sent without waking a thread, and all of it
-    /// together.
+    /// Starts the tasks on the workers' runtimes, so that the writes of a request are sent together and without waking
+    /// another thread.
     pub(crate) fn spawn(node: Arc<Node>, tls: Option<Arc<Tls>>, runtimes: Vec<runtime::Handle>) -> Self {
         let cancel = CancellationToken::new();
         let stop = cancel.clone();
@@ -89,21 +89,21 @@ impl Links {
         Self { task, cancel }
     }
 
-    /// Ends them; what is in flight is given up.
+    /// Stops the tasks and abandons the requests in flight.
     pub(crate) async fn stop(self) -> io::Result<()> {
         self.cancel.cancel();
         self.task.await.map_err(io::Error::other)
     }
 }
 
-/// Serves all peers until `cancel`, each on one of the runtimes.
+/// Replicates to all peers until `cancel`, spreading their tasks over `runtimes`.
 pub(crate) async fn speak(
     node: Arc<Node>,
     connector: Arc<dyn Connector>,
     runtimes: &[runtime::Handle],
     cancel: &CancellationToken,
 ) {
-    // A second call would bring the same one.
+    // A second call would pass the same connector, so the error is ignored.
     let _ = node.connector.set(connector.clone());
     let callers = Callers::new(CallersOptions::default(), connector);
     let shared = Arc::new(Shared {
@@ -117,7 +117,7 @@ pub(crate) async fn speak(
     shared.callers.close().await;
 }
 
-/// Has a task for each peer that the engine may want to speak to.
+/// Starts and stops peer tasks as the cluster state changes.
 async fn follow(shared: &Arc<Shared>, runtimes: &[runtime::Handle], cancel: &CancellationToken) {
     let node = &shared.node;
     let mut tasks = JoinSet::new();
@@ -128,7 +128,7 @@ async fn follow(shared: &Arc<Shared>, runtimes: &[runtime::Handle], cancel: &Can
             let state = node.control.state();
             shared.fill_rate.store(state.settings.fill_bytes_per_s, Relaxed);
             let me = node.control.node_id();
-            // Only the first call changes anything: neither the cluster nor the id of a node that acts ever changes.
+            // Only the first call has an effect, because a serving node's cluster and id never change.
             shared.callers.identify(CallersOptions { cluster: state.cluster, from: me });
             meet_peers(shared, (&state, me), runtimes, &mut peers, &mut tasks);
         }
@@ -177,7 +177,7 @@ fn meet_peers(
     }
 }
 
-/// The other nodes that have started and are not gone, and where they are.
+/// Returns the targets of all other nodes that have started and have not been removed.
 fn targets(state: &ClusterState, me: Option<NodeId>) -> BTreeMap<NodeId, Target> {
     let others = state.nodes.iter().filter(|(id, node)| Some(**id) != me && node.state != NodeState::Gone);
     let target = |(id, node): (&NodeId, &ringhold_model::cluster::Node)| {

@@ -1,4 +1,4 @@
-//! How the engine gets a peer's task to look for something to send.
+//! Lets the engine wake a peer's replication task when there is something to send.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -6,25 +6,25 @@ use arc_swap::ArcSwap;
 use ringhold_model::NodeId;
 use tokio::sync::Notify;
 
-/// A bell for each peer. Read by whoever writes or acts by a new state; changed by the links' thread alone, seldom.
+/// One wake-up signal per peer. Every write reads the map; only the task that manages the peers changes it, and rarely.
 #[derive(Debug, Default)]
 pub(crate) struct Wakes(ArcSwap<BTreeMap<NodeId, Arc<Notify>>>);
 
 impl Wakes {
-    /// There may be something to send to this node. Cheap, and never waits; nothing happens for a node that has no task: the
-    /// task begins with a look.
+    /// Wakes a peer's task without blocking. Does nothing if the peer has no task yet, because a new task checks for
+    /// work first.
     pub(crate) fn wake(&self, node: NodeId) {
         if let Some(bell) = self.0.load().get(&node) {
             bell.notify_one();
         }
     }
 
-    /// The same for all peers.
+    /// Wakes the tasks of all peers.
     pub(super) fn wake_all(&self) {
         self.0.load().values().for_each(|bell| bell.notify_one());
     }
 
-    /// The bell of a peer that gets a task now.
+    /// Registers a new peer task and returns its wake-up signal.
     pub(super) fn enroll(&self, node: NodeId) -> Arc<Notify> {
         let bell = Arc::new(Notify::new());
         let mut bells = BTreeMap::clone(&self.0.load());
@@ -33,7 +33,7 @@ impl Wakes {
         bell
     }
 
-    /// The peer has no task any more.
+    /// Unregisters a peer whose task is ending.
     pub(super) fn dismiss(&self, node: NodeId) {
         let mut bells = BTreeMap::clone(&self.0.load());
         bells.remove(&node);
