@@ -24,12 +24,12 @@ impl Clock {
         Self { origin: Instant::now(), offset_ms: AtomicU64::new(0) }
     }
 
-    /// The current time.
+    /// Returns the current time.
     pub(crate) fn now(&self) -> Now {
         self.at(Instant::now())
     }
 
-    /// The time at an instant that the caller has just read.
+    /// Returns the time at an instant that the caller has just read.
     pub(crate) fn at(&self, now: Instant) -> Now {
         self.with_wall_clock(now, || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
     }
@@ -62,7 +62,8 @@ mod tests {
 
     use super::*;
 
-    /// The offset that the clock reports at `now`, if the wall clock is this many microseconds ahead of the monotonic one.
+    /// Returns the offset that the clock reports at `now`, if the wall clock is this many microseconds ahead of the
+    /// monotonic one.
     fn offset_ms(clock: &Clock, now: Instant, ahead_us: u64) -> u64 {
         let now = clock.with_wall_clock(now, || clock.origin.elapsed() + Duration::from_micros(ahead_us));
         now.wall_ms - now.mono_ms

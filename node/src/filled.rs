@@ -1,17 +1,17 @@
-//! Whether this node holds what it is to hold: it is ready only then (rule C5), so that whoever restarts nodes one after the
-//! other does not go on before.
+//! Checks whether this node has all its planned replicas. It reports ready only then, so that a rolling restart waits
+//! for the fill before it stops the next node (rule C5).
 
 use ringhold_model::{NodeId, RangeId, cluster::ClusterState};
 
-/// True when every copy that the plan wants at `me` is in sync, by a plan that knows of all nodes there are now. While moves
-/// are paused, nothing more is to come.
+/// Returns whether all replicas planned for `me` are in sync, under a plan that includes all current nodes. Always true
+/// while moves are paused, because no more replicas will arrive.
 pub(crate) fn is_filled(state: &ClusterState, me: NodeId) -> bool {
     let is_counted_on =
         state.plan.as_ref().is_some_and(|plan| plan.id >= state.nodes_changed_at && !plan.absent.contains(&me));
     state.settings.moves_paused || (is_counted_on && missing(state, me) == 0)
 }
 
-/// How many copies the plan wants at `me` that are not in sync.
+/// Returns the number of replicas planned for `me` that are not in sync yet.
 pub(crate) fn missing(state: &ClusterState, me: NodeId) -> usize {
     let owners = state.plan.iter().flat_map(|plan| &plan.owners);
     let is_missing = |(at, owners): &(usize, &Vec<NodeId>)| {

@@ -1,10 +1,10 @@
-//! The node's HTTP port: health and metrics, nothing else. Over TLS where that is asked for.
+//! The node's HTTP port, which serves only health checks and metrics, optionally over TLS.
 //!
-//! | route | answers |
+//! | route | response |
 //! | --- | --- |
-//! | `GET /livez` | 200 while the process serves |
-//! | `GET /readyz` (`?verbose`) | 200 when the node may serve and holds what it is to hold, else 503 |
-//! | `GET /health` | the same with figures, as JSON |
+//! | `GET /livez` | 200 while the process is running |
+//! | `GET /readyz` (`?verbose`) | 200 if the node may serve and has all its planned replicas, otherwise 503 |
+//! | `GET /health` | the readiness checks and basic statistics, as JSON |
 //! | `GET /metrics` | Prometheus text |
 
 mod encrypted;
@@ -29,7 +29,7 @@ use self::encrypted::Encrypted;
 pub(crate) use self::warnings::Warnings;
 use crate::{filled, metrics, rpc::Node};
 
-/// Time that requests in flight get at shutdown.
+/// Grace period for in-flight requests at shutdown.
 const GRACE: Duration = Duration::from_secs(2);
 
 pub(crate) async fn serve(
@@ -100,7 +100,7 @@ struct Health {
     items: u64,
     bytes: u64,
     checks: Vec<Check>,
-    /// What a person should see to.
+    /// Problems that need an operator's attention.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
 }

@@ -1,6 +1,7 @@
-//! The node's housekeeping, on a thread of its own: act by each new state, free what is due, propose what copies need.
+//! The node's background thread. It applies each new cluster state to the engine, frees expired items, proposes
+//! membership changes and runs the backends' tasks.
 //!
-//! Every piece of work is a bounded step under one shard's lock, so that reads and writes never wait long for it.
+//! Each piece of work is a bounded step under one shard's lock, so reads and writes never wait long for it.
 
 use std::{
     io,
@@ -19,17 +20,17 @@ use crate::{
     tiering::{clean, local::Disks},
 };
 
-/// How often due items are looked for. What has expired is invisible at once; this only frees its memory.
+/// Interval of the expiry sweep. An expired item is invisible immediately; the sweep only frees its memory.
 const SWEEP_EVERY: Duration = Duration::from_millis(100);
-/// How often the remembered results of routers that are gone are let go.
+/// Interval at which the stored operation results of vanished routers are dropped.
 const FORGET_EVERY: Duration = Duration::from_secs(60);
-/// How often a disk is asked again that did not take which ranges this node holds.
+/// Retry interval for a ledger that could not be written to disk.
 const WRITE_EVERY: Duration = Duration::from_secs(1);
 
-/// How long a call to a disk that hangs keeps a node from ending.
+/// Maximum time that a hanging disk call can delay the node's shutdown.
 pub(crate) const END_MAX: Duration = Duration::from_secs(1);
 
-/// Runs until `cancel`.
+/// Runs the housekeeping on its own runtime until `cancel`. Blocks the calling thread.
 pub(crate) fn run(node: &Arc<Node>, cancel: &CancellationToken) -> io::Result<()> {
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(keep(node, cancel));
@@ -37,8 +38,8 @@ pub(crate) fn run(node: &Arc<Node>, cancel: &CancellationToken) -> io::Result<()
     Ok(())
 }
 
-/// The same, on the runtime that polls it. What is under way at the end is dropped wherever it waits: for a disk, or for copies whose
-/// links are gone by then. After a crash it would be no different.
+/// Runs the housekeeping on the current runtime until `cancel`. Unfinished work, such as a wait for a disk or a
+/// replica, is then dropped, which is as safe as a crash.
 pub(crate) async fn keep(node: &Arc<Node>, cancel: &CancellationToken) {
     let keeping = async {
         tokio::join!(
@@ -54,7 +55,7 @@ pub(crate) async fn keep(node: &Arc<Node>, cancel: &CancellationToken) {
     cancel.run_until_cancelled(keeping).await;
 }
 
-/// Makes the engine act by each new state and says so.
+/// Applies each new cluster state to the engine and publishes the applied index.
 async fn follow(node: &Arc<Node>) {
     let mut states = node.control.watch();
     let mut disks = Disks::new(std::mem::take(&mut *node.leftovers.lock()));
@@ -63,7 +64,7 @@ async fn follow(node: &Arc<Node>) {
         let state = states.borrow_and_update().clone();
         node.pace.note_activity();
         act(node, &state, &mut disks).await;
-        // A quiet cluster has no other state for long.
+        // Retry a failed ledger write on a timer, because a quiet cluster may not produce a new state for a long time.
         let changed = loop {
             if disks.is_written() {
                 break states.changed().await;
@@ -79,8 +80,8 @@ async fn follow(node: &Arc<Node>) {
     }
 }
 
-/// A node takes no role before its own start of this run is part of the state: what the state gives to its id until then
-/// belongs to a former process, whose memory is lost.
+/// Applies one cluster state, unless it predates this incarnation's start. The roles in such a state belong to an
+/// earlier process, whose memory is lost.
 async fn act(node: &Node, state: &Arc<ClusterState>, disks: &mut Disks) {
     let Some(id) = node.control.node_id() else { return };
     let mine = node.control.incarnation();
@@ -105,14 +106,15 @@ async fn close(node: &Node) {
     node.control.serve_handovers(close).await;
 }
 
-/// Moves records to the lists of a new config, on a thread of its own: the others of this one would wait for seconds.
+/// Moves records to the eviction lists of a newly configured policy. This can take seconds, so it runs on a blocking
+/// thread.
 async fn switch(node: &Arc<Node>) {
     loop {
         node.pace.next(SWEEP_EVERY).await;
         if node.engine().is_some_and(Engine::is_switching) {
             let moving = node.clone();
             let work = move || Ok(moving.engine().map(Engine::finish_switches));
-            // Fails only by a panic, which was reported where it happened.
+            // This fails only on a panic, which has already been reported.
             let _ = blocking(node, work).await;
         }
     }
@@ -134,7 +136,7 @@ async fn sweep(node: &Arc<Node>) {
                 noted.history.note(&noted);
                 Ok(())
             };
-            // Fails only by a panic, which was reported where it happened.
+            // This fails only on a panic, which has already been reported.
             let _ = blocking(node, note).await;
         }
         if !is_told {
@@ -147,7 +149,8 @@ async fn sweep(node: &Arc<Node>) {
     }
 }
 
-/// Says that items go although there is memory for them, if it is so. Once is enough: it is nothing that passes.
+/// Logs a warning if the item limit causes evictions although memory is free, and returns whether it did. One warning
+/// is enough, because the condition persists.
 fn tell_of_room(engine: &Engine) -> bool {
     let ((items, bytes), (max_items, max_bytes)) = (engine.held(), engine.limits());
     let room = Room { items, bytes, max_items, max_bytes };

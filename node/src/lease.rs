@@ -1,8 +1,8 @@
-//! The lease, as the engine asks for it.
+//! Adapts the control plane's lease to the engine's `Lease` trait.
 
 use ringhold_raft::Lease;
 
-/// What the control plane knows of this node's lease; may be asked under a shard's lock.
+/// This node's lease. It is cheap enough to check under a shard's lock.
 #[derive(Debug)]
 pub(crate) struct ServingLease(pub(crate) Lease);
 

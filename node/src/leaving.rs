@@ -18,11 +18,11 @@ use self::{
 };
 use crate::{proposals, rpc::Node, tiering::behind::drain};
 
-/// The longest time for the whole handover.
+/// Timeout of the whole handover.
 const LEAVE_MAX: Duration = Duration::from_secs(60);
 /// The node gives up after this long without progress. That is longer than it takes to elect a leader and to notice a node that is down.
 const STALL_MAX: Duration = Duration::from_secs(5);
-/// The interval between checks. Each change of the cluster state causes a check too.
+/// Poll interval of the handover, in addition to the wake-up at each state change.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Why a handover did not finish.
@@ -46,10 +46,10 @@ struct Handover<'a> {
     began: Instant,
 }
 
-/// Hands over as much as other nodes can take. Returns early on `end`.
+/// Hands over as many ranges as other nodes can take. Returns early if `end` is cancelled.
 pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
     node.set_leaving();
-    // What backends lack goes with its ranges, or is written before the last one stops.
+    // Unflushed write-behind items either move with their ranges or, on the last node, are flushed before it stops.
     let relieved = async { tokio::join!(hand_over(node), drain(node)) };
     if end.run_until_cancelled(relieved).await.is_none() {
         return;
@@ -68,7 +68,7 @@ pub(crate) async fn leave(node: &Arc<Node>, end: &CancellationToken) {
 }
 
 async fn hand_over(node: &Arc<Node>) {
-    // A process without an engine has never held anything, whatever the state gives to its id.
+    // A process without an engine has never held data, even if the state assigns ranges to its node id.
     let (Some(me), Some(_)) = (node.control.node_id(), node.engine()) else { return };
     let mut handover = Handover { node, me, peers: Peers::new(node, me), began: Instant::now() };
     let before = node.control.state();
@@ -104,7 +104,8 @@ impl Handover<'_> {
             if burden != before && burden != Burden::NONE {
                 tracing::info!("before this node stops: {burden}");
             }
-            // Another stopping node watches the progress of its own ranges, and exits when they stall.
+            // Waiting for another stopping node is not a stall. That node tracks its own progress, and exits if it
+            // stalls.
             let waits_for_others = self.peers.has_leader() && burden.depends_on_stopping_nodes_only();
             let filled_now = filled_bytes(self.node);
             if (burden, filled_now) != (before, filled) || waits_for_others {
@@ -136,7 +137,7 @@ impl Handover<'_> {
         let retiring = async {
             // Until the engine has applied the handovers, it accepts writes as a primary.
             self.node.wait_until_applied(state.applied).await;
-            // The new primary tells only members when the writes that were in flight are committed.
+            // Wait for in-flight writes first, because the new primary reports their commit only to current members.
             self.node.writing.none().await;
             if self.peers.confirm_primaries(state).await && self.burden(&self.node.control.state()) == Burden::NONE {
                 self.propose_retirement().await;
@@ -146,7 +147,8 @@ impl Handover<'_> {
         !burden::holds_replicas(&self.node.control.state(), self.me)
     }
 
-    /// The proposal has no effect on ranges whose primary changes meanwhile.
+    /// Proposes the removal of this node's replicas. The proposal has no effect on ranges whose primary changes in the
+    /// meantime.
     async fn propose_retirement(&self) {
         let changes = self.node.engine().map(|engine| engine.retire_copies()).unwrap_or_default();
         if !changes.is_empty() && proposals::remove(self.node, &changes).await {
@@ -187,8 +189,8 @@ impl Handover<'_> {
     }
 }
 
-/// Waits until the routers have read the node's last changes and have moved their pub/sub feeds. A node that is still a primary has nobody
-/// to take over from it, so that waiting would not help.
+/// Waits until the routers have read the node's last change events and moved their pub/sub mailboxes to other nodes. A
+/// node that is still a primary has no successor, so it does not wait.
 async fn release_listeners(node: &Node) {
     let (Some(engine), Some(me)) = (node.engine(), node.control.node_id()) else { return };
     while node.control.state().primaries_of(me).next().is_none()
@@ -198,7 +200,7 @@ async fn release_listeners(node: &Node) {
     }
 }
 
-/// How much was sent to copies that are or were being filled.
+/// Returns the total bytes sent in completed and running fills.
 fn filled_bytes(node: &Node) -> u64 {
     let progress = node.progress().unwrap_or_default();
     progress.filled.bytes + progress.fills.iter().map(|fill| fill.bytes).sum::<u64>()

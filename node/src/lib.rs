@@ -1,12 +1,14 @@
 //! A Ringhold node: RPC service, replication, tiering, health and metrics.
 //!
-//! What a node guarantees: it serves a range only in the epoch that the replicated state gives it, it never takes a role
-//! that a former run of it held, and its limits hold at every moment. It knows nothing of REST, routers' plans or clients.
+//! A node serves a range only in the epoch that the replicated state assigns to it, and only while it holds a lease
+//! (rule L1). It never assumes a role of one of its earlier incarnations (rule L7), and it stays within its limits at
+//! all times. It knows nothing about REST, clients or how routers plan requests.
 //!
-//! The cache itself is in `ringhold-engine`, and the drivers of external backends are in `ringhold-backends`. This crate runs them.
+//! The cache itself is in `ringhold-engine`, and the drivers of external backends are in `ringhold-backends`. This
+//! crate runs them.
 //!
-//! Reading order: `service` (build and run) -> `rpc` (incoming calls) -> `replication` (connections to replicas) -> `tiering` (values in
-//! backends) -> `housekeeping` and `proposals` -> `leaving` -> `health` and `metrics`.
+//! Reading order: `service` (build and run) → `rpc` (incoming calls) → `replication` (connections to replicas) →
+//! `tiering` (values in backends) → `housekeeping` and `proposals` → `leaving` → `health` and `metrics`.
 
 pub mod backend;
 mod clock;

@@ -1,7 +1,7 @@
-//! What a node tells Prometheus.
+//! The node's Prometheus metrics.
 //!
-//! A scrape reads the same figures as the statistics calls and writes them through a registry made for it, so that
-//! nothing is counted in two places. Labels are bounded: one series per namespace and backend.
+//! Each scrape builds a fresh registry from the same counters as the statistics calls, so nothing is counted twice.
+//! Label cardinality is bounded: there is one series per namespace and backend.
 
 use std::{collections::BTreeSet, fmt, sync::atomic::AtomicU64};
 
@@ -35,7 +35,7 @@ pub(crate) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0
 type Labels = [(&'static str, String); 2];
 type Caused = [(&'static str, String); 3];
 type Shown = [(&'static str, &'static str); 1];
-/// Name, meaning, figure.
+/// A metric's name, its help text, and the function that reads its value.
 type Column<T> = (&'static str, &'static str, fn(&T) -> u64);
 
 const COUNTERS: &[Column<SpaceStats>] = &[
@@ -64,7 +64,7 @@ const BYTES: &[Column<SpaceStats>] = &[
     ("ringhold_node_max_memory", "Limit of bytes in force; 0: none", |space| space.max_memory),
 ];
 
-/// Ranges by what the node is to them, and copies under way.
+/// Gauges of the node's ranges by role, and of its running fills.
 const RANGES: &[Column<ProgressReply>] = &[
     ("ringhold_node_taking_over_ranges", "Ranges that the node is to serve but is still taking over", |progress| {
         progress.taking_over.into()
@@ -84,12 +84,13 @@ const COPIED: &[Column<ProgressReply>] = &[
     ),
 ];
 
-/// How long copies take to answer: from 100 microseconds to about 3 seconds, beyond which they count as lost.
+/// Creates the histogram of replication round trips. Its buckets span 100 microseconds to about 3 seconds, which is
+/// beyond their timeout.
 pub(crate) fn replication() -> Histogram {
     Histogram::new(exponential_buckets(0.0001, 2.0, 16))
 }
 
-/// The text of one scrape. `holders`: nodes with a lease; `None`: the leader did not say.
+/// Renders one scrape. `holders` are the nodes that have a lease, or `None` if the leader did not respond.
 pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
     let status = node.control.status();
@@ -104,7 +105,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     gauge(&mut registry, "ringhold_raft_applied_index", "Index of the last entry applied", status.applied);
     let leads = status.leader.is_some() && status.leader == status.node;
     gauge(&mut registry, "ringhold_raft_is_leader", "1 on the leader", leads.into());
-    // Its own start is among what it has applied by then, and so is all that was decided before.
+    // Once the node has applied its own start, it has also applied everything that was committed before its restart.
     let is_current = node.control.incarnation().is_some();
     cluster::register(&mut registry, (&node.control.state(), holders), &status, is_current);
     cluster::register_release(&mut registry, node.release);
@@ -150,7 +151,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     Ok(text)
 }
 
-/// What the node is to ranges, and what it tells its copies.
+/// Registers the metrics of the node's lease, replica roles and replication traffic.
 fn copies(registry: &mut Registry, node: &Node) {
     let help = "Round-trip time of replication messages";
     registry.register_with_unit("ringhold_node_replication_duration", help, Unit::Seconds, node.replication.clone());

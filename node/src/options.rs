@@ -1,4 +1,4 @@
-//! What a node is built from.
+//! The options from which a node is built.
 
 use std::{net::TcpListener, path::PathBuf, sync::Arc, time::Duration};
 
@@ -9,65 +9,66 @@ use ringhold_rpc::tls::Tls;
 
 use crate::backend;
 
-/// See [`Options::machine_warnings`].
+/// The callback type of [`Options::machine_warnings`].
 pub type MachineWarnings = Arc<dyn Fn(u64) -> Vec<String> + Send + Sync>;
 
-/// See [`Options::ignored_settings`].
+/// The callback type of [`Options::ignored_settings`].
 pub type IgnoredSettings = Arc<dyn Fn(&ClusterState, NodeId) -> Vec<String> + Send + Sync>;
 
 /// Settings of one node.
 pub struct Options {
-    /// The node's data folder; created when absent.
+    /// The node's data folder, which is created if it is missing.
     pub folder: PathBuf,
     /// Where to listen for the internal protocol.
     pub listen: Listen,
-    /// `host:port` under which others reach the internal port; `None`: the address it is bound to.
+    /// The `host:port` at which other processes reach the internal port. `None` uses the bound address.
     pub advertise: Option<String>,
-    /// Where health and metrics are served, bound already so that the address can be told to the others.
+    /// The listener for health checks and metrics. It is already bound, so that its address can be advertised.
     pub health: TcpListener,
-    /// `host:port` under which others reach the health port; `None`: the address it is bound to.
+    /// The `host:port` at which other processes reach the health port. `None` uses the bound address.
     pub advertise_health: Option<String>,
-    /// Failure domain; empty: none given.
+    /// The node's failure domain, or empty if it has none.
     pub zone: String,
-    /// Share of the ranges, 100 is plain.
+    /// The node's relative share of the ranges. The default is 100.
     pub weight: u32,
     /// How a node with an empty data folder finds its cluster.
     pub formation: Formation,
-    /// What the cluster starts with, when this node happens to form it.
+    /// The initial cluster settings, used only if this node forms the cluster.
     pub founding: Founding,
-    /// Engine of the Raft log.
+    /// The storage engine of the Raft log.
     pub store: StoreKind,
-    /// Raft's clocks.
+    /// The timeouts and intervals of Raft.
     pub timings: Timings,
-    /// Threads that serve data connections; at least 1.
+    /// The number of threads that serve data connections; at least 1.
     pub workers: usize,
-    /// Whether `/metrics` answers.
+    /// Whether `/metrics` is served.
     pub metrics: bool,
     /// Whether latencies are measured.
     pub tracking: bool,
-    /// What others are told of the program's release.
+    /// The release version that the node reports.
     pub release: &'static str,
-    /// Backends outside that the node has.
+    /// The node's external backends.
     pub backends: backend::Settings,
-    /// Notation of the rows that they are given; all are read.
+    /// The format in which rows are written to backends. All formats can be read.
     pub row_format: backend::Format,
-    /// How values are compressed and encrypted, where the config asks for it.
+    /// The compression and encryption settings, for spaces whose config enables them.
     pub sealing: seal::Settings,
-    /// What a person should see to on the machine, where a node may hold so many bytes of items (0: no limit). Asked by `/health`.
+    /// Returns warnings about the machine for `/health`, given the node's memory limit for items in bytes (0 means no
+    /// limit).
     pub machine_warnings: MachineWarnings,
     /// Returns a warning for each setting of this node that the cluster's state overrides. The warnings are logged when the node has
     /// joined, and `/health` shows the current ones.
     pub ignored_settings: IgnoredSettings,
-    /// Time that connections get to drain at shutdown.
+    /// The grace period for draining connections at shutdown.
     pub grace: Duration,
-    /// The certificate of all internal connections; `None`: they are in the clear, and whoever connects is trusted.
+    /// The certificate for all internal connections. With `None`, they are unencrypted and every peer is trusted.
     pub tls: Option<Arc<Tls>>,
-    /// Whether health and metrics are served with that certificate too. Clients need none.
+    /// Whether the health port also uses TLS with that certificate. Its clients need no certificate.
     pub encrypts_health: bool,
 }
 
 impl Options {
-    /// A node in `folder`, internal port at `listen`, health port at `health`; the rest by default.
+    /// Returns the default options for a node with this data folder, internal port and health port.
     pub fn new(folder: impl Into<PathBuf>, listen: Listen, health: TcpListener, founding: Founding) -> Self {
         Self {
             folder: folder.into(),

@@ -1,5 +1,5 @@
-//! Changes of memberships that this node has to propose: copies that are complete, copies that serve no longer, and copies that
-//! are away while something waits for them.
+//! Proposes this node's membership changes to Raft: promoting filled replicas (rule C1) and removing retired ones (rule
+//! C3). Also reports unreachable replicas that block a request (rule L9).
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,36 +10,37 @@ use ringhold_rpc::Deadline;
 
 use crate::{rpc::Node, tiering::local};
 
-/// Most changes in one entry of the log, or in a renewal; far below the bounds on their bytes.
+/// Maximum number of changes in one log entry or lease renewal. It keeps both far below their size limits.
 const CHANGES_MAX: usize = 500;
-/// Wait for one attempt; it is repeated until its outcome is known.
+/// Timeout of one attempt. A proposal is retried until its outcome is known.
 const PROPOSE_WAIT: Duration = Duration::from_secs(2);
 /// Pause between attempts.
 const PAUSE: Duration = Duration::from_millis(50);
-/// How often the engine is asked what it wishes.
+/// Poll interval for the engine's membership proposals.
 const LOOK_EVERY: Duration = Duration::from_millis(25);
 
-/// Proposes what the engine wishes.
+/// Submits the engine's membership proposals and exclusion requests until the future is dropped.
 pub(crate) async fn fulfil(node: &Arc<Node>) {
     tokio::join!(go_on_with(node), go_on_without(node));
 }
 
-/// Copies that are complete, and that serve no longer: one batch after the other.
+/// Proposes promotions of filled replicas and removals of retired ones, one batch at a time.
 async fn go_on_with(node: &Arc<Node>) {
     let mut tick = node.pace.next(LOOK_EVERY);
     loop {
         tick.await;
-        // Set before the work: after one that takes longer, the next begins at once.
+        // The timer starts before the work, so that the next round begins immediately after a long one.
         tick = node.pace.next(LOOK_EVERY);
         let Some(engine) = node.engine() else { continue };
         let (promoted, mut removed) = sorted(engine.wishes(CHANGES_MAX));
         if node.is_leaving() {
-            // A replica that the plan does not want may be the one that takes over from this node.
+            // A stopping node proposes no removals, because a replica that the plan does not want may be its successor.
             removed.clear();
         }
         let promoted = local::ready(node, promoted).await;
         for command in [Command::Promote { changes: promoted }, Command::Removed { changes: removed }] {
-            // The next wishes are those of an engine that acts by the outcome: nothing is proposed twice.
+            // `propose` waits until the engine has applied the result, so the next round does not propose the same
+            // change again.
             if !is_empty(&command) {
                 propose(node, command).await;
             }
@@ -47,7 +48,7 @@ async fn go_on_with(node: &Arc<Node>) {
     }
 }
 
-/// Tells the leader of copies that ranges wait for in vain (rule L9).
+/// Reports to the leader the unresponsive replicas that ranges are waiting for, so that it can exclude them (rule L9).
 async fn go_on_without(node: &Arc<Node>) {
     let mut silences = Silences::new();
     loop {
@@ -60,7 +61,8 @@ async fn go_on_without(node: &Arc<Node>) {
     }
 }
 
-/// Proposes the removal of copies that serve no longer, and waits until this node acts by it. False: that cannot be.
+/// Proposes the removal of retired replicas, and waits until this node has applied it. Returns false if it was not
+/// applied.
 pub(crate) async fn remove(node: &Arc<Node>, changes: &[Change]) -> bool {
     for changes in changes.chunks(CHANGES_MAX) {
         if !propose(node, Command::Removed { changes: changes.to_vec() }).await {
@@ -70,7 +72,8 @@ pub(crate) async fn remove(node: &Arc<Node>, changes: &[Change]) -> bool {
     true
 }
 
-/// Under one name until it is known what became of it; then waits until this node acts by it. False: it was not applied.
+/// Retries a proposal under the same id until its outcome is known, and then waits until this node has applied it.
+/// Returns false if it was not applied.
 async fn propose(node: &Arc<Node>, command: Command) -> bool {
     let proposal = node.control.name(command);
     loop {

@@ -1,4 +1,5 @@
-//! A node: build (bind, open the log) → run (until cancelled, then drained).
+//! The life cycle of a node: `build` binds its port and opens the Raft log, and `run` serves until it is cancelled and
+//! has drained.
 
 use std::{io, net::SocketAddr, sync::Arc, thread, time::Duration};
 
@@ -22,7 +23,7 @@ use crate::{
     tiering::{Forms, Stores, local::LeftoverRows},
 };
 
-/// Accepted data connections that may wait for a worker.
+/// Maximum number of accepted data connections that wait for a worker.
 const CONNECTIONS_WAITING_MAX: usize = 1_024;
 
 /// Why a node could not be built or ended early.
@@ -34,10 +35,10 @@ pub enum Error {
     /// The control plane failed.
     #[error(transparent)]
     Run(#[from] ringhold_raft::RunError),
-    /// A socket, thread or runtime could not be made or failed.
+    /// A socket, thread or runtime could not be created or failed.
     #[error("the node's sockets or threads failed: {0}")]
     Io(#[from] io::Error),
-    /// What a former run left on the node's own disk cannot be read.
+    /// The rows that the previous incarnation left on the node's disk cannot be read.
     #[error("{0}")]
     Disk(String),
 }
@@ -50,7 +51,7 @@ pub struct Node {
     health: std::net::TcpListener,
     health_address: SocketAddr,
     workers: usize,
-    /// Time that data connections get to drain.
+    /// The grace period for draining data connections.
     grace: Duration,
     metrics: bool,
     tracking: bool,
@@ -109,33 +110,34 @@ impl Node {
         })
     }
 
-    /// The control plane; usable from any thread, also while the node runs.
+    /// Returns a handle to the control plane. It can be used from any thread, also while the node runs.
     pub fn handle(&self) -> Handle {
         self.handle.clone()
     }
 
-    /// While a test holds this lock, the engine applies no new cluster state, as on a machine that is short of CPU time.
+    /// Returns a lock for tests. While it is held, the engine applies no new cluster state, as on a machine that is
+    /// short of CPU time.
     #[doc(hidden)]
     pub fn apply_gate(&self) -> Arc<Mutex<()>> {
         self.apply_gate.clone()
     }
 
-    /// Where health and metrics are served.
+    /// Returns the address at which health checks and metrics are served.
     pub fn health_address(&self) -> SocketAddr {
         self.health_address
     }
 
-    /// Serves until `leave`; then hands over what it holds, and ends. Blocks the calling thread.
+    /// Serves until `leave` is cancelled, then hands over the node's ranges and returns. Blocks the calling thread.
     pub fn run(self, leave: CancellationToken) -> Result<(), Error> {
         self.run_until(leave, CancellationToken::new())
     }
 
-    /// Serves until `leave`, and ends after handing over what it holds, or until `end`, and ends without: for when the whole
-    /// cluster stops. Blocks the calling thread.
+    /// Serves until `leave` or `end` is cancelled. With `leave`, the node first hands over its ranges; `end` skips
+    /// that, for when the whole cluster stops. Blocks the calling thread.
     ///
-    /// It says that it lives from the beginning, also while it looks through its disks, which may take minutes.
-    /// The order of the end: handing over, then data connections drain, then the health port closes, then Raft stops; so the
-    /// node says that it is there for as long as it answers.
+    /// The health port opens first, so the node reports that it is alive even while it reads its disks, which may take
+    /// minutes. At shutdown, the node hands over, drains its data connections, closes the health port and stops Raft,
+    /// in that order. It thus reports that it is alive for as long as it serves requests.
     pub fn run_until(self, leave: CancellationToken, end: CancellationToken) -> Result<(), Error> {
         let mut node = rpc::Node::new(self.handle.clone(), self.stores, self.sealer, self.tracking, self.metrics);
         (node.release, node.apply_gate) = (self.release, self.apply_gate);
@@ -148,7 +150,8 @@ impl Node {
                 (TcpListener::from_std(self.health)?, self.tls.clone().filter(|_| self.encrypts_health));
             runtime.spawn(health::serve(listener, tls, (node.clone(), self.warnings), health_cancel.clone()))
         };
-        // Before the cluster hears of this run: looking through a disk may take longer than a range waits for its last member.
+        // Read the disks before joining the cluster, because that may take longer than a range waits for its last
+        // member.
         let reading = runtime.block_on(async {
             tokio::select! {
                 leftovers = LeftoverRows::read(&node.stores) => Some(leftovers),
@@ -164,7 +167,8 @@ impl Node {
             }
         }
         let control = self.control.spawn_thread()?;
-        // Also when the control plane ended by itself: without one the data plane must not serve.
+        // This is also cancelled if the control plane ends on its own, because the data plane must not serve without
+        // it.
         let cancel = CancellationToken::new();
         let limits = ServeLimits { drain_grace: self.grace, ..ServeLimits::default() };
         let mut workers =
@@ -198,7 +202,7 @@ impl Node {
     }
 }
 
-/// Takes new certificates for as long as it is polled.
+/// Reloads renewed TLS certificates until the future is dropped.
 async fn follow(tls: Option<&Tls>) {
     match tls {
         Some(tls) => tls.follow().await,
@@ -206,7 +210,7 @@ async fn follow(tls: Option<&Tls>) {
     }
 }
 
-/// Returns when the node is to serve no longer.
+/// Waits until the node should stop serving: after its handover, on `end`, or when the control plane ends.
 async fn until_drained(node: &Arc<rpc::Node>, leave: &CancellationToken, end: &CancellationToken) {
     tokio::select! {
         () = end.cancelled() => {}

@@ -1,5 +1,5 @@
-//! A node for simulations: engine, data service, links and housekeeping as in a real one, on the runtime that polls them, over
-//! any network, under a control plane that the simulation brings.
+//! A node for simulations. It runs the real engine, data service, replication and housekeeping on the caller's runtime,
+//! while the simulation provides the network and the control plane.
 
 use std::sync::Arc;
 
@@ -20,32 +20,32 @@ use crate::{
     tiering::Stores,
 };
 
-/// One process of a node.
+/// One incarnation of a simulated node.
 #[derive(Clone, Debug)]
 pub struct Simulated {
     node: Arc<rpc::Node>,
 }
 
 impl Simulated {
-    /// A node that does nothing yet. `chunk_bytes`: how much a copy is sent at once while it is being filled.
+    /// Creates a node that is not running yet. `chunk_bytes` is the size of a fill chunk.
     pub fn new(control: Handle, chunk_bytes: usize) -> Self {
         let mut node = rpc::Node::new(control, Stores::default(), Arc::default(), false, false);
         (node.is_single_threaded, node.chunk_bytes) = (true, chunk_bytes);
         Self { node: Arc::new(node) }
     }
 
-    /// The service of the data channel.
+    /// Returns the service of the data channel.
     pub fn service(&self) -> Arc<dyn Service> {
         Arc::new(DataService(self.node.clone()))
     }
 
-    /// The engine, once this process is part of the cluster.
+    /// Returns the engine, or `None` until this incarnation has joined the cluster.
     pub fn engine(&self) -> Option<&Engine> {
         self.node.engine()
     }
 
-    /// What this process would answer at this moment to a read that any copy may answer; the inner `None`: there is no record. `hash` is the
-    /// key's, `epoch` its range's.
+    /// Returns what a read that any replica may serve would get from this node now: `None` if it would fail, and
+    /// `Some(None)` for a miss. `hash` is the key's hash, and `epoch` that of its range.
     pub fn shows(
         &self,
         namespace: NamespaceId,
@@ -74,14 +74,14 @@ impl Simulated {
         self.node.engine()?.holder(hash, self.node.clock.now())
     }
 
-    /// Links and housekeeping, until `cancel`.
+    /// Runs replication and housekeeping until `cancel`.
     pub async fn run(&self, connector: Arc<dyn Connector>, cancel: &CancellationToken) {
         let here = [runtime::Handle::current()];
         let speaking = replication::speak(self.node.clone(), connector, &here, cancel);
         tokio::join!(housekeeping::keep(&self.node, cancel), speaking);
     }
 
-    /// Hands over what it holds, as a node does that is asked to stop.
+    /// Hands over the node's ranges, as in a graceful shutdown.
     pub async fn leave(&self) {
         leaving::leave(&self.node, &CancellationToken::new()).await;
     }

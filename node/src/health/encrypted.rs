@@ -1,4 +1,4 @@
-//! Accepts connections over TLS. Clients are greeted beside each other, so that a slow one holds up nobody.
+//! A TLS listener for the health port. Handshakes run concurrently, so that a slow client does not block others.
 
 use std::{io, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -11,9 +11,9 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
-/// Time for a client's greeting.
+/// Timeout of a TLS handshake.
 const GREETING_MAX: Duration = Duration::from_secs(5);
-/// Most clients that are greeted at once; more wait to be accepted.
+/// Maximum number of concurrent handshakes. Further clients wait in the accept queue.
 const GREETINGS_MAX: usize = 64;
 /// Pause after a failed accept, so that the loop does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);

@@ -6,7 +6,7 @@ use ringhold_rpc::tls::certificate_warnings;
 
 use crate::options::{IgnoredSettings, MachineWarnings};
 
-/// The checks that the program which runs the node provides.
+/// The warning callbacks that the embedding program provides.
 #[derive(Clone)]
 pub(crate) struct Warnings {
     pub(crate) machine: MachineWarnings,
@@ -14,7 +14,7 @@ pub(crate) struct Warnings {
 }
 
 impl Warnings {
-    /// All warnings that apply now.
+    /// Returns all warnings that currently apply.
     pub(super) fn current(&self, control: &Handle) -> Vec<String> {
         let state = control.state();
         let (config, _) = state.config_of(state.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default(), Backend::Memory);
@@ -41,7 +41,8 @@ impl Warnings {
         }
     }
 
-    /// `None` until the node has applied its own start. Before that, it may still be replaying outdated configurations from its log.
+    /// Returns the warnings about ignored settings, or `None` until the node has applied its own start. Before that, it
+    /// may still be replaying outdated configurations from its log.
     fn ignored_settings(&self, control: &Handle) -> Option<Vec<String>> {
         control.incarnation()?;
         Some((self.settings)(&control.state(), control.node_id()?))

@@ -16,7 +16,7 @@ pub(super) struct Burden {
     primaries: usize,
     /// This node is the primary, and no other member stays.
     last_copies: usize,
-    /// The primary is another stopping node. The range comes to this node if that one exits without handing it over.
+    /// The primary is another stopping node. This node inherits the range if that node exits without handing it over.
     of_stopping: usize,
     /// The primary seems to be down.
     of_down: usize,
@@ -39,7 +39,7 @@ impl Burden {
         burden
     }
 
-    /// Whether all that is left is for other stopping nodes to hand over.
+    /// Returns whether all remaining ranges are waiting for other stopping nodes to hand them over.
     pub(super) fn depends_on_stopping_nodes_only(self) -> bool {
         self.of_stopping > 0 && Self { of_stopping: 0, ..self } == Self::NONE
     }
@@ -56,7 +56,7 @@ impl fmt::Display for Burden {
     }
 }
 
-/// The ranges that this node holds and no node that stays does.
+/// Returns the ranges that this node holds and that have no replica on a node that stays.
 pub(super) fn last_replicas(state: &ClusterState, me: NodeId, status: impl Fn(NodeId) -> Status) -> BTreeSet<RangeId> {
     replicas(state, me).filter(|(_, record)| !has_heir(record, me, &status)).map(|(range, _)| range).collect()
 }
@@ -65,7 +65,7 @@ pub(super) fn holds_replicas(state: &ClusterState, node: NodeId) -> bool {
     replicas(state, node).next().is_some()
 }
 
-/// The ranges in which `node` is in sync.
+/// Returns the ranges in which `node` is an in-sync member.
 pub(super) fn replicas(state: &ClusterState, node: NodeId) -> impl Iterator<Item = (RangeId, &RangeRecord)> {
     let ranges = (0..=u16::MAX).map(RangeId).zip(&state.ranges);
     ranges.filter(move |(_, record)| record.in_sync.iter().any(|member| member.node == node))

@@ -16,19 +16,20 @@ use ringhold_rpc::{Caller, Callers, CallersOptions, Deadline};
 use super::burden::{holds_replicas, replicas};
 use crate::rpc::Node;
 
-/// The timeout of a call to another node. The leader confirms with a majority that it leads, and both may be far away.
+/// Timeout of a call to another node. It allows for a distant leader, which must also confirm its leadership with a
+/// majority.
 const CALL_MAX: Duration = Duration::from_secs(2);
 
 /// The status of another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Status {
-    /// Nothing suggests that it is down or stopping.
+    /// Nothing suggests that the node is down or stopping.
     Staying,
-    /// It has a lease and is stopping too.
+    /// The node has a lease and is stopping too.
     Stopping,
-    /// It has no lease, but may get one in a moment, for example because it is starting.
+    /// The node has no lease, but may get one soon, for example because it is starting.
     WithoutLease,
-    /// This node cannot reach it.
+    /// The node is unreachable from this one.
     Down,
 }
 
@@ -58,7 +59,7 @@ impl<'a> Peers<'a> {
         }
     }
 
-    /// Whether a leader responded to the latest [`refresh`](Self::refresh).
+    /// Returns whether a leader responded to the latest [`refresh`](Self::refresh).
     pub(super) const fn has_leader(&self) -> bool {
         self.has_leader
     }
@@ -73,7 +74,7 @@ impl<'a> Peers<'a> {
         }
     }
 
-    /// Whether any node may be able to take ranges.
+    /// Returns whether any other node may be able to take over ranges.
     pub(super) fn has_taker(&self, state: &ClusterState) -> bool {
         state.nodes.iter().any(|(id, node)| {
             matches!(node.state, NodeState::Active | NodeState::Leaving)
@@ -81,7 +82,8 @@ impl<'a> Peers<'a> {
         })
     }
 
-    /// Whether another stopping node still has replicas to hand over, and the voters that stay are no majority without this node.
+    /// Returns whether this node's vote is still needed: another stopping node has replicas to hand over, and the
+    /// voters that stay are not a majority.
     pub(super) fn need_vote(&self, state: &ClusterState) -> bool {
         let voters = self.node.control.status().voters;
         let staying = voters.iter().filter(|id| self.status(**id) == Status::Staying).count();
@@ -93,7 +95,8 @@ impl<'a> Peers<'a> {
             && state.nodes.keys().any(is_handing_over)
     }
 
-    /// Whether the primaries of all ranges that this node holds respond now, and still are their primaries afterwards.
+    /// Returns whether the primaries of all ranges that this node holds respond now, and are still the primaries
+    /// afterwards.
     pub(super) async fn confirm_primaries(&self, state: &ClusterState) -> bool {
         let primaries = |state: &ClusterState| -> BTreeSet<NodeId> {
             replicas(state, self.me).filter_map(|(_, record)| record.primary).collect()
@@ -117,7 +120,7 @@ impl<'a> Peers<'a> {
         caller.call_typed(Method::Leases, &(), Deadline::after(CALL_MAX)).await.ok()
     }
 
-    /// Waits until the node's engine has applied `state`, and returns the index of the node's view.
+    /// Waits until node `id` has applied `state` to its engine, and returns the applied index of that node's view.
     async fn barrier(&self, state: &ClusterState, id: NodeId) -> Option<u64> {
         let deadline = Deadline::after(CALL_MAX);
         let request = BarrierRequest { index: state.applied, timeout_ms: deadline.timeout_ms() };

@@ -1,4 +1,4 @@
-//! What is told of backends outside: calls, failures, times, and whether they are asked at all.
+//! The metrics of external backends: calls, failures, latencies, circuit breakers and write-behind queues.
 
 use std::{fmt, sync::atomic::AtomicU64};
 
@@ -17,7 +17,7 @@ use crate::{
 
 type Label = [(&'static str, &'static str); 1];
 
-/// Name, meaning, figure.
+/// A metric's name, its help text, and the function that reads its value.
 type Column<T = StoreFigures, N = u64> = (&'static str, &'static str, fn(&T) -> N);
 
 const COUNTERS: &[Column] = &[
@@ -38,7 +38,7 @@ const GAUGES: &[Column] = &[
     }),
 ];
 
-/// What is written behind.
+/// The gauges of the write-behind queues.
 const BEHIND: &[Column<BehindQueue, f64>] = &[
     ("ringhold_write_behind_items", "Items of primaries that the backend does not have yet", |queue| {
         queue.waiting as f64
@@ -54,7 +54,7 @@ const BEHIND_COUNTERS: &[Column<BehindQueue>] = &[
     ("ringhold_write_behind_retries", "Attempts after it did not answer", |queue| queue.retries),
 ];
 
-/// Times of the calls to each backend.
+/// The call latency histogram of each backend.
 #[derive(Debug)]
 struct Durations(Vec<(&'static str, StoreFigures)>);
 

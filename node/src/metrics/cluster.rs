@@ -1,5 +1,5 @@
-//! The cluster as this node's copy of the replicated state has it: every node tells it, so that it is known while any of them
-//! is scraped.
+//! Cluster-wide metrics, taken from this node's view of the replicated state. Every node exports them, so they are
+//! available as long as any node is scraped.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -17,10 +17,10 @@ use ringhold_rpc::{Callers, CallersOptions, Deadline};
 use super::gauge;
 use crate::rpc::Node;
 
-/// The leader confirms with a majority that it leads, which may be far away.
+/// Timeout of the call to the leader, which must confirm its leadership with a possibly distant majority.
 const LEADER_MAX: Duration = Duration::from_secs(1);
 
-/// Nodes that may serve, as the leader counts; `None`: it did not say in time.
+/// Asks the leader which nodes hold a lease. Returns `None` if it does not respond in time.
 pub(crate) async fn lease_holders(node: &Node) -> Option<BTreeSet<NodeId>> {
     let (state, leader) = (node.control.state(), node.control.status().leader?);
     let options = CallersOptions { cluster: state.cluster, from: node.control.node_id() };
@@ -31,8 +31,10 @@ pub(crate) async fn lease_holders(node: &Node) -> Option<BTreeSet<NodeId>> {
     Some(told.ok()?.nodes.into_iter().filter(|lease| lease.is_held).map(|lease| lease.node).collect())
 }
 
-/// Adds what Raft says and what the state holds. A member without a lease is no copy that could serve. `is_current`: the state is no older than any that the node told of before it was
-/// started; until then totals in it are not told, because Prometheus takes what falls and rises again for new events.
+/// Registers the Raft and cluster metrics. A member without a lease does not count as a live replica.
+///
+/// `is_current` means that the state is at least as new as any that the node reported before its restart. Until then,
+/// counters are omitted, because Prometheus would count a value that drops and rises again as new events.
 pub(super) fn register(
     registry: &mut Registry,
     (state, holders): (&ClusterState, Option<&BTreeSet<NodeId>>),
@@ -66,14 +68,14 @@ pub(super) fn register(
     }
 }
 
-/// Adds the version of the program.
+/// Registers the build info metric with the release version.
 pub(super) fn register_release(registry: &mut Registry, release: &'static str) {
     let build = Family::<[(&'static str, &'static str); 1], Gauge>::default();
     build.get_or_create(&[("version", release)]).set(1);
     registry.register("ringhold_node_build_info", "1; the version is in the label", build);
 }
 
-/// Counts of ranges by their copies.
+/// Counts of ranges by the state of their replicas.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Copies {
     unassigned: usize,
@@ -84,7 +86,7 @@ struct Copies {
 
 impl Copies {
     fn of(state: &ClusterState, holders: Option<&BTreeSet<NodeId>>) -> Self {
-        // As many as are wanted, as far as there are nodes to hold them.
+        // The target is the replication factor, capped at the number of nodes that can hold replicas.
         let able = state.candidates().iter().filter(|node| node.weight > 0).count();
         let wanted = usize::from(state.settings.replication_factor).min(able).max(1);
         let lives = |member: &&Member| holders.is_none_or(|holders| holders.contains(&member.node));
@@ -122,7 +124,7 @@ mod tests {
         };
         let mut state = ClusterState::default();
         state.ranges = vec![range(&[1, 2]), range(&[2]), range(&[])];
-        // No node may hold anything, so that one copy is all that can be wanted.
+        // No node can hold replicas here, so the target is the minimum of one.
         let counted = Copies::of(&state, None);
         assert_eq!(counted, Copies { unassigned: 1, too_few: 1, single: 1, missing: 0 });
         let counted = Copies::of(&state, Some(&BTreeSet::from([NodeId(1)])));

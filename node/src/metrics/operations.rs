@@ -1,4 +1,4 @@
-//! The histograms of operations, which are kept in finer buckets than Prometheus is told.
+//! Exports the operation latency histograms, merging their fine internal buckets into coarser ones for Prometheus.
 
 use std::fmt;
 
@@ -8,8 +8,8 @@ use prometheus_client::{
 };
 use ringhold_model::wire::OperationTimes;
 
-/// Upper bounds in microseconds, each twice the one before, less one: those are bounds of the finer buckets too, so that no
-/// count is split. The last is about eight seconds.
+/// The buckets' upper bounds in microseconds, each a power of two minus one. They coincide with bounds of the internal
+/// buckets, so no count is split. The last is about eight seconds.
 const BOUNDS_US: [u64; 20] = {
     let mut bounds = [0; 20];
     let mut at = 0;
@@ -40,7 +40,7 @@ impl EncodeMetric for Durations {
     }
 }
 
-/// Upper bounds in seconds, and how many are in each bucket and not in the one before.
+/// Returns each bucket's upper bound in seconds, with its non-cumulative count.
 fn buckets(operation: &OperationTimes) -> Vec<(f64, u64)> {
     let mut buckets: Vec<(f64, u64)> = BOUNDS_US.iter().map(|bound| (*bound as f64 / 1e6, 0)).collect();
     buckets.push((f64::MAX, 0));
