@@ -1,4 +1,5 @@
-//! Keys are done in rounds, and those of a round shard by shard: with one hold of each lock.
+//! Groups keys by shard. Large requests are processed in *rounds* of keys, and each round takes every shard's lock only
+//! once.
 
 use std::iter;
 
@@ -6,21 +7,21 @@ use smallvec::SmallVec;
 
 use super::engine::SHARDS_MAX;
 
-/// Keys of one round.
+/// The most keys in one round.
 pub(crate) const ROUND: usize = 128;
-/// No further key of a shard.
+/// Marks the end of a shard's list of keys.
 const END: u8 = u8::MAX;
 const _: () = assert!(ROUND <= END as usize && SHARDS_MAX <= u64::BITS as usize);
 
-/// The keys of a round, by shard.
+/// The keys of a round, as one linked list of indexes per shard.
 pub(crate) struct ByShard {
-    /// The shards that have any, ascending, each with its first.
+    /// The shards that have keys, in ascending order, each with the index of its first key.
     firsts: SmallVec<[(u8, u8); SHARDS_MAX]>,
-    /// Of each key the next one of its shard.
+    /// For each key, the index of the next key in the same shard.
     nexts: [u8; ROUND],
 }
 
-/// The places of a shard's keys in their round, ascending.
+/// An iterator over the indexes of one shard's keys, in ascending order.
 #[derive(Clone, Copy)]
 pub(crate) struct Places<'r> {
     nexts: &'r [u8; ROUND],
@@ -38,7 +39,7 @@ impl Iterator for Places<'_> {
 }
 
 impl ByShard {
-    /// Of each key the number of its shard; at most [`ROUND`].
+    /// Groups at most [`ROUND`] keys, given the shard number of each.
     pub(super) fn new(shards: impl DoubleEndedIterator<Item = usize> + ExactSizeIterator) -> Self {
         let (mut firsts, mut nexts, mut used) = ([END; SHARDS_MAX], [END; ROUND], 0_u64);
         for (at, shard) in shards.enumerate().rev() {
@@ -51,7 +52,7 @@ impl ByShard {
         Self { firsts, nexts }
     }
 
-    /// The shards that have any, with their keys.
+    /// Returns each shard that has keys, with the indexes of those keys.
     pub(crate) fn each(&self) -> impl Iterator<Item = (usize, Places<'_>)> {
         self.firsts.iter().map(|&(shard, next)| (usize::from(shard), Places { nexts: &self.nexts, next }))
     }

@@ -1,8 +1,8 @@
-//! Who loads what is missing: one caller a key, while the others wait for it.
+//! Stampede protection: one client claims a missing key and computes its value, while the other clients wait.
 //!
-//! Only the range's primary knows, for as long as it leads, in bounded memory. A token that it does not know is refused, so nothing of this has
-//! to be replicated: a takeover ends the claims of its range, and a claim for which there is no room gets no token.
-//! Each space has a share of the table, so that the claims of one namespace cannot stop those of another.
+//! Claims exist only in the memory of the range's primary. They need no replication, because an unknown token is
+//! refused: a takeover simply ends the range's claims. The table is bounded, and each space has its own share, so that
+//! one namespace cannot block the claims of another.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -13,43 +13,43 @@ use ringhold_model::{OpId, Version, wire::Fault};
 
 use super::range::{Commit, Tickets, Waiters, Woken};
 
-/// Most claims of one space in one shard.
+/// The most claims of one space in one shard.
 const SPACE_CLAIMS_MAX: usize = 1_024;
 /// When a shard has this many claims, only spaces with fewer than `SPACE_CLAIMS_MIN` get more.
 const SHARD_CLAIMS_MAX: usize = 4 * SPACE_CLAIMS_MAX;
-/// Claims that a space can always have in one shard, whatever the others hold.
+/// The number of claims that a space can always have in one shard, regardless of other spaces.
 const SPACE_CLAIMS_MIN: usize = 32;
-/// Most invalidated tags that a claim remembers; with more it ends.
+/// The most invalidated tags that a claim records. If there are more, the claim ends.
 const TAGS_MAX: usize = 64;
-/// Set in the numbers of tokens, and in no record's version.
+/// The bit that marks a sequence number as a token. No record's version has it set.
 const IS_TOKEN: u64 = 1 << 63;
 
-/// Number of a space, and hash of a key in it.
+/// A space's number and a key's hash.
 type Place = (u16, u64);
 
 /// The claims of a shard.
 #[derive(Debug, Default)]
 pub(crate) struct Claims {
-    /// By the number of the space, then by hash. No inner map is empty.
+    /// The claims by space number and key hash. No inner map is empty.
     spaces: BTreeMap<u16, HashMap<u64, Claim>>,
-    /// No claim expires before this time, so a full table is not searched for expired ones in vain.
+    /// A lower bound on the earliest expiry of a claim, which avoids useless scans of a full table.
     first_end_ms: u64,
 }
 
-/// The right to load what is missing. When it is dropped, those who wait for it look again.
+/// One client's right to compute a missing value. Dropping it wakes its waiters, which then read the key again.
 #[derive(Debug)]
 pub(crate) struct Claim {
     key: Box<str>,
     by: OpId,
     token: Version,
     ends_at_ms: u64,
-    /// Tags that were invalidated since it began: what has one of them may have been loaded before.
+    /// The tags that were invalidated since the claim began. A value with one of them may be outdated, and is refused.
     invalidated: Vec<Box<str>>,
     waiters: Waiters,
 }
 
 impl Claim {
-    /// One that nobody has yet; the version's number was never given out before.
+    /// Creates a claim. Its token is derived from `unique`, whose sequence number must never have been used before.
     pub(crate) fn new(key: &str, by: OpId, unique: Version, ends_at_ms: u64) -> Self {
         let token = Version { seq: unique.seq | IS_TOKEN, ..unique };
         Self { key: key.into(), by, token, ends_at_ms, invalidated: Vec::new(), waiters: Waiters::default() }
@@ -65,10 +65,11 @@ impl Drop for Claim {
 }
 
 impl Claims {
-    /// Enters a claim, unless there is one that holds. Gives the token of the one that counts, and whether the same operation made it.
+    /// Inserts a claim unless the key has a valid one already. Returns the token of the claim in force, and whether it
+    /// belongs to the same operation.
     ///
     /// # Errors
-    /// `TooManyLeases` when the space has its whole share.
+    /// `TooManyLeases` if the space has used up its share of the table.
     pub(crate) fn enter(&mut self, place: Place, claim: Claim, now_ms: u64) -> Result<(Version, bool), Fault> {
         if let Some(there) = self.holding(place, now_ms).filter(|there| there.key == claim.key) {
             return Ok((there.token, there.by == claim.by));
@@ -86,7 +87,7 @@ impl Claims {
         Ok((token, true))
     }
 
-    /// Frees the claims whose time is over.
+    /// Removes the expired claims.
     pub(crate) fn forget_expired(&mut self, now_ms: u64) {
         if self.first_end_ms <= now_ms {
             self.retain(|_, claim| claim.ends_at_ms > now_ms);
@@ -95,14 +96,16 @@ impl Claims {
         }
     }
 
-    /// The token that stands for the version of what is there, for who stores something with these tags.
+    /// Returns the token that a write with these tags must present, or `None` if there is no valid claim or one of the
+    /// tags was invalidated.
     pub(crate) fn token(&self, place: Place, tags: &[&str], now_ms: u64) -> Option<Version> {
         let claim = self.holding(place, now_ms)?;
         let is_invalidated = |tag: &&str| claim.invalidated.iter().any(|invalidated| **invalidated == **tag);
         (!tags.iter().any(is_invalidated)).then_some(claim.token)
     }
 
-    /// Waits for the end of a claim, at most for as many milliseconds as it still holds. `None`: it has ended.
+    /// Returns a future that completes when the claim ends, and the claim's remaining time in milliseconds. Returns
+    /// `None` if it has ended already.
     pub(crate) fn wait(&mut self, (space, hash): Place, token: Version, now_ms: u64) -> Option<(Commit, u64)> {
         let claim = self.spaces.get_mut(&space)?.get_mut(&hash);
         let claim = claim.filter(|claim| claim.token == token && claim.ends_at_ms > now_ms)?;
@@ -112,7 +115,8 @@ impl Claims {
         Some((tickets.commit()?, claim.ends_at_ms - now_ms))
     }
 
-    /// The key is written or deleted. Who waits for the claim waits for effect `seq` from now on, if that is still to be committed.
+    /// Ends a key's claim because the key was written or deleted. If the write is the uncommitted effect `seq`, the
+    /// claim's waiters wait for that commit instead.
     pub(crate) fn end(&mut self, (space, hash): Place, waiters: &mut Waiters, seq: Option<u64>) {
         let Some(claims) = self.spaces.get_mut(&space) else { return };
         let Some(mut claim) = claims.remove(&hash) else { return };
@@ -124,12 +128,12 @@ impl Claims {
         }
     }
 
-    /// Ends those of a space, or of some hashes.
+    /// Ends all claims whose space and hash match `is_over`.
     pub(crate) fn end_all(&mut self, is_over: impl Fn(Place) -> bool) {
         self.retain(|place, _| !is_over(place));
     }
 
-    /// Records of a space are invalidated by their tags, or because their keys match.
+    /// Applies an invalidation to a space's claims: ends those whose keys match, and records `tags` in the others.
     pub(crate) fn invalidate(&mut self, space: u16, tags: &[&str], matches: impl Fn(&str) -> bool) {
         let Some(claims) = self.spaces.get_mut(&space) else { return };
         claims.retain(|_, claim| {

@@ -1,4 +1,4 @@
-//! The engine as a whole: its shards, and what belongs to none of them.
+//! The [`Engine`] type, which owns the shards and the node-wide state, and its options.
 
 use std::{
     collections::VecDeque,
@@ -28,40 +28,41 @@ use crate::{
     seal::Sealer,
 };
 
-/// Most shards: enough that threads rarely meet, few enough that the search for a victim is short.
+/// The most shards. More shards reduce lock contention, but make the search for an eviction victim longer.
 pub const SHARDS_MAX: usize = 64;
 
-/// About how many bytes of records are sent at once to a copy that is being filled: the lock is held for well under a
-/// millisecond to read or store them.
+/// The default size of a fill's chunks, in bytes. Reading or applying one holds the shard's lock for well under a
+/// millisecond.
 pub const CHUNK_BYTES: usize = 256 * 1024;
 
-/// How an engine is made.
+/// The options for creating an [`Engine`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Log2 of the number of ranges of the cluster (1 to 16), as it was formed.
+    /// The base-2 logarithm of the cluster's number of ranges, from 1 to 16. It is fixed when the cluster is formed.
     pub range_bits: u8,
-    /// Shards, rounded down to a power of two and to the number of ranges.
+    /// The number of shards. It is rounded down to a power of two and capped at the number of ranges.
     pub shards: usize,
-    /// What an item is charged.
+    /// The function that computes how many bytes a record counts towards the limits.
     pub charge: charge::Charge,
-    /// Whether the node may serve.
+    /// The node's lease, which decides whether it may serve.
     pub lease: Arc<dyn Lease>,
-    /// About how many bytes of records are sent at once to a copy that is being filled.
+    /// The approximate size of a fill's chunks, in bytes.
     pub chunk_bytes: usize,
     /// Compresses and encrypts values.
     pub sealer: Arc<Sealer>,
-    /// Backends whose rows lie on this node's own disk.
+    /// The backends that store their rows on this node's own disk.
     pub local: Vec<Backend>,
-    /// The same for records in two tiers, so perhaps memory.
+    /// The backends whose two-tier records have their rows on this node's own disk. This may include `memory`.
     pub local_tiers: Vec<Backend>,
-    /// This run of the node, which the rows of it are named by.
+    /// The node's incarnation, which is part of the stamps of its local rows.
     pub run: Incarnation,
-    /// Measures the CPU time of the current thread, which limits scripts. By default it stands still, and only their instructions are counted.
+    /// Returns the current thread's CPU time, which is used to limit scripts. The default is constant, so only the
+    /// instruction limit applies.
     pub cpu_clock: fn() -> Duration,
 }
 
 impl Options {
-    /// The defaults for a cluster with `2^range_bits` ranges.
+    /// Returns the default options for a cluster with `2^range_bits` ranges.
     pub fn new(range_bits: u8) -> Self {
         Self {
             range_bits,
@@ -78,37 +79,40 @@ impl Options {
     }
 }
 
-/// See the module. Shared by all threads of a node.
+/// A node's in-memory cache, shared by all its threads.
 #[derive(Debug)]
 pub struct Engine {
     pub(crate) shared: Shared,
     pub(crate) shards: Box<[Mutex<Shard>]>,
     pub(crate) view: ArcSwap<View>,
-    /// `applied` of the view. Written after it: who sees this sees at least that view.
+    /// The applied index of `view`. It is stored after `view`, so a thread that reads an index sees at least that view.
     pub(crate) applied: AtomicU64,
     pub(crate) registry: Mutex<Registry>,
-    /// `applied` of the state that ranges may act by already; ahead of the view while that is being applied.
+    /// The applied index of the newest cluster state that any range may reflect. It is ahead of `applied` while a state
+    /// is being applied.
     pub(crate) acting: AtomicU64,
-    /// Spaces with a new strategy whose records are still to move. Taken before any shard's lock, never after.
+    /// The spaces whose records still have to move to the lists of a new policy or pool. This lock is taken before any
+    /// shard's lock, never after.
     pub(crate) switches: Mutex<VecDeque<Switch>>,
-    /// Held by the one who moves them.
+    /// Held by the thread that works through `switches`.
     pub(crate) moving: Mutex<()>,
-    /// A promise came while a state was being applied. Relaxed: seen too late, it is asked for again by the next nudge.
+    /// Whether a promise arrived while a cluster state was being applied. Relaxed ordering is enough: if the flag is
+    /// missed, the next nudge requests the promise again.
     pub(crate) has_early_promise: AtomicBool,
-    /// Use over time. Taken before any shard's lock, never after.
+    /// The usage history. This lock is taken before any shard's lock, never after.
     pub(crate) timelines: Mutex<Times>,
 }
 
-/// Records of a space that are still to move.
+/// A pending move of a space's records to the lists of a new policy or pool.
 #[derive(Debug)]
 pub(crate) struct Switch {
     pub info: Arc<SpaceInfo>,
-    /// Priorities of LFU are made anew.
+    /// Whether the LFU priorities must be recomputed.
     pub ages: bool,
 }
 
 impl Engine {
-    /// An engine without any range or namespace; [`Engine::apply_view`] gives it both.
+    /// Creates an engine without roles or namespaces. [`Engine::apply_view`] provides both.
     pub fn new(options: Options) -> Self {
         let range_bits = u32::from(options.range_bits.clamp(1, 16));
         let shard_bits = options.shards.clamp(1, SHARDS_MAX).ilog2().min(range_bits);
@@ -154,13 +158,13 @@ impl Engine {
         }
     }
 
-    /// `applied` of the state that the engine acts by.
+    /// Returns the applied index of the last cluster state that the engine has fully applied.
     #[inline]
     pub fn applied_index(&self) -> u64 {
         self.applied.load(Acquire)
     }
 
-    /// The shard of a record, locked, and the slot of its key; `None`: it is not there.
+    /// Locks a key's shard and returns it with the key's slot, or `None` if the key has no record.
     pub(crate) fn find(&self, location: RecordLocation, key: &[u8]) -> Option<(MutexGuard<'_, Shard>, u32)> {
         let number = self.view.load().space(location.namespace, location.backend)?.number;
         let shard = self.shard_of(location.hash).lock();
@@ -168,7 +172,7 @@ impl Engine {
         Some((shard, at))
     }
 
-    /// The lowest hash of a range.
+    /// Returns the lowest hash of a range.
     pub(crate) fn start_of(&self, range: RangeId) -> u64 {
         range_start(range, self.shared.range_bits as u8)
     }

@@ -1,4 +1,7 @@
-//! Records that are over: due, or of an older generation of their space.
+//! Removes records that have expired or belong to a cleared generation.
+//!
+//! An expiry is an effect that the primary orders (rule E1). Cleared records need no effect, because every node learns
+//! of a clear through Raft (rule O1).
 
 use ringhold_model::Generation;
 
@@ -8,11 +11,12 @@ use super::{
 };
 use crate::records::{ORDINAL_MAX, Reason};
 
-/// A record that is due but cannot go yet, because too many effects wait for copies, is looked at again after this time.
+/// The delay before retrying an expiry that cannot be ordered yet, for example because the tail is full.
 const DEFER_MS: u64 = 100;
 
 impl Shard {
-    /// The slot of a live record, at its range's primary. One that is over or of an older generation is freed on the way.
+    /// Returns the slot of a key's live record, at the range's primary. An expired or cleared record is removed
+    /// instead.
     pub(crate) fn find_live(
         &mut self,
         shared: &Shared,
@@ -26,21 +30,21 @@ impl Shard {
         if self.is_live(slot, now_ms) {
             return Some(at);
         }
-        // What is due stays for a while, hidden, when its end cannot be ordered now, or when somebody may still take it.
+        // An expired record stays, hidden from reads, while it is in its stale window or its removal cannot be ordered.
         if self.is_stale(slot) || (slot.end_ms() <= now_ms && self.may_remove(shared, hash)) {
             self.remove(shared, at, Reason::Expired, now_ms);
         }
         None
     }
 
-    /// Frees the record of a key that has no live one: it makes way for another, or is not to be there any more.
+    /// Removes the expired or cleared record of a key that has no live one, before the key is written or deleted.
     pub(crate) fn free_hidden(&mut self, shared: &Shared, (number, hash): (u16, u64), key: &[u8], now_ms: u64) {
         if let Some(at) = self.find(number, hash, key) {
             self.remove(shared, at, Reason::Expired, now_ms);
         }
     }
 
-    /// Frees records whose time is over; each look costs one of `budget`. Returns how many it freed.
+    /// Removes expired records and returns their number. Each record that is examined costs one unit of `budget`.
     pub(crate) fn expire(&mut self, shared: &Shared, now_ms: u64, budget: &mut u32) -> u64 {
         let mut freed = 0;
         #[cfg(test)]
@@ -49,7 +53,7 @@ impl Shard {
             let slot = self.slots.get(at);
             let (hash, end_ms) = (slot.hash, slot.end_ms());
             if end_ms > now_ms {
-                // Its stale window begins. Nothing is removed yet, but ordinary reads miss from now on.
+                // The record enters its stale window. It is not removed yet, but ordinary reads miss from now on.
                 if shared.ranges.feed.is_recording()
                     && !self.is_stale(slot)
                     && self.parts[self.part_index(shared, hash)].range.may_order()
@@ -71,7 +75,7 @@ impl Shard {
         freed
     }
 
-    /// Puts an expired record back into the wheel, to be looked at again at `until_ms`.
+    /// Puts an expired record back into the timing wheel, to be checked again at `until_ms`.
     fn keep_expired(&mut self, at: u32, until_ms: u64) {
         self.wheel.defer(&mut self.slots, at, until_ms);
         if let Some(space) = &mut self.spaces[usize::from(self.slots.get(at).space)] {
@@ -79,11 +83,11 @@ impl Shard {
         }
     }
 
-    /// Begins a generation of a space.
+    /// Clears a space by starting a new generation. The old records are freed later by [`Shard::purge`].
     pub(crate) fn clear(&mut self, shared: &Shared, number: u16, generation: Generation, now_ms: u64) {
         let Some(Some(space)) = self.spaces.get_mut(usize::from(number)) else { return };
         if space.ordinal == ORDINAL_MAX && space.stale > 0 {
-            // Two generations would share an ordinal: free the older one first, however long it takes.
+            // The ordinal is about to wrap around, so all older generations must be freed now, however long that takes.
             self.purge(shared, number, now_ms, &mut u32::MAX.clone());
         }
         let mut led = vec![0; self.parts.len().div_ceil(64)];
@@ -103,7 +107,7 @@ impl Shard {
         }
     }
 
-    /// Frees records of older generations; each look costs one of `budget`.
+    /// Frees records of a space's cleared generations. Each bucket and each freed record costs one unit of `budget`.
     pub(crate) fn purge(&mut self, shared: &Shared, number: u16, now_ms: u64, budget: &mut u32) {
         while *budget > 0 {
             let Some(space) = self.space_at(number) else { return };

@@ -1,8 +1,9 @@
-//! The fences that stand on this node (rule O3).
+//! The fences on this node, which keep transactions from carrying data past a clear or an invalidation (rule O3).
 //!
-//! A clear or an invalidation reaches the nodes at different moments. Without a fence, a transaction could read an item on a node that it
-//! has not reached yet, and store it on one that it has passed. So the router first raises a fence on all nodes, and waits until no item
-//! that the fence covers is held. From then on, a transaction can hold such a key only after its item has been removed.
+//! A clear or an invalidation reaches the nodes at different moments. Without a fence, a transaction could read an item
+//! on a node that the clear has not reached yet, and store it on one that the clear has passed. So the router first
+//! raises a fence on all nodes, and waits until no item that the fence covers is held. From then on, a transaction can
+//! hold such a key only after its item has been removed.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -17,7 +18,7 @@ use ringhold_model::{
 use super::{Engine, Now, Shard};
 use crate::records::Block;
 
-/// The most fences of one namespace. Each stands for a removal that is under way.
+/// The most fences of one namespace. Each belongs to a clear or an invalidation in progress.
 const NAMESPACE_FENCES_MAX: usize = 1_024;
 
 /// The fences of all namespaces. The lock may be taken while a shard is locked, but not the other way round.
@@ -40,13 +41,13 @@ impl Fence {
 }
 
 impl Fences {
-    /// Whether a fence covers this item of a namespace.
+    /// Returns whether a fence covers this item of a namespace.
     pub(crate) fn covers(&self, namespace: NamespaceId, item: &Block, now_ms: u64) -> bool {
         let all = self.0.read();
         all.get(&namespace).into_iter().flatten().any(|fence| now_ms < fence.ends_at_ms && fence.covers(item))
     }
 
-    /// Forgets the fences whose routers have not lifted them in time.
+    /// Removes the fences that their routers have neither renewed nor lifted in time.
     pub(crate) fn expire(&self, now_ms: u64) {
         self.0.write().retain(|_, fences| {
             fences.retain(|fence| now_ms < fence.ends_at_ms);

@@ -1,7 +1,8 @@
-//! The keys of a shard that transactions hold, and the operations that wait for them.
+//! The keys of a shard that transactions hold, and the operations that wait for them (rule S6).
 //!
-//! Holds exist only in the memory of a range's primary, and end with its epoch. Waiting operations queue up per key. A hold is granted only to
-//! the head of the queue, so a stream of transactions starves neither other transactions nor plain operations.
+//! Holds exist only in the memory of a range's primary, and end with its epoch. Waiting operations queue up per key. A
+//! hold is granted only to the head of the queue, so a stream of transactions starves neither other transactions nor
+//! plain operations.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -21,13 +22,14 @@ use crate::{policy::Pool, records::Budget};
 /// The most holds of one space in one shard, so that one namespace cannot use up the holds of another.
 const SPACE_HOLDS_MAX: usize = 4_096;
 
-/// A waiter that does not take its turn within this time loses its place: its router or its connection has stalled.
+/// The time that the head of a queue has to take a free key. After that, its router or connection is assumed to have
+/// stalled, and it loses its place.
 pub(crate) const TURN_MS: u64 = 250;
 
 /// The holds of a shard.
 #[derive(Debug, Default)]
 pub(crate) struct Holds {
-    /// By the hash of the key. Every entry has a hold or a waiter.
+    /// The entries by key hash. Every entry has a hold or a waiter.
     keys: BTreeMap<u64, Entry>,
     /// The number of holds of each space that has any.
     counts: BTreeMap<u16, usize>,
@@ -40,18 +42,20 @@ pub(crate) struct Holds {
 struct Entry {
     hold: Option<Box<Hold>>,
     queue: VecDeque<Waiter>,
-    /// The head of the queue when somebody last found it in the way of a free key, and since when it has been.
+    /// The waiter at the head of the queue, and the time when it was first seen blocking others although the key was
+    /// free.
     slow_head: Option<(Turn, u64)>,
 }
 
 /// A transaction's exclusive right to a key.
 #[derive(Debug)]
 pub(crate) struct Hold {
-    /// The router and its number for the transaction.
+    /// The transaction's id: its router, and that router's transaction number.
     pub owner: (RouterId, u64),
     pub space: u16,
     pub key: Box<str>,
-    /// The operation id of the last step. Steps with lower ids arrive too late, and are refused.
+    /// The operation number of the transaction's last step. A step with a lower number is a late duplicate, and is
+    /// refused.
     pub last_n: u64,
     pub ends_at_ms: u64,
     pub staged: Staged,
@@ -63,7 +67,7 @@ pub(crate) struct Hold {
     pub reserved: Option<Reservation>,
 }
 
-/// Room that is taken from the limits and the quota, but not used by a record yet.
+/// Room that has been reserved from the limits and the quota, but that no record uses yet.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     pub pool: Arc<Pool>,
@@ -73,7 +77,8 @@ pub(crate) struct Reservation {
 }
 
 impl Reservation {
-    /// Gives the room back, except for this much of the limits, which a record is about to use. The quota counts that record by itself.
+    /// Releases the reservation, except for the `items` and `bytes` that a record is about to use. The quota's part is
+    /// released in full, because inserting the record counts it again.
     pub(crate) fn release_but(self, total: &Budget, items: u64, bytes: u64) {
         self.pool.release(total, self.items - items, self.bytes - bytes);
         if let Some(allowance) = self.allowance {
@@ -115,7 +120,8 @@ impl Drop for Waiter {
 }
 
 impl Entry {
-    /// Wakes those who can go on now: every plain operation, and a transaction at the head of the queue.
+    /// Wakes the waiters that can proceed if the key is free: all plain operations, and a transaction at the head of
+    /// the queue.
     fn wake(&mut self) {
         if self.hold.is_none() {
             let mut woken = Woken::default();
@@ -127,18 +133,18 @@ impl Entry {
 }
 
 impl Holds {
-    /// Whether a key with this hash is held, perhaps by a hold whose time is over.
+    /// Returns whether a key with this hash has a hold, even an expired one.
     #[inline]
     pub(crate) fn has(&self, hash: u64) -> bool {
         !self.keys.is_empty() && self.get(hash).is_some()
     }
 
-    /// Whether a key with one of these hashes is held.
+    /// Returns whether any key in this interval of hashes has a hold.
     pub(crate) fn has_any(&self, hashes: RangeInclusive<u64>) -> bool {
         self.keys.range(hashes).any(|(_, entry)| entry.hold.is_some())
     }
 
-    /// All holds with the hashes of their keys, including those whose time is over.
+    /// Returns all holds with their key hashes, including expired holds.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, &Hold)> {
         self.keys.iter().filter_map(|(hash, entry)| Some((*hash, entry.hold.as_deref()?)))
     }
@@ -151,16 +157,17 @@ impl Holds {
         self.keys.get_mut(&hash)?.hold.as_deref_mut()
     }
 
-    /// Whether a plain write of this key has to wait. A hold whose time is over ends here.
+    /// Returns whether a plain write of this key has to wait. An expired hold is discarded.
     #[inline]
     pub(crate) fn blocks(&mut self, total: &Budget, space: u16, hash: u64, now_ms: u64) -> bool {
         !self.keys.is_empty() && self.live(total, hash, now_ms).is_some_and(|hold| hold.space == space)
     }
 
-    /// Whether a plain read of this key has to wait.
+    /// Returns whether a plain read of this key has to wait.
     ///
-    /// A transaction stages all its writes before it commits any, so a key without a staged write can be read as it is. The exception is a
-    /// record that has expired under the hold: the read would miss it, and the transaction could still extend its TTL.
+    /// A transaction stages all its writes before it commits any, so a key without a staged write can be read as it is.
+    /// The exception is a record that has expired under the hold: the read would miss it, and the transaction could
+    /// still extend its TTL.
     #[inline]
     pub(crate) fn blocks_reads(&mut self, total: &Budget, space: u16, hash: u64, now_ms: u64) -> bool {
         let blocks = |hold: &Hold| {
@@ -170,20 +177,21 @@ impl Holds {
         !self.keys.is_empty() && self.live(total, hash, now_ms).is_some_and(blocks)
     }
 
-    /// The hold on a key, unless its time is over.
+    /// Returns the hold on a key. An expired hold is discarded instead.
     pub(crate) fn live(&mut self, total: &Budget, hash: u64, now_ms: u64) -> Option<&Hold> {
         if self.get(hash)?.is_over(now_ms) {
-            // If the holder's router has stalled, each of its queued transactions would block the key for a whole hold. Live ones come back.
+            // The holder's router may have stalled, and each of its queued transactions would block the key for another
+            // full timeout. So all queued transactions are dropped; those of live routers retry.
             self.keys.get_mut(&hash)?.queue.retain(|waiter| !waiter.wants_hold);
             self.take(hash)?.discard(total);
         }
         self.get(hash)
     }
 
-    /// Checks that nobody holds the key or waits for it ahead of `turn`.
+    /// Checks that the key is not held and that no waiter is ahead of `turn`.
     ///
     /// # Errors
-    /// `Held` if somebody does, and `HoldLost` if `turn` has lost its place in the queue.
+    /// `Held` if the key is held or another waiter is first, and `HoldLost` if `turn` has lost its place in the queue.
     pub(crate) fn check_free(&mut self, hash: u64, turn: Option<Turn>, now_ms: u64) -> Result<(), Fault> {
         let entry = self.keys.get_mut(&hash);
         if turn
@@ -207,17 +215,17 @@ impl Holds {
         Err(Fault::Held)
     }
 
-    /// Whether a space may have another hold.
+    /// Returns whether a space is below its limit of holds.
     pub(crate) fn has_room(&self, space: u16) -> bool {
         self.counts.get(&space).is_none_or(|count| *count < SPACE_HOLDS_MAX)
     }
 
-    /// Whether a range grants no holds, because it is about to be handed over.
+    /// Returns whether a range grants no holds because it is about to be handed over.
     pub(crate) fn is_closed(&self, part: usize, now_ms: u64) -> bool {
         self.closed.get(&part).is_some_and(|until_ms| now_ms < *until_ms)
     }
 
-    /// Enters a hold on a key that has none.
+    /// Inserts a hold on a key that has none.
     pub(crate) fn insert(&mut self, hash: u64, hold: Hold) {
         *self.counts.entry(hold.space).or_default() += 1;
         let entry = self.keys.entry(hash).or_default();
@@ -235,13 +243,13 @@ impl Holds {
         Some(*hold)
     }
 
-    /// Discards the holds with these hashes whose time is over at `now_ms`.
+    /// Discards the holds in this interval of hashes that have expired by `now_ms`.
     pub(crate) fn end(&mut self, total: &Budget, hashes: RangeInclusive<u64>, now_ms: u64) {
         let held: Vec<u64> = self.keys.range(hashes).map(|(hash, _)| *hash).collect();
         held.into_iter().for_each(|hash| _ = self.live(total, hash, now_ms));
     }
 
-    /// Notes a clear, or an invalidation by tags or by key, at the holds of a space.
+    /// Marks the holds of a space whose keys or staged tags match a clear or an invalidation.
     pub(crate) fn invalidate(&mut self, space: u16, tags: &[&str], matches: impl Fn(&str) -> bool) {
         for hold in self.keys.values_mut().filter_map(|entry| entry.hold.as_mut()).filter(|hold| hold.space == space) {
             let is_tagged = hold.staged.record.iter().any(|record| record.block.tags().any(|tag| tags.contains(&tag)));
@@ -254,7 +262,7 @@ impl Holds {
         let is_queued = |turn: &Turn| {
             self.keys.get(&hash).is_some_and(|entry| entry.queue.iter().any(|waiter| waiter.turn == *turn))
         };
-        // A transaction that has lost its place starts again instead.
+        // A transaction that has lost its place is not queued again: `check_free` fails it, and it restarts.
         turn.filter(|turn| wants_hold || is_queued(turn)).unwrap_or_else(|| {
             self.last_turn += 1;
             let turn = Turn(self.last_turn);
@@ -263,7 +271,7 @@ impl Holds {
         })
     }
 
-    /// A future that completes when the operation with this turn may be able to go on.
+    /// Returns a future that completes when the operation with this turn should check the key again.
     pub(crate) fn wait(&mut self, hash: u64, turn: Turn) -> Option<Commit> {
         let waiter = self.keys.get_mut(&hash)?.queue.iter_mut().find(|waiter| waiter.turn == turn)?;
         waiter.wake.forget_gone();
@@ -272,7 +280,7 @@ impl Holds {
         tickets.commit()
     }
 
-    /// Gives up a place in a queue.
+    /// Removes a waiter from a key's queue.
     pub(crate) fn dequeue(&mut self, hash: u64, turn: Turn) {
         if let Some(entry) = self.keys.get_mut(&hash) {
             entry.queue.retain(|waiter| waiter.turn != turn);

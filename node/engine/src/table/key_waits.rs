@@ -1,6 +1,7 @@
 //! Calls that wait for a write to a key, on behalf of blocking commands.
 //!
-//! Only the range's primary has them, and they are not replicated. A wake-up promises nothing: the caller looks at the key again.
+//! They exist only on the range's primary and are not replicated. Wake-ups can be spurious, so the caller must check
+//! the key again.
 
 use std::collections::HashMap;
 
@@ -9,7 +10,7 @@ use super::range::{Commit, Tickets, Waiters, Woken};
 /// The number of a space, and the hash of a key in it.
 type Place = (u16, u64);
 
-/// The waiting calls of a shard. The open calls that a connection may have bound their number.
+/// The waiting calls of a shard. Their number is bounded by each connection's limit on in-flight calls.
 #[derive(Debug, Default)]
 pub(crate) struct KeyWaits(HashMap<Place, Waiters>);
 

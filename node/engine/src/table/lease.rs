@@ -1,15 +1,17 @@
-//! Whether the node may serve at this moment.
+//! The engine's interface to the node's lease, which is its right to serve (rule L1).
 
 use std::fmt;
 
-/// The node's lease. Asked under a shard's lock, after a value was read and before a write begins (rule L8); so it must
-/// look at a clock and at nothing that waits.
+/// The node's lease.
+///
+/// It is checked under a shard's lock, after a value is read and before a write starts (rule L8). An implementation may
+/// therefore read a clock, but must not block.
 pub trait Lease: Send + Sync + fmt::Debug {
-    /// True while no other node can have been given what this one serves.
+    /// Returns whether the lease is valid now, so that no other node can have taken over this node's ranges.
     fn holds_now(&self) -> bool;
 }
 
-/// A lease that never ends: for tests and single nodes.
+/// A lease that never expires, for tests and single nodes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Always;
 

@@ -1,4 +1,4 @@
-//! What namespaces with a quota hold in the ranges that this node leads.
+//! Tracks each namespace's quota usage, which covers only the ranges that this node leads.
 
 use super::{
     shard::{Shard, Shared},
@@ -7,7 +7,7 @@ use super::{
 use crate::records::Budget;
 
 impl Shard {
-    /// Counts a change of a record of a range, where its namespace has a quota and this node leads the range.
+    /// Applies `count` to the namespace's quota usage, if the namespace has a quota and this node leads the range.
     pub(crate) fn count_led(&self, part: usize, space: u16, count: impl FnOnce(&Budget)) {
         let space = self.spaces[usize::from(space)].as_ref();
         if let Some(allowance) = space.and_then(|space| space.allowance.as_ref())
@@ -17,7 +17,8 @@ impl Shard {
         }
     }
 
-    /// A range is led from now on, or no longer.
+    /// Adds a range's records to the quota usage when this node becomes its primary, or subtracts them when it stops
+    /// being the primary.
     pub(crate) fn lead_changed(&self, part: usize) {
         let range = &self.parts[part];
         for (number, space) in self.spaces.iter().enumerate() {
@@ -30,9 +31,10 @@ impl Shard {
         }
     }
 
-    /// A space has a quota from now on, or none.
+    /// Updates the quota usage after a space has gained or lost its quota.
     pub(crate) fn change_allowance(&mut self, shared: &Shared, info: &SpaceInfo) {
-        // Made if need be: a write that planned with the old state would make it without the new allowance.
+        // The shard's space is created if necessary. Otherwise a write that still uses the old view could create it
+        // without the new allowance.
         let before = std::mem::replace(&mut self.space(shared, info).allowance, info.allowance.clone());
         for part in self.parts.iter().filter(|part| part.range.is_primary()) {
             let held = part.sums.of(info.number);

@@ -1,4 +1,7 @@
-//! The ways of a record into a shard and out of it. No effects: what is done here is ordered by `order` or was by another node.
+//! Inserts records into a shard's indexes, lists and counters, and removes them again.
+//!
+//! These functions create no effects. The caller orders the change through `order`, or has received it from the
+//! primary.
 
 use super::{
     range::{record::Record, sums::Counted},
@@ -10,7 +13,7 @@ use crate::{
     records::{Block, Slot, charge, wheel},
 };
 
-/// A new record on its way into its slot.
+/// A record that is about to be stored in a slot.
 pub(crate) struct Incoming<'a> {
     pub hash: u64,
     pub info: &'a SpaceInfo,
@@ -19,14 +22,15 @@ pub(crate) struct Incoming<'a> {
     pub accessed_at_ms: u64,
     pub access_count: u64,
     pub tick: u64,
-    /// It replaces what was there; else it is that, counted up or with another time to live.
+    /// Whether this is a new item that overwrites the old one. If not, it is the same item after an increment or a TTL
+    /// change.
     pub is_new: bool,
-    /// The row that it names is written, wherever rows lie.
+    /// Whether the record's row has already been written to its backend.
     pub has_row: bool,
 }
 
 impl<'a> Incoming<'a> {
-    /// A record that another node ordered.
+    /// Wraps a record that was received from another node.
     pub(crate) fn at_copy(record: Record, (info, hash): (&'a SpaceInfo, u64), tick: u64) -> Self {
         let Record { block, deadline_ms, accessed_at_ms, access_count } = record;
         Self {
@@ -43,24 +47,24 @@ impl<'a> Incoming<'a> {
     }
 }
 
-/// A record that was unlinked.
+/// A record that has been removed from its slot.
 pub(crate) struct Unlinked {
-    /// Its part of the shard.
+    /// The index of the record's range in the shard.
     pub part: usize,
     pub space: u16,
-    /// Ordinal of its generation.
+    /// The ordinal of the record's generation.
     pub generation: u16,
-    /// See [`Slot::has_changed_pool`].
+    /// Whether the record had moved to its space's new pool; see [`Slot::has_changed_pool`].
     pub has_changed_pool: bool,
     pub is_stale: bool,
     pub hash: u64,
-    /// What it was charged; the room is still reserved.
+    /// The record's charge in bytes, which is still reserved.
     pub charge: u64,
     pub record: Record,
 }
 
 impl Shard {
-    /// Links a new record. Its room is reserved and its key is not there.
+    /// Inserts a new record. Its room must be reserved, and its key must not exist yet.
     pub(crate) fn insert(&mut self, shared: &Shared, incoming: Incoming<'_>) {
         let Incoming { hash, info, block, deadline_ms, accessed_at_ms, access_count, tick, has_row, .. } = incoming;
         let counted = Counted { hash, version: block.version(), charge: (shared.charge)(&block) };
@@ -96,9 +100,11 @@ impl Shard {
         }
     }
 
-    /// Puts new bytes into the slot of a record of the current generation; in a listed range it was touched. The difference in
-    /// charge is reserved already if it is positive. Returns the old bytes, to be dropped after unlocking, and by how much the
-    /// charge fell.
+    /// Replaces the record in a slot of the current generation. Returns the old block, to be dropped after unlocking,
+    /// and the bytes by which the charge has fallen.
+    ///
+    /// The caller must have reserved any increase in the charge and, if the range is in the eviction lists, touched the
+    /// record.
     pub(crate) fn replace(&mut self, shared: &Shared, at: u32, incoming: Incoming<'_>) -> (Option<Block>, u64) {
         let Incoming { hash, info, block, deadline_ms, accessed_at_ms, access_count, tick, is_new, has_row } = incoming;
         let part = self.part_index(shared, hash);
@@ -140,8 +146,10 @@ impl Shard {
         (old, gone.charge.saturating_sub(new.charge))
     }
 
-    /// Puts another form of the same record into its slot. Room that it takes in addition is reserved already; what it no longer takes is
-    /// given back. Returns the bytes that were there, to be dropped after unlocking.
+    /// Replaces a record's block with another form of the same version, such as one with or without its cached value.
+    /// Returns the old block, to be dropped after unlocking.
+    ///
+    /// Any additional room must be reserved already. Room that is no longer needed is released.
     pub(crate) fn exchange(&mut self, shared: &Shared, at: u32, block: Block) -> Block {
         let slot = self.slots.get(at);
         let (hash, number, rank, old) = (slot.hash, slot.space, self.slots.rank(at), slot.bytes());
@@ -170,7 +178,7 @@ impl Shard {
         old
     }
 
-    /// Unlinks a record; its room stays reserved. The bytes are to be dropped after unlocking.
+    /// Removes a record from the shard without releasing its room. The caller drops its block after unlocking.
     pub(crate) fn unlink(&mut self, shared: &Shared, at: u32) -> Unlinked {
         let slot = self.slots.get(at);
         let Slot { hash, space: number, access_count, .. } = *slot;
@@ -199,7 +207,7 @@ impl Shard {
         let part = &mut self.parts[part_index];
         part.range.record_removed();
         if part.range.records() == 0 {
-            // A wipe may have ended, and with it what kept the range from being listed as its role demands.
+            // This may have ended a wipe, during which the range could not join or leave the eviction lists.
             let may_order = part.range.may_order();
             self.set_listed(shared, part_index, may_order);
         }
@@ -209,14 +217,14 @@ impl Shard {
         Unlinked { part: part_index, space: number, generation, has_changed_pool, is_stale, hash, charge, record }
     }
 
-    /// Puts a record into its list.
+    /// Adds a record to the eviction list of its policy.
     pub(crate) fn enlist(&mut self, at: u32, tick: u64, charge: u64) {
         let slot = self.slots.get(at);
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
         self.enlist_in(space.list_of(slot), at, tick, charge);
     }
 
-    /// Puts a record into a list of its pool.
+    /// Adds a record to the given eviction list of its pool.
     pub(crate) fn enlist_in(&mut self, list: usize, at: u32, tick: u64, charge: u64) {
         let slot = self.slots.get(at);
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
@@ -224,7 +232,7 @@ impl Shard {
         self.lists.add(&mut self.slots, pool_charge, at, list, tick);
     }
 
-    /// Puts a listed record with a deadline into the wheel.
+    /// Schedules a record's expiry in the timing wheel, if it has a deadline.
     pub(crate) fn expire_at(&mut self, shared: &Shared, at: u32, deadline_ms: Option<u64>) {
         let Some(deadline) = deadline_ms else { return };
         self.wheel.insert(&mut self.slots, at, deadline);

@@ -1,10 +1,21 @@
-//! Shards: records together with the history of their ranges, and what all shards share.
+//! The sharded table: the records, the replication state of their ranges, and the state that all shards share.
 //!
-//! Records, lists and indexes are under their shard's lock; nobody holds two shards' locks, and the locks of tables that all shards share
-//! (ghosts, timelines, registry) have an order that their comments tell. Besides that there is: limits (`budget`: compare-and-swap before
-//! linking), when something is due (`due`: lowered under shards' locks, raised by sweeps), and hints (published ranks and counts of lists,
-//! ages: whoever follows one looks again under the lock; a torn one costs a victim that was not the very first). The view is replaced as a
-//! whole.
+//! Invariants, by their numbers in `docs/correctness.md`:
+//! - S2, E1, E2: every change at a primary becomes an effect, including expiries and evictions (`order`).
+//! - S5: a response waits until the effects that it depends on are committed (`range/commit`).
+//! - S6, O3: operations wait for held keys (`holds`), and fenced items cannot be held (`fences`).
+//! - F1: a change reaches the change feed only after it is committed (`report`, `feed`).
+//!
+//! Records, eviction lists and indexes are protected by their shard's lock, and no thread holds two shards' locks. Each
+//! node-wide lock documents its order relative to the shard locks. The view is replaced atomically, and three kinds of
+//! state are lock-free:
+//! - The limits, which are reserved by compare-and-swap before a record is linked (`records/budget`).
+//! - The earliest expiry, which inserts lower and sweeps raise (`records/due`).
+//! - Eviction hints: the published ranks, counts and ages of lists. They are rechecked under the lock, so an
+//!   inconsistent hint only yields a slightly worse victim.
+//!
+//! Reading order: `engine` → `view` → `shard` → `space` → `link` → `order` → `range` → `expiry`. The other files can be
+//! read independently.
 
 pub(super) mod by_shard;
 pub(super) mod claims;

@@ -1,10 +1,10 @@
-//! The time as the engine is told it.
+//! The current time. The engine reads no clock, so callers pass it in.
 
-/// The time, given to every call.
+/// The current time, which is passed to every call that needs it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// Monotonic milliseconds; deadlines are kept by them, so clock steps change nothing.
+    /// The monotonic clock in milliseconds. Deadlines use it, so steps of the wall clock do not affect them.
     pub mono_ms: u64,
-    /// Wall clock, milliseconds since 1970; only shown.
+    /// The Unix time in milliseconds, for timestamps, statistics and absolute expiry times.
     pub wall_ms: u64,
 }

@@ -1,4 +1,5 @@
-//! What a primary orders: changes of records that become effects with a place in their range's history.
+//! Turns a primary's writes and removals into effects, and gives each its position in the range's history (rules S1 and
+//! S2).
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -19,11 +20,11 @@ use crate::{
     replica::{Submitted, message::OpRecord},
 };
 
-/// A record that went.
+/// The result of removing a record.
 pub(crate) struct Removed {
-    /// Its bytes, to be dropped after unlocking.
+    /// The record's block, to be dropped after unlocking.
     pub block: Block,
-    /// Number of the effect, if copies still have to take it.
+    /// The sequence number of the removal, if it is not committed yet.
     pub waits_for: Option<u64>,
 }
 
@@ -39,14 +40,17 @@ impl Record {
 }
 
 impl Shard {
-    /// True when the end of a record may be ordered now; or needs no order, because its range is being wiped. A held record stays.
+    /// Returns whether a record may be removed now: either its removal can be ordered and it is not held, or its range
+    /// is being wiped, which needs no effect.
     pub(crate) fn may_remove(&self, shared: &Shared, hash: u64) -> bool {
         let range = &self.parts[self.part_index(shared, hash)].range;
         range.is_wiping() || (range.may_order() && range.has_spare_room() && !self.holds.has(hash))
     }
 
-    /// Gives a write its place in the history of its range. `record` is what it stores, its block stamped with the range's
-    /// [next version](crate::replica::Range::next_version); `existing` is the slot that it replaces.
+    /// Orders a write as the range's next effect, and wakes the clients that wait for its key.
+    ///
+    /// `record` returns the new record, whose block must carry the range's [next
+    /// version](crate::replica::Range::next_version). `existing` is the slot of the record that it replaces.
     pub(crate) fn order_store(
         &mut self,
         shared: &Shared,
@@ -86,12 +90,13 @@ impl Shard {
         submitted
     }
 
-    /// Removes a record, counts why, and orders it where this node does. Returns its bytes, to be dropped after unlocking.
+    /// Removes a record without an operation. If this node is the primary, the removal is counted and replicated.
+    /// Returns the block, to be dropped after unlocking.
     pub(crate) fn remove(&mut self, shared: &Shared, at: u32, reason: Reason, now_ms: u64) -> Block {
         self.order_remove(shared, at, reason, None, now_ms).block
     }
 
-    /// Removes a record for an operation.
+    /// Removes a record and, if this node is the primary, replicates the removal together with the result of `op`.
     pub(crate) fn order_remove(
         &mut self,
         shared: &Shared,
@@ -109,11 +114,11 @@ impl Shard {
         space.pool_by(gone.has_changed_pool).release(&shared.total, charge::items(&gone.record.block), gone.charge);
         let record = gone.record;
         if gone.is_stale {
-            // Every node knows the generation, and frees such records by itself.
+            // Every node learns of a clear through Raft and frees the cleared records itself, so no effect is needed.
             space.purged(gone.generation, record.deadline_ms, gone.part);
         }
         if gone.is_stale || !is_ordered {
-            // The row of an older generation says so itself.
+            // A row stores its generation, so a cleared row is as harmless as an expired one until it is deleted.
             let reason = if gone.is_stale { Reason::Expired } else { reason };
             self.drop_row(shared, (gone.space, gone.hash), &record.block, (reason, 0));
             return Removed { block: record.block, waits_for: None };
@@ -147,7 +152,7 @@ impl Shard {
             .with_reply(&shared.stored_replies)
         });
         let waits_for = (!submitted.is_committed).then_some(submitted.version.seq);
-        // An operation reports its own removal, because it knows its names.
+        // An operation reports its own removal to the change feed, because only it knows the event names.
         if op.is_none() && shared.ranges.feed.is_recording() {
             self.report_change(shared, (gone.space, gone.hash), record.block.key(), Described::removal(reason));
         }

@@ -1,4 +1,4 @@
-//! What an operation comes to, before it is written into a reply.
+//! The outcomes of operations, before they are encoded into a response.
 
 use ringhold_model::{
     config::Strategy,
@@ -19,33 +19,33 @@ use crate::{
     seal::plain_bytes,
 };
 
-/// What became of a frame of operations.
+/// The result of executing a frame of operations.
 #[derive(Debug)]
 pub struct Executed {
-    /// One an operation.
+    /// One outcome for each operation.
     pub outcomes: Vec<Outcome>,
-    /// To be waited for before any of them is told, and to be [settled](crate::CommitOutcome::settle) with them; `None`: they
-    /// may be told at once.
+    /// The commit to await before responding (rule S5). Its result must be [applied](crate::CommitOutcome::settle) to
+    /// the outcomes. If it is `None`, the response may be sent at once.
     pub commit: Option<Commit>,
 }
 
-/// What became of one operation, with the record's bytes held by reference.
+/// The outcome of one operation. It shares the record's bytes with the table.
 pub type Outcome = wire::Outcome<Item>;
 
-/// A record as it was at one moment; cheap to make, its bytes are shared with the engine.
+/// A snapshot of a record. It is cheap to create, because it shares its block with the table.
 #[derive(Clone, Debug)]
 pub struct Item {
-    /// Its bytes.
+    /// The record's block.
     pub block: Block,
-    /// Hash of (namespace, key).
+    /// The hash of the namespace and key.
     pub hash: u64,
-    /// The strategy that governs it.
+    /// The record's cache strategy.
     pub strategy: Strategy,
-    /// Milliseconds that remain; `None`: it does not expire.
+    /// The remaining TTL in milliseconds, or `None` if the record does not expire.
     pub ttl_ms: Option<u64>,
-    /// Wall clock of the last access.
+    /// The Unix time of the last access, in milliseconds.
     pub accessed_at_ms: u64,
-    /// Reads that hit.
+    /// The number of read hits.
     pub access_count: u64,
 }
 
@@ -63,7 +63,7 @@ impl Item {
         }
     }
 
-    /// The same of a record that is in the table no more, or not yet.
+    /// Creates an item from a record that is not in the table, such as a replaced or staged one.
     #[inline]
     pub(crate) fn from_record(record: &Record, hash: u64, info: &SpaceInfo, now: Now) -> Self {
         let block = record.block.clone();
@@ -77,20 +77,20 @@ impl Item {
         }
     }
 
-    /// The record as it goes over the wire, borrowing its bytes.
+    /// Returns the item's wire form, including its value and metadata.
     #[inline]
     pub fn full(&self) -> ItemRef<'_> {
-        // A stub is for the node alone; who needs the value has put it in its place.
+        // Stubs never leave the node. A caller that needs the value has already loaded it into the block.
         ItemRef { value: self.block.value(), metadata: self.block.metadata(), ..self.info() }
     }
 
-    /// The same without the value.
+    /// Returns the item's wire form with its metadata, but without its value.
     #[inline]
     pub fn described(&self) -> ItemRef<'_> {
         ItemRef { metadata: self.block.metadata(), ..self.info() }
     }
 
-    /// The same without value and metadata.
+    /// Returns the item's wire form without its value and metadata.
     #[inline]
     pub fn info(&self) -> ItemRef<'_> {
         ItemRef {
@@ -107,7 +107,7 @@ impl Item {
         }
     }
 
-    /// Length of the value, wherever and however it is kept.
+    /// Returns the value's original length in bytes, even if it is compressed or stored in a backend.
     #[inline]
     fn size(&self) -> u64 {
         let value = self.block.value();
@@ -117,13 +117,13 @@ impl Item {
         self.block.stub().map_or_else(kept, |stub| stub.size)
     }
 
-    /// How much longer that is than what the record holds.
+    /// Returns how many bytes longer the original value is than what the block holds.
     #[inline]
     pub(crate) fn hidden_bytes(&self) -> u64 {
         self.size().saturating_sub(self.block.value().len() as u64)
     }
 
-    /// Puts JSON text in the place of other bytes, for programs that know nothing else.
+    /// Converts a binary value or a structure to JSON text, for older routers that support only JSON.
     #[inline]
     pub fn make_json(&mut self) {
         let kind = self.block.data_type();
@@ -132,8 +132,9 @@ impl Item {
         }
     }
 
-    /// Labels the result of a pick with the JSON kind that stands for the record's, for programs that cannot decode the real one. They then
-    /// refuse structure commands on it, and still find the owner's clock in the value.
+    /// Labels the result of a pick with the JSON type that corresponds to the record's, for older routers that cannot
+    /// decode the real type. They then refuse structure commands on it, but can still read the owner's clock from the
+    /// value.
     pub fn make_kind_json(&mut self) {
         self.block = self.with_json_kind(self.block.value());
     }
@@ -147,7 +148,7 @@ impl Item {
         told
     }
 
-    /// What the value is.
+    /// Returns the value's data type.
     #[inline]
     pub fn data_type(&self) -> Kind {
         self.block.data_type()
@@ -155,7 +156,8 @@ impl Item {
 }
 
 impl CommitOutcome {
-    /// Corrects the outcomes of a frame: how many copies hold what was stored, and that what was lost is unknown.
+    /// Updates a frame's outcomes with this result: sets the replica count of committed writes, and turns lost ones
+    /// into `Unknown` errors.
     #[inline]
     pub fn settle(&self, outcomes: &mut [Outcome]) {
         for (at, copies) in &self.held {

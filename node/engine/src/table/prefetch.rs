@@ -1,8 +1,11 @@
-//! Frames of many operations, and messages of many effects: a record lies in three places that know of each other one after the other
-//! (bucket, slot, block), each of them far from the processor in a large cache, and so does what is known of its range. So they are done
-//! in rounds, and each begins by sending for all that its keys lead to: first for all buckets, then for all slots, then for all blocks, so
-//! that nothing is looked at before it had time to come. Not spread over the work: a processor waits for a prefetch until it has found its
-//! page, and only those that follow each other closely wait together. Only hints: nothing is decided by what is seen here.
+//! Prefetches the memory that a round of operations or effects will touch.
+//!
+//! A lookup follows three dependent pointers (bucket, slot, block), and in a large cache each is a CPU cache miss, as
+//! is the range's state. So a round first prefetches all its buckets, then all its slots, then all its blocks, which
+//! lets the misses overlap. The prefetches are issued in bursts rather than spread over the work, because the CPU
+//! stalls on a prefetch's TLB miss, and only adjacent ones stall together.
+//!
+//! All of this is only a hint: no decision depends on what is read here.
 
 use ringhold_model::{NodeId, wire::Glimpse};
 use smallvec::SmallVec;
@@ -18,61 +21,61 @@ use crate::{
     replica::Entry,
 };
 
-/// Fewer keys are not prefetched.
+/// The fewest keys for which prefetching is worthwhile.
 const KEYS_MIN: usize = 4;
-/// Slots of a bucket that are looked at for a key. Few are further behind.
+/// The most slots of a bucket's chain that are prefetched for one key. Longer chains are rare.
 const PROBES_MAX: usize = 3;
-/// Cache lines of a block that are read at least: counts, key, and a value of up to 200 bytes.
+/// The cache lines to prefetch for reading a block: its header, its key and a value of up to 200 bytes.
 const READ_LINES: usize = 4;
-/// Those of its head and key: a block may begin anywhere in a line.
+/// The cache lines to prefetch for a block's header and key, which may straddle two lines.
 const HEAD_LINES: usize = 2;
-/// Most effects of one range that are prefetched.
+/// The most effects of one range that are prefetched.
 const EFFECTS_MAX: usize = 16;
 
-/// What will be looked at in a range.
+/// The data that one operation or message will touch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wanted {
-    /// Of the key, or any of the range.
+    /// The key's hash or, if there is no key, any hash in the range.
     pub hash: u64,
-    /// What is done with the key, and the number of its space.
+    /// The kind of access to the key, and the number of its space.
     pub key: Option<(Access, u16)>,
     pub effects: Effects,
 }
 
-/// What is done with a key.
+/// The kind of access to a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     Read,
-    /// At its primary.
+    /// A write at the primary.
     Write,
-    /// A copy takes an effect on it.
+    /// A replicated write at a replica.
     Copy,
 }
 
-/// Which of the effects that a range keeps.
+/// The effects in a range's tail that should be prefetched.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Effects {
     None,
-    /// Those that are to be sent to a member.
+    /// The effects that have not been sent to this member yet.
     Unsent(NodeId),
-    /// Those up to a number, which are committed and go.
+    /// The effects up to this sequence number, which are about to be committed and trimmed.
     Until(u64),
 }
 
 impl Wanted {
-    /// A key, and no effects.
+    /// Describes an access to a key that touches no effects.
     pub(crate) const fn key(access: Access, space: u16, hash: u64) -> Self {
         Self { hash, key: Some((access, space)), effects: Effects::None }
     }
 
-    /// Effects of the range that has this hash, and no key.
+    /// Describes an access to the effects of the range that contains `hash`.
     pub(crate) const fn effects(hash: u64, effects: Effects) -> Self {
         Self { hash, key: None, effects }
     }
 }
 
 impl Engine {
-    /// Prefetches what frames of one operation each will look at, as if they were one frame.
+    /// Prefetches the keys of several single-operation frames as one round.
     pub fn prefetch(&self, frames: impl Iterator<Item = Glimpse>) {
         let view = self.view.load();
         let key = |Glimpse { space, hash, is_get }| {
@@ -83,7 +86,7 @@ impl Engine {
         self.look_ahead(keys.len(), |at| keys[at]);
     }
 
-    /// Prefetches what is wanted at so many places of a round, and tells them by shard.
+    /// Prefetches the data for the `count` entries of a round, and returns their indexes grouped by shard.
     pub(crate) fn look_ahead(&self, count: usize, wanted: impl Fn(usize) -> Wanted) -> ByShard {
         let by_shard = ByShard::new((0..count).map(|at| self.shard_number(wanted(at).hash)));
         if count < KEYS_MIN {
@@ -96,7 +99,7 @@ impl Engine {
             part.fetch_blocks(wanted.effects);
             probes[at] = fetch_record(shard, wanted, probes[at]);
         });
-        // Too few are left to share a lock.
+        // Few keys need further probes, so grouping them by shard would not pay off.
         for _ in 1..PROBES_MAX {
             for (at, probe) in probes[..count].iter_mut().enumerate().filter(|(_, probe)| **probe != Probe::Over) {
                 let wanted = wanted(at);
@@ -106,7 +109,7 @@ impl Engine {
         by_shard
     }
 
-    /// With one hold of each lock.
+    /// Runs one prefetch stage for all entries, taking each shard's lock once.
     fn take_step(
         &self,
         by_shard: &ByShard,
@@ -123,7 +126,7 @@ impl Engine {
     }
 }
 
-/// What the hash leads to: the range, and the key's bucket.
+/// Stage 1: prefetches the range's state and the key's bucket.
 #[inline(always)]
 fn fetch_first(shard: &Shard, part: &RangeState, Wanted { hash, key, .. }: Wanted) {
     match key {
@@ -135,7 +138,7 @@ fn fetch_first(shard: &Shard, part: &RangeState, Wanted { hash, key, .. }: Wante
     }
 }
 
-/// What these lead to: the range's lists, the key's slot and the count of its uses.
+/// Stage 2: prefetches the range's queues, the key's first slot and its hot-key counter.
 #[inline(always)]
 fn fetch_second(shard: &Shard, part: &RangeState, Wanted { hash, key, effects }: Wanted) -> Probe {
     part.fetch_effects(effects);
@@ -151,12 +154,13 @@ fn fetch_second(shard: &Shard, part: &RangeState, Wanted { hash, key, effects }:
     space.index.probe(&shard.slots, hash)
 }
 
-/// If the slot is the key's: its block, and its neighbours in the lists that it leaves, which are linked to each other. Else the next slot.
+/// Stage 3: if the slot holds the key, prefetches its block and the list neighbours that the access will relink.
+/// Otherwise it prefetches the next slot in the chain.
 #[inline(always)]
 fn fetch_record(shard: &Shard, Wanted { hash, key, .. }: Wanted, probe: Probe) -> Probe {
     let Some((access, _)) = key else { return Probe::Over };
     let Some((at, slot)) = probe.found(&shard.slots, hash) else { return probe.next(&shard.slots) };
-    // Of a record that another takes the place of, only head and key are read.
+    // A write reads only the header and key of the record that it replaces.
     fetch_lines(slot.bytes().address(), if access == Access::Read { READ_LINES } else { HEAD_LINES });
     if access != Access::Copy {
         shard.slots.fetch_neighbours(at);
@@ -168,7 +172,8 @@ fn fetch_record(shard: &Shard, Wanted { hash, key, .. }: Wanted, probe: Probe) -
 }
 
 impl RangeState {
-    /// What a write looks at and adds to: results, and where there are copies what is known of them, effects, and who waits.
+    /// Prefetches the ends of the queues that a write appends to: the stored results and, with replicas, the tail and
+    /// the waiters.
     fn fetch_ends(&self) {
         if let Some(results) = self.range.operations.first_results() {
             results.front().into_iter().chain(results.back()).for_each(fetch);
@@ -181,12 +186,13 @@ impl RangeState {
         }
     }
 
-    /// Effects, what is known of the copies, and who waits for them.
+    /// Prefetches the selected tail entries, the first peer, and the first waiter if a commit will wake it.
     #[inline(always)]
     fn fetch_effects(&self, effects: Effects) {
         match effects {
             Effects::None => return,
-            // They are the last ones; how many, the member's entry will tell.
+            // The unsent effects are the newest ones. Their exact number is in the peer's state, which is not in the
+            // cache yet.
             Effects::Unsent(_) => self.range.kept().iter().rev().take(EFFECTS_MAX).for_each(fetch),
             Effects::Until(seq) => {
                 self.range.kept_until(seq).take(EFFECTS_MAX).for_each(fetch);
@@ -196,7 +202,7 @@ impl RangeState {
         self.range.first_peer().into_iter().for_each(fetch);
     }
 
-    /// The records that effects keep: what is sent of them, or their counts of owners.
+    /// Prefetches the blocks of the selected effects: the bytes to send, or the reference counts to decrement.
     #[inline(always)]
     fn fetch_blocks(&self, effects: Effects) {
         match effects {

@@ -1,11 +1,11 @@
-//! Quotas of namespaces, as one node keeps them.
+//! Enforces namespace quotas on one node.
 //!
-//! A namespace's keys are spread evenly over the ranges. So a node holds it to its part of the quota, by the ranges that it leads, and
-//! need not ask others: together they never let more in. Unlike the limits of a configuration a quota makes no room: a write that
-//! would pass it is refused.
+//! A namespace's keys are spread evenly over the ranges. So each node enforces a share of the quota in proportion to
+//! the ranges that it leads, without asking other nodes. Unlike a configuration's limits, a quota causes no evictions:
+//! a write that would exceed it is refused.
 //!
-//! Only namespaces with a quota are counted. Invariant, under the shards' locks: what is counted as led is the sum over the ranges
-//! whose primary this node is.
+//! Only namespaces with a quota are counted. Under the shards' locks, the counted usage always equals the sum over the
+//! ranges that this node leads.
 
 use std::sync::{
     Arc,
@@ -19,18 +19,18 @@ use ringhold_model::{
 
 use crate::records::Budget;
 
-/// What a namespace may hold here, over all backends. Shared by its spaces.
+/// This node's share of a namespace's quota. All spaces of the namespace share it.
 #[derive(Debug, Default)]
 pub(crate) struct Allowance {
-    /// What it holds in led ranges, and this node's part of the quota. Nothing is reserved here: writes of different shards at one
-    /// moment may pass the limit by themselves, once.
+    /// The usage in the ranges that this node leads, and its limits. Room is checked but not reserved, so concurrent
+    /// writes in different shards can exceed the limit by one write each.
     pub led: Budget,
     max_value: AtomicU64,
 }
 
 impl Allowance {
-    /// The allowance of a namespace with this quota; `None`: it bounds nothing that nodes look after. `part` of `whole` ranges are
-    /// led here.
+    /// Returns the allowance for a node that leads `part` of `whole` ranges, reusing `known` if there is one. Returns
+    /// `None` if the quota has no limit that nodes enforce.
     pub(crate) fn of(quota: &Quota, known: Option<&Arc<Self>>, (part, whole): (usize, usize)) -> Option<Arc<Self>> {
         if (quota.max_memory, quota.max_items, quota.max_value_size) == (0, 0, 0) {
             return None;
@@ -45,7 +45,7 @@ impl Allowance {
         Some(allowance)
     }
 
-    /// Refuses a value that is too large, wherever it is kept.
+    /// Checks a value's size against the quota, whichever backend stores it.
     pub(crate) fn check_value(&self, bytes: u64) -> Result<(), Fault> {
         match self.max_value.load(Relaxed) {
             max if max != 0 && bytes > max => Err(Fault::ValueTooLarge { bytes, max }),
@@ -53,7 +53,8 @@ impl Allowance {
         }
     }
 
-    /// Refuses what would make the namespace larger than it may be. What takes no more than before is always taken.
+    /// Checks that the namespace may grow by this many items and bytes. A write that does not grow it is always
+    /// accepted.
     pub(crate) fn check_room(&self, items: u64, bytes: u64) -> Result<(), Fault> {
         let (items_short, bytes_short) = self.led.short(items, bytes);
         if items > 0 && items_short > 0 {

@@ -23,7 +23,7 @@ pub(crate) struct Described {
 }
 
 impl Described {
-    /// A removal that no operation on the key has asked for.
+    /// Describes a removal that no operation on the key has requested, such as an expiry.
     pub(crate) fn removal(reason: Reason) -> Self {
         let (kind, name) = match reason {
             Reason::Expired => (EventKind::Expire, EventName::Expired),
@@ -35,7 +35,8 @@ impl Described {
 }
 
 impl Shard {
-    /// Reports a change of a key as soon as the last effect of its range is committed. The caller has checked that the feed is recording.
+    /// Queues a change of a key for the change feed, to be published once the range's last effect is committed (rule
+    /// F1). The caller has checked that the feed is recording.
     #[inline(never)]
     pub(crate) fn report_change(&mut self, shared: &Shared, (number, hash): (u16, u64), key: &str, change: Described) {
         let (feed, at) = (&shared.ranges.feed, self.part_index(shared, hash));

@@ -1,4 +1,4 @@
-//! What the table tells of rows, whenever a record comes, changes or goes.
+//! Tracks which backend rows must be written or deleted when a record is inserted, replaced or removed.
 
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -11,7 +11,7 @@ use super::{
 use crate::records::{Block, DroppedRow, Reason, RecordLocation, Rows, STUB_BYTES, Slot};
 
 impl Shared {
-    /// A record comes into the table.
+    /// Registers the row of a record that is being inserted into the table, if it needs one.
     #[inline(always)]
     pub(crate) fn entered(&self, info: &SpaceInfo, hash: u64, block: &Block, has_row: bool) {
         if block.has_row() || self.local.has(info.backend) {
@@ -19,7 +19,7 @@ impl Shared {
         }
     }
 
-    /// It has a row, or is to get one on this node's disk.
+    /// Registers a record that has a row in a backend, or needs one on this node's disk.
     fn entered_with_row(&self, info: &SpaceInfo, hash: u64, block: &Block, has_row: bool) {
         let in_tiers = block.is_in_tiers();
         if in_tiers {
@@ -36,7 +36,8 @@ impl Shared {
         }
     }
 
-    /// Notes a row that no record names any more. `after`: see [`DroppedRow`].
+    /// Queues an orphaned row for deletion. `after` is the sequence number that must be committed first; see
+    /// [`DroppedRow`].
     pub(crate) fn drop_one(
         &self,
         rows: Rows,
@@ -51,8 +52,8 @@ impl Shared {
 }
 
 impl Shard {
-    /// Notes the row of a record that went. What a backend keeps that all nodes share its primary removes, what is on this node's own
-    /// disk this node.
+    /// Queues the row of a removed record for deletion. The primary deletes rows in shared backends, and each node
+    /// deletes those on its own disk.
     pub(crate) fn drop_row(
         &self,
         shared: &Shared,
@@ -80,8 +81,8 @@ impl Shard {
         shared.drop_one(backend.into(), RecordLocation { namespace, backend, hash }, (block, stamp), (reason, after));
     }
 
-    /// Notes the row of a record that is overwritten by one whose row, if it has any, does not take its place: where a backend keeps
-    /// records in two tiers apart from others.
+    /// Queues an overwritten record's row for deletion if the new record will not overwrite that row. This happens when
+    /// only one of the two is a two-tier record and the backend stores those separately.
     pub(crate) fn drop_other_row(&self, shared: &Shared, location: (u16, u64), old: &Block, new: &Block) {
         if shared.has_tiers.load(Relaxed) && old.is_in_tiers() != new.is_in_tiers() {
             let backend = self.spaces[usize::from(location.0)].as_ref().map(|space| space.backend);
@@ -91,7 +92,7 @@ impl Shard {
         }
     }
 
-    /// Notes that a record is dirty no more, which is linked no more or has another form by now: its row in the journal is to go.
+    /// Queues a write-behind record's journal row for deletion, after the record has been flushed, replaced or removed.
     pub(crate) fn drop_journal_row(&self, shared: &Shared, (space, hash): (u16, u64), block: &Block) {
         let (Some(stub), Some(own)) = (block.stub(), &self.spaces[usize::from(space)]) else { return };
         let location = RecordLocation { namespace: own.namespace, backend: own.backend, hash };
@@ -99,7 +100,7 @@ impl Shard {
             let other = self.slots.get(at).bytes();
             other.is_dirty() && other.key_bytes() != block.key_bytes()
         };
-        // Another key may have the same hash.
+        // The location stays dirty if another dirty key has the same hash.
         if !self.at_hash(space, hash).any(is_other) {
             shared.dirty.locations.lock().remove(&location);
             shared.local.needs_no_row(location);
@@ -107,24 +108,25 @@ impl Shard {
         shared.drop_one(Rows::Journal, location, (block, stub.stamp), (Reason::Deleted, 0));
     }
 
-    /// The slots of a space with this hash.
+    /// Returns the slots of a space that have this hash.
     pub(crate) fn at_hash(&self, number: u16, hash: u64) -> impl Iterator<Item = u32> + '_ {
         let chain = self.space_at(number).map(|space| space.index.chain(&self.slots, space.index.bucket_of(hash)));
         chain.into_iter().flatten().filter(move |at| self.slots.get(*at).hash == hash)
     }
 
-    /// True for a record whose value this node would have to read first: from its own disk, or of two tiers.
+    /// Returns whether a record's value must be loaded before use, from this node's disk or from the backend of a
+    /// two-tier record.
     pub(crate) fn lacks_value(&self, shared: &Shared, slot: &Slot) -> bool {
         self.local_stub(shared, slot).is_some() || slot.bytes().is_uncached()
     }
 
-    /// The stub of a record whose value is on this node's disk.
+    /// Returns a record's stub if its value is on this node's disk and not in memory.
     pub(crate) fn local_stub(&self, shared: &Shared, slot: &Slot) -> Option<Stub> {
         let (space, block) = (self.spaces[usize::from(slot.space)].as_ref()?, slot.bytes());
         block.absent().filter(|_| shared.local.has_row_of(space.backend, block))
     }
 
-    /// Where a record is.
+    /// Returns the namespace, backend and hash of the record in a slot.
     pub(crate) fn location_of(&self, slot: &Slot) -> Option<RecordLocation> {
         let space = self.spaces[usize::from(slot.space)].as_ref()?;
         Some(RecordLocation { namespace: space.namespace, backend: space.backend, hash: slot.hash })

@@ -1,6 +1,7 @@
-//! Values on their way into records and out of them: kept as the config of their space says, and told as they came.
+//! A space's compression and encryption settings, and its compression statistics.
 //!
-//! Whatever else happens to a record (copies, moves, new times to live) leaves its value's bytes as they are.
+//! A value is sealed when it is written and unsealed when it is read. Replication, moves and TTL changes leave its
+//! bytes unchanged.
 
 use std::sync::{
     Arc,
@@ -11,16 +12,16 @@ use ringhold_model::config::CacheConfig;
 
 use crate::seal::Wants;
 
-/// How the values of a space are kept from now on.
+/// How new values of a space are compressed and encrypted.
 #[derive(Clone, Debug)]
 pub struct Sealing {
-    /// What the config asks for.
+    /// The sealing that the space's configuration asks for.
     pub wants: Wants,
     sizes: Arc<Sizes>,
 }
 
-/// Bytes of the values that were written while compression was on: before it and after it. Shared by all that is ever known of a
-/// space. Relaxed: mere counts.
+/// The total bytes of the values that were written with compression on, before and after sealing. All views of a space
+/// share these counters, which are only statistics and use relaxed ordering.
 #[derive(Debug, Default)]
 struct Sizes {
     plain: AtomicU64,
@@ -28,13 +29,13 @@ struct Sizes {
 }
 
 impl Sealing {
-    /// What a new config says, with the counts of the one before.
+    /// Takes the settings from a new configuration, and keeps the counters of the `known` one.
     pub(crate) fn new(config: &CacheConfig, known: Option<&Self>) -> Self {
         let wants = Wants { compression: config.compression_enabled, encryption: config.encryption_enabled };
         Self { wants, sizes: known.map_or_else(Arc::default, |known| known.sizes.clone()) }
     }
 
-    /// Notes a value of so many bytes that takes so many where it is kept.
+    /// Counts a written value of `plain` bytes that is stored in `kept` bytes.
     #[inline]
     pub fn note(&self, plain: usize, kept: usize) {
         if self.wants.compression {
@@ -43,7 +44,7 @@ impl Sealing {
         }
     }
 
-    /// Bytes of the values written while compression was on: as they came, and as they are kept.
+    /// Returns the original and the stored bytes of all values that were written with compression on.
     pub(crate) fn sizes(&self) -> (u64, u64) {
         (self.sizes.plain.load(Relaxed), self.sizes.kept.load(Relaxed))
     }

@@ -1,8 +1,9 @@
-//! One shard: the records of consecutive ranges, under one lock. Everything here runs with the lock held.
+//! A shard: the records of consecutive ranges, under one lock. All its methods run with that lock held.
 //!
-//! Invariant: a slot in use is in the index and tag sets of its space, and counted by its range, its space and the budgets;
-//! it is in a list of its pool, and in the wheel if it has a deadline, while this node is the primary that orders the
-//! end of its range's records (`RangeState::is_listed`). The ways in and out are in `link`, what makes effects of them in `order`.
+//! Invariant: every used slot is in its space's index and tag sets, and is counted by its range, its space and the
+//! budgets. While this node orders the range's evictions and expiries (`RangeState::is_listed`), the slot is also in an
+//! eviction list and, if it has a deadline, in the timing wheel. `link` maintains this invariant, and `order` turns the
+//! changes into effects.
 
 use std::sync::{
     Arc,
@@ -28,7 +29,7 @@ use crate::{
     seal::Sealer,
 };
 
-/// What all shards share.
+/// The node-wide state that all shards share.
 #[derive(Debug)]
 pub(crate) struct Shared {
     pub range_bits: u32,
@@ -43,52 +44,56 @@ pub(crate) struct Shared {
     pub cpu_clock: fn() -> std::time::Duration,
     /// The last result of `TIME` in a script, in microseconds since 1970.
     pub script_time_us: AtomicU64,
-    /// Everything the node holds.
+    /// The node's total usage and limits.
     pub total: Budget,
-    /// Order of all accesses; see [`Shared::tick`].
+    /// The logical clock that orders all accesses; see [`Shared::tick`].
     pub ticks: AtomicU64,
-    /// Nothing on the node is due before; lowered by every insert, raised by sweeps.
+    /// A lower bound on the node's earliest expiry. Inserts lower it, and sweeps raise it.
     pub next_due: NextDue,
     pub ranges: Ranges,
-    /// Ranges whose records are in the lists of eviction. Written under their shards' locks. Relaxed: a mere count.
+    /// The number of ranges whose records are in the eviction lists. It is changed under the shards' locks and read as
+    /// a hint, with relaxed ordering.
     pub listed_ranges: AtomicU64,
     pub dropped: Dropped,
     pub local: Local,
     pub dirty: Dirty,
-    /// Set with the first record in two tiers, and with a config that makes such; so that nobody else pays for them. Relaxed: who does
-    /// not see it yet came before.
+    /// Set by the first two-tier record or configuration, so that other workloads skip the tiering checks. Relaxed
+    /// ordering is enough: a thread that does not see the flag yet is ordered before that record.
     pub has_tiers: AtomicBool,
     pub loads: Loads,
     pub stored_replies: StoredReplies,
     pub fences: Fences,
-    /// Items taken in beyond the limits, ever, because nothing could go; see `Plan::overdraw`. Relaxed: a mere count.
+    /// The total number of items that were accepted beyond the limits; see `Plan::overdraw`. It is only a statistic.
     pub overdrawn_items: AtomicU64,
-    /// Bytes of them.
+    /// The total bytes that were accepted beyond the limits.
     pub overdrawn_bytes: AtomicU64,
 }
 
 impl Shared {
-    /// The place of an access in the order of all accesses of the node. Taken under the shard's lock, so that a shard's
-    /// accesses have ascending ticks, and before the record is looked up: the atomic operation would hold up the loads
-    /// after it, which so overlap with the lookup's.
+    /// Returns the next value of the node's logical access clock.
+    ///
+    /// Callers take it under the shard's lock, so that a shard's accesses have ascending ticks. They take it before the
+    /// lookup, because an atomic operation in the middle would stall the loads that could otherwise overlap with the
+    /// lookup's.
     pub(crate) fn tick(&self) -> u64 {
         self.ticks(1)
     }
 
-    /// The first of so many places, for reads of several shards. Others may have got later ones under a shard's lock before: lists put up
-    /// with that.
+    /// Reserves `count` consecutive ticks for reads in several shards, and returns the first. Other threads may use
+    /// later ticks in a shard first, which the eviction lists tolerate.
     pub(crate) fn ticks(&self, count: u64) -> u64 {
         self.ticks.fetch_add(count, Relaxed)
     }
 
-    /// Whether a backend still has a row of a record that is gone. The row has to be removed before the key is written to memory alone.
+    /// Returns whether a backend still has the row of a removed record. That row must be deleted before the key is
+    /// written to memory alone.
     pub(crate) fn has_row_to_remove(&self, info: &SpaceInfo, hash: u64) -> bool {
         let location = RecordLocation { namespace: info.namespace, backend: info.backend, hash };
         self.has_tiers.load(Relaxed) && self.dropped.has(info.backend, location)
     }
 }
 
-/// See the module.
+/// The records and replication state of consecutive ranges. `parts` has one entry for each range.
 #[derive(Debug)]
 pub(crate) struct Shard {
     first_range: usize,
@@ -100,23 +105,24 @@ pub(crate) struct Shard {
     pub(crate) claims: Claims,
     pub(crate) holds: Holds,
     pub(crate) key_waits: KeyWaits,
-    /// Where the wipe of a lost range goes on.
+    /// The position at which the current wipe continues.
     pub(crate) wipe: Wipe,
-    /// Nothing of this shard is due before.
+    /// A lower bound on this shard's earliest expiry.
     pub next_due: u64,
-    /// Most slots that one hold of the lock has looked at for expiry or a walk, and how many such holds there were.
+    /// The most slots that an expiry or a walk has examined in one lock acquisition, and the number of such
+    /// acquisitions.
     #[cfg(test)]
     pub looks: (u32, u32),
 }
 
-/// A place in the walk over the records of one range in all spaces.
+/// The position of a wipe, which frees one range's records in all spaces.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Wipe {
-    /// Place of the range in its shard.
+    /// The range's index in its shard.
     pub(crate) range: usize,
-    /// Number of the space.
+    /// The number of the space that is being scanned.
     pub(crate) space: usize,
-    /// Hash in it.
+    /// The next hash to scan in that space.
     pub(crate) hash: u64,
 }
 
@@ -142,29 +148,29 @@ impl Shard {
         }
     }
 
-    /// Tests bound what one hold of the lock does by what is noted here.
+    /// Records how many slots one lock acquisition has examined, so that tests can check the bound.
     #[cfg(test)]
     pub(crate) fn note_looks(&mut self, slots: u32) {
         self.looks = (self.looks.0.max(slots), self.looks.1 + 1);
     }
 
-    /// The place in `parts` of the range of a hash of this shard.
+    /// Returns the index in `parts` of the range that contains `hash`, which must belong to this shard.
     pub(crate) fn part_index(&self, shared: &Shared, hash: u64) -> usize {
         (hash >> (64 - shared.range_bits)) as usize - self.first_range
     }
 
-    /// The same for any hash; `None`: it is of another shard.
+    /// Returns the index in `parts` of the range that contains `hash`, or `None` if it belongs to another shard.
     pub(crate) fn part_checked(&self, shared: &Shared, hash: u64) -> Option<usize> {
         let part = ((hash >> (64 - shared.range_bits)) as usize).checked_sub(self.first_range)?;
         (part < self.parts.len()).then_some(part)
     }
 
-    /// The same, for a range of this shard.
+    /// Returns the index in `parts` of a range of this shard.
     pub(crate) fn part_of(&self, id: RangeId) -> usize {
         usize::from(id.0) - self.first_range
     }
 
-    /// The shard's part of a space, made at its first use.
+    /// Returns the shard's part of a space, creating it on first use.
     #[inline]
     pub(crate) fn space(&mut self, shared: &Shared, info: &SpaceInfo) -> &mut Space {
         let number = usize::from(info.number);
@@ -183,43 +189,43 @@ impl Shard {
         self.spaces[number] = Some(Box::new(Space::new(info, shared.shard_bits)));
     }
 
-    /// The shard's part of the space with this number, if it has one.
+    /// Returns the shard's part of the space with this number, if it exists.
     pub(crate) fn space_at(&self, number: u16) -> Option<&Space> {
         self.spaces.get(usize::from(number))?.as_deref()
     }
 
-    /// The generation of a space, as the shard has it.
+    /// Returns a space's generation in this shard, which may be newer than that of `info`.
     pub(crate) fn generation(&self, info: &SpaceInfo) -> Generation {
         self.space_at(info.number).map_or(info.generation, |space| space.generation)
     }
 
-    /// The slot of a key, whatever its time and generation.
+    /// Returns a key's slot, even if its record has expired or was cleared.
     pub(crate) fn find(&self, number: u16, hash: u64, key: &[u8]) -> Option<u32> {
         self.space_at(number)?.index.find(&self.slots, hash, key)
     }
 
-    /// The slot of a key's record of the current generation, even if its time is over.
+    /// Returns a key's slot if its record belongs to the current generation, even if it has expired.
     pub(crate) fn find_current(&self, number: u16, hash: u64, key: &[u8]) -> Option<u32> {
         self.find(number, hash, key).filter(|at| !self.is_stale(self.slots.get(*at)))
     }
 
-    /// True when a slot holds a record of its space's current generation whose time is not over.
+    /// Returns whether a slot's record is neither cleared nor expired.
     pub(crate) fn is_live(&self, slot: &Slot, now_ms: u64) -> bool {
         !self.is_stale(slot) && !slot.is_due(now_ms)
     }
 
-    /// The same of one that may be past its time, as long as it is kept for those who take it.
+    /// Returns whether a slot's record is live or within its stale window.
     pub(crate) fn is_kept(&self, slot: &Slot, now_ms: u64) -> bool {
         !self.is_stale(slot) && (!slot.is_due(now_ms) || slot.end_ms() > now_ms)
     }
 
-    /// True when a slot holds a record of an older generation of its space.
+    /// Returns whether a slot's record belongs to a cleared generation of its space.
     pub(crate) fn is_stale(&self, slot: &Slot) -> bool {
         let space = self.spaces[usize::from(slot.space)].as_ref();
         space.is_none_or(|space| space.ordinal != slot.generation())
     }
 
-    /// An access: the record becomes the last to go, as far as its policy cares.
+    /// Reports an access to a record to its eviction policy.
     pub(crate) fn touch(&mut self, at: u32, tick: u64) {
         let slot = self.slots.get(at);
         let space = self.spaces[usize::from(slot.space)].as_ref().expect("a used slot's space is there");
@@ -227,7 +233,7 @@ impl Shard {
         self.lists.touch(&mut self.slots, pool, at, tick);
     }
 
-    /// Notes whether a range's records are in the lists of eviction.
+    /// Records whether a range's records are in the eviction lists.
     pub(crate) fn set_listed(&mut self, shared: &Shared, part: usize, is_listed: bool) {
         match (std::mem::replace(&mut self.parts[part].is_listed, is_listed), is_listed) {
             (false, true) => _ = shared.listed_ranges.fetch_add(1, Relaxed),
@@ -236,17 +242,17 @@ impl Shard {
         }
     }
 
-    /// Lowest hash of the shard.
+    /// Returns the shard's lowest hash.
     pub(crate) fn first_hash(&self, shared: &Shared) -> u64 {
         (self.first_range as u64) << (64 - shared.range_bits)
     }
 
-    /// Highest hash of the shard.
+    /// Returns the shard's highest hash.
     pub(crate) fn last_hash(&self, shared: &Shared) -> u64 {
         self.first_hash(shared) | u64::MAX.checked_shr(shared.shard_bits).unwrap_or(0)
     }
 
-    /// Lowest and highest hash of a part.
+    /// Returns the lowest and the highest hash of the range at index `part`.
     pub(crate) fn hashes_of(&self, shared: &Shared, part: usize) -> (u64, u64) {
         let first = ((self.first_range + part) as u64) << (64 - shared.range_bits);
         (first, first | (u64::MAX >> shared.range_bits))

@@ -1,4 +1,5 @@
-//! A *space* is a (namespace, backend): what the whole node knows of it, and a shard's part of it.
+//! A *space* is one namespace on one backend. [`SpaceInfo`] is its node-wide configuration, and [`Space`] is its data
+//! in one shard.
 
 use std::{
     collections::VecDeque,
@@ -25,15 +26,15 @@ use crate::{
     records::{Block, Index, ORDINAL_MAX, Slot, Tags},
 };
 
-/// Clears that a shard remembers the counts of.
+/// The number of recent clears for which a shard keeps the count of removed records.
 const CLEARS_KEPT: usize = 16;
-/// Length of the windows that rates are counted in.
+/// The length of the windows in which rates are measured.
 const WINDOW_MS: u64 = 10_000;
 
-/// A space as one state of the cluster has it; a new state makes a new one.
+/// A space's configuration in one view. Every new view creates a new instance.
 #[derive(Debug)]
 pub(crate) struct SpaceInfo {
-    /// Its number in every shard.
+    /// The space's index in every shard's `spaces`.
     pub number: u16,
     pub namespace: NamespaceId,
     pub backend: Backend,
@@ -41,19 +42,19 @@ pub(crate) struct SpaceInfo {
     pub config: CacheConfig,
     pub sealing: Sealing,
     pub pool: Arc<Pool>,
-    /// See the type; `None`: it always had this one.
+    /// The space's previous pool, or `None` if its pool has never changed.
     pub former: Option<Arc<Former>>,
-    /// What the namespace may hold here; `None`: it has no quota.
+    /// This node's share of the namespace's quota, if it has one.
     pub allowance: Option<Arc<Allowance>>,
-    /// Copies answer no reads of it, because it is being cleared.
+    /// Whether replica reads are suspended, because a clear of the space is in progress.
     pub is_silent: bool,
-    /// Set before the shards are told that the namespace is gone, read under their locks: a write that planned with the old
-    /// state cannot slip in afterwards. Shared by all infos of one number.
+    /// Whether the namespace has been removed. It is set before the shards are cleared and read under their locks, so a
+    /// write that uses an old view cannot slip in afterwards. All views of the space share it.
     pub is_removed: Arc<AtomicBool>,
 }
 
 impl SpaceInfo {
-    /// What names the space.
+    /// Returns the namespace and backend that identify the space.
     pub(crate) fn key(&self) -> (NamespaceId, Backend) {
         (self.namespace, self.backend)
     }
@@ -62,7 +63,7 @@ impl SpaceInfo {
         self.is_removed.load(Relaxed)
     }
 
-    /// Time that a record lives that is written now with this one; `None`: for ever.
+    /// Resolves a requested TTL to milliseconds from `now`. Returns `None` if the record does not expire.
     pub(crate) fn ttl_ms(&self, ttl: Ttl, now: Now) -> Option<u64> {
         match ttl {
             Ttl::ThenStale { ttl_ms: Some(ttl), .. } => Some(ttl),
@@ -74,7 +75,8 @@ impl SpaceInfo {
             Ttl::Millis(ttl) => Some(ttl),
             Ttl::Until(end_ms) => Some(end_ms.saturating_sub(now.wall_ms)),
             Ttl::Copied { until_ms, ttl_ms } => {
-                /// More than a copy takes from one node to another.
+                /// The largest difference at which the clocks count as agreeing. It exceeds the time that copying a
+                /// record between nodes takes.
                 const DIFFERENCE_MAX_MS: u64 = 3_000;
                 let do_clocks_agree = now.wall_ms.saturating_add(ttl_ms).abs_diff(until_ms) <= DIFFERENCE_MAX_MS;
                 Some(if do_clocks_agree { until_ms.saturating_sub(now.wall_ms) } else { ttl_ms })
@@ -82,17 +84,17 @@ impl SpaceInfo {
         }
     }
 
-    /// The strategy that governs a record.
+    /// Returns a record's effective strategy: its own, or else the space's.
     pub(crate) fn strategy(&self, own: Option<Strategy>) -> Strategy {
         own.unwrap_or(self.config.strategy)
     }
 }
 
-/// The pool that a space had before it got one of its own. Shared by all infos of the space since.
+/// The pool that a space used before it got its own. All later views of the space share this value.
 #[derive(Debug)]
 pub(crate) struct Former {
     pub pool: Arc<Pool>,
-    /// All records have followed. A hint for who looks for records to evict.
+    /// Whether all records have moved to the new pool. Eviction uses it as a hint to skip the old one.
     pub is_left: AtomicBool,
 }
 
@@ -102,54 +104,57 @@ impl Former {
     }
 }
 
-/// A shard's part of a space.
+/// The part of a space that lies in one shard.
 #[derive(Debug)]
 pub(crate) struct Space {
     pub namespace: NamespaceId,
     pub backend: Backend,
     pub index: Index,
     pub tags: Tags,
-    /// That of new records.
+    /// The pool for new records.
     pub pool: Arc<Pool>,
-    /// The one before it, if the space had records when it changed; those that did not [follow](Slot::has_changed_pool) yet are there.
+    /// The previous pool, if the space had records when its pool changed. It holds the records that have not
+    /// [moved](Slot::has_changed_pool) yet.
     pub former_pool: Option<Arc<Pool>>,
-    /// See [`SpaceInfo::allowance`].
+    /// This node's share of the namespace's quota, if it has one.
     pub allowance: Option<Arc<Allowance>>,
-    /// The config's strategy, as the shard has it.
+    /// The space's configured strategy, as far as this shard has applied it.
     pub strategy: Strategy,
-    /// Stamp of the records written now; others are stale.
+    /// The short number of the current generation, which is stored in each slot. Records with another ordinal have been
+    /// cleared.
     pub ordinal: u16,
     pub generation: Generation,
     pub tally: Tally,
     pub key_stats: KeyStats,
-    /// Records of older generations that are not freed yet.
+    /// The number of cleared records that have not been freed yet.
     pub stale: u64,
-    /// Until then, expired records may be kept: stale ones, or those whose removal has to wait. Monotonic milliseconds.
+    /// The monotonic time until which the space may contain expired records, because of their stale windows or deferred
+    /// removals.
     pub keeps_expired_until_ms: u64,
-    /// Where freeing records of older generations goes on.
+    /// The hash at which the freeing of cleared records continues.
     pub purge_from: u64,
     clears: VecDeque<Clear>,
 }
 
-/// One clear and what it removed.
+/// A recent clear, and the number of records that it has removed.
 #[derive(Debug)]
 struct Clear {
-    /// Ordinal of the generation that it ended.
+    /// The ordinal of the generation that the clear ended.
     ended: u16,
     generation: Generation,
     at_ms: u64,
-    /// Ranges of the shard, a bit each, whose primary this node was then: their records it counts, whoever leads them when they
-    /// are freed.
+    /// A bitmap of the shard's ranges that this node led at the time of the clear. It counts their records, even if
+    /// another node leads them when they are freed.
     led: Vec<u64>,
     removed: u64,
 }
 
-/// Counts of a shard's part of a space.
+/// The counters of one space in one shard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Tally {
-    /// Records of the current generation, due ones not yet freed included.
+    /// The number of records of the current generation, including expired ones that have not been freed yet.
     pub items: u64,
-    /// Bytes charged to them.
+    /// The bytes that those records are charged.
     pub bytes: u64,
     pub hits: u64,
     pub misses: u64,
@@ -158,21 +163,21 @@ pub(crate) struct Tally {
     pub evictions: u64,
     pub expired: u64,
     pub invalidated: u64,
-    /// The evictions, by what made them necessary.
+    /// The numbers of evictions, by cause.
     pub causes: EvictionCauses,
     ops: Window,
     evicted: Window,
 }
 
-/// Counts events, in all and in windows of ten seconds.
+/// Counts events in total and in windows of ten seconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Window {
     total: u64,
-    /// When the present window ends.
+    /// The end of the current window.
     ends_ms: u64,
-    /// The total when it began.
+    /// The value of `total` at the start of the current window.
     before: u64,
-    /// Events of the window before.
+    /// The number of events in the previous window.
     last: u64,
 }
 
@@ -198,32 +203,33 @@ impl Space {
         }
     }
 
-    /// The list that a record of the space belongs to.
+    /// Returns the eviction list for the record in a slot.
     pub(crate) fn list_of(&self, slot: &Slot) -> usize {
         self.list_for(slot.bytes(), slot.deadline_ms() != 0)
     }
 
-    /// The same of one that is on its way into its slot.
+    /// Returns the eviction list for a record that is not in a slot yet.
     pub(crate) fn list_for(&self, block: &Block, expires: bool) -> usize {
         list_for(block, expires, block.strategy().unwrap_or(self.strategy))
     }
 
-    /// The pool that a record is in.
+    /// Returns the pool that holds the record in a slot.
     pub(crate) fn pool_of(&self, slot: &Slot) -> &Arc<Pool> {
         self.pool_by(slot.has_changed_pool())
     }
 
-    /// The same, by [`Slot::has_changed_pool`].
+    /// Returns the pool for a record with this value of [`Slot::has_changed_pool`].
     pub(crate) fn pool_by(&self, has_changed: bool) -> &Arc<Pool> {
         self.former_pool.as_ref().filter(|_| !has_changed).unwrap_or(&self.pool)
     }
 
-    /// Whether a record has yet to follow its space to another pool.
+    /// Returns whether a record still has to move to the space's new pool.
     pub(crate) fn is_in_former_pool(&self, slot: &Slot) -> bool {
         self.former_pool.is_some() && !slot.has_changed_pool()
     }
 
-    /// Begins a new generation: all records become stale. The caller has freed the stale ones before the ordinals wrap.
+    /// Starts a new generation, which hides all existing records. The caller must free all cleared records before the
+    /// ordinal wraps around.
     pub(crate) fn clear(&mut self, generation: Generation, led: Vec<u64>, now_ms: u64) {
         self.clears.push_back(Clear { ended: self.ordinal, generation, at_ms: now_ms, led, removed: 0 });
         if self.clears.len() > CLEARS_KEPT {
@@ -245,27 +251,29 @@ impl Space {
         self.key_stats.read(hash, key, is_hit);
     }
 
-    /// Counts a read at another copy.
+    /// Counts a read at a replica other than the primary.
     pub(crate) fn count_copy_read(&mut self, key: &[u8], is_hit: bool, now_ms: u64) {
         self.tally.read(is_hit, now_ms);
         self.key_stats.read_at_copy(key, is_hit);
     }
 
-    /// Counts a write that stored something.
+    /// Counts a write that stored a record.
     #[inline(always)]
     pub(crate) fn count_set(&mut self, hash: u64, key: &[u8], now_ms: u64) {
         self.tally.set(now_ms);
         self.key_stats.write(hash, key);
     }
 
-    /// Counts a deletion, of a record that was there or was not.
+    /// Counts a delete, whether or not it found a record.
     pub(crate) fn count_delete(&mut self, hash: u64, key: &[u8], found: bool, now_ms: u64) {
         self.tally.delete(found, now_ms);
         self.key_stats.write(hash, key);
     }
 
-    /// Notes that a stale record was freed, and counts it where its range's primary was at the clear. `part`: the range's place in
-    /// the shard. Of clears that are forgotten nobody asks any more.
+    /// Accounts for a cleared record that has been freed. `part` is the index of its range in the shard.
+    ///
+    /// Only the node that led the range at the time of the clear counts the record as removed or expired. Records of
+    /// clears that are no longer tracked are not counted.
     pub(crate) fn purged(&mut self, ordinal: u16, deadline_ms: u64, part: usize) {
         self.stale -= 1;
         let clear = self.clears.iter_mut().rev().find(|clear| clear.ended == ordinal);
@@ -279,8 +287,8 @@ impl Space {
         }
     }
 
-    /// Records freed so far by the clear which began `generation`, or by the one that it was merged into because the node
-    /// learned of both at once.
+    /// Returns the number of records freed so far by the clear that started `generation`. If the node applied several
+    /// clears at once, they share one count.
     pub(crate) fn removed_by(&self, generation: Generation) -> u64 {
         self.clears.iter().find(|clear| clear.generation >= generation).map_or(0, |clear| clear.removed)
     }
@@ -308,18 +316,18 @@ impl Tally {
         self.evicted.count(now_ms);
     }
 
-    /// Reads and writes in the last full ten seconds.
+    /// Returns the number of operations in the last complete ten-second window.
     pub(crate) fn ops_10s(&self, now_ms: u64) -> u64 {
         self.ops.last_full(now_ms)
     }
 
-    /// What use over time is made from.
+    /// Returns the counters from which the usage history is derived.
     pub(crate) fn totals(&self) -> Totals {
         let Self { hits, misses, sets, deletes, evictions, expired, .. } = *self;
         Totals { operations: self.ops.total, hits, misses, sets, deletes, evictions, expired }
     }
 
-    /// Evictions in the last full ten seconds.
+    /// Returns the number of evictions in the last complete ten-second window.
     pub(crate) fn evictions_10s(&self, now_ms: u64) -> u64 {
         self.evicted.last_full(now_ms)
     }

@@ -12,14 +12,14 @@ use super::range::record::Record;
 /// How a staged record differs from the one that it was copied from.
 #[derive(Clone, Debug, Default)]
 pub(crate) enum Difference {
-    /// It does not differ.
+    /// The record is unchanged.
     #[default]
     None,
     /// Only its TTL and the members with these names may differ. The names are packed as members without values.
     Members(Vec<u8>),
-    /// It is the same item with another value.
+    /// The record is the same item with a different value.
     Value,
-    /// It is another item, or none.
+    /// The item has been replaced or removed.
     Whole,
 }
 
@@ -28,10 +28,10 @@ pub(crate) enum Difference {
 pub(crate) struct Staged {
     /// The version of the live record that it was copied from; `None` if the key was missing.
     pub base: Option<Version>,
-    /// The record as it is now; `None` if the key is missing.
+    /// The record with the changes so far, or `None` if the key is missing.
     pub record: Option<Record>,
     pub difference: Difference,
-    /// The names of the changes, if programs have given any.
+    /// The event names of the changes, for the change feed, if programs have given any.
     pub names: EventNames,
     /// Whether the last write removed a missing key, which is no change.
     pub is_missed: bool,
@@ -43,12 +43,13 @@ impl Staged {
         Self { base, record, difference: Difference::None, names: EventNames::default(), is_missed: false }
     }
 
-    /// Whether applying it makes an effect.
+    /// Returns whether committing the staged record would create an effect.
     pub(crate) fn has_effect(&self) -> bool {
         !matches!(self.difference, Difference::None) && (self.base.is_some() || self.record.is_some())
     }
 
-    /// The version that conditions are checked against. A staged write has none yet, and gets one that no client can have seen.
+    /// Returns the version that conditions are checked against. A staged write has no version yet, so it gets one that
+    /// no client can have seen.
     pub(crate) fn version(&self) -> Option<Version> {
         let is_unchanged = matches!(self.difference, Difference::None);
         self.record.as_ref().map(|_| self.base.filter(|_| is_unchanged).unwrap_or_default())
@@ -60,7 +61,7 @@ impl Staged {
         (self.record, self.difference) = (record, Difference::Whole);
     }
 
-    /// Names the last write for the change feed.
+    /// Adds the event names of the last write, unless that write changed nothing.
     pub(crate) fn add_names(&mut self, names: EventNames) {
         if !std::mem::take(&mut self.is_missed) {
             self.names = self.names.then(names);
@@ -84,7 +85,8 @@ impl Staged {
         }
     }
 
-    /// One edit that turns the base into the staged structure, for replicas. `None`: they need the whole record.
+    /// Returns a single edit that turns the base into the staged structure, or `None` if the replicas need the whole
+    /// record.
     pub(crate) fn edit(&self) -> Option<Edit<'_>> {
         let (Difference::Members(packed), Some(record)) = (&self.difference, &self.record) else { return None };
         let (structure, mut edit) = (record.block.structure()?, Edit::new(record.block.data_type()));

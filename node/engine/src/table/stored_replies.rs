@@ -1,8 +1,8 @@
-//! The parts of responses that a retry needs, and that do not fit into a range's table of results: the record that a swap replaced, and the
-//! reply of a program.
+//! The parts of responses that a retry needs, but that are too large for a range's table of results: the record that a
+//! swap replaced, and the reply of a program.
 //!
-//! They are kept in one table per node, with a budget in bytes. Every request says which operations its router has responses to, so the table
-//! holds little more than the responses that are on their way.
+//! They are kept in one table per node, with a budget in bytes. Every request states which responses its router has
+//! received, so the table holds little more than the responses in flight.
 
 use std::{
     collections::BTreeMap,
@@ -15,23 +15,26 @@ use ringhold_model::{NamespaceId, OpId, RouterId, wire::Fault};
 
 use super::outcome::Item;
 
-/// Most bytes kept, as charged, apart from each namespace's own share. A swap beyond it is refused before it is applied:
-/// to forget an open one could answer it wrongly.
+/// The table's budget in charged bytes, not counting each namespace's guaranteed share. A swap that exceeds it is
+/// refused before it is applied, because dropping an entry could give a retry the wrong response.
 pub(crate) const KEPT_BYTES_MAX: u64 = 16 * 1024 * 1024;
 
-/// Bytes that a namespace can always have kept, whatever the others hold. Its first record is kept whatever its size.
+/// The bytes that a namespace can always store, regardless of other namespaces. Its first entry is accepted whatever
+/// its size.
 const SHARE_BYTES: u64 = 256 * 1024;
 
-/// How often old ones are looked for to make room: it takes a look at all.
+/// The shortest interval between scans for abandoned entries, because each scan visits the whole table.
 const LOOK_EVERY_MS: u64 = 1_000;
-/// Longer than a request takes. What is kept for longer has no caller any more: its router is gone, or sent nothing since.
+/// The age at which an entry counts as abandoned. No request takes this long, so its router is gone or idle.
 const OPEN_MAX_MS: u64 = 10_000;
 
-/// Records and replies that are kept to answer retries. Locked within a shard's lock, for the time of a lookup.
+/// The records and replies that are stored for retries. The lock may be taken under a shard's lock, and is held only
+/// briefly.
 #[derive(Debug, Default)]
 pub(crate) struct StoredReplies {
     table: Mutex<Table>,
-    /// Records in the table, so that frames look into it only when it holds something. Written under the lock.
+    /// The number of entries, so that requests can skip the lock while the table is empty. It is written under the
+    /// lock.
     kept: AtomicUsize,
 }
 
@@ -41,7 +44,7 @@ struct Table {
     bytes: u64,
     /// The bytes of each namespace that has any.
     shares: BTreeMap<NamespaceId, u64>,
-    /// When it was last looked for old ones to make room.
+    /// The time of the last scan for abandoned entries.
     looked_at_ms: u64,
 }
 
@@ -60,10 +63,10 @@ enum Content {
 }
 
 impl StoredReplies {
-    /// Keeps the record that the swap `id` is about to replace.
+    /// Stores the record that the swap `id` is about to replace.
     ///
     /// # Errors
-    /// `Overloaded` when too much is kept for swaps without an answer.
+    /// `Overloaded` if the table is full.
     pub(crate) fn keep(
         &self,
         id: OpId,
@@ -102,7 +105,7 @@ impl StoredReplies {
         fits
     }
 
-    /// The record that the swap `id` replaced.
+    /// Returns the record that the swap `id` replaced.
     pub(crate) fn replaced_by(&self, id: OpId) -> Option<Item> {
         match &self.table.lock().items.get(&id)?.content {
             Content::Replaced(item) => Some(item.clone()),
@@ -110,7 +113,7 @@ impl StoredReplies {
         }
     }
 
-    /// The sealed reply of the program `id`, with its namespace.
+    /// Returns the sealed reply of the program `id`, with its namespace.
     pub(crate) fn reply_of(&self, id: OpId) -> Option<(NamespaceId, Bytes)> {
         match self.table.lock().items.get(&id)? {
             Kept { namespace, content: Content::Reply(reply), .. } => Some((*namespace, reply.clone())),
@@ -118,7 +121,7 @@ impl StoredReplies {
         }
     }
 
-    /// The router has the answers to all its operations below `lowest_open`.
+    /// Drops the entries of a router's operations below `lowest_open`, for which it has received responses.
     pub(crate) fn answered(&self, router: RouterId, lowest_open: u64) {
         if self.kept.load(Relaxed) > 0 {
             let mut table = self.table.lock();
@@ -127,7 +130,7 @@ impl StoredReplies {
         }
     }
 
-    /// Forgets what was kept since before `since_ms`, longer than any deadline.
+    /// Drops the entries that were stored before `since_ms`, which must be further back than any request timeout.
     pub(crate) fn forget_old(&self, since_ms: u64) {
         let mut table = self.table.lock();
         table.forget_old(since_ms);

@@ -1,5 +1,4 @@
-//! What the engine takes from the replicated state: which spaces there are, how they are configured, who shares a limit,
-//! and what this node is to each range.
+//! The engine's view of the cluster state: the spaces, their configurations, and the pools whose limits they share.
 
 use std::sync::{
     Arc,
@@ -20,53 +19,55 @@ use super::{
 };
 use crate::{policy::Pool, records::Budget};
 
-/// Most items that the cluster counts in for itself, on one node, beside the limits of the configuration.
+/// The most items per node in the cluster's internal namespace. They do not count towards the configured limits.
 const OWN_ITEMS_MAX: u64 = 100_000;
-/// One state of the cluster, ready for use by operations. Replaced as a whole.
+/// One cluster state, prepared for use by operations. It is immutable and replaced atomically.
 #[derive(Debug)]
 pub(crate) struct View {
-    /// `applied` of the state.
+    /// The applied index of the cluster state.
     pub index: u64,
-    /// Ascending by namespace and backend.
+    /// All spaces, sorted by namespace and backend.
     pub spaces: Vec<Arc<SpaceInfo>>,
-    /// All pools that the node's total counts, the default one first.
+    /// The pools that count towards the node's limits, with the default pool first.
     pub pools: Vec<Arc<Pool>>,
-    /// The pools of what backends outside keep.
+    /// The pools that do not count towards the node's limits: those of external backends and of the internal namespace.
     pub outside: Vec<Arc<Pool>>,
-    /// The namespaces with a reservation, ascending by the numbers of their pools.
+    /// The namespaces with a reservation, sorted by pool number.
     pub reserved: Vec<Reserved>,
-    /// Ranges of which this node has a replica or is the primary.
+    /// The number of ranges of which this node is a member.
     pub held_ranges: u64,
-    /// In-sync members without which nothing is written.
+    /// The fewest in-sync members that a range needs to accept writes.
     pub min_in_sync: u8,
-    /// What all nodes can do.
+    /// The cluster's feature level.
     pub level: FeatureLevel,
-    /// Place of the space that is looked at first when one is searched.
+    /// The index in `spaces` of the default namespace's memory space, which lookups try first.
     usual: usize,
 }
 
 /// A namespace with a reservation.
 #[derive(Debug)]
 pub(crate) struct Reserved {
-    /// Its space in memory, which has a pool of its own.
+    /// The namespace's memory space, which has its own pool.
     pub info: Arc<SpaceInfo>,
     pub reservation: Reservation,
 }
 
-/// Hands out the numbers of spaces and pools. Written by `apply_view` and by the chores that retire numbers, one at a time.
+/// Builds views, and assigns the numbers of spaces and pools. Only `apply_view` and the maintenance step change it,
+/// under its lock.
 #[derive(Debug)]
 pub(crate) struct Registry {
     shards: usize,
     default_pool: Arc<Pool>,
-    /// The pools of the namespace `default` on backends outside, by [`Backend`] as a number.
+    /// The shared pool of each external backend, which the namespace `default` configures. It is indexed by
+    /// [`Backend`].
     outside: Vec<Arc<Pool>>,
-    /// Spaces whose namespace is gone and whose records are being freed.
+    /// The spaces of removed namespaces whose records are still being freed.
     pub retiring: Vec<Arc<SpaceInfo>>,
     spaces: Numbers,
     pools: Numbers,
 }
 
-/// Small numbers that are used again.
+/// An allocator of small numbers that reuses freed ones.
 #[derive(Debug, Default)]
 struct Numbers {
     next: u16,
@@ -75,7 +76,7 @@ struct Numbers {
 
 impl View {
     pub(crate) fn space(&self, namespace: NamespaceId, backend: Backend) -> Option<&Arc<SpaceInfo>> {
-        // Mostly it is that of memory in the namespace `default`.
+        // Most requests use the memory backend of the namespace `default`.
         let usual = self.spaces.get(self.usual).filter(|info| info.key() == (namespace, backend));
         usual.or_else(|| {
             let at = self.spaces.binary_search_by_key(&(namespace, backend), |info| info.key()).ok()?;
@@ -83,7 +84,7 @@ impl View {
         })
     }
 
-    /// The number of a space whose own limit is reached, and the pools that hold its records. `None`: there is no such space.
+    /// Returns a space's number and the pools that hold its records, or `None` if there is no such space.
     pub(crate) fn pools_of_space(&self, (namespace, backend): (NamespaceId, Backend)) -> Option<(u16, Vec<Arc<Pool>>)> {
         let info = self.space(namespace, backend)?;
         let former = info.former.iter().filter(|former| !former.is_left.load(Relaxed)).map(|former| &former.pool);
@@ -115,7 +116,7 @@ impl Registry {
         }
     }
 
-    /// No shard holds anything of a retired space any more: its numbers may be used again.
+    /// Frees the numbers of a removed space and its pool for reuse. No shard may hold any of its records.
     pub(crate) fn retire(&mut self, info: &SpaceInfo) {
         self.spaces.free.push(info.number);
         if self.is_own(&info.pool) {
@@ -143,7 +144,7 @@ impl Registry {
                 let inherited = default.and_then(|default| state.configs.get(&(default, backend)));
                 let config = own.or(inherited).map_or_else(CacheConfig::default, |record| record.config.clone());
                 let known = old.space(namespace, backend);
-                // What a backend outside keeps is not in memory: each has a limit of its own.
+                // Values in an external backend use no memory, so each backend has its own limits.
                 let is_outside = backend != Backend::Memory;
                 let shared = if is_outside { &self.outside[backend as usize] } else { &self.default_pool }.clone();
                 let is_default = Some(namespace) == default;
@@ -153,7 +154,8 @@ impl Registry {
                 }
                 let has_limits = own.is_some() && !is_default;
                 let reservation = state.reservations.get(&namespace).copied().filter(|_| !is_outside);
-                // Records change pools only once, so a pool stays after the reservation that it was made for.
+                // Records can change pools only once, so a space keeps its own pool even after its reservation has
+                // ended.
                 let pool = if has_limits || reservation.is_some() || known.is_some_and(|known| self.is_own(&known.pool))
                 {
                     let pool = self.own_pool(known, !is_outside);
@@ -197,7 +199,8 @@ impl Registry {
         view
     }
 
-    /// Where the cluster counts for itself: in a pool that leaves the room of the users' items alone.
+    /// Builds the space for the cluster's internal counters. It has its own pool, so that it takes no room from users'
+    /// items.
     fn own_space(&mut self, old: &View, pools: &mut Vec<Arc<Pool>>) -> SpaceInfo {
         let (namespace, backend) = (OWN_NAMESPACE, Backend::Memory);
         let config = CacheConfig { max_items: OWN_ITEMS_MAX, max_memory: 0, ..CacheConfig::default() };
@@ -221,7 +224,7 @@ impl Registry {
         }
     }
 
-    /// Whether a pool belongs to one space alone.
+    /// Returns whether a pool belongs to a single space.
     fn is_own(&self, pool: &Arc<Pool>) -> bool {
         pool.budget.is_some() && !self.outside.iter().any(|shared| Arc::ptr_eq(shared, pool))
     }

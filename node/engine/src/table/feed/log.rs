@@ -9,15 +9,15 @@ use ringhold_model::wire::{ChangeEvent, Fault};
 
 /// The most readers of one log. Each router worker is one, and so is each listener while it catches up.
 const READERS_MAX: usize = 4_096;
-/// A reader that has not asked for this long has gone.
+/// A reader that has not polled for this long is forgotten.
 const READER_SILENCE_MS: u64 = 3_000;
-/// A page takes no more entries once it has this many bytes.
+/// The most bytes of entries in one page.
 const PAGE_BYTES: usize = 256 * 1024;
 
-/// An event with its stamp.
+/// An event with its feed index.
 pub(super) type Entry = (u64, ChangeEvent);
 
-/// The approximate memory use of an entry.
+/// Returns the approximate memory use of an entry.
 pub(super) fn entry_bytes(event: &ChangeEvent) -> usize {
     size_of::<Entry>() + event.key.len() + 16
 }
@@ -27,10 +27,10 @@ pub(super) struct Log {
     entries: VecDeque<Entry>,
     /// The offset of the first entry.
     first: u64,
-    /// The log has all of this node's changes with this stamp or a higher one.
+    /// The feed index from which the log has all of this node's changes.
     complete_from: u64,
     pub(super) bytes: usize,
-    /// The time at which it is dropped unless somebody reads it.
+    /// The time at which the log is dropped unless it is read again.
     pub(super) kept_until_ms: u64,
     readers: BTreeMap<u64, Reader>,
     /// Whether any reader has a waker.
@@ -50,7 +50,7 @@ impl Log {
         Self { entries, first, complete_from, bytes: 0, kept_until_ms, readers, has_waiting: false }
     }
 
-    /// The offset of the next entry.
+    /// Returns the offset that the next entry will get.
     pub(super) fn next_offset(&self) -> u64 {
         self.first + self.entries.len() as u64
     }
@@ -75,14 +75,15 @@ impl Log {
         }
     }
 
-    /// The offset at which a reader continues: its own, or that of the first entry with its stamp. `None`: entries are missing.
+    /// Returns the offset at which a reader continues: its own if that is still in the log, or else that of the first
+    /// entry at its feed index. Returns `None` if entries are missing.
     pub(super) fn resume_offset(&self, offset: Option<u64>, stamp: u64) -> Option<u64> {
         let by_stamp = || self.first + self.entries.partition_point(|(own, _)| *own < stamp) as u64;
         let kept = offset.filter(|offset| (self.first..=self.next_offset()).contains(offset));
         kept.or_else(|| (self.complete_from <= stamp).then(by_stamp))
     }
 
-    /// The entries for one response.
+    /// Returns one page of entries, starting at `offset`.
     pub(super) fn page_from(&self, offset: u64) -> Vec<Entry> {
         let mut bytes = 0;
         let fits = |(_, event): &&Entry| {
@@ -92,7 +93,7 @@ impl Log {
         self.entries.range((offset - self.first) as usize..).take_while(fits).cloned().collect()
     }
 
-    /// Notes how far a reader is, and has `waker` woken by the next entry or stamp.
+    /// Records a reader's position, and registers `waker` to be woken by the next entry or feed index.
     pub(super) fn note_reader(&mut self, id: u64, stamp: u64, waker: Option<&Waker>, now_ms: u64) -> Result<(), Fault> {
         if self.readers.len() >= READERS_MAX && !self.readers.contains_key(&id) {
             return Err(Fault::Overloaded);
@@ -106,7 +107,7 @@ impl Log {
         self.readers.retain(|_, reader| now_ms < reader.asked_at_ms + READER_SILENCE_MS);
     }
 
-    /// Whether every reader has all entries below this stamp.
+    /// Returns whether every reader has received all entries below this feed index.
     pub(super) fn is_read_until(&self, stamp: u64) -> bool {
         self.readers.values().all(|reader| reader.stamp >= stamp)
     }

@@ -1,10 +1,14 @@
 //! The node's part of the change feed: a bounded log of committed changes for each namespace that has listeners.
 //!
-//! Entries get the node's *stamp*. It rises to the feed index of a new cluster state once that state has been applied and all changes in the
-//! ranges that the node has handed over are committed. Changes that already belong to the new state are held back until then. So a former
-//! primary's changes of a range always have lower stamps than its successor's.
+//! Each entry is tagged with the node's *feed index*. That index rises to the one of a new cluster state only once the
+//! state has been applied and all changes in the ranges that the node has handed over are committed. Changes that
+//! already belong to the new state are held back until then. So a former primary's changes of a range always have lower
+//! feed indexes than its successor's (rule F2).
 //!
-//! The lock is taken within a shard's lock or alone.
+//! Only committed changes are logged (rule F1). If changes may have been lost, the logs are dropped, so that routers
+//! reset their listeners (rule F3).
+//!
+//! The feed's lock may be taken under a shard's lock, but not the other way round. Reading order: this file → `log`.
 
 mod log;
 
@@ -30,18 +34,20 @@ use self::log::{Log, entry_bytes};
 const LOG_BYTES_MAX: usize = if cfg!(test) { 64 * 1024 } else { 8 << 20 };
 /// The most bytes of all logs together. Beyond that, the largest log loses its oldest entries.
 const TOTAL_BYTES_MAX: usize = 4 * LOG_BYTES_MAX;
-/// The most logs. Listeners may name namespaces that do not exist.
+/// The most logs on a node. A limit is needed because listeners may name namespaces that do not exist.
 const LOGS_MAX: usize = 4_096;
 /// How long a log is kept after its last read.
 const KEPT_MS: u64 = 30_000;
-/// A node that joins a cluster logs all namespaces for this long. It may become a primary before the routers have first asked it.
+/// A node that joins a cluster logs all namespaces for this long, because it may become a primary before the routers
+/// first poll it.
 const JOIN_MS: u64 = 5_000;
 
-/// A change on its way into a log.
+/// A change that is waiting to be added to its namespace's log.
 #[derive(Debug)]
 pub(crate) struct Report {
     pub namespace: Arc<str>,
-    /// The lowest stamp that it may have: the log index of its epoch, of its generation and of its namespace.
+    /// The lowest feed index that the change may get: the highest of the Raft log indexes that started its epoch, its
+    /// generation and its namespace.
     pub stamp_min: u64,
     pub event: ChangeEvent,
 }
@@ -58,11 +64,11 @@ struct Logs {
     by_name: BTreeMap<Arc<str>, Log>,
     names: BTreeMap<NamespaceId, Arc<str>>,
     run: Incarnation,
-    /// Above every offset that any log of this run has had.
+    /// An offset above all that this incarnation has used in any log.
     unused_offset: u64,
     bytes: usize,
     stamp: u64,
-    /// The feed index of the state that is being applied, or was last.
+    /// The feed index of the newest cluster state, which may still be in the process of being applied.
     next_stamp: u64,
     is_applying: bool,
     /// The number of ranges that have changed their primary and still have uncommitted changes of this node.
@@ -72,24 +78,26 @@ struct Logs {
     /// Whether the node is the primary of any range.
     leads: bool,
     deposed_at: u64,
-    /// While the node is joining: until when, and from which stamp on no earlier process of this node made changes.
+    /// While the node is joining: the time until which it logs all namespaces, and the feed index from which no earlier
+    /// incarnation made changes.
     joining: Option<(u64, u64)>,
 }
 
 impl Feed {
-    /// Whether any namespace is logged. This is all that a write pays while nobody listens.
+    /// Returns whether any namespace is logged. Without listeners, this check is the feed's only cost for a write.
     #[inline(always)]
     pub(crate) fn is_recording(&self) -> bool {
         self.is_on.load(Relaxed)
     }
 
-    /// The name of a namespace, if its changes are logged.
+    /// Returns a namespace's name if its changes are logged.
     pub(crate) fn logged_name(&self, namespace: NamespaceId) -> Option<Arc<str>> {
         let logs = self.logs.lock();
         logs.names.get(&namespace).filter(|name| logs.joining.is_some() || logs.by_name.contains_key(*name)).cloned()
     }
 
-    /// Logs committed changes. `has_settled`: they are the last ones of a range that [`Feed::note_unsettled`] has counted.
+    /// Logs committed changes. `has_settled` means that they are the last ones of a range that [`Feed::note_unsettled`]
+    /// has counted.
     pub(crate) fn publish_reports(&self, reports: impl Iterator<Item = Report>, has_settled: bool) {
         let mut logs = self.logs.lock();
         reports.for_each(|report| logs.hold_or_append(report));
@@ -99,17 +107,19 @@ impl Feed {
         }
     }
 
-    /// Keeps the stamp from rising until the uncommitted changes of a range that has a new primary are published.
+    /// Keeps the feed index from rising until the uncommitted changes of a range with a new primary have been
+    /// published.
     pub(crate) fn note_unsettled(&self) {
         self.logs.lock().unsettled_ranges += 1;
     }
 
-    /// Drops all logs because changes cannot be reported. Their readers find entries missing.
+    /// Drops all logs because some changes cannot be reported. Their readers will detect the gap (rule F3).
     pub(crate) fn break_logs(&self) {
         self.logs.lock().drop_all();
     }
 
-    /// Called before a state is applied. Returns whether the node has been a primary until now, or is one from now on.
+    /// Prepares for a cluster state that is about to be applied. Returns whether the node leads any range in the old
+    /// state or in the new one.
     pub(crate) fn begin_state(&self, state: &ClusterState, me: NodeId, now_ms: u64) -> bool {
         let mut logs = self.logs.lock();
         logs.deposed_at = state.deposed_at.get(&me).copied().unwrap_or(0);
@@ -128,7 +138,7 @@ impl Feed {
         logs.leads
     }
 
-    /// Called after a state has been applied.
+    /// Completes [`Feed::begin_state`] after the state has been applied, and raises the feed index if possible.
     pub(crate) fn finish_state(&self, state: &ClusterState, me: NodeId) {
         let mut logs = self.logs.lock();
         logs.names.retain(|id, _| state.namespaces.contains_key(id));
@@ -136,7 +146,7 @@ impl Feed {
         logs.raise_stamp();
     }
 
-    /// Starts the log of a namespace if there is none, and notes its reader.
+    /// Starts a namespace's log if it has none, and registers the request's reader.
     pub(crate) fn open_log(&self, request: &ChangesRequest, now_ms: u64) -> Result<(), Fault> {
         let mut logs = self.logs.lock();
         if !logs.by_name.contains_key(&*request.namespace) {
@@ -151,14 +161,15 @@ impl Feed {
         log.note_reader(request.reader, request.stamp, None, now_ms)
     }
 
-    /// The end of a log, as a page without entries. `None` if the log has been dropped.
+    /// Returns the end of a log as an empty page, or `None` if the log has been dropped.
     pub(crate) fn log_end(&self, namespace: &str) -> Option<ChangesPage> {
         let logs = self.logs.lock();
         let first = LogCursor { run: logs.run, offset: logs.by_name.get(namespace)?.next_offset() };
         Some(ChangesPage { first, entries: Vec::new(), stamp: logs.stamp })
     }
 
-    /// The entries from the reader's position on; `None` if some are missing. With a `waker`, it is pending while there is no news.
+    /// Returns the entries from the reader's position on, or `None` if some are missing. With a `waker`, it returns
+    /// `Pending` while there is nothing new.
     pub(crate) fn read_log(
         &self,
         request: &ChangesRequest,
@@ -180,24 +191,24 @@ impl Feed {
         Poll::Ready(Some(ChangesPage { first, entries, stamp }))
     }
 
-    /// Whether the node is the primary of any range.
+    /// Returns whether the node is the primary of any range.
     pub(crate) fn has_primaries(&self) -> bool {
         self.logs.lock().leads
     }
 
-    /// Whether all readers have the changes of the ranges that the node has handed over.
+    /// Returns whether all readers have received the changes of the ranges that the node has handed over.
     pub(crate) fn is_drained(&self) -> bool {
         let logs = self.logs.lock();
         logs.by_name.values().all(|log| log.is_read_until(logs.deposed_at))
     }
 
-    /// The number of logs, and their bytes.
+    /// Returns the number of logs and their total bytes.
     pub(crate) fn log_sizes(&self) -> (usize, usize) {
         let logs = self.logs.lock();
         (logs.by_name.len(), logs.bytes)
     }
 
-    /// Drops the logs that nobody reads any more.
+    /// Drops the logs that have not been read recently, and the readers that have stopped polling.
     pub(crate) fn drop_unread_logs(&self, now_ms: u64) {
         if !self.is_recording() {
             return;
@@ -262,7 +273,8 @@ impl Logs {
             return;
         }
         let mut held = std::mem::take(&mut self.held);
-        // The sort is stable, and `stamp_min` never falls from one change of a key to the next.
+        // This keeps each key's changes in order, because the sort is stable and a key's minimum feed index never
+        // falls.
         held.sort_by_key(|report| report.stamp_min);
         held.into_iter().for_each(|report| self.append_report(report));
         (self.stamp, self.held_bytes) = (self.next_stamp, 0);

@@ -1,8 +1,8 @@
-//! How the keys of a shard's part of a space are used: cheap enough to be counted with every operation.
+//! Key usage statistics of one space in one shard: its hot keys, and its operations by key prefix.
 //!
-//! Bounded by constants whatever the keys are. Deliberately absent: figures of records (they are looked at when asked for,
-//! `walks::survey`), figures over time (made from the tallies a few times a minute, `timeline`), and any choice of what is
-//! evicted.
+//! They are cheap enough to update on every operation, and their memory is bounded whatever the keys are. They do not
+//! influence eviction. Statistics about stored records are computed on request instead (`walks::survey`), and the usage
+//! history is sampled from the spaces' counters (`timeline`).
 //!
 //! Reading order: `sketch` → `prefix` → `timeline` → `times`.
 
@@ -15,10 +15,10 @@ use ringhold_model::wire::KeyUse;
 
 use self::{prefix::PrefixTable, sketch::Sketch};
 
-/// After this time a new window for hot keys begins; figures are of the last full one and the present one.
+/// The length of a hot-key window. Reports cover the current window and the previous one.
 pub(crate) const WINDOW_MS: u64 = 300_000;
 
-/// See the module. Under the shard's lock.
+/// The hot keys and prefix counters of one space in one shard, protected by the shard's lock.
 #[derive(Debug, Default)]
 pub(crate) struct KeyStats {
     now: Sketch,
@@ -27,14 +27,14 @@ pub(crate) struct KeyStats {
 }
 
 impl KeyStats {
-    /// A read at the range's primary.
+    /// Counts a read at the range's primary.
     #[inline(always)]
     pub(crate) fn read(&mut self, hash: u64, key: &[u8], is_hit: bool) {
         self.now.note(hash);
         self.read_at_copy(key, is_hit);
     }
 
-    /// A read elsewhere: which keys are hot is for the primary to tell.
+    /// Counts a read at a replica. It updates only the prefix counters, because hot keys are tracked by the primary.
     #[inline(always)]
     pub(crate) fn read_at_copy(&mut self, key: &[u8], is_hit: bool) {
         let keys = self.prefixes.of(key);
@@ -42,32 +42,32 @@ impl KeyStats {
         keys.misses += u64::from(!is_hit);
     }
 
-    /// A write or a deletion.
+    /// Counts a write or a delete.
     #[inline(always)]
     pub(crate) fn write(&mut self, hash: u64, key: &[u8]) {
         self.now.note(hash);
         self.prefixes.of(key).writes += 1;
     }
 
-    /// What a use of this hash changes begins to come into the processor's caches.
+    /// Prefetches the hot-key counter for this hash.
     pub(crate) fn fetch(&self, hash: u64) {
         self.now.fetch(hash);
     }
 
-    /// Begins a window.
+    /// Starts a new window.
     pub(crate) fn turn(&mut self) {
         let next = self.now.successor();
         self.before = std::mem::replace(&mut self.now, next);
         self.prefixes.turn();
     }
 
-    /// All keys are gone.
+    /// Resets the hot keys after a clear.
     pub(crate) fn forget_keys(&mut self) {
         self.now = Sketch::default();
         self.before = Sketch::default();
     }
 
-    /// Hashes with bounds of how often they were used: at least, at most.
+    /// Returns the tracked hashes, each with a lower and an upper bound on its number of uses.
     pub(crate) fn hot(&self) -> Vec<(u64, u64, u64)> {
         let mut hashes: Vec<u64> = self.now.hashes().chain(self.before.hashes()).collect();
         hashes.sort_unstable();
@@ -79,12 +79,12 @@ impl KeyStats {
         hashes.into_iter().map(bounds).collect()
     }
 
-    /// No hash that is not listed was used more often.
+    /// Returns an upper bound on the uses of any hash that is not tracked.
     pub(crate) fn unlisted_max(&self) -> u64 {
         self.now.unlisted_max() + self.before.unlisted_max()
     }
 
-    /// Use by prefix, and of all prefixes that are not told apart.
+    /// Returns the usage of each tracked prefix, and the combined usage of all others.
     pub(crate) fn prefixes(&self) -> (impl Iterator<Item = (Option<&str>, KeyUse)>, KeyUse) {
         (self.prefixes.rows(), self.prefixes.other())
     }

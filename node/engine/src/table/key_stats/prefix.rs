@@ -1,66 +1,67 @@
-//! Use by prefix of the key: the part before its first `:`.
+//! Counts operations by key prefix, which is the part of a key before its first `:`.
 //!
-//! A prefix is known by 64 bits: its own bytes up to eight of them, beyond that a mix. It is compared by them alone; two
-//! long prefixes that meet by chance share a row. A bounded number of prefixes has rows; the rest is counted together.
+//! A prefix is identified by a 64-bit fingerprint: its own bytes if it is short, and otherwise a hash. Two long
+//! prefixes whose fingerprints collide share a row. The number of rows is bounded, and all further prefixes are counted
+//! together.
 
 use ringhold_model::wire::KeyUse;
 
-/// Prefixes that a shard tells apart in a space.
+/// The most prefixes that one shard tracks separately for a space.
 pub(crate) const PREFIXES_MAX: usize = 64;
-/// Prefixes that are known by one comparison.
+/// The number of prefixes on the fast path, where each is matched with a single comparison.
 const QUICK: usize = 4;
-/// A first `:` further on makes no prefix.
+/// A key has a prefix only if its first `:` is within this many bytes.
 const PREFIX_BYTES_MAX: usize = 32;
-/// Rows of a table before it grows; always a power of two, at least half of them free.
+/// The initial number of rows. The size is always a power of two, and at least half of the rows are free.
 const ROWS_MIN: usize = 4;
 
 const ONES: u64 = 0x0101_0101_0101_0101;
 const COLONS: u64 = ONES * b':' as u64;
 const HIGHS: u64 = ONES * 0x80;
 const SPREAD: u64 = 0x9e37_79b9_7f4a_7c15;
-/// Print of all keys without a prefix. No prefix has it: it would hold a byte that no text holds.
+/// The fingerprint of keys without a prefix. It cannot be a short prefix, because UTF-8 never contains the byte `0xff`.
 const NONE: u64 = u64::MAX;
-/// Print of a free row; the same holds for it.
+/// The fingerprint that marks a free row. Like `NONE`, it is not valid UTF-8.
 const FREE: u64 = u64::MAX - 1;
 
-/// Use by prefix of one shard's part of a space.
+/// The counters by prefix of one space in one shard.
 #[derive(Debug, Default)]
 pub(crate) struct PrefixTable {
-    /// A row is at the first free place from that of its print on.
+    /// A hash table of prefixes, with linear probing.
     rows: Vec<Row>,
     used: usize,
     other: KeyUse,
-    /// The first prefixes, then those used most in the last window.
+    /// The fast path's prefixes: initially the first ones seen, and later the busiest of the last window.
     quick: [Quick; QUICK],
-    /// How many of them there are.
+    /// The number of used entries in `quick`.
     quick_len: usize,
-    /// Uses of keys without a prefix that are not in their row yet.
+    /// The uses of keys without a prefix that have not been added to their row yet.
     plain: KeyUse,
-    /// Whether they have a row.
+    /// Whether keys without a prefix have a row.
     has_plain: bool,
 }
 
-/// A short prefix that keys are compared with first.
+/// A fast-path entry for a prefix of fewer than eight bytes.
 #[derive(Clone, Copy, Debug)]
 struct Quick {
-    /// The prefix and its `:`, among the first eight bytes of a key.
+    /// The mask that selects the prefix and its `:` from the first eight bytes of a key.
     mask: u64,
     word: u64,
-    /// Of the row that it belongs to.
+    /// The fingerprint of the prefix's row.
     print: u64,
-    /// Uses that are not in the row yet.
+    /// The uses that have not been added to the row yet.
     keys: KeyUse,
 }
 
 impl Default for Quick {
-    /// No key is like this one.
+    /// Returns an entry that matches no key.
     fn default() -> Self {
         Self { mask: 0, word: 1, print: FREE, keys: KeyUse { hits: 0, misses: 0, writes: 0 } }
     }
 }
 
 impl Quick {
-    /// `None`: the prefix is none, or does not fit.
+    /// Creates the entry for a row. Returns `None` if the row has no prefix or its prefix is too long.
     fn of(row: &Row) -> Option<Self> {
         let name = row.name.as_deref().filter(|name| name.len() < 8)?;
         let mut word = [0; 8];
@@ -77,7 +78,7 @@ struct Row {
     print: u64,
     keys: KeyUse,
     name: Option<Box<str>>,
-    /// Operations when the last window began.
+    /// The row's number of operations at the start of the current window.
     operations_before: u64,
 }
 
@@ -88,7 +89,7 @@ impl Row {
 }
 
 impl PrefixTable {
-    /// Where the use of a key is counted. The prefixes used most are known by one comparison each.
+    /// Returns the counters for a key's prefix. The busiest prefixes take one comparison each.
     #[inline(always)]
     pub(crate) fn of(&mut self, key: &[u8]) -> &mut KeyUse {
         if let Some(first) = key.first_chunk() {
@@ -122,7 +123,8 @@ impl PrefixTable {
         self.open(print, &key[..length])
     }
 
-    /// A new row, if there is one left; its first use is counted in it, later ones where it is known quicker.
+    /// Adds a row for a new prefix and returns its counters, or the shared counters if the table is full. The prefix
+    /// also joins the fast path if that has a free entry.
     #[cold]
     fn open(&mut self, print: u64, prefix: &[u8]) -> &mut KeyUse {
         if self.used >= PREFIXES_MAX {
@@ -162,8 +164,8 @@ impl PrefixTable {
         at
     }
 
-    /// A window begins. If all rows are taken, those that were not used in the last one are given up, so that prefixes which
-    /// came once do not keep others out for ever.
+    /// Starts a new window, and moves the busiest prefixes to the fast path. If the table is full, rows that were idle
+    /// in the last window are freed, so that one-off prefixes cannot keep others out forever.
     pub(crate) fn turn(&mut self) {
         self.flush();
         if self.used >= PREFIXES_MAX {
@@ -190,7 +192,7 @@ impl PrefixTable {
         }
     }
 
-    /// Adds what was counted by quick ways to the rows.
+    /// Adds the fast path's counts to their rows.
     fn flush(&mut self) {
         for quick in std::mem::take(&mut self.quick) {
             if let Some(row) = self.rows.iter_mut().find(|row| row.print == quick.print) {
@@ -219,7 +221,7 @@ impl PrefixTable {
     }
 }
 
-/// The prefix of a key, if it has one.
+/// Returns a key's prefix, if it has one.
 pub(crate) fn prefix_of(key: &str) -> Option<&str> {
     match print(key.as_bytes()) {
         (NONE, _) => None,
@@ -227,7 +229,7 @@ pub(crate) fn prefix_of(key: &str) -> Option<&str> {
     }
 }
 
-/// What a key's prefix is known by, and its length. Eight bytes at a time.
+/// Returns the fingerprint and the length of a key's prefix. It scans eight bytes at a time.
 fn print(key: &[u8]) -> (u64, usize) {
     let (mut mix, mut at) = (0u64, 0);
     while at < key.len().min(PREFIX_BYTES_MAX) {
@@ -241,26 +243,26 @@ fn print(key: &[u8]) -> (u64, usize) {
     (NONE, 0)
 }
 
-/// The bytes of a word before its first `:`, and how many they are.
+/// Returns the bytes of a word before its first `:`, and their number.
 #[inline(always)]
 fn first_print(word: u64) -> Option<(u64, usize)> {
     let found = colons(word);
     if found == 0 {
         return None;
     }
-    // All bits below the mark, and of those all but the seven that belong to the `:` itself.
+    // `below` has all bits under the colon's marker bit. Shifting it by seven drops the bits of the `:` itself.
     let below = (found & found.wrapping_neg()) - 1;
     Some((word & (below >> 7), found.trailing_zeros() as usize / 8))
 }
 
-/// A bit of each byte that is a `:`. The lowest one is the first; above it there may be more than there are.
+/// Sets the high bit of each byte that is a `:`. The lowest set bit is exact, but higher ones may be false positives.
 #[inline(always)]
 fn colons(word: u64) -> u64 {
     let marks = word ^ COLONS;
     marks.wrapping_sub(ONES) & !marks & HIGHS
 }
 
-/// True when a key of at least eight bytes has a `:`.
+/// Returns whether a key of at least eight bytes contains a `:`.
 #[inline]
 fn has_colon(key: &[u8]) -> bool {
     let (words, rest) = key.as_chunks();
@@ -269,7 +271,7 @@ fn has_colon(key: &[u8]) -> bool {
     found | last.map_or(0, |bytes| colons(u64::from_le_bytes(*bytes))) != 0
 }
 
-/// Eight bytes of a key, zeros after its end.
+/// Returns the eight bytes of a key from `at` on, padded with zeros.
 #[inline]
 fn word_at(key: &[u8], at: usize) -> u64 {
     if let Some(bytes) = key.get(at..).and_then(<[u8]>::first_chunk) {
@@ -295,7 +297,7 @@ mod tests {
 
     use super::*;
 
-    /// What a prefix is, said as plainly as can be.
+    /// A simple reference implementation of `prefix_of`.
     fn plain(key: &str) -> Option<&str> {
         let (prefix, _) = key.split_once(':')?;
         (prefix.len() < PREFIX_BYTES_MAX).then_some(prefix)
@@ -319,7 +321,7 @@ mod tests {
             let (rows, other) = (counted(&table), table.other().operations());
             if expected.len() <= PREFIXES_MAX {
                 prop_assert_eq!((rows, other), (expected.clone(), 0));
-                // Which prefixes are known quicker changes, not what is counted.
+                // A new window changes the fast path's prefixes, which must not change the counts.
                 table.turn();
                 keys.iter().for_each(|key| table.of(key.as_bytes()).misses += 1);
                 expected.values_mut().for_each(|uses| *uses *= 2);

@@ -1,19 +1,19 @@
-//! Which keys are used most, in bounded memory and with bounds that hold always.
+//! Finds the most frequently used keys in bounded memory, with guaranteed error bounds.
 //!
-//! Buckets by hash, each a summary after Misra and Gries ("Finding repeated elements", 1982) with a place for four keys: a key
-//! that is not there when all places are taken takes one off each. Instead of four subtractions the bucket's `floor` rises;
-//! a place whose mark is not above it is free. So a key's uses are at least `mark - floor` and at most `mark`, those of a key
-//! without a place at most `floor`, and `floor` is at most a fifth of the bucket's uses.
+//! Keys are hashed into buckets, and each bucket is a Misra-Gries summary ("Finding repeated elements", 1982) with four
+//! counters. An untracked key that finds no free counter decrements all four. That is implemented by raising the
+//! bucket's `floor`: a counter whose mark is not above the floor is free. So a tracked key has between `mark - floor`
+//! and `mark` uses, an untracked key has at most `floor`, and `floor` is at most a fifth of the bucket's uses.
 //!
-//! A bucket is one cache line. Busy tables grow by splitting every bucket, which keeps all bounds.
+//! A bucket fills one cache line. A busy table grows by splitting every bucket, which preserves the bounds.
 
 use crate::records::fetch;
 
-/// Keys of one bucket.
+/// The number of keys that one bucket tracks.
 const WAYS: usize = 4;
-/// Most buckets of one shard's part of a space: 4,096 keys in 64 shards.
+/// The most buckets per space and shard. With 64 shards, a space tracks up to 4,096 keys.
 const BUCKETS_MAX: usize = 16;
-/// A table with n buckets is split when a floor reaches n times this; a power of two.
+/// A table of n buckets is split when a bucket's floor reaches n times this value. It must be a power of two.
 const SPLIT_FLOOR: u32 = 16;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,15 +24,15 @@ struct Bucket {
     floor: u32,
 }
 
-/// See the module.
+/// A summary of the most frequently used key hashes in one window.
 #[derive(Debug, Default)]
 pub(crate) struct Sketch {
-    /// A power of two; none before the first use.
+    /// The buckets. There are none before the first use, and then a power of two.
     buckets: Vec<Bucket>,
 }
 
 impl Sketch {
-    /// Counts a use.
+    /// Counts one use of a key.
     #[inline(always)]
     pub(crate) fn note(&mut self, hash: u64) {
         let at = hash as usize & self.buckets.len().wrapping_sub(1);
@@ -40,7 +40,8 @@ impl Sketch {
         let floor = bucket.floor;
         for (known, mark) in bucket.hashes.iter().zip(&mut bucket.marks) {
             if *known == hash {
-                // A place that has become free in between begins at the floor. Billions of uses in one window do not occur.
+                // A counter that the floor has overtaken restarts at the floor. It cannot wrap, because a window never
+                // has billions of uses.
                 *mark = (*mark).max(floor).wrapping_add(1);
                 return;
             }
@@ -56,7 +57,7 @@ impl Sketch {
         }
     }
 
-    /// The bucket of a hash begins to come into the processor's caches.
+    /// Prefetches the bucket of a hash.
     pub(crate) fn fetch(&self, hash: u64) {
         self.buckets.get(hash as usize & self.buckets.len().wrapping_sub(1)).into_iter().for_each(fetch);
     }
@@ -76,7 +77,7 @@ impl Sketch {
         self.note(hash);
     }
 
-    /// Twice as many buckets. The two that one becomes have its floor, and each the keys that belong to it.
+    /// Doubles the number of buckets. Both halves of a bucket inherit its floor, and each keeps its own keys.
     fn split(&mut self) {
         let count = self.buckets.len();
         self.buckets.extend_from_within(..);
@@ -89,7 +90,7 @@ impl Sketch {
         }
     }
 
-    /// An empty table for the next window: as large as this one, if that was needed.
+    /// Returns an empty sketch for the next window. It keeps this one's size only if many keys competed.
     pub(crate) fn successor(&self) -> Self {
         let count = self.buckets.len();
         let is_used = self.buckets.iter().any(|bucket| bucket.floor >= SPLIT_FLOOR);
@@ -97,7 +98,7 @@ impl Sketch {
         Self { buckets: vec![Bucket::default(); next] }
     }
 
-    /// Hashes that have a place.
+    /// Returns the hashes that are being tracked.
     pub(crate) fn hashes(&self) -> impl Iterator<Item = u64> {
         let taken = |bucket: &Bucket| {
             let (bucket, floor) = (*bucket, bucket.floor);
@@ -106,7 +107,7 @@ impl Sketch {
         self.buckets.iter().flat_map(taken)
     }
 
-    /// A hash was used at least so often, and at most so often.
+    /// Returns a lower and an upper bound on the uses of a hash.
     pub(crate) fn bounds(&self, hash: u64) -> (u64, u64) {
         let at = hash as usize & self.buckets.len().wrapping_sub(1);
         let Some(bucket) = self.buckets.get(at) else { return (0, 0) };
@@ -116,7 +117,7 @@ impl Sketch {
         (u64::from(mark - bucket.floor), u64::from(mark))
     }
 
-    /// No hash without a place was used more often.
+    /// Returns an upper bound on the uses of any hash that is not tracked.
     pub(crate) fn unlisted_max(&self) -> u64 {
         self.buckets.iter().map(|bucket| u64::from(bucket.floor)).max().unwrap_or_default()
     }
@@ -130,7 +131,7 @@ mod tests {
 
     use super::*;
 
-    /// A trace of `uses` uses of `keys` keys whose popularity falls with their rank to the power of `skew`.
+    /// Generates `uses` accesses to `keys` keys, in a Zipf distribution with the exponent `skew`.
     pub(super) fn zipf(seed: u64, keys: usize, uses: usize, skew: f64) -> Vec<u64> {
         let mut sums = Vec::with_capacity(keys);
         let mut sum = 0.0;
@@ -173,7 +174,7 @@ mod tests {
         ranked.sort_unstable_by_key(|(_, uses)| std::cmp::Reverse(*uses));
         let listed: Vec<u64> = sketch.hashes().collect();
         assert!(listed.len() <= WAYS * BUCKETS_MAX);
-        // A fifth of what one bucket sees of others: below that a key may be missed.
+        // A key may be missed if it has less than a fifth of its bucket's uses. This threshold is safely above that.
         for (hash, uses) in ranked.iter().filter(|(_, uses)| *uses > 200_000 / 16 / 3) {
             assert!(listed.contains(hash), "a key with {uses} uses of 200,000");
             assert!(sketch.bounds(*hash).1 < uses + 200_000 / 16 / 3);

@@ -1,8 +1,8 @@
-//! Use over time, made from the tallies: what they grew by in each ten seconds. Costs operations nothing; the borders of the
-//! times are as exact as the background work is regular, which is a tenth of a second.
+//! The usage history of each space: how much its counters grew in each ten-second slot.
 //!
-//! Times are those of the wall clock, so that figures of different nodes meet under the same minute. When it is set back,
-//! times that are then yet to come are not shown, and written anew when they come.
+//! The counters are sampled in the background, so the history costs operations nothing, and slot boundaries are
+//! accurate to about a tenth of a second. Slots follow the wall clock, so that the histories of different nodes line
+//! up. If the clock is set back, slots that now lie in the future are hidden until the clock reaches them again.
 
 use std::collections::BTreeMap;
 
@@ -15,15 +15,15 @@ use ringhold_model::{
 
 use crate::table::now::Now;
 
-/// Length of the shorter slots.
+/// The length of one slot.
 const SLOT_MS: u64 = 10_000;
-/// Slots in fifteen minutes, and the present one.
+/// The number of slots that are kept: fifteen minutes, plus the current slot.
 const SLOTS_KEPT: u64 = 91;
 const SLOTS_PER_MINUTE: u64 = 60_000 / SLOT_MS;
 
 type Key = (NamespaceId, Backend);
 
-/// Sums over the shards, from which times are made by subtraction.
+/// A space's cumulative counters, summed over all shards. The history stores the differences between samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Totals {
     pub operations: u64,
@@ -47,10 +47,10 @@ impl Totals {
     }
 }
 
-/// Use of all spaces over time. Only one thread at a time looks at the tallies for it.
+/// The usage histories of all spaces. Only one thread at a time takes samples.
 #[derive(Debug, Default)]
 pub(crate) struct Timelines {
-    /// Where what is counted now belongs; `None` before the first look.
+    /// The slot of the last sample, or `None` before the first.
     slot: Option<u64>,
     spaces: BTreeMap<Key, Timeline>,
 }
@@ -58,20 +58,20 @@ pub(crate) struct Timelines {
 #[derive(Debug, Default)]
 struct Timeline {
     seen: Totals,
-    /// Each under its minute modulo [`MINUTES_KEPT`].
+    /// A ring buffer of minutes, indexed by the minute modulo [`MINUTES_KEPT`].
     minutes: Vec<Minute>,
-    /// Slot and operations, each under its slot modulo [`SLOTS_KEPT`].
+    /// A ring buffer of slot numbers with their operation counts, indexed by the slot modulo [`SLOTS_KEPT`].
     slots: Vec<(u64, u64)>,
 }
 
 impl Timelines {
-    /// Whether a slot has ended since the last look.
+    /// Returns whether a new slot has started since the last sample.
     pub(crate) fn is_over(&self, now: Now) -> bool {
         self.slot != Some(now.wall_ms / SLOT_MS)
     }
 
-    /// Notes the present totals. What came since the last look belongs to the slot of that look: looks come soon after a slot
-    /// begins. Spaces that are not named are forgotten.
+    /// Takes a sample of the counters. Their growth is attributed to the previous sample's slot, because samples are
+    /// taken soon after a slot starts. Spaces that are missing from `totals` are forgotten.
     pub(crate) fn look(&mut self, now: Now, totals: impl IntoIterator<Item = (Key, Totals)>) {
         let present = now.wall_ms / SLOT_MS;
         let slot = self.slot.replace(present).unwrap_or(present);
@@ -85,7 +85,7 @@ impl Timelines {
         }
     }
 
-    /// The last hour of a space by minute, the present minute last.
+    /// Returns a space's usage in the last hour by minute, oldest first.
     pub(crate) fn minutes(&self, key: Key, now: Now) -> Vec<Minute> {
         let present = now.wall_ms / 60_000;
         let is_shown = |minute: &&Minute| minute.minute <= present && minute.minute + MINUTES_KEPT > present;
@@ -95,7 +95,7 @@ impl Timelines {
         minutes
     }
 
-    /// Operations of a space in the last full slots.
+    /// Returns a space's operations in the last 1, 5 and 15 minutes, counting only complete slots.
     pub(crate) fn recent(&self, key: Key, now: Now) -> Recent {
         let present = now.wall_ms / SLOT_MS;
         let slots = self.spaces.get(&key).map_or(&[][..], |timeline| &timeline.slots);
@@ -110,7 +110,7 @@ impl Timelines {
 impl Timeline {
     fn note(&mut self, slot: u64, totals: Totals) {
         let seen = std::mem::replace(&mut self.seen, totals);
-        // A space that was removed and made again counts from zero.
+        // The counters restart at zero if a space was removed and created again.
         let grown = |read: fn(&Totals) -> u64| read(&totals).checked_sub(read(&seen)).unwrap_or(read(&totals));
         let minute = Minute {
             minute: slot / SLOTS_PER_MINUTE,

@@ -1,19 +1,19 @@
-//! When windows of hot keys begin, beside the use of all spaces over time.
+//! The node-wide timing state of the usage statistics: the hot-key windows and the usage history.
 
 use super::{WINDOW_MS, timeline::Timelines};
 use crate::table::now::Now;
 
-/// What the engine knows of times. Under a lock of its own.
+/// The usage history and the start times of the hot-key windows. It has its own lock.
 #[derive(Debug, Default)]
 pub(crate) struct Times {
     pub lines: Timelines,
-    /// When the present window of hot keys began, and the one before; monotonic milliseconds.
+    /// The monotonic start time of the current hot-key window. `window_before` is that of the previous one.
     window: Option<u64>,
     window_before: Option<u64>,
 }
 
 impl Times {
-    /// Whether a window is over, so that the shards have to begin the next one.
+    /// Starts a new window if the current one has ended. Returns `true` if so; the shards must then start theirs.
     pub(crate) fn turn(&mut self, now: Now) -> bool {
         let began = *self.window.get_or_insert(now.mono_ms);
         let is_over = now.mono_ms.saturating_sub(began) >= WINDOW_MS;
@@ -23,7 +23,7 @@ impl Times {
         is_over
     }
 
-    /// For how long hot keys have been counted.
+    /// Returns the length of the period that the hot-key counts cover.
     pub(crate) fn window_ms(&self, now: Now) -> u64 {
         let began = self.window_before.or(self.window).unwrap_or(now.mono_ms);
         now.mono_ms.saturating_sub(began)

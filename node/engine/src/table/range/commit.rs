@@ -1,7 +1,8 @@
-//! Waiting until effects are committed: held by every in-sync copy.
+//! Lets a response wait until its effects are committed, that is, held by every in-sync member (rule S5).
 //!
-//! A ticket is taken under the shard's lock for the last effect that an answer rests on, and punched when that is
-//! committed, or lost because this node's membership ended. Wakers are called after unlocking.
+//! Under the shard's lock, a request takes a *ticket* for the last effect that each of its outcomes depends on. The
+//! ticket is resolved when that effect is committed, or is lost because this node's membership has ended. Wakers are
+//! called after unlocking.
 
 use std::{
     collections::VecDeque,
@@ -13,55 +14,58 @@ use std::{
 use parking_lot::Mutex;
 use ringhold_model::RangeId;
 
-/// Resolves when everything that an answer rests on is committed or lost. May be dropped: then nobody hears of it.
+/// A future that completes when all effects that a response depends on are committed or lost. Dropping it only cancels
+/// the wait.
 #[derive(Debug)]
 pub struct Commit(Arc<Pending>);
 
-/// What became of it.
+/// The result of a [`Commit`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CommitOutcome {
-    /// What was lost: places of operations in their frame, or numbers of ranges for calls over many keys.
+    /// The operations whose outcome is unknown, as indexes in their frame. For calls over many keys, these are range
+    /// ids.
     pub lost: Vec<u32>,
-    /// What was committed, and how many copies hold it.
+    /// The committed operations or ranges, each with the number of replicas that hold its effects.
     pub held: Vec<(u32, u8)>,
 }
 
-/// One answer that waits.
+/// The shared state of one waiting response.
 type Pending = Mutex<State>;
 
 #[derive(Debug)]
 struct State {
-    /// Tickets that are not punched. Those that are before all were taken count below zero.
+    /// The number of unresolved tickets. It can be negative until [`Tickets::commit`] adds the number that were taken.
     open: isize,
     outcome: CommitOutcome,
     waker: Option<Waker>,
 }
 
-/// Takes the tickets of one answer; nothing is allocated before the first.
+/// Collects the tickets of one response. It allocates only when the first is taken.
 #[derive(Debug, Default)]
 pub(crate) struct Tickets {
     pending: Option<Arc<Pending>>,
     taken: isize,
 }
 
-/// The tickets of one range, ascending by number.
+/// The unresolved tickets of one range, sorted by sequence number.
 #[derive(Debug, Default)]
 pub(crate) struct Waiters(VecDeque<Ticket>);
 
 #[derive(Debug)]
 struct Ticket {
     seq: u64,
-    /// What the answer knows it by.
+    /// The operation index or range id under which the ticket appears in the [`CommitOutcome`].
     tag: u32,
     pending: Arc<Pending>,
 }
 
-/// Punched tickets, on their way out of the lock.
+/// Resolved tickets whose waiters are to be woken after unlocking, each with its replica count, or `None` if it was
+/// lost.
 #[derive(Debug, Default)]
 pub(crate) struct Woken(Vec<(Ticket, Option<u8>)>);
 
 impl Commit {
-    /// Waits.
+    /// Waits until all effects are committed or lost.
     pub async fn wait(self) -> CommitOutcome {
         self.await
     }
@@ -82,14 +86,14 @@ impl Future for Commit {
 }
 
 impl CommitOutcome {
-    /// The ranges that were lost, for calls over many keys.
+    /// Returns the ranges whose outcome is unknown, for calls over many keys.
     pub(crate) fn lost_ranges(&self) -> Vec<RangeId> {
         self.lost.iter().map(|range| RangeId(*range as u16)).collect()
     }
 }
 
 impl Tickets {
-    /// Waits for effect `seq`, for what the answer knows as `tag`.
+    /// Takes a ticket for effect `seq`. Its result is reported under `tag`.
     pub(crate) fn wait(&mut self, waiters: &mut Waiters, seq: u64, tag: u32) {
         let new = || Arc::new(Mutex::new(State { open: 0, outcome: CommitOutcome::default(), waker: None }));
         let pending = self.pending.get_or_insert_with(new).clone();
@@ -97,7 +101,7 @@ impl Tickets {
         waiters.add(Ticket { seq, tag, pending });
     }
 
-    /// What is to be waited for, if anything.
+    /// Returns the future for all tickets, or `None` if none was taken.
     pub(crate) fn commit(self) -> Option<Commit> {
         let pending = self.pending?;
         pending.lock().open += self.taken;
@@ -107,29 +111,29 @@ impl Tickets {
 
 impl Waiters {
     fn add(&mut self, ticket: Ticket) {
-        // Mostly it waits for the newest effect.
+        // The search starts at the back, because most tickets are for the newest effect.
         match self.0.iter().rev().take_while(|other| other.seq > ticket.seq).count() {
             0 => self.0.push_back(ticket),
             after => self.0.insert(self.0.len() - after, ticket),
         }
     }
 
-    /// Those of others, who wait for effect `seq` from now on.
+    /// Takes over the tickets of `others`, which now wait for effect `seq`.
     pub(crate) fn join(&mut self, others: Self, seq: u64) {
         others.0.into_iter().for_each(|ticket| self.add(Ticket { seq, ..ticket }));
     }
 
-    /// Forgets those that nobody waits with any more.
+    /// Drops the tickets whose futures have been dropped.
     pub(crate) fn forget_gone(&mut self) {
         self.0.retain(|ticket| Arc::strong_count(&ticket.pending) > 1);
     }
 
-    /// For who looks ahead.
+    /// Returns the queue of tickets, for prefetching or to check whether it is empty.
     pub(crate) const fn queue(&self) -> &VecDeque<impl Sized> {
         &self.0
     }
 
-    /// Everything up to `seq` is committed and held by `copies`. Says how many tickets that was.
+    /// Resolves all tickets up to `seq` as committed on `copies` replicas. Returns their number.
     pub(crate) fn committed(&mut self, seq: u64, copies: u8, woken: &mut Woken) -> usize {
         let before = self.0.len();
         while let Some(ticket) = self.0.pop_front_if(|ticket| ticket.seq <= seq) {
@@ -138,14 +142,15 @@ impl Waiters {
         before - self.0.len()
     }
 
-    /// Nothing will be known of any.
+    /// Resolves all tickets as lost.
     pub(crate) fn lost(&mut self, woken: &mut Woken) {
         woken.0.extend(self.0.drain(..).map(|ticket| (ticket, None)));
     }
 }
 
 impl Woken {
-    /// Tells those who wait. No lock is held.
+    /// Stores the tickets' results, and wakes each future whose tickets are all resolved. The caller should have
+    /// released the shard's lock.
     pub(crate) fn tell(&mut self) {
         for of_one in self.0.chunk_by(|(one, _), (other, _)| Arc::ptr_eq(&one.pending, &other.pending)) {
             let mut state = of_one[0].0.pending.lock();

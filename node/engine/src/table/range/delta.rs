@@ -1,7 +1,8 @@
-//! A change of members, as copies are told of it in place of the whole record.
+//! Edits of a structure's members, which are replicated instead of the whole record (rule S2).
 //!
-//! Effects are taken in order, so a copy has the record that a change builds on. One that is being filled may lack it yet: then a chunk
-//! brings the outcome, and the change stays what it is, for members that lack it.
+//! Effects are applied in order, so a replica has the version that an edit builds on. A pending member may not have it
+//! yet. It then keeps the edit unapplied in its tail, for members that may later need it, and a chunk brings the
+//! resulting record.
 
 use ringhold_model::{
     Version,
@@ -12,43 +13,44 @@ use ringhold_model::{
 use super::record::Record;
 use crate::{records::Block, replica::message::DeltaRef};
 
-/// About what a changed structure takes that its former one does not: the way to one member.
+/// The estimated bytes that an edited structure does not share with its previous version: the tree path to one member.
 const WAY_BYTES: usize = 4 * 1_024;
 
-/// See the module.
+/// An encoded edit, with the version to which it applies.
 #[derive(Clone, Debug)]
 pub(crate) struct Delta {
-    /// The version that it builds on.
+    /// The version to which the edit applies.
     pub base: Version,
     /// An encoded [`Edit`].
     edit: Box<[u8]>,
 }
 
-/// One whose record is not known here.
+/// A received edit that has not been applied to its base record.
 #[derive(Clone, Debug)]
 pub(crate) struct Unapplied {
     pub key: Box<str>,
     pub delta: Box<Delta>,
-    /// As [`Record`] has them.
+    /// The resulting record's deadline, as in [`Record`].
     deadline_ms: u64,
     accessed_at_ms: u64,
     access_count: u32,
 }
 
 impl Delta {
-    /// `None`: to tell the record is no longer.
+    /// Encodes an edit of the record `there`. Returns `None` if the edit is not smaller than the record, which is then
+    /// sent whole.
     pub(crate) fn new(there: &Block, edit: &Edit<'_>) -> Option<Box<Self>> {
         let told = Edit { ttl: None, when: Vec::new(), ..edit.clone() };
         let edit = encode(&told).ok().filter(|bytes| bytes.len() < there.payload_bytes())?;
         Some(Box::new(Self { base: there.version(), edit: edit.into() }))
     }
 
-    /// What an effect with it keeps in memory, about.
+    /// Returns the approximate memory that an effect with this delta retains, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         WAY_BYTES + self.edit.len()
     }
 
-    /// The delta as it is sent at `now_ms`, of a record that it made.
+    /// Returns the delta's wire form at `now_ms`. `record` is the result of the edit.
     pub(crate) fn to_ref<'a>(&'a self, record: &'a Record, now_ms: u64) -> DeltaRef<'a> {
         let ttl_ms = (record.deadline_ms != 0).then(|| record.deadline_ms.saturating_sub(now_ms));
         let Record { accessed_at_ms, access_count, .. } = *record;
@@ -73,7 +75,8 @@ impl Unapplied {
         DeltaRef { key: &self.key, base: self.delta.base, edit: &self.delta.edit, ttl_ms, accessed_at_ms, access_count }
     }
 
-    /// The record that it makes of the one that is there. `None`: it does not build on that.
+    /// Applies the edit to the record `there`. Returns `None` if that record is not the edit's base, or the edit is
+    /// invalid.
     pub(crate) fn apply(&self, there: &Block, version: Version) -> Option<Record> {
         let edit = decode::<Edit<'_>>(&self.delta.edit).ok()?;
         let fits = there.version() == self.delta.base

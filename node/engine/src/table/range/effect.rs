@@ -1,4 +1,5 @@
-//! What happened to one record, as the range's history keeps it and copies are told: whole records, never commands.
+//! An effect: the change to one record, as it is kept in the tail and sent to replicas. Effects carry results, never
+//! commands (rule S2).
 
 use bytes::Bytes;
 use ringhold_model::{Generation, NamespaceId, Version, config::Backend};
@@ -16,51 +17,53 @@ use crate::{
     table::stored_replies::StoredReplies,
 };
 
-/// About how many bytes an effect takes on its way, besides the record or key.
+/// The estimated overhead of an effect on the wire, in bytes, on top of its record or key.
 const HEAD_BYTES: usize = 160;
 
-/// One effect. Its version is kept beside it, by the range.
+/// The change to one record. Its version is stored next to it, in the range's tail.
 #[derive(Clone, Debug)]
 pub(crate) struct Effect {
     pub namespace: NamespaceId,
     pub backend: Backend,
-    /// The generation that it was made in; in a newer one it is invisible.
+    /// The generation of the space in which the effect was created. After a clear, the effect changes nothing.
     pub generation: Generation,
     pub hash: u64,
     pub change: Change,
-    /// Of a structure that it stores, what changed in it.
+    /// The edit that produced the stored structure. If present, it is sent instead of the whole record.
     pub delta: Option<Box<Delta>>,
-    /// The operation that it is the outcome of; evictions and expiries have none.
+    /// The operation that caused the effect, with its result. Evictions and expiries have none.
     pub op: Option<OpRecord>,
-    /// The sealed reply of that operation, if its result has no room for it.
+    /// The operation's sealed reply, if it is too large to be stored inline in the result.
     pub reply: Option<Box<Bytes>>,
-    /// What is shown until it is committed, at the primary that made it; `None`: nothing.
+    /// The previous record, which readers see until the effect is committed (rule S5). It is `None` if the key was
+    /// missing, and on every node but the primary that ordered the effect.
     pub before: Option<Record>,
 }
 
-/// What it does.
+/// The change that an effect makes.
 #[derive(Clone, Debug)]
 pub(crate) enum Change {
-    /// The record is this now.
+    /// Stores this record.
     Store(Record),
-    /// The same of a structure that a chunk is still to bring.
+    /// Edits a structure. An effect keeps this form only until it is resolved to `Store`, or if a later chunk brings
+    /// the result.
     Edit(Unapplied),
-    /// A record goes.
+    /// Removes a record.
     Remove {
-        /// Names it.
+        /// The record's key.
         key: Name,
-        /// The version that goes.
+        /// The version to remove.
         version: Version,
-        /// Why.
+        /// The reason for the removal.
         reason: Reason,
     },
-    /// Memory lets go of the value of a record in two tiers. What is shown does not change.
+    /// Drops the cached value of a two-tier record from memory. Readers see no change.
     DropCachedValue { key: Box<str>, version: Version },
-    /// The backend has the row of a record that lacked it. What is shown does not change.
+    /// Marks a write-behind record as flushed to its backend. Readers see no change.
     Clean { key: Box<str>, version: Version },
 }
 
-/// The key of a record that went: where the record was there, its bytes, which are not copied.
+/// A key, held either in a record's shared block, which avoids a copy, or as a string.
 #[derive(Clone, Debug)]
 pub(crate) enum Name {
     Record(Block),
@@ -77,12 +80,12 @@ impl Effect {
         self
     }
 
-    /// Whether it is the commit of a transaction on several keys.
+    /// Returns whether the effect commits a multi-key transaction.
     pub(crate) const fn is_of_transaction(&self) -> bool {
         matches!(self.op, Some(OpRecord { result: OpResult::Committed { .. }, .. }))
     }
 
-    /// The key that it is about.
+    /// Returns the key that the effect changes.
     pub(crate) fn key(&self) -> &[u8] {
         match &self.change {
             Change::Store(record) => record.block.key_bytes(),
@@ -92,7 +95,7 @@ impl Effect {
         }
     }
 
-    /// The record that it stores or removes, if it keeps that.
+    /// Returns the block of the record that the effect stores or removes, if the effect holds it.
     pub(crate) fn stored(&self) -> Option<&Block> {
         match &self.change {
             Change::Store(Record { block, .. }) | Change::Remove { key: Name::Record(block), .. } => Some(block),
@@ -100,7 +103,7 @@ impl Effect {
         }
     }
 
-    /// True when it changes what is shown of this key of this space.
+    /// Returns whether the effect changes what readers see for this key.
     pub(crate) fn is_about(&self, namespace: NamespaceId, backend: Backend, key: &[u8]) -> bool {
         !matches!(self.change, Change::DropCachedValue { .. } | Change::Clean { .. })
             && self.namespace == namespace
@@ -108,7 +111,8 @@ impl Effect {
             && self.key() == key
     }
 
-    /// Items and bytes that it takes at a copy (negative: gives back), as far as the primary that made it knows.
+    /// Returns the net items and bytes that the effect needs at a replica, as far as its primary knows. Negative
+    /// numbers free room.
     pub(crate) fn room(&self, charge: Charge) -> (i64, i64) {
         let room = |block: &Block| (charge::items(block) as i64, charge(block) as i64);
         let (new, former) = match &self.change {
@@ -122,14 +126,15 @@ impl Effect {
         (new.0 - former.0, new.1 - former.1)
     }
 
-    /// Gives a record that nobody else holds yet another version.
+    /// Overwrites the stored record's version. Its block must not be shared yet.
     pub(crate) fn stamp(&mut self, version: Version) {
         if let Change::Store(record) = &mut self.change {
             record.block.stamp(version);
         }
     }
 
-    /// The effect as it is sent at `now_ms` (monotonic). `is_whole`: to a member that cannot build on what it has.
+    /// Returns the effect's wire form at the monotonic time `now_ms`. With `is_whole`, it has the whole record instead
+    /// of an edit.
     pub(crate) fn to_ref(&self, version: Version, is_whole: bool, now_ms: u64) -> EffectRef<'_> {
         let mut effect = EffectRef {
             version,
@@ -157,7 +162,7 @@ impl Effect {
         effect
     }
 
-    /// An effect that was received; `None`: it does not add up.
+    /// Copies an effect from its wire form. Returns `None` if it is inconsistent.
     pub(crate) fn from_ref(effect: &EffectRef<'_>, now_ms: u64) -> Option<Self> {
         let change = match &effect.change {
             ChangeRef::Replied { reply, change } => return Self::from_replied(effect, reply, change, now_ms),
@@ -211,7 +216,7 @@ impl Keyed for Effect {
             Change::Remove { key, .. } => key.bytes().len(),
             Change::DropCachedValue { key, .. } | Change::Clean { key, .. } => key.len(),
         };
-        // What is kept of the former record is in no budget; so it counts here, although it is not sent.
+        // The previous record is not sent, but no budget accounts for it, so it counts towards the tail's limit.
         head + payload + self.before.as_ref().map_or(0, |record| record.block.payload_bytes())
     }
 

@@ -1,4 +1,4 @@
-//! The copies that a range's primary is filling, for those who watch it.
+//! The progress of the fills that a primary is running, for status reports.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -7,7 +7,7 @@ use ringhold_model::{
     wire::{Fill, Filled},
 };
 
-/// Of one range; mostly there is none.
+/// The running fills of one range. Usually there are none.
 #[derive(Debug, Default)]
 pub(crate) struct Fills(Vec<Filling>);
 
@@ -19,7 +19,7 @@ struct Filling {
     bytes: u64,
 }
 
-/// Sums over all that were completed. Relaxed: each number stands alone.
+/// The totals of all completed fills. The counters are independent statistics, so they use relaxed ordering.
 #[derive(Debug, Default)]
 pub(crate) struct FilledSums {
     ranges: AtomicU64,
@@ -28,13 +28,13 @@ pub(crate) struct FilledSums {
 }
 
 impl Fills {
-    /// A copy begins, perhaps anew.
+    /// Starts or restarts tracking the fill of the node `to`.
     pub(crate) fn begin(&mut self, to: NodeId, now_ms: u64) {
         self.0.retain(|fill| fill.to != to);
         self.0.push(Filling { to, began_ms: now_ms, records: 0, bytes: 0 });
     }
 
-    /// A chunk was taken.
+    /// Counts an acknowledged chunk.
     pub(crate) fn taken(&mut self, to: NodeId, records: u64, bytes: u64) {
         if let Some(fill) = self.0.iter_mut().find(|fill| fill.to == to) {
             fill.records += records;
@@ -42,7 +42,7 @@ impl Fills {
         }
     }
 
-    /// A copy is complete.
+    /// Ends a fill and adds it to the totals.
     pub(crate) fn complete(&mut self, to: NodeId, sums: &FilledSums) {
         let Some(at) = self.0.iter().position(|fill| fill.to == to) else { return };
         let fill = self.0.remove(at);
@@ -51,7 +51,7 @@ impl Fills {
         sums.bytes.fetch_add(fill.bytes, Relaxed);
     }
 
-    /// Forgets those that are no members any more.
+    /// Forgets the fills of nodes that are no longer pending members.
     pub(crate) fn retain(&mut self, is_member: impl Fn(NodeId) -> bool) {
         self.0.retain(|fill| is_member(fill.to));
     }

@@ -1,4 +1,11 @@
-//! What a shard keeps of a range besides its records: effects in order, who waits for them, what is to be sent.
+//! A shard's state for each range, apart from its records: the effects, the requests that wait for commits, and the
+//! queues of messages to send.
+//!
+//! It connects the state machine in `crate::replica` to the table. Responses (rule S5) and change events (rule F1) are
+//! held here until their effects are committed.
+//!
+//! Reading order: `state` → `effect`, `record`, `delta` → `commit` → `outbox`, `demand` → `sums`, `fills`,
+//! `unreported`.
 
 pub(crate) mod commit;
 pub(crate) mod delta;

@@ -1,8 +1,8 @@
-//! Which ranges have something to say to which peer.
+//! Tracks which ranges have messages for which peer, and wakes the peer's sender.
 //!
-//! A peer has two queues: what it waits for, and commits that it is told of from time to time.
-//! A range is in a queue at most once: its [`RangeState`](super::state::RangeState) notes that it is, under the shard's lock. The
-//! queues' own locks are held for the time of a push or pop, within a shard's lock or alone.
+//! Each peer has two queues of ranges: one for messages to send at once, and one for commit notices, which may be
+//! delayed. A range is in each queue at most once, which its [`RangeState`](super::state::RangeState) ensures under the
+//! shard's lock. The queues' own locks are held only briefly, and may be taken under a shard's lock.
 
 use std::{
     collections::VecDeque,
@@ -15,19 +15,19 @@ use ringhold_model::{NodeId, RangeId};
 
 use super::demand::Demand;
 
-/// A primary that was asked for room is not asked again for so long (milliseconds): what it evicts for the first time may be on its way,
-/// and would be too much the second time.
+/// The shortest interval between eviction requests to one primary. The evictions for the first request may still be in
+/// flight, and a second one would evict too much.
 const ASKED_MS: u64 = 100;
 /// After a primary has responded, its removals are about to arrive, and it may be asked again after this many milliseconds.
 const ANSWERED_MS: u64 = 10;
 
-/// What is called when there is something to be sent to a node.
+/// The callback that wakes the sender for a node.
 pub(crate) type Wake = Arc<dyn Fn(NodeId) + Send + Sync>;
 
-/// See the module.
+/// The queues of ranges with pending messages, for all peers.
 #[derive(Default)]
 pub(crate) struct Outbox {
-    /// One queue a peer that there ever was something for; ascending.
+    /// The queues of every peer that has ever had a message, sorted by node id.
     queues: RwLock<Vec<(NodeId, Queue)>>,
     wake: OnceLock<Wake>,
 }
@@ -38,11 +38,12 @@ type Queue = Mutex<Said>;
 struct Said {
     ranges: VecDeque<RangeId>,
     tells: VecDeque<RangeId>,
-    /// Room that it is to make here; the newest demand, for who is refused room asks again.
+    /// The unsent eviction request for this peer. Only the newest is kept, because a write that still lacks room makes
+    /// a new one.
     demand: Option<Demand>,
-    /// It is not asked for room again before this time.
+    /// The earliest time for the next eviction request.
     ask_after_ms: u64,
-    /// Who sends was woken and has not looked since.
+    /// Whether the sender has been woken and has not checked the queue since.
     is_woken: bool,
 }
 
@@ -53,17 +54,17 @@ impl fmt::Debug for Outbox {
 }
 
 impl Outbox {
-    /// Takes the first call's only.
+    /// Sets the wake callback. Calls after the first are ignored.
     pub(crate) fn set_wake(&self, wake: Wake) {
         let _ = self.wake.set(wake);
     }
 
-    /// Adds a range that is not in the queue, and wakes who sends: once for all that comes before it looks.
+    /// Queues a range that is not queued yet, and wakes the sender unless a wake-up is already pending.
     pub(crate) fn push(&self, to: NodeId, range: RangeId) {
         self.add(to, |said| said.ranges.push_back(range));
     }
 
-    /// Adds a range that has a commit to tell of.
+    /// Queues a range that has only a commit notice to send.
     pub(crate) fn tell(&self, to: NodeId, range: RangeId) {
         self.add(to, |said| said.tells.push_back(range));
     }
@@ -78,19 +79,19 @@ impl Outbox {
         }
     }
 
-    /// Wakes who sends to a node.
+    /// Wakes the sender for a node.
     pub(crate) fn wake(&self, to: NodeId) {
         if let Some(wake) = self.wake.get() {
             wake(to);
         }
     }
 
-    /// Adds a range again that was popped and has more to say; who sends is at it already.
+    /// Queues a range again that has more messages. The sender is running already, so it is not woken.
     pub(crate) fn push_again(&self, to: NodeId, range: RangeId) {
         self.with_queue(to, |said| said.ranges.push_back(range));
     }
 
-    /// Who sends looks into the queue, and is woken by what comes from now on. Says how many ranges are in it.
+    /// Returns the number of queued ranges, and re-arms the wake-up for ranges that are queued from now on.
     pub(crate) fn look(&self, to: NodeId) -> usize {
         self.with_queue(to, |said| {
             said.is_woken = false;
@@ -98,17 +99,17 @@ impl Outbox {
         })
     }
 
-    /// The next ranges, at most so many.
+    /// Removes and returns at most `max` ranges from the queue.
     pub(crate) fn pop(&self, to: NodeId, max: usize) -> Vec<RangeId> {
         self.with_queue(to, |said| said.ranges.drain(..max.min(said.ranges.len())).collect())
     }
 
-    /// The next ranges with a commit to tell of.
+    /// Removes and returns at most `max` ranges from the queue of commit notices.
     pub(crate) fn pop_tells(&self, to: NodeId, max: usize) -> Vec<RangeId> {
         self.with_queue(to, |said| said.tells.drain(..max.min(said.tells.len())).collect())
     }
 
-    /// Asks for room, unless that was done just now.
+    /// Queues an eviction request for the primary `of`, unless one was sent very recently.
     pub(crate) fn demand(&self, of: NodeId, demand: Demand, now_ms: u64) {
         let is_asked = self.with_queue(of, |said| {
             let is_due = said.demand.is_some() || now_ms >= said.ask_after_ms;
@@ -127,7 +128,7 @@ impl Outbox {
         self.with_queue(by, |said| said.ask_after_ms = said.ask_after_ms.min(now_ms + ANSWERED_MS));
     }
 
-    /// What is to be asked of a node.
+    /// Removes and returns the unsent eviction request for a node.
     pub(crate) fn take_demand(&self, of: NodeId) -> Option<Demand> {
         self.with_queue(of, |said| said.demand.take())
     }

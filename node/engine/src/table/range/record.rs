@@ -1,28 +1,30 @@
-//! A record on its way between tables.
+//! A record outside the table, and its conversion to and from the wire form.
 
 use crate::{records::Block, replica::message::RecordRef, table::now::Now};
 
-/// A record outside the table.
+/// A record with the fields that its slot would hold, for effects, chunks and staged changes.
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
     pub block: Block,
-    /// Monotonic milliseconds at which it expires; zero: never.
+    /// The monotonic time at which the record expires, or 0 if it does not.
     pub deadline_ms: u64,
-    /// Wall clock of the last access.
+    /// The Unix time of the last access, in milliseconds.
     pub accessed_at_ms: u64,
-    /// Reads that hit.
+    /// The number of read hits.
     pub access_count: u32,
 }
 
 impl Record {
-    /// Whether its time is over. `with_stale`: and also the time for which it is kept as a stale one.
+    /// Returns whether the record has expired. With `with_stale`, its stale window must have ended too.
     pub(crate) fn is_due(&self, now: Now, with_stale: bool) -> bool {
         let stale_ms = if with_stale { self.block.stale_ms() } else { 0 };
         self.deadline_ms != 0 && self.deadline_ms + stale_ms <= now.mono_ms
     }
 
-    /// The record as it is sent at `now_ms`. One that is due is sent as such: it goes by an effect of its primary only. If it is kept
-    /// as a stale one, less than nothing remains of its time, so that it does not begin to be stale anew.
+    /// Returns the record's wire form at `now_ms`.
+    ///
+    /// An expired record is sent too, because only an effect may remove it (rule E1). If it has a stale window, its TTL
+    /// is sent as a negative number, so that the window does not restart at the receiver.
     pub(crate) fn to_ref(&self, now_ms: u64) -> RecordRef<'_> {
         let left_ms = self.deadline_ms as i64 - now_ms as i64;
         let left_ms = if self.block.stale_ms() > 0 { left_ms } else { left_ms.max(0) };
@@ -35,7 +37,7 @@ impl Record {
         }
     }
 
-    /// A record that was received; `None`: its head does not fit its bytes.
+    /// Copies a record from its wire form. Returns `None` if its header does not match its bytes.
     pub(crate) fn from_ref(record: &RecordRef<'_>, now_ms: u64) -> Option<Self> {
         let mut block = Block::from_parts(record.head, &record.bytes)?;
         let deadline_ms = record.ttl_ms.map(|ttl| (now_ms as i64).saturating_add(ttl as i64));

@@ -1,4 +1,4 @@
-//! What a shard keeps of one range besides its records.
+//! A shard's state for one range, and how it carries out the outputs of the range's state machine.
 
 use std::{
     cell::Cell,
@@ -22,49 +22,53 @@ use crate::{
 };
 
 thread_local! {
-    /// Empty; kept for its memory.
+    /// An empty buffer for outputs, reused to avoid an allocation for each write.
     static OUTPUTS: Cell<Vec<Output>> = const { Cell::new(Vec::new()) };
 }
 
-/// What the ranges of all shards share.
+/// The replication state that the ranges of all shards share.
 #[derive(Debug, Default)]
 pub(crate) struct Ranges {
     pub outbox: Outbox,
     pub filled: FilledSums,
-    /// Writes answered although only this node holds them and more copies are wanted. Relaxed: a mere count.
+    /// The number of writes that were acknowledged with a single replica although the plan wants more. It is only a
+    /// statistic.
     pub single_copy_writes: AtomicU64,
-    /// A copy may be on its way in or out: some range may have a wish.
+    /// Whether a range may need a membership change. While this is unset, no scan for proposals is needed.
     pub has_wishes: AtomicBool,
-    /// A member may not answer, or that may be believed of it somewhere.
+    /// Whether a member may be late, or a range may still record it as late. While this is unset, no scan for
+    /// exclusions is needed.
     pub has_silences: AtomicBool,
     pub feed: Feed,
 }
 
-/// See the module. Everything under the shard's lock. Fields lie in this order, so that a read needs only the first two cache lines.
+/// A shard's state for one range, protected by the shard's lock. The field order lets a read touch only the first two
+/// cache lines.
 #[derive(Debug)]
 #[repr(C, align(64))]
 pub(crate) struct RangeState {
-    /// True while its records are in the lists of eviction and in the wheel: this node is the primary that orders their end. Follows a
-    /// change of role a little later; see `listing`.
+    /// Whether the range's records are in the eviction lists and the timing wheel, which is the case on the primary. It
+    /// can lag behind a change of role; see `eviction::listing`.
     pub is_listed: bool,
-    /// Whether this node was its primary in the epoch before the present one, as far as it knows.
+    /// Whether this node was the primary in the previous epoch that it has seen.
     pub led_before: bool,
-    /// True when the plan wants more than one copy.
+    /// Whether the plan wants more than one replica of the range.
     pub wants_copies: bool,
     pub range: Range<Effect>,
     pub sums: Sums,
-    /// Until then (monotonic milliseconds) a write that is sent again and not known here may have been done before the range
-    /// lost all it had, and with it what was known of operations.
+    /// The monotonic time until which an unknown retry may already have been applied, because a reset has discarded the
+    /// range's stored results.
     pub unsure_until_ms: u64,
-    /// At a copy: the last effect before one that there was no room for.
+    /// At a replica, the last applied sequence number when an effect last did not fit. It detects repeated refusals of
+    /// the same effect.
     pub short_after: Option<u64>,
     pub waiters: Waiters,
     /// `None` until a change of the range is reported to the change feed.
     pub unreported: Option<Box<Unreported>>,
     pub fills: Fills,
-    /// Peers in whose queue the range is.
+    /// The peers in whose send queue the range is.
     queued: SmallVec<[NodeId; 2]>,
-    /// Peers that are to be told of a commit.
+    /// The peers in whose queue of commit notices the range is.
     telling: SmallVec<[NodeId; 2]>,
 }
 
@@ -86,22 +90,23 @@ impl RangeState {
         }
     }
 
-    /// Whether this node was the primary when this entry of the log was applied, which may be some epochs' first entry ago.
+    /// Returns whether this node was the primary when the Raft log entry `index` was applied. For an entry before the
+    /// current epoch, it assumes the previous epoch.
     pub(crate) fn led_at(&self, index: u64) -> bool {
         if self.range.epoch().0 <= index { self.range.is_primary() } else { self.led_before }
     }
 
-    /// Items of the space with this number that it holds; `None`: of all.
+    /// Returns the range's number of items in the space `only`, or in all spaces if that is `None`.
     pub(crate) fn items(&self, only: Option<u16>) -> u64 {
         only.map_or_else(|| self.sums.digest().items, |number| self.sums.of(number).items)
     }
 
-    /// The bytes of the records that [`RangeState::items`] counts.
+    /// Returns the bytes of the records that [`RangeState::items`] counts.
     pub(crate) fn bytes(&self, only: Option<u16>) -> u64 {
         only.map_or_else(|| self.sums.bytes(), |number| self.sums.of(number).bytes)
     }
 
-    /// Does what the range wants done; `outputs` is empty afterwards.
+    /// Carries out the state machine's `outputs` and clears them. Resolved tickets are added to `woken`.
     #[inline]
     pub(crate) fn act(&mut self, all: &Ranges, outputs: &mut Vec<Output>, woken: &mut Woken) {
         for &output in &*outputs {
@@ -129,7 +134,8 @@ impl RangeState {
         outputs.clear();
     }
 
-    /// Orders an effect. What it says is only to be sent: nobody is woken by it.
+    /// Orders an effect and queues the range for its peers. This never resolves a ticket, so there are no waiters to
+    /// wake.
     pub(crate) fn submit(&mut self, all: &Ranges, effect: impl FnOnce(Version) -> Effect) -> Submitted {
         if !self.range.has_peers() {
             return self.range.submit(effect, &mut Vec::new());
@@ -145,7 +151,8 @@ impl RangeState {
         submitted
     }
 
-    /// The oldest effect about a key that is not committed: what was before it is what may be shown. `None`: the table is right.
+    /// Returns the oldest uncommitted effect on a key, whose previous record is the one that readers may see. `None`
+    /// means that the table's record is committed.
     pub(crate) fn uncommitted(&self, space: (NamespaceId, Backend), hash: u64, key: &[u8]) -> Option<&Effect> {
         if !self.range.is_uncommitted() {
             return None;
@@ -153,7 +160,8 @@ impl RangeState {
         self.range.uncommitted(hash, |effect| effect.is_about(space.0, space.1, key))
     }
 
-    /// The number of the newest commit of a transaction on a key that the replicas have not acknowledged yet.
+    /// Returns the sequence number of the newest transaction commit on a key that the replicas have not acknowledged
+    /// yet.
     #[inline]
     pub(crate) fn uncommitted_transaction(&self, hash: u64) -> Option<u64> {
         if !self.range.is_uncommitted() {
@@ -162,17 +170,17 @@ impl RangeState {
         self.range.last_uncommitted(|effect| effect.hash == hash && effect.is_of_transaction())
     }
 
-    /// The range is in no queue of `node` any more.
+    /// Records that the range has been removed from the send queue of `node`.
     pub(crate) fn unqueue(&mut self, node: NodeId) {
         self.queued.retain(|queued| *queued != node);
     }
 
-    /// The same for the queue of commits.
+    /// Records that the range has been removed from the commit-notice queue of `node`.
     pub(crate) fn told(&mut self, node: NodeId) {
         self.telling.retain(|telling| *telling != node);
     }
 
-    /// Puts it there again, with no word to who sends.
+    /// Puts the range back into the send queue of `node`, without waking the sender.
     pub(crate) fn requeue(&mut self, outbox: &Outbox, node: NodeId) {
         if !self.queued.contains(&node) {
             self.queued.push(node);

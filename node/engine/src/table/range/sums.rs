@@ -1,18 +1,19 @@
-//! What a range holds of each space: counts for statistics, and a digest that is equal at copies that are equal.
+//! A range's totals for each space: item and byte counts for statistics, and a digest for comparing replicas.
 
 use ringhold_model::Version;
 
 use crate::replica::message::Digest;
 
-/// Of the records of the current generations. The first space is kept in place: mostly there is one.
+/// The totals of a range's records in the current generations. The first space is stored inline, because most ranges
+/// have only one.
 #[derive(Debug, Default)]
 pub(crate) struct Sums {
     first: Option<Sum>,
-    /// The others, ascending by space.
+    /// The totals of the other spaces, sorted by space number.
     others: Vec<Sum>,
 }
 
-/// Of one space.
+/// The totals of one space in one range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Sum {
     space: u16,
@@ -21,7 +22,7 @@ pub(crate) struct Sum {
     digest: u64,
 }
 
-/// One record, as it is counted.
+/// The fields of a record that go into the totals.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Counted {
     pub hash: u64,
@@ -44,14 +45,14 @@ impl Sums {
         sum.digest = sum.digest.wrapping_sub(record.mix());
     }
 
-    /// A record takes the place of another.
+    /// Updates the totals for a record that replaces another.
     pub(crate) fn replace(&mut self, space: u16, gone: Counted, new: Counted) {
         let sum = self.open(space);
         sum.bytes = sum.bytes + new.charge - gone.charge;
         sum.digest = sum.digest.wrapping_add(new.mix()).wrapping_sub(gone.mix());
     }
 
-    /// The space was cleared.
+    /// Resets the totals of a space that has been cleared.
     pub(crate) fn clear(&mut self, space: u16) {
         self.others.retain(|sum| sum.space != space);
         if self.first.is_some_and(|sum| sum.space == space) {
@@ -63,7 +64,7 @@ impl Sums {
         self.all().find(|sum| sum.space == space).copied().unwrap_or_default()
     }
 
-    /// The bytes of all spaces.
+    /// Returns the total bytes of all spaces.
     pub(crate) fn bytes(&self) -> u64 {
         self.all().map(|sum| sum.bytes).sum()
     }
@@ -79,7 +80,7 @@ impl Sums {
         self.first.iter().chain(&self.others)
     }
 
-    /// The sum of a space, made at its first record.
+    /// Returns the totals of a space, creating them if necessary.
     #[inline(always)]
     fn open(&mut self, space: u16) -> &mut Sum {
         if self.first.is_none_or(|first| first.space == space) {
@@ -98,7 +99,8 @@ impl Sums {
 }
 
 impl Counted {
-    /// Spreads a record over all bits (the finaliser of splitmix64), so that sums of different sets differ.
+    /// Mixes the record's hash and version with the splitmix64 finaliser, so that different sets of records have
+    /// different sums.
     fn mix(self) -> u64 {
         let Version { epoch, seq } = self.version;
         let place = seq.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ epoch.0.rotate_left(32);

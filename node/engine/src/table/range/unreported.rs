@@ -1,15 +1,16 @@
-//! The changes of one range that wait for their commit before they go to the change feed.
+//! The changes of one range that wait for their commit before they are published to the change feed (rule F1).
 
 use std::collections::VecDeque;
 
 use crate::table::feed::{Feed, Report};
 
-/// It holds no more entries than the range has uncommitted effects, apart from items whose stale window begins.
+/// A range's unpublished changes. Their number is bounded by the range's uncommitted effects, plus the items that enter
+/// their stale window.
 #[derive(Debug, Default)]
 pub(crate) struct Unreported {
-    /// The sequence number that each change waits for, and the number of its space.
+    /// The changes, each with the sequence number that it waits for and the number of its space.
     changes: VecDeque<(u64, u16, Report)>,
-    /// The range has got a new primary, and the changes up to this number were made before.
+    /// After a change of primary, the sequence number of the last waiting change from the previous epoch.
     unsettled_until: Option<u64>,
 }
 
@@ -28,7 +29,8 @@ impl Unreported {
         }
     }
 
-    /// The range has a new primary, which commits the waiting changes and tells this node.
+    /// Holds back the feed index after a change of primary, until the new primary has committed the waiting changes
+    /// (rule F2).
     pub(crate) fn note_new_epoch(&mut self, feed: &Feed) {
         if let Some((seq, ..)) = self.changes.back()
             && self.unsettled_until.replace(*seq).is_none()
@@ -37,7 +39,8 @@ impl Unreported {
         }
     }
 
-    /// This node will never learn whether the waiting changes are committed.
+    /// Discards the waiting changes, because this node will never learn whether they were committed. If there are any,
+    /// the logs are dropped (rule F3).
     pub(crate) fn abandon_changes(self, feed: &Feed) {
         if !self.changes.is_empty() {
             feed.break_logs();
@@ -45,7 +48,7 @@ impl Unreported {
         feed.publish_reports(std::iter::empty(), self.unsettled_until.is_some());
     }
 
-    /// Forgets the changes of a space that is cleared before anybody has seen them.
+    /// Discards the unpublished changes of a space that has been cleared.
     pub(crate) fn forget_space(&mut self, cleared: u16) {
         self.changes.retain(|(_, space, _)| *space != cleared);
     }
