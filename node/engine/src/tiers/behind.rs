@@ -1,8 +1,9 @@
-//! Records that their backend does not have yet (`write_behind`): they are *dirty*.
+//! Write-behind: records that have not been flushed to their backend yet, which are called *dirty*.
 //!
-//! Such a record is in two tiers, and memory never lets go of it. On this node's disk it has a row in the *journal*, which is written as
-//! rows of backends on disks are (`local`). Its primary gives it to the backend, and then says by an effect that it is *clean*: from then on
-//! it is as any record in two tiers, and its row in the journal goes, here and at the copies.
+//! A dirty record is a two-tier record whose value is never dropped from memory. Each replica also writes it to the
+//! *journal* on its own disk, in the same way as other local rows (`local`). The primary flushes it to the backend and
+//! then orders an effect that marks it *clean*. From then on it is an ordinary two-tier record, and every replica
+//! deletes its journal row.
 
 use std::{
     collections::BTreeMap,
@@ -18,30 +19,32 @@ use crate::{
     table::{Change, Effect, Engine, Now},
 };
 
-/// What a backend has yet to be given by this node.
+/// The write-behind backlog of one space on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Lag {
-    /// Whose records.
+    /// The space's namespace and backend.
     pub space: (NamespaceId, Backend),
-    /// Records.
+    /// The number of dirty records.
     pub records: u64,
-    /// For how long the oldest has been waiting, in milliseconds.
+    /// The age of the oldest dirty record, in milliseconds.
     pub oldest_ms: u64,
 }
 
 impl Engine {
-    /// Whether there ever was such a record here.
+    /// Returns whether this node has ever held a dirty record.
     pub fn has_behind(&self) -> bool {
         self.shared.dirty.is_used.load(Relaxed)
     }
 
-    /// How many records this node holds, as primary or copy, that their backends do not have.
+    /// Returns the number of dirty records on this node, as primary or replica.
     pub fn dirty_count(&self) -> usize {
         self.shared.dirty.locations.lock().len()
     }
 
-    /// Whether a namespace may have one more such record. One namespace may use all of `max`. Beyond that, a reserve of a tenth of `max`
-    /// is left to namespaces that have less than a hundredth of it, so that they do not pay for the backlog of another.
+    /// Returns whether a namespace may have one more dirty record.
+    ///
+    /// One namespace may use all of `max`. Beyond that, a reserve of a tenth of `max` is left for namespaces that have
+    /// less than a hundredth of it, so that they do not pay for the backlog of another.
     pub fn has_room_behind(&self, namespace: NamespaceId, max: usize) -> bool {
         let locations = self.shared.dirty.locations.lock();
         let is_small = || {
@@ -53,23 +56,24 @@ impl Engine {
         locations.len() < max || (locations.len() - max < max.div_ceil(10) && is_small())
     }
 
-    /// Whether there is such a record at a location.
+    /// Returns whether there is a dirty record at a location.
     pub fn is_dirty(&self, location: RecordLocation) -> bool {
         self.shared.dirty.has(location)
     }
 
-    /// Whether this node is primary of the range of a location.
+    /// Returns whether this node is the primary of a location's range.
     pub fn leads(&self, location: RecordLocation) -> bool {
         let shard = self.shard_of(location.hash).lock();
         shard.parts[shard.part_index(&self.shared, location.hash)].range.is_primary()
     }
 
-    /// Whether one is there, and not in the journal.
+    /// Returns whether a location has a dirty record that is not in the journal yet.
     pub fn lacks_journal(&self, location: RecordLocation) -> bool {
         self.is_dirty(location) && self.shared.local.is_unwritten(location)
     }
 
-    /// Locations of a backend after this one with dirty records, since before `until_ms`, at most `max`, ascending.
+    /// Returns at most `max` locations of a backend that have been dirty since `until_ms` or earlier, in ascending
+    /// order from `after`, exclusive.
     pub fn dirty_locations(
         &self,
         backend: Backend,
@@ -83,8 +87,8 @@ impl Engine {
         locations.filter(is_wanted).take(max).map(|(location, _)| *location).collect()
     }
 
-    /// The dirty records at a location that this node leads, as they are to be given to the backend. One that is not committed is left for
-    /// later: nobody may have been told of it.
+    /// Returns the unsealed dirty records at a location for flushing, if this node serves its range as the primary.
+    /// Uncommitted records are skipped, because their writes have not been acknowledged.
     pub fn dirty(&self, location: RecordLocation, now: Now) -> Vec<Unwritten> {
         let view = self.view.load();
         let Some(info) = view.space(location.namespace, location.backend) else { return Vec::new() };
@@ -114,7 +118,8 @@ impl Engine {
         if part.range.is_primary() && part.range.is_open() { records.collect() } else { Vec::new() }
     }
 
-    /// The backend has the row of a record: it is clean, if it is still this version. False: that cannot be said to copies now.
+    /// Marks a record as clean after it was flushed, unless it has been overwritten since. Returns `false` if the
+    /// effect cannot be ordered now, so that the caller must retry.
     pub fn clean(&self, location: RecordLocation, block: &Block) -> bool {
         let (shared, view) = (&self.shared, self.view.load());
         let Some(info) = view.space(location.namespace, location.backend) else { return true };
@@ -150,7 +155,7 @@ impl Engine {
         true
     }
 
-    /// What this node, as primary, has yet to give to backends, ascending by namespace.
+    /// Returns the write-behind backlog of the ranges that this node leads, sorted by space.
     pub fn lags(&self, now: Now) -> Vec<Lag> {
         if !self.has_behind() {
             return Vec::new();
@@ -171,7 +176,7 @@ impl Engine {
         lags.into_values().collect()
     }
 
-    /// Whether a row of the journal is that of a dirty record.
+    /// Returns whether a dirty record refers to the journal row with this stamp.
     pub fn names_journal_row(&self, location: RecordLocation, key: &str, row: Version) -> bool {
         self.find(location, key.as_bytes()).is_some_and(|(shard, at)| {
             let block = shard.slots.get(at).bytes();

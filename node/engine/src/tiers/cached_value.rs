@@ -1,11 +1,12 @@
-//! Records in two tiers: memory has the value, and a backend has it too, until its time is over.
+//! Two-tier records, whose value is stored in a backend and also cached in memory.
 //!
-//! Where room is needed, memory drops the cached value: an effect, so that copies do the same. The record stays, and
-//! names its row. A read at the primary caches the value again, which is the node's own matter: copies need what they have
-//! for the day when they lead, and have no more than the primary had.
+//! To make room, the primary drops the cached value. That is an effect, so the replicas drop it too, and the record
+//! remains as a stub that refers to its row. A read at the primary caches the value again, without an effect: replicas
+//! need cached values only after a failover, and never hold more of them than the primary did.
 //!
-//! Where rows lie on the nodes' own disks, a copy writes its own after the record came in (`local`), and lets go of the value then. Until
-//! that the value counts as memory, but not as an item: else copies that pass through would push out what is used.
+//! If rows are stored on the nodes' own disks, a replica writes its own row after it has received the record (`local`),
+//! and then drops the value. Until then, the value is charged as memory but not as an item, so that such transient
+//! values do not evict records that are in use.
 
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
@@ -22,22 +23,22 @@ use crate::{
     table::{Engine, Now, SpaceInfo},
 };
 
-/// Evictions that one read may cause to have its value in memory again.
+/// The most evictions that one read may cause in order to cache its value again.
 const EVICTIONS_MAX: usize = 1_024;
 
 impl Engine {
-    /// Whether there may ever have been a record in two tiers here.
+    /// Returns whether this node may ever have held a two-tier record.
     pub fn has_tiers(&self) -> bool {
         self.shared.has_tiers.load(Relaxed)
     }
 
-    /// Whether any operation of a frame on memory has to do with a backend too, besides reads.
+    /// Returns whether any write in a frame for the memory backend may also have to change a backend's row.
     pub fn writes_through(&self, request: &PointRequest<'_>) -> bool {
         let may_have = self.has_tiers();
         let own = |record: &NewRecord<'_>| record.strategy.map(|strategy| strategy.is_in_tiers());
         request.ops.iter().any(|op| match &op.action {
             Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::Claim { .. } => false,
-            // The engine declines these for keys that a backend has.
+            // The engine declines these actions for keys that are stored in a backend.
             Action::Query(_) | Action::Run { .. } | Action::Transact { .. } => false,
             Action::Set { record, .. } | Action::Swap { record, .. } | Action::Increment { record, .. } => {
                 may_have || own(record) == Some(true)
@@ -46,12 +47,13 @@ impl Engine {
         })
     }
 
-    /// The strategy of a space's config.
+    /// Returns a space's configured strategy.
     pub fn config_strategy(&self, namespace: NamespaceId, backend: Backend) -> Option<Strategy> {
         Some(self.view.load().space(namespace, backend)?.config.strategy)
     }
 
-    /// The strategy of a live record of a key that is in two tiers, else `None` inside; `None`: there is no record.
+    /// Returns `Some(Some(strategy))` for a live two-tier record, `Some(None)` for any other live record, and `None` if
+    /// the key has no live record.
     pub fn in_tiers(&self, location: RecordLocation, key: &str, now: Now) -> Option<Option<Strategy>> {
         let (shard, at) = self.find(location, key.as_bytes())?;
         let slot = shard.slots.get(at);
@@ -60,10 +62,10 @@ impl Engine {
         shard.is_live(slot, now.mono_ms).then(|| block.is_in_tiers().then_some(strategy))
     }
 
-    /// A record with a text as its value, which was read from the row that it names.
+    /// Returns a copy of `block` with `text`, which was read from the record's row, as its value.
     ///
     /// # Errors
-    /// The value is to be encrypted here and cannot be.
+    /// The namespace no longer exists, or the value must be encrypted and cannot be.
     pub fn whole(&self, location: RecordLocation, block: &Block, text: &[u8]) -> Result<Block, Fault> {
         let stub = block.stub().filter(|_| block.is_in_tiers());
         let Some(stub) = stub else { return Ok(block.with_value(text)) };
@@ -72,8 +74,8 @@ impl Engine {
         self.holding(info, block, (stub.into(), text))
     }
 
-    /// Brings the value of a record in two tiers back into memory, if this node leads its range and can make room for it. `whole`: the
-    /// record with it, as [`Engine::whole`] makes it.
+    /// Caches a two-tier record's value in memory again, if this node leads its range and can make room. `whole` is the
+    /// record with its value, as returned by [`Engine::whole`].
     pub fn cache_value(&self, location: RecordLocation, whole: &Block, now: Now) {
         let view = self.view.load();
         let Some(info) = view.space(location.namespace, location.backend) else { return };
@@ -88,7 +90,7 @@ impl Engine {
         }
     }
 
-    /// The error says whose room is short.
+    /// Caches the value if it fits. The error names the pool and the limit that lacks room.
     fn try_cache_value(&self, info: &SpaceInfo, hash: u64, block: &Block) -> Result<(), (Arc<Pool>, Short)> {
         let shared = &self.shared;
         let mut shard = self.shard_of(hash).lock();

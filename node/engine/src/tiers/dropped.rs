@@ -1,4 +1,4 @@
-//! Rows of backends outside that no record names any more, on their way to whoever removes them there.
+//! The queue of orphaned rows, which no record refers to any more and which the node must delete from their backends.
 
 use crate::{
     records::{DroppedRow, RecordLocation, Rows},
@@ -6,8 +6,10 @@ use crate::{
 };
 
 impl Engine {
-    /// Rows of a backend outside that no record names any more and no reader is shown, at most `max`. The caller removes them, and
-    /// says [when they are gone](Engine::rows_gone).
+    /// Removes and returns at most `max` orphaned rows. Rows whose removal is still uncommitted stay queued, because
+    /// readers can still see them.
+    ///
+    /// The caller deletes the rows from the backend and then calls [`Engine::rows_gone`].
     pub fn take_dropped(&self, of: impl Into<Rows>, max: usize) -> Vec<DroppedRow> {
         let of = of.into();
         let rows: Vec<DroppedRow> = {
@@ -27,7 +29,7 @@ impl Engine {
         gone
     }
 
-    /// These rows are in the backend no more.
+    /// Records that these rows have been deleted from the backend.
     pub fn rows_gone(&self, of: impl Into<Rows>, rows: &[DroppedRow]) {
         let mut queue = self.shared.dropped.of(of);
         for row in rows {
@@ -36,29 +38,31 @@ impl Engine {
         }
     }
 
-    /// The number that the next dropped row of a backend gets.
+    /// Returns the number that the backend's next orphaned row will get.
     pub fn next_dropped(&self, of: impl Into<Rows>) -> u64 {
         self.shared.dropped.of(of).next
     }
 
-    /// Whether all dropped rows of a backend with numbers below this one are gone, but for those that would count no more anyway.
+    /// Returns whether all orphaned rows with numbers below `before` have been deleted. Expired and cleared rows are
+    /// ignored, because they are invalid anyway.
     pub fn are_rows_gone(&self, of: impl Into<Rows>, before: u64) -> bool {
         let queue = self.shared.dropped.of(of);
         queue.lost == queue.swept && queue.open.first().is_none_or(|first| *first >= before)
     }
 
-    /// How many such rows were too many to be kept in mind; `None`: a sweep has looked for all of them.
+    /// Returns how many orphaned rows have overflowed the queue in total, or `None` if a sweep has covered all of them.
     pub fn lost_rows(&self, of: impl Into<Rows>) -> Option<u64> {
         let queue = self.shared.dropped.of(of);
         (queue.lost != queue.swept).then_some(queue.lost)
     }
 
-    /// A sweep went through all rows that began when so many were lost.
+    /// Records a completed sweep of the backend. `lost` is the result of [`Engine::lost_rows`] at the start of that
+    /// sweep.
     pub fn rows_swept(&self, of: impl Into<Rows>, lost: u64) {
         self.shared.dropped.of(of).swept = lost;
     }
 
-    /// Whether a backend may still have the row of a record that went from this location.
+    /// Returns whether the backend may still have the row of a record that was removed from this location.
     pub fn has_dropped(&self, of: impl Into<Rows>, location: RecordLocation) -> bool {
         self.shared.dropped.has(of, location)
     }

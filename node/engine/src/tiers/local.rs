@@ -1,8 +1,10 @@
-//! Records of backends on this node's own disk, which have one of two forms: *whole*, or with a stub in place of the value.
+//! Records whose rows are on this node's own disk. Such a record is either *whole*, or has a stub in place of its
+//! value.
 //!
-//! The form is this node's own matter, no effect: what other nodes are told is always whole, and a record costs the same in both.
-//! Every record comes into the table whole. Whoever writes rows asks which are [`unwritten`](Engine::unwritten), and
-//! [settles](Engine::settle) each that is on the disk. A value no longer than a stub stays, and has a row all the same.
+//! The form is local to the node and is not an effect: other nodes always receive whole records, and both forms have
+//! the same charge. Every record enters the table whole. The node's writer task fetches the
+//! [`unwritten`](Engine::unwritten) records, writes their rows, and calls [`Engine::settle`] to replace each value with
+//! a stub. A value that is no longer than a stub stays in memory, but still gets a row.
 
 use std::{
     ops::Bound::{Excluded, Unbounded},
@@ -19,46 +21,49 @@ use crate::{
     table::{Effect, Engine, Now, Record},
 };
 
-/// A whole record whose row is to be written.
+/// A whole record whose row has to be written.
 #[derive(Clone, Debug)]
 pub struct Unwritten {
-    /// Where it is.
+    /// The record's location.
     pub location: RecordLocation,
-    /// Its bytes.
+    /// The record's block, with its value unsealed.
     pub block: Block,
-    /// Milliseconds that remain; `None`: it does not expire.
+    /// The remaining TTL in milliseconds, or `None` if the record does not expire.
     pub ttl_ms: Option<u64>,
-    /// Names the row: this run of the node, and a number that it gives out once.
+    /// The row's stamp. For a purely local row, it is the node's incarnation and a unique number.
     pub row: Version,
-    /// Generation of the record.
+    /// The generation of the record's space.
     pub generation: Generation,
-    /// This node's membership in its range.
+    /// This node's membership in the record's range.
     pub since: MembershipId,
-    /// It is in two tiers.
+    /// Whether it is a two-tier record.
     pub in_tiers: bool,
-    /// Its backend does not have it yet.
+    /// Whether it is a write-behind record that has not been flushed to its backend.
     pub is_dirty: bool,
 }
 
 impl Engine {
-    /// Locations after this one with records that may have no row yet, at most `max`, ascending.
+    /// Returns at most `max` locations whose records may lack their local row, in ascending order from `after`,
+    /// exclusive.
     pub fn unwritten_locations(&self, after: Option<RecordLocation>, max: usize) -> Vec<RecordLocation> {
         let unwritten = self.shared.local.unwritten.lock();
         unwritten.range((after.map_or(Unbounded, Excluded), Unbounded)).take(max).copied().collect()
     }
 
-    /// Whether this is such a location.
+    /// Returns whether a record at this location may lack its local row.
     pub fn is_unwritten(&self, location: RecordLocation) -> bool {
         self.shared.local.is_unwritten(location)
     }
 
-    /// How many locations that are.
+    /// Returns the number of locations whose records may lack their local row.
     pub fn unwritten_count(&self) -> usize {
         self.shared.local.unwritten.lock().len()
     }
 
-    /// The records at a location that have no row yet. They count as written from now on: [`Engine::postpone`] takes that back. One whose
-    /// row would overwrite what readers are still shown, because it is not committed, is left for later.
+    /// Returns the records at a location that need a local row, and marks them as written. If writing fails,
+    /// [`Engine::postpone`] undoes that.
+    ///
+    /// An uncommitted record is skipped if its row would overwrite one that readers can still see.
     pub fn unwritten(&self, location: RecordLocation, now: Now) -> Vec<Unwritten> {
         let local = &self.shared.local;
         if !local.unwritten.lock().remove(&location) {
@@ -91,10 +96,11 @@ impl Engine {
                 local.add_unwritten(location);
                 continue;
             };
-            // Records in two tiers name the same row on all nodes.
+            // A two-tier record has the same stamp on all nodes.
             let row = named.map_or_else(|| local.next_row(), |stub| stub.stamp);
             if named.is_some() {
-                // The value of a record in two tiers may not leave memory before its row is there.
+                // The location stays unwritten until `settle`, because a cached value must not be dropped before its
+                // row exists.
                 local.add_unwritten(location);
             }
             let (ttl_ms, in_tiers, is_dirty) = (slot.ttl_ms(now.mono_ms), named.is_some(), slot.bytes().is_dirty());
@@ -103,13 +109,13 @@ impl Engine {
         found
     }
 
-    /// The row of a record could not be written: it is unwritten again.
+    /// Marks a location as unwritten again, after its row could not be written.
     pub fn postpone(&self, location: RecordLocation) {
         self.shared.local.add_unwritten(location);
     }
 
-    /// The row of a record is on the disk: a stub that names it takes the value's place. False: the record is there no more, and
-    /// nobody names the row.
+    /// Replaces a record's value with a stub after its row has been written. Returns `false` if the record has been
+    /// removed or overwritten, so that the row is an orphan.
     pub fn settle(&self, written: &Unwritten) -> bool {
         let Unwritten { location, block, row, .. } = written;
         if let Some(is_there) = self.settle_in_tiers(written) {
@@ -123,7 +129,8 @@ impl Engine {
         })
     }
 
-    /// The same of a record in two tiers; `None`: it is none. Memory lets go of the value until somebody reads it.
+    /// Handles [`Engine::settle`] for a two-tier record, and returns `None` for any other. A replica drops the value
+    /// that it kept only to write the row.
     fn settle_in_tiers(&self, written: &Unwritten) -> Option<bool> {
         let (location, block) = (written.location, &written.block);
         if !self.shared.has_tiers.load(Relaxed) {
@@ -150,14 +157,15 @@ impl Engine {
         Some(is_it)
     }
 
-    /// The record of a key, if its value is on the disk; committed or not.
+    /// Returns a key's record if its value is only on this node's disk. The record may be uncommitted.
     pub fn settled(&self, location: RecordLocation, key: &str) -> Option<Block> {
         let (shard, at) = self.find(location, key.as_bytes())?;
         let slot = shard.slots.get(at);
         shard.local_stub(&self.shared, slot).map(|_| slot.bytes().clone())
     }
 
-    /// Gives a record its value back, which an operation needs. It is unwritten again.
+    /// Restores a record's value in memory because an operation needs it. A purely local record becomes unwritten
+    /// again.
     pub fn unsettle(&self, location: RecordLocation, whole: &Block, now: Now) {
         if whole.is_in_tiers() {
             return self.cache_value(location, whole, now);
@@ -167,7 +175,8 @@ impl Engine {
         }
     }
 
-    /// Changes the form of a record, if it is still this version of it. Says whether it is.
+    /// Replaces a record's block with the result of `form`, if the record still has this version. Returns whether it
+    /// has.
     fn reform(&self, location: RecordLocation, block: &Block, form: impl FnOnce(&Block) -> Option<Block>) -> bool {
         let Some((mut shard, at)) = self.find(location, block.key_bytes()) else { return false };
         let slot = shard.slots.get_mut(at);
@@ -180,12 +189,12 @@ impl Engine {
         true
     }
 
-    /// True when a row of this node's disk is, or may be, that of a record.
+    /// Returns whether a record refers, or may soon refer, to the local row with this stamp.
     pub fn names_row(&self, location: RecordLocation, key: &str, row: Version) -> bool {
         self.find(location, key.as_bytes()).is_some_and(|(shard, at)| {
             match shard.slots.get(at).bytes().stub() {
                 Some(stub) => stub.stamp == row,
-                // It may have one that is not settled yet.
+                // The record's row may have been written but not settled yet.
                 None => self.shared.local.has(location.backend),
             }
         })
