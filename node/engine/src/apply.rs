@@ -1,4 +1,4 @@
-//! How the engine begins to act by a new state of the cluster.
+//! Applies a new cluster state to the engine.
 
 use std::sync::{
     Arc,
@@ -9,17 +9,20 @@ use ringhold_model::{NodeId, cluster::ClusterState, key::range_of};
 
 use super::table::{Engine, Now, SpaceInfo, Woken};
 
-/// Records that change lists before a state is applied: a fraction of the time that a lease lasts.
+/// The most records that are moved between eviction lists while one state is applied. That takes a fraction of a
+/// lease's duration.
 const MOVED_AT_ONCE: u64 = if cfg!(test) { 2 } else { 100_000 };
-/// Longer than any write is sent again.
+/// How long after a range's reset an unknown retry may already have been applied. It is longer than any write is
+/// retried.
 const UNSURE_MS: u64 = 60_000;
 
 impl Engine {
-    /// Acts by a new state from now on: roles and epochs of ranges, namespaces, configs and limits, generations. An older
-    /// state than the one in force changes nothing.
+    /// Applies a cluster state: the roles and epochs of ranges, and the namespaces, configurations, limits and
+    /// generations. A state that is older than the current one is ignored.
     ///
-    /// What a state makes invisible is invisible when this returns; its memory is freed by [`Engine::step`]. The caller
-    /// passes no state that does not know this run of the node yet: what it gives to `me` belongs to a former process.
+    /// Records that the state clears or removes are invisible when this returns, and [`Engine::step`] frees their
+    /// memory later. The state must already include this incarnation of the node; otherwise its roles for `me` would be
+    /// those of an earlier process.
     pub fn apply_view(&self, state: &ClusterState, me: NodeId, now: Now) {
         let mut registry = self.registry.lock();
         let old = self.view.load_full();
@@ -27,7 +30,7 @@ impl Engine {
             return;
         }
         self.shared.dirty.tell(now.mono_ms);
-        // What is sent from now on may be sent by the new state already.
+        // From here on, outgoing messages may reflect the new state, so they must carry its index.
         self.acting.fetch_max(state.applied, SeqCst);
         let new = registry.next_view(state, me, &old, &self.shared.total);
         let is_removed = |info: &&Arc<SpaceInfo>| new.space(info.namespace, info.backend).is_none();
@@ -63,7 +66,8 @@ impl Engine {
         }
     }
 
-    /// Reports the spaces that `state` clears or removes. The events come out once the state has been applied.
+    /// Reports the spaces that `state` clears or removes to the change feed. The events are published once the state
+    /// has been applied.
     fn report_clears(&self, state: &ClusterState, spaces: &[Arc<SpaceInfo>]) {
         for info in spaces {
             let generation = state.generation(info.namespace, info.backend);
@@ -81,14 +85,15 @@ impl Engine {
         for shard in &self.shards {
             let count = shard.lock().parts.len();
             for at in 0..count {
-                // One lock a range: the records of one that this node begins or ceases to lead change their lists.
+                // The lock is released after each range, because a change of primary moves all the range's records into
+                // or out of the eviction lists.
                 let mut woken = Woken::default();
                 let mut shard = shard.lock();
                 let part = &mut shard.parts[at];
                 let id = part.range.id();
                 let Some(record) = state.range(id) else { continue };
                 let owners = owners.get(usize::from(id.0)).map_or(&[][..], Vec::as_slice);
-                // Copies that the plan does not want go only while copies may move.
+                // Surplus replicas are not retired while moves are paused.
                 let wanted = if state.settings.moves_paused { &[][..] } else { owners };
                 part.wants_copies = owners.len() > 1;
                 let (member, resets) = (part.range.member(), part.range.resets());
@@ -101,7 +106,8 @@ impl Engine {
                         .for_each(|unreported| unreported.note_new_epoch(&self.shared.ranges.feed));
                 }
                 if record.resets != resets && epoch.0 != 0 {
-                    // The range has lost its items, and nobody knows their keys.
+                    // A reset has lost the range's items, and their keys are unknown, so the listeners must be reset
+                    // (rule F3).
                     self.shared.ranges.feed.break_logs();
                 }
                 let has_changed = part.range.is_primary() != is_led;
@@ -132,13 +138,14 @@ impl Engine {
 
     fn apply_space(&self, known: &SpaceInfo, info: &Arc<SpaceInfo>, now: Now, may_move: &mut u64) {
         let (clears, moves) = (known.generation != info.generation, !Arc::ptr_eq(&known.pool, &info.pool));
-        // One that has an allowance keeps it as long as it has any.
+        // A space keeps the same allowance for as long as it has a quota, so only gaining or losing one matters.
         let is_allotted = known.allowance.is_some() != info.allowance.is_some();
         if clears || moves || is_allotted {
             for shard in &self.shards {
                 let mut shard = shard.lock();
                 if clears {
-                    // Made if need be: a read that began before would make it of the former generation.
+                    // The shard's space is created if necessary. Otherwise a read that still uses the old view could
+                    // create it with the old generation.
                     shard.space(&self.shared, info);
                     shard.clear(&self.shared, info.number, info.generation, now.mono_ms);
                 }

@@ -1,4 +1,4 @@
-//! The calls by which the node serves the change feed.
+//! The engine's interface for serving the change feed to routers.
 
 use std::task::{Poll, Waker};
 
@@ -11,7 +11,7 @@ use ringhold_model::{
 use super::table::{Commit, Engine, Now, SpaceInfo, Tickets, feed::Report};
 
 impl Engine {
-    /// Starts or keeps the log of the request's namespace, and notes how far its reader is.
+    /// Starts or keeps alive the log of the request's namespace, and records its reader's position.
     ///
     /// # Errors
     /// `Overloaded` if there are too many logs or readers.
@@ -19,10 +19,11 @@ impl Engine {
         self.shared.ranges.feed.open_log(request, now.mono_ms)
     }
 
-    /// Returns what to wait for until all earlier writes are committed. A new reader must not start before, because they may not be logged.
+    /// Returns a future that completes when all earlier writes are committed. A new reader must wait for it, because
+    /// those writes may not be in the log.
     ///
     /// # Errors
-    /// `Busy` while a range is being taken over, which may bring further writes of its former primary.
+    /// `Busy` during a takeover, which may bring further writes of the range's former primary.
     pub fn earlier_writes(&self) -> Result<Option<Commit>, Fault> {
         let (mut tickets, mut is_busy) = (Tickets::default(), false);
         for shard in &self.shards {
@@ -41,15 +42,17 @@ impl Engine {
         if is_busy { Err(Fault::Busy) } else { Ok(tickets.commit()) }
     }
 
-    /// The end of a log that [`Engine::open_changes`] has started. `None` if it has been dropped since.
+    /// Returns the end of a log that [`Engine::open_changes`] has started, or `None` if it has been dropped since.
     pub fn end_of_changes(&self, namespace: &str) -> Option<ChangesPage> {
         self.shared.ranges.feed.log_end(namespace)
     }
 
-    /// Reads a log that [`Engine::open_changes`] has started; `None` if entries are missing. With a `waker` it is pending while there is no news.
+    /// Reads a log that [`Engine::open_changes`] has started. Returns `None` if entries are missing. With a `waker`, it
+    /// returns `Pending` while there is nothing new.
     ///
     /// # Errors
-    /// `NoLease`: the node may have been replaced as a primary, so that its silence says nothing.
+    /// `NoLease` if the node may have been replaced as a primary, so that an empty page would not prove that nothing
+    /// has changed.
     pub fn poll_changes(
         &self,
         request: &ChangesRequest,
@@ -64,17 +67,17 @@ impl Engine {
         })
     }
 
-    /// Whether the connected readers have all changes of the ranges that this node has handed over.
+    /// Returns whether the connected readers have received all changes of the ranges that this node has handed over.
     pub fn are_changes_drained(&self) -> bool {
         self.shared.ranges.feed.is_drained()
     }
 
-    /// The number of namespaces whose changes are logged, and the bytes of their logs.
+    /// Returns the number of namespaces whose changes are logged, and the total bytes of their logs.
     pub fn change_log_sizes(&self) -> (usize, usize) {
         self.shared.ranges.feed.log_sizes()
     }
 
-    /// Reports that the log entry at `index` empties a space.
+    /// Reports to the change feed that the Raft log entry at `index` clears a space.
     pub(crate) fn report_clear(&self, info: &SpaceInfo, index: u64) {
         let feed = &self.shared.ranges.feed;
         let Some(namespace) = feed.logged_name(info.namespace) else { return };

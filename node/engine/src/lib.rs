@@ -1,26 +1,32 @@
-//! The cache engine of a node: sharded, bounded, with exact orders of eviction, expiry, tags, ordered walks, and copies on other nodes.
+//! A node's cache engine: a sharded, bounded in-memory table with exact eviction order, expiry, tags, ordered scans and
+//! replication.
 //!
 //! ```text
 //! Engine ── shards[top bits of the hash] ── Mutex<Shard>
-//!              parts    one a range: role, history, remembered results (crate::replica), counts, who waits
-//!              spaces   per (namespace, backend): index in hash order, tags, counts
-//!              lists    per pool, strategy: order of eviction } records of ranges that
-//!              wheel    deadlines                            } this node is primary of
-//!              slots ── Block: key, metadata, tags, value in one refcounted allocation
+//!              parts    one per range: role, tail and results (crate::replica), totals, waiters
+//!              spaces   one per (namespace, backend): index in hash order, tags, counters
+//!              lists    eviction order, per pool and policy } only for the ranges
+//!              wheel    expiry deadlines                    } that this node leads
+//!              slots ── Block: key, metadata, tags and value in one reference-counted allocation
 //!
-//! execute ─► order ─► history ─► gather ──► peer: follow ─► plan ─► its table
-//!    ▲                              ▲                │
+//! execute ─► order ─► tail ─► gather ─────► peer: follow ─► plan ─► its table
+//!    ▲                           ▲                   │
 //!    └── Commit ◄── commit ◄── take_answers ◄────────┘
 //! ```
 //!
-//! Pure and synchronous: no runtime, no IO, no clock (`Now` comes in), nothing is spawned. Invariants: limits are not
-//! passed for a moment (but see `Plan::overdraw`); a record that is due, of an older generation, not committed, or of a range
-//! that the node does not serve is never returned, listed or counted; role, epoch and lease are checked under the lock under
-//! which a record is read or written; at a copy nothing changes but by its primary's word.
-//! Deliberately absent: connections, frames, the replicated state's rules (`ringhold_model::cluster`).
+//! The engine is synchronous. It has no async runtime, IO or clock (callers pass [`Now`]), and spawns nothing.
+//! Connections and framing belong to the node, and the cluster's state machine to `ringhold_model::cluster`.
 //!
-//! `ARCHITECTURE.md` says which folder holds what. Each needs only those before it: `records`, `policy`, `table`, `eviction`, `replication`,
-//! `operations`, `walks`, `tiers`; `apply`, `changes` and `maintenance` drive them all.
+//! Invariants, with their numbers in `docs/correctness.md`:
+//! - Limits are never exceeded, not even briefly, except to finish a takeover (`Plan::overdraw`).
+//! - A record is not returned, listed or counted if it is expired, cleared or uncommitted (S5), or if the node does not
+//!   serve its range.
+//! - Role, epoch and lease are checked under the same lock under which a record is read or written (L8).
+//! - A replica changes records only as its primary orders (S2, E1, E2).
+//!
+//! `ARCHITECTURE.md` describes the folders. Each depends only on those before it, which is also the reading order:
+//! `records`, `policy`, `table`, `eviction`, `replication`, `operations`, `walks`, `tiers`. The modules `apply`,
+//! `changes` and `maintenance` drive them all.
 
 mod apply;
 mod changes;

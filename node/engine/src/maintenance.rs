@@ -1,4 +1,5 @@
-//! What is done in the background, in bounded steps: freeing what is due, stale or lost, and trimming to lowered limits.
+//! Background work in bounded steps: frees expired, cleared and wiped records, and evicts down to limits that have been
+//! lowered.
 
 use std::sync::Arc;
 
@@ -9,18 +10,21 @@ use super::{
     table::{Engine, Now, Shard, Shared, SpaceInfo, Wipe},
 };
 
-/// Looks at slots in one hold of a shard's lock, which is to take no more than 200 microseconds; `docs/benchmarks.md` says what it takes.
+/// The most slots that are examined per acquisition of a shard's lock. The goal is to hold it for at most 200
+/// microseconds; `docs/benchmarks.md` has measurements.
 const LOOKS_PER_HOLD: u32 = 160;
-/// Looks at slots in one call of [`Engine::step`].
+/// The most slots that one call of [`Engine::step`] examines.
 const LOOKS_PER_STEP: u32 = 4_096;
-/// Evictions in one call of [`Engine::step`].
+/// The most evictions per pool in one call of [`Engine::step`].
 const TRIMS_PER_STEP: usize = 1_024;
-/// Routers silent for this long are forgotten; far above any deadline of a request.
+/// A router that has sent no write for this long is forgotten. It is far longer than any request timeout.
 const ROUTER_SILENT_MS: u64 = 600_000;
 
 impl Engine {
-    /// Does a bounded piece of the background work. True: there is more to do, call again soon; else every
-    /// `cleanup_interval` at the latest, better every second.
+    /// Does a bounded amount of background work. Returns `true` if more work is waiting and it should be called again
+    /// soon.
+    ///
+    /// Otherwise it should be called about every second, and at least once per `cleanup_interval`.
     pub fn step(&self, now: Now) -> bool {
         self.shared.dirty.tell(now.mono_ms);
         self.note_times(now);
@@ -57,7 +61,7 @@ impl Engine {
         budget == 0 || trimmed >= TRIMS_PER_STEP
     }
 
-    /// Forgets the results of routers that were silent for ten minutes.
+    /// Drops the stored results of routers that have sent no write for ten minutes.
     pub fn forget_silent_routers(&self, now: Now) {
         let since = now.mono_ms.saturating_sub(ROUTER_SILENT_MS);
         for shard in &self.shards {
@@ -68,8 +72,8 @@ impl Engine {
         self.shared.stored_replies.forget_old(since);
     }
 
-    /// Evicts at most `max` records of each pool, and of all, that is over a lowered limit: this node's part of what is too much. The
-    /// copies among it are for their primaries to evict. Returns how many went.
+    /// Evicts this node's share of the excess over each limit that has been lowered, at most `max` records per limit.
+    /// The other primaries evict the rest. Returns the number of evictions.
     fn trim_part(&self, max: usize, now: Now) -> usize {
         self.over().iter().map(|(pool, short)| self.trim_one(pool, *short, max, now)).sum()
     }
@@ -77,7 +81,7 @@ impl Engine {
     fn trim_one(&self, pool: &Arc<Pool>, short: Short, max: usize, now: Now) -> usize {
         let budget = self.budget(pool, short);
         let (led, held) = self.records_led();
-        // Rounded down, so that a node that leads anything evicts at least one.
+        // The other primaries' share is rounded down, so that a node that leads any record evicts at least one.
         let of_others = |excess: u64| (u128::from(excess) * u128::from(held - led) / u128::from(held.max(1))) as u64;
         let (items, bytes) = budget.short(0, 0);
         let goal = (of_others(items), of_others(bytes));
@@ -88,14 +92,14 @@ impl Engine {
         let trimmed = (0..max).take_while(|_| is_too_much() && self.make_room(pool, short, None, now)).count();
         let (items, bytes) = budget.short(0, 0);
         if trimmed == 0 && (items, bytes) != (0, 0) {
-            // All that is left are copies, and their primaries may be within their limits. Half of it at a time, because others may be
-            // at it already.
+            // Only replicated records are left, and their primaries may be within their own limits. Half of the excess
+            // is requested at a time, because other primaries may be evicting already.
             self.ask_for_room(pool, short, (items.div_ceil(2), bytes.div_ceil(2)), now);
         }
         trimmed
     }
 
-    /// Records in ranges whose primary this node is, and in all.
+    /// Returns the number of records in the ranges that this node leads, and the number in all its ranges.
     fn records_led(&self) -> (u64, u64) {
         let (mut led, mut held) = (0, 0);
         for shard in &self.shards {
@@ -120,13 +124,13 @@ impl Engine {
 }
 
 impl Shard {
-    /// Frees stale records and those of lost ranges. True: there are more.
+    /// Frees cleared records, and those of ranges that are being wiped. Returns `true` if the budget ran out.
     fn clean(&mut self, shared: &Shared, now_ms: u64, budget: &mut u32) -> bool {
         for number in 0..self.spaces.len() as u16 {
             self.purge(shared, number, now_ms, budget);
         }
         for at in 0..self.parts.len() {
-            // One after the other: where the last hold stopped is known of one only.
+            // Ranges are wiped one at a time, because the shard stores only one wipe position.
             if *budget > 0 && self.parts[at].range.is_wiping() {
                 self.wipe(shared, at, now_ms, budget);
                 self.relist(shared, at);
@@ -135,7 +139,8 @@ impl Shard {
         *budget == 0
     }
 
-    /// Frees records of a range whatever their space, from where the last call stopped. The range takes no writes meanwhile.
+    /// Frees a range's records in all spaces, continuing where the last call stopped. The range accepts no writes
+    /// meanwhile.
     fn wipe(&mut self, shared: &Shared, range: usize, now_ms: u64, budget: &mut u32) {
         let (first, last) = self.hashes_of(shared, range);
         if self.wipe.range != range || self.wipe.hash < first || self.wipe.space >= self.spaces.len() {
@@ -161,7 +166,7 @@ impl Shard {
         }
     }
 
-    /// Drops the part of a space that was removed, once it holds nothing. True: there is none.
+    /// Drops the shard's part of a removed space once it is empty. Returns whether it is gone.
     fn close(&mut self, number: u16) -> bool {
         let Some(part) = self.spaces.get_mut(usize::from(number)) else { return true };
         if part.as_ref().is_some_and(|space| space.index.len() == 0) {

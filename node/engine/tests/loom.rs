@@ -1,6 +1,7 @@
-//! All orders of the steps of what the engine synchronises without a lock: how limits are kept, and when something is due.
+//! Checks the engine's lock-free code under all thread interleavings: the reservation of room, and the tracking of the
+//! earliest expiry.
 //!
-//! The files are those of the engine, on loom's atomics instead of the system's.
+//! The engine's own source files are compiled here against loom's atomics.
 
 #[path = "../src/records/budget.rs"]
 #[expect(dead_code, reason = "the test needs a part of it")]
@@ -20,7 +21,7 @@ use loom::{
 use budget::{Budget, Margin};
 use due::NextDue;
 
-/// Two writers, and a third thread that looks: whatever it sees is within the limits, and what is reserved is given back.
+/// While two writers reserve and release room, a third thread never sees the limit exceeded, and no room is leaked.
 #[test]
 fn a_limit_is_not_passed_for_a_moment() {
     loom::model(|| {
@@ -44,7 +45,7 @@ fn a_limit_is_not_passed_for_a_moment() {
     });
 }
 
-/// Of two writers that fit alone one at least has room; both never.
+/// If there is room for only one of two writers, exactly one succeeds.
 #[test]
 fn room_is_given_once() {
     loom::model(|| {
@@ -60,7 +61,8 @@ fn room_is_given_once() {
     });
 }
 
-/// A sweep beside inserts into two shards: after both the time is not above that of any shard, so nothing waits for ever.
+/// After a sweep has raced with inserts into two shards, the node's earliest expiry is no later than any shard's, so no
+/// expiry is missed.
 #[test]
 fn a_sweep_loses_no_deadline() {
     loom::model(|| {
@@ -80,7 +82,7 @@ fn a_sweep_loses_no_deadline() {
         next.begin_sweep();
         for shard in shards.iter() {
             let mut shard = shard.lock().expect("nobody panics under it");
-            // What is due is freed; the rest is left.
+            // The sweep frees the expired record and leaves the others.
             if *shard == 5 {
                 *shard = u64::MAX;
             }
@@ -92,7 +94,8 @@ fn a_sweep_loses_no_deadline() {
     });
 }
 
-/// A writer that needs room beside a sweep which leaves something due: the writer never concludes that nothing is.
+/// While a sweep runs that leaves an expired record behind, a writer that needs room never concludes that nothing has
+/// expired.
 #[test]
 fn a_sweep_hides_nothing_that_is_due() {
     loom::model(|| {
