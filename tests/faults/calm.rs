@@ -1,4 +1,4 @@
-//! Nothing breaks: what the load and the checkers say then, with one copy and with two.
+//! The baseline: without faults, the load and the checkers report nothing, with one replica and with two.
 
 use std::time::Duration;
 

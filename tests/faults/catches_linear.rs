@@ -1,4 +1,4 @@
-//! The linearizability checker agrees with trying every order.
+//! Tests of the linearizability checker itself, including a comparison with a brute-force search.
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
@@ -107,7 +107,7 @@ fn the_verdict_is_that_of_trying_every_order() {
     assert!((500..2_500).contains(&violated), "both verdicts are tried: {violated}");
 }
 
-/// Operations with answers drawn at random, which often cannot be.
+/// Returns a history with random results, which is often not linearizable.
 fn random_history(random: &mut StdRng, operations: usize) -> Vec<Operation> {
     let one = |_| {
         let begin = random.random_range(0..12);
@@ -174,7 +174,8 @@ fn step(input: Input, value: Option<i64>) -> (Output, Option<i64>) {
     }
 }
 
-/// Four clients on one key, as many operations as are allowed, some of unknown outcome: as hard as it gets in the suite.
+/// Checks the hardest histories that the suite can produce: four clients on one key, the maximum number of operations,
+/// and some unknown outcomes.
 #[test]
 fn the_longest_histories_are_decided() {
     for seed in 0..10 {
@@ -182,7 +183,7 @@ fn the_longest_histories_are_decided() {
         let (mut value, mut history) = (None, Vec::new());
         let mut clock = 0;
         while history.len() < OPERATIONS_MAX {
-            // A round of operations at the same time, in the order in which they take effect.
+            // Each round has four concurrent operations, listed in the order in which they take effect.
             let (begin, end) = (clock, clock + 10);
             clock += 8;
             for n in 0..4 {

@@ -1,4 +1,4 @@
-//! The oracle finds what is planted, and nothing else.
+//! Tests of the oracle itself: it detects planted violations, and reports none for correct histories.
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
@@ -9,7 +9,7 @@ use crate::harness::oracle::{
     violation::{Outcome, Violation, Wrong},
 };
 
-/// A key with one write after the other.
+/// A single register that is written sequentially.
 struct One(Registers);
 
 impl One {
@@ -23,7 +23,7 @@ impl One {
         write.n
     }
 
-    /// So many acknowledged writes.
+    /// Performs `count` acknowledged writes.
     fn writes(mut self, count: u32) -> Self {
         for _ in 0..count {
             self.write(Outcome::Done);
@@ -82,7 +82,7 @@ fn a_removed_value_that_returns_is_resurrected() {
     assert_eq!(kind_of(5), Kind::Delete);
     assert_eq!(one.read(&Seen::Nothing), None);
     assert_eq!(one.read(&Seen::Value(4)), Some(Wrong::Resurrected));
-    // A delete that was only seen, not acknowledged yet, counts as well.
+    // The same holds for a delete that a read has observed before it was acknowledged.
     let mut one = One::new().writes(4);
     let write = one.0.begin_write(0).expect("no write is under way");
     assert_eq!(one.read(&Seen::Nothing), None);
@@ -105,7 +105,7 @@ fn what_was_surely_not_applied_must_not_be_seen() {
     assert_eq!(one.write(Outcome::NotApplied), 2);
     assert_eq!(one.read(&Seen::Value(1)), None);
     assert_eq!(one.read(&Seen::Value(2)), Some(Wrong::Refused));
-    // Nor does a refused delete excuse a miss.
+    // A rejected delete does not explain a miss either.
     let mut one = One::new().writes(4);
     one.write(Outcome::NotApplied);
     assert_eq!(one.read(&Seen::Nothing), Some(Wrong::Lost));
@@ -222,7 +222,7 @@ fn a_key_takes_few_bytes() {
     assert!(Registers::bytes_per_key() <= 16, "{}", Registers::bytes_per_key());
 }
 
-/// A correct register, with writes that take effect late or never, is never accused.
+/// The oracle reports no violation for a correct register, even if some writes take effect late or never.
 #[test]
 fn correct_histories_are_never_accused() {
     for seed in 0..2_000 {
@@ -234,10 +234,10 @@ fn correct_history(seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     let mut one = One::new();
     let mut value = Seen::Nothing;
-    // Writes that have not taken effect yet, with the outcome that they were or will be answered with.
+    // The writes with an unknown outcome that have not taken effect yet.
     let mut waiting = Vec::new();
     let mut write = None;
-    // Reads that have begun, and what they return once they have looked.
+    // The reads in flight, each with its result once it has sampled the value.
     let mut reads = Vec::new();
     let apply = |n: u32| if kind_of(n) == Kind::Set { Seen::Value(n) } else { Seen::Nothing };
     for step in 0..60 {
@@ -248,7 +248,7 @@ fn correct_history(seed: u64) {
                 if random.random_range(0..3) > 0 {
                     value = apply(begun.n);
                     let outcome = if random.random() { Outcome::Done } else { Outcome::Unknown };
-                    // It may be read before it is answered.
+                    // A write can be read before its client gets the response.
                     let read = one.0.begin_read(0);
                     if random.random() {
                         assert_eq!(one.0.end_read(&read, &value), Ok(()), "seed {seed}, step {step}");

@@ -1,4 +1,4 @@
-//! The proxy does what its rules say, in each direction.
+//! Tests of the fault-injecting proxy itself: each rule has its effect, in the direction for which it is set.
 
 use std::{
     io::ErrorKind,
@@ -19,12 +19,12 @@ use crate::harness::{
     },
 };
 
-/// Long enough to notice what arrives although it must not; nothing is waited for in this time.
+/// How long a test listens to confirm that no data arrives.
 const MOMENT: Duration = Duration::from_millis(100);
 const ME: Party = Party::Router(0);
 const NODE: Party = Party::Node(0);
 
-/// A connection through a proxy: both of its ends.
+/// Both ends of a connection through a proxy.
 struct Line {
     network: Network,
     near: TcpStream,
@@ -36,7 +36,7 @@ impl Line {
         Self::open_under(Rule::Pass).await
     }
 
-    /// With this rule for both directions from the start.
+    /// Opens a connection with `rule` already set for both directions.
     async fn open_under(rule: Rule) -> Self {
         let network = Network::start();
         network.is_process(ME, std::process::id());
@@ -149,7 +149,7 @@ async fn a_connection_that_opens_late_costs_a_round_trip_first() {
     assert!(begun.elapsed() >= 3 * by, "{:?}", begun.elapsed());
 }
 
-/// A few hundred on their way at once, as between busy nodes far from each other.
+/// Keeps a few hundred messages in flight at once, as between busy nodes in distant regions.
 #[tokio::test]
 async fn many_small_messages_are_late_by_the_delay_and_not_by_more() {
     const MESSAGES: usize = 600;

@@ -27,9 +27,9 @@ struct Scene {
     ground: Ground,
     state: ClusterState,
     victim: usize,
-    /// Its primary is the victim.
+    /// The key whose primary is the victim.
     first: String,
-    /// The victim has no replica of it.
+    /// A key of which the victim has no replica.
     second: String,
 }
 
@@ -57,7 +57,7 @@ impl Scene {
         command.query_async(&mut connect_redis(self.ground.fleet.routers()[0].redis()).await).await
     }
 
-    /// Sends an operation to a key's primary as another router would, and returns its fault.
+    /// Sends an operation to a key's primary as another router would, and returns the `Fault` if it fails.
     async fn send(&self, key: &str, action: impl FnOnce(u64) -> Action<'static>) -> Option<Fault> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
         let (n, (hash, epoch, primary)) = (NEXT.fetch_add(1, Relaxed), route(&self.state, key));
@@ -96,7 +96,8 @@ impl Scene {
         client
     }
 
-    /// Runs such a client to its end, and lets the victim fail while the client waits.
+    /// Runs a client that needs both keys to completion, and makes the victim fail while the client waits for the
+    /// second key.
     async fn run<T: Send + 'static>(
         &mut self,
         client: impl Future<Output = T> + Send + 'static,
@@ -104,7 +105,7 @@ impl Scene {
     ) -> T {
         let mut client = self.begin(client).await;
         fail(&mut self.ground, self.victim);
-        // A replica answers this once the router has noticed the failure.
+        // This read completes at a replica once the router has noticed the failure.
         self.query::<Value>(&format!("GET {}", self.first)).await.expect("a single failure fails no read");
         self.step(Step::Release).await;
         client.join_next().await.expect("one task").expect("the client does not panic")
@@ -153,11 +154,11 @@ async fn a_router_that_stalls_in_the_queue_of_a_key_blocks_it_for_three_seconds_
     let mut connection = connect_redis(scene.ground.fleet.routers()[0].redis()).await;
     let transfer = redis::pipe().atomic().incr(&scene.first, 1).incr(&scene.second, 1).to_owned();
     let _client = scene.begin(async move { transfer.exec_async(&mut connection).await }).await;
-    // The router asks for its place in the queue before it sends this read.
+    // The router joins the second key's queue before it sends this read, so the read's reply shows that it is queued.
     scene.query::<Value>(&format!("GET {}", scene.second)).await.expect("a key without a staged write can be read");
     scene.ground.fleet.routers()[0].process.stall();
     let stalled = Instant::now();
-    // The length of the wait in the queue is what is tested.
+    // This sleep is deliberate: the test needs the router to have waited this long in the queue.
     tokio::time::sleep(Duration::from_millis(1_500)).await;
     scene.step(Step::Release).await;
     wait::until("the key to be free", async || (!scene.is_held(&scene.second).await).then_some(())).await;

@@ -1,4 +1,5 @@
-//! Two thousand callers miss one item while the one who loads it, or the node that knows who that is, is lost.
+//! Stampede protection under faults: 2,000 callers miss the same key, while the client that holds the claim or the
+//! key's primary fails.
 
 use std::{
     net::SocketAddr,
@@ -17,19 +18,19 @@ use crate::{
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
 const CALLERS: usize = 2_000;
 
-/// What happens during a load.
+/// The signals with which the test injects a fault while a caller is computing the value.
 #[derive(Default)]
 struct During {
     begun: CancellationToken,
     over: CancellationToken,
 }
 
-/// What became of a caller.
+/// The result of one caller.
 struct Told {
     at: Instant,
-    /// How often it asked.
+    /// The number of reads that the caller sent.
     asked: usize,
-    /// When it had loaded the value, and how the cache answered that.
+    /// If this caller computed the value: the time at which it finished, and the HTTP status of its write.
     loaded: Option<(Instant, u16)>,
 }
 
@@ -54,7 +55,8 @@ async fn get_or_load(router: SocketAddr, key: &str, during: &During) -> Told {
     unreachable!("it asks until it has the value")
 }
 
-/// Lets the crowd come, and something happen during its load. Gives how many loaded the value.
+/// Starts all callers on `key`, and runs `happens` while one of them computes the value. Returns how many callers
+/// computed it.
 async fn crowd(ground: &mut Ground, key: &str, happens: impl AsyncFnOnce(&mut Ground)) -> usize {
     let (routers, during) = (ground.routers(), During::default());
     let callers = join_all((0..CALLERS).map(|n| get_or_load(routers[n % routers.len()], key, &during)));
@@ -76,7 +78,7 @@ async fn crowd(ground: &mut Ground, key: &str, happens: impl AsyncFnOnce(&mut Gr
     loads.len()
 }
 
-/// Number of the node that serves a key.
+/// Returns the index of the key's primary.
 async fn owner(ground: &Ground, key: &str) -> usize {
     let state = ground.state().await;
     ground.number_of(&state, direct::route(&state, key).2.expect("it is served"))

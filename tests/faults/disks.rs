@@ -1,4 +1,4 @@
-//! Disks that stall or are full: a node keeps no promise that its disk does not hold, and no key is lost for it.
+//! Stalled and full disks: a node acknowledges no Raft write that is not durable, and no key is lost.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,7 @@ use crate::{
     harness::disk::Disk,
 };
 
-/// A cluster whose disks can be made to fail.
+/// Starts a cluster whose disks can be made to fail.
 async fn start(copies: u8) -> (Ground, Vec<Disk>) {
     let mut disks = Vec::new();
     let plan = Plan { nodes: 3, routers: 1, copies, proxies: false };
@@ -22,7 +22,7 @@ async fn start(copies: u8) -> (Ground, Vec<Disk>) {
     (ground.await, disks)
 }
 
-/// The node runs, but what it must have on disk it cannot have: it must not count as dead for good, and nothing is lost.
+/// A node whose fsyncs stall keeps running. It must not be treated as permanently dead, and no key may be lost.
 #[tokio::test]
 async fn a_disk_that_stalls_costs_no_key() {
     const SECONDS: u64 = 3;
@@ -34,7 +34,7 @@ async fn a_disk_that_stalls_costs_no_key() {
     for (what, victim) in [("the leader", leader), ("a follower", (leader + 1) % 3)] {
         disks[victim].set_stalled(true);
         let stalled = Instant::now();
-        // What is committed meanwhile is committed by the others.
+        // The other nodes must commit this change without the stalled node.
         ground.settings_when_possible(&json!({"rehome_after_s": 61})).await;
         println!("the disk of {what} stalled: settings were taken after {} ms", stalled.elapsed().as_millis());
         load.requests_of(Duration::from_secs(SECONDS)).await;
@@ -50,7 +50,8 @@ async fn a_disk_that_stalls_costs_no_key() {
     assert_eq!(cluster["ranges"]["resets"], 0, "{cluster}");
 }
 
-/// The node ends by itself, before it acknowledges what is not on its disk, says why, and comes back when there is room.
+/// A node with a full disk exits instead of acknowledging Raft writes, logs the reason, and can restart once there is
+/// space.
 #[tokio::test]
 async fn a_full_disk_ends_its_node_and_costs_no_key() {
     let (mut ground, disks) = start(2).await;

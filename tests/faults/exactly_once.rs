@@ -1,5 +1,5 @@
-//! Answers that are lost and connections that are stuck while ranges change hands: every increment counts once, every claim has
-//! one winner.
+//! Responses are lost and connections stall while ranges change their primary. Every increment must be applied once,
+//! and every race of `if_absent` writes must have one winner.
 
 use std::time::Duration;
 
@@ -30,7 +30,8 @@ async fn increments_and_claims_are_done_once_when_answers_are_lost_and_ranges_ch
         let leader = ground.leader().await;
         let giver = (leader + 1 + round) % PLAN.nodes;
         let id = ground.fleet.id(giver).await;
-        // Answers of the giver are lost while it hands over, and then what is on its way to it is stuck.
+        // While the drained node hands its ranges over, first drop its responses, and then hold back the requests to
+        // it.
         let drained = json!({"cancel": false});
         ground.fleet.api().post(&format!("/api/cluster/nodes/{id}/drain"), &drained).await.ok();
         break_lines(&ground, giver, Rule::Lose, Rule::Pass);
@@ -47,7 +48,7 @@ async fn increments_and_claims_are_done_once_when_answers_are_lost_and_ranges_ch
         ground.fleet.api().post(&format!("/api/cluster/nodes/{id}/drain"), &json!({"cancel": true})).await.ok();
         ground.wait_settled().await;
 
-        // The leader loses its answers, then its life.
+        // Drop the leader's responses, and then kill it.
         let leader = ground.leader().await;
         break_lines(&ground, leader, Rule::Lose, Rule::Pass);
         load.requests_of(Duration::from_millis(200)).await;
@@ -64,7 +65,7 @@ async fn increments_and_claims_are_done_once_when_answers_are_lost_and_ranges_ch
     load.report().assert_right();
 }
 
-/// What a node says to the routers, and what they say to it.
+/// Sets the rules for the traffic from a node to all routers, and from all routers to the node.
 fn break_lines(ground: &Ground, node: usize, said: Rule, heard: Rule) {
     for router in 0..PLAN.routers {
         ground.fleet.network().set(Party::Node(node), Party::Router(router), said);

@@ -1,4 +1,4 @@
-//! Copies that are being filled, and who dies meanwhile.
+//! Node failures, removals and evictions while new replicas are being filled.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -19,11 +19,11 @@ use crate::{
 };
 
 const PLAN: Plan = Plan { nodes: 5, routers: 2, copies: 2, proxies: false };
-/// So slow that there is a middle of a fill, in bytes a second and node.
+/// A fill rate, in bytes per second and node, that is low enough for a test to act in the middle of a fill.
 const SLOWLY: u64 = 2 << 20;
 const FAST: u64 = 256 << 20;
 
-/// Few keys with large values, so that filling takes its time.
+/// Returns a load with few keys and large values, so that a fill takes a while.
 fn large() -> Options {
     Options { rate: 300, registers: sized(3_000, 20_000), hot: 300, value_bytes: 8_000, ..options() }
 }
@@ -35,7 +35,7 @@ async fn the_kill_of_source_target_or_leader_in_the_middle_of_a_fill_loses_nothi
     load.start();
     load.requests_of(while_nothing_happens()).await;
     for who in ["the target", "the source", "the leader"] {
-        // It gives away what it has, and is to get it back slowly.
+        // Drain the target, and then cancel the drain at a low fill rate, so that it is refilled slowly.
         let target = (ground.leader().await + 1) % PLAN.nodes;
         let id = ground.fleet.id(target).await;
         drain(&ground, id, false).await;
@@ -79,7 +79,7 @@ fn is_begun(fill: &Value) -> bool {
     keys > 0 && keys < total
 }
 
-/// Drains a node until it holds nothing; or takes that back, and does not wait.
+/// Drains a node and waits until it has no replicas. With `cancel`, cancels the drain and returns immediately.
 async fn drain(ground: &Ground, id: u64, cancel: bool) {
     let api = ground.fleet.api();
     api.post(&format!("/api/cluster/nodes/{id}/drain"), &json!({"cancel": cancel})).await.ok();
@@ -94,7 +94,8 @@ async fn drain(ground: &Ground, id: u64, cancel: bool) {
     .await;
 }
 
-/// Late chunks during invalidations, clears and expiry; then the sources die and the new copies tell what they have.
+/// Chunks arrive late while items are invalidated, cleared and expire. Then the source nodes are killed, so that reads
+/// show what the new replicas contain.
 #[tokio::test]
 async fn what_was_removed_during_a_fill_is_on_no_new_copy() {
     const KEYS: usize = 400;
@@ -139,7 +140,7 @@ async fn what_was_removed_during_a_fill_is_on_no_new_copy() {
     ground.wait_settled().await;
     load.read_back().await;
 
-    // Who had everything before, one after the other.
+    // Kill the three original nodes, one at a time.
     for number in 0..3 {
         ground.fleet.kill(&[number]);
         ground.wait_taken_over(&[number]).await;
@@ -161,7 +162,8 @@ async fn what_was_removed_during_a_fill_is_on_no_new_copy() {
     load.report().assert_right();
 }
 
-/// Nodes at their limits: copies evict what their primary says, nothing else, and what is left is right after a crash.
+/// On nodes at their item limit, replicas evict only what their primary orders, and the remaining items are correct
+/// after a crash.
 #[tokio::test]
 async fn full_copies_keep_their_limits_and_return_nothing_stale() {
     const ITEMS_MAX: u64 = 2_000;
@@ -190,7 +192,8 @@ async fn full_copies_keep_their_limits_and_return_nothing_stale() {
     load.report().assert_right();
 }
 
-/// By what each node counts for its limits: the statistics are added up shard by shard, while items come and go.
+/// Checks each node's record gauge against the limit. The statistics would be inexact, because they are summed shard by
+/// shard while items change.
 async fn check_limits(ground: &Ground, items_max: u64) {
     for number in ground.running() {
         let metrics = ground.fleet.ask_node(number, "/metrics").await.expect("a running node answers").text;

@@ -1,8 +1,7 @@
-//! Slow is not dead: links with a delay, links that carry one direction only, disks that stall. Nobody has crashed, and the
-//! cluster goes on.
+//! Grey failures: slow links, one-way links and stalled disks. No process crashes, and the cluster must keep serving.
 //!
-//! Each fault prints a row of the table in `docs/correctness.md`, and is held against its promise when all of a test's rows are
-//! there.
+//! Each fault prints a row of the table in `docs/correctness.md`. The bounds are asserted only after a test has printed
+//! all of its rows.
 
 mod deaf;
 mod disks;
@@ -30,33 +29,33 @@ use crate::{
 
 pub(crate) const PLAN: Plan = Plan { nodes: 5, routers: 2, copies: 2, proxies: true };
 
-/// Between two looks at who leads.
+/// The interval at which tests poll the nodes' state.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
 
-/// For how long a range may stand, as promised.
+/// The documented bounds on how long a range may be unavailable.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Promise {
-    /// Reads of keys that nobody writes, from any copy.
+    /// The bound for non-strict reads of keys that are not being written.
     at_rest: Duration,
-    /// Everything else: reads of keys that are being written, strict reads, writes.
+    /// The bound for everything else: writes, strict reads, and reads of keys that are being written.
     others: Duration,
 }
 
-/// One direction is blocked, or a node dies.
+/// The bounds for a link that is blocked in one direction, and for a node's crash.
 pub(crate) const INTERRUPTED: Promise =
     Promise { at_rest: Duration::from_millis(500), others: Duration::from_millis(3_000) };
 
-/// A cluster under load, and what became of it under each fault.
+/// A cluster under load, with the measurements for each injected fault.
 pub(crate) struct Grey {
     pub(crate) ground: Ground,
-    /// Reads and writes of all kinds.
+    /// A load of all kinds of reads and writes.
     pub(crate) load: Load,
-    /// Reads of keys that nobody writes.
+    /// A load that reads keys that are never written.
     at_rest: Load,
     begun: Instant,
-    /// Lost, stale and unanswered when the present fault began.
+    /// The numbers of lost keys, stale reads and failed requests when the current fault began.
     before: [u64; 3],
-    /// In words, what did not hold.
+    /// Descriptions of the bounds that were violated.
     broken: Vec<String>,
 }
 
@@ -65,7 +64,7 @@ impl Grey {
         Self::on(Ground::start(PLAN).await).await
     }
 
-    /// The same on disks that can be made to fail.
+    /// Like [`Self::start`], with disks that can be made to fail.
     pub(crate) async fn start_on_disks() -> (Self, Vec<Disk>) {
         let mut disks = Vec::new();
         let ground = Ground::start_prepared(PLAN, &["--cache-max-items", "0"], |fleet| {
@@ -78,7 +77,7 @@ impl Grey {
     }
 
     async fn on(ground: Ground) -> Self {
-        // What stands must not keep the others from being asked.
+        // The limit on requests in flight is high, so that stuck requests to one range do not block requests to others.
         let all =
             Options { rate: sized(400, 1_500), registers: sized(4_000, 100_000), outstanding_max: 4_000, ..options() };
         let mix = Mix { reads: 100, counts: 0, claims: 0 };
@@ -92,7 +91,7 @@ impl Grey {
         Self { ground, load, at_rest, begun: Instant::now(), before: [0; 3], broken: Vec::new() }
     }
 
-    /// From now on counts what a fault does that comes next.
+    /// Starts the measurements for the next fault.
     pub(crate) fn begin(&mut self) {
         self.load.restart_gaps();
         self.at_rest.restart_gaps();
@@ -100,18 +99,18 @@ impl Grey {
         self.begun = Instant::now();
     }
 
-    /// Since when the present fault is there.
+    /// Returns how long the current fault has lasted.
     pub(crate) fn elapsed(&self) -> Duration {
         self.begun.elapsed()
     }
 
-    /// Waits until the present fault has lasted so long.
+    /// Waits until the current fault has lasted for `time`.
     pub(crate) async fn lasts(&self, time: Duration) {
         self.load.requests_of(time.saturating_sub(self.elapsed())).await;
     }
 
-    /// The network heals; once everything is as it was, the fault's row is printed. What came with healing is part of it. Says how
-    /// many requests got no good answer.
+    /// Heals the network, waits for full replication, and prints the fault's row, which includes any outage during
+    /// recovery. Returns the number of failed requests.
     pub(crate) async fn end(&mut self, fault: &str, promise: Promise) -> u64 {
         self.ground.fleet.network().heal();
         self.ground.wait_full().await;
@@ -136,20 +135,20 @@ impl Grey {
         unanswered
     }
 
-    /// Notes what does not hold; the test goes on, so that all of its rows are printed.
+    /// Records a failed expectation without ending the test, so that all rows are printed.
     pub(crate) fn expect(&mut self, holds: bool, otherwise: impl FnOnce() -> String) {
         if !holds {
             self.broken.push(otherwise());
         }
     }
 
-    /// Lost, stale, unanswered so far.
+    /// Returns the numbers of lost keys, stale reads and failed requests so far.
     fn wrong(&self) -> [u64; 3] {
         let reports = [self.load.report(), self.at_rest.report()];
         [Report::lost, Report::stale, Report::unanswered].map(|count| reports.iter().map(count).sum())
     }
 
-    /// Reads every key back through every router; everything that was promised must have held.
+    /// Reads every key back through every router, and asserts that all expectations held.
     pub(crate) async fn finish(mut self) {
         for load in [&mut self.load, &mut self.at_rest] {
             load.stop().await;
@@ -163,7 +162,7 @@ impl Grey {
         assert!(self.broken.is_empty() || is_excused, "{:#?}", self.broken);
     }
 
-    /// All links of a node from others to it, and from it to them.
+    /// Sets the rules for all of a node's incoming links, and for all of its outgoing links.
     pub(crate) fn set_links(&self, node: usize, to_it: Rule, from_it: Rule) {
         let others = (0..PLAN.nodes).filter(|other| *other != node).map(Party::Node);
         for other in others.chain((0..PLAN.routers).map(Party::Router)) {
@@ -172,16 +171,16 @@ impl Grey {
         }
     }
 
-    /// After how long a majority says that another node than `former` leads, by what each node tells itself; `None`: not while the
-    /// present fault lasted, which is `time`.
+    /// Returns how long after the fault's start a majority of nodes reported a leader other than `former`, or `None` if
+    /// that took longer than `time`.
     pub(crate) async fn successor(&self, former: usize, time: Duration) -> Option<Duration> {
         let former = self.ground.id_in(&self.ground.state().await, former).0;
         self.told_by(PLAN.nodes / 2 + 1, time, |node| node["leader"].as_u64().is_some_and(|leader| leader != former))
             .await
     }
 
-    /// After how long so many nodes tell of themselves in `/health` what is asked for; `None`: not while the present fault lasted,
-    /// which is `time`.
+    /// Returns how long after the fault's start the `/health` responses of `count` nodes satisfied `is_so`, or `None`
+    /// if that took longer than `time`.
     pub(crate) async fn told_by(
         &self,
         count: usize,
@@ -205,18 +204,18 @@ impl Grey {
     }
 }
 
-/// The promise, which the long version holds to. The short one runs a build without optimisation on machines that are busy with other
-/// things; it allows less than its faults last.
+/// Returns the bound to assert. The long version of the suite uses the documented bound. The short version adds a
+/// second, because it runs a less optimised build on busy machines; that is still shorter than its faults last.
 pub(crate) fn bound(promised: Duration) -> Duration {
     if is_long() { promised } else { promised + Duration::from_secs(1) }
 }
 
-/// How long most faults last.
+/// Returns the duration of most faults.
 pub(crate) fn lasting() -> Duration {
     Duration::from_secs(sized(5, 20))
 }
 
-/// So much later in one direction.
+/// Returns a rule that delays one direction by `millis` milliseconds.
 pub(crate) fn late(millis: u64) -> Rule {
     Rule::Delay { by: Duration::from_millis(millis), jitter: Duration::ZERO }
 }

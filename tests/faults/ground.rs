@@ -1,4 +1,4 @@
-//! What the tests stand on: the machine for one test at a time, fleets of a kind, and what is waited for.
+//! The fixture of the fault tests: a fleet that has the machine to itself, with helpers that wait for its state.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,29 +22,30 @@ use crate::harness::{
     wait,
 };
 
-/// Held by the test that has the machine.
+/// The lock that makes the tests run one at a time.
 static MACHINE: Mutex<()> = Mutex::const_new(());
 
-/// So few ranges that figures of single ranges mean something, so many that each node has some.
+/// The number of ranges: few enough that each range gets enough requests to measure, and enough that every node has
+/// some.
 const RANGES: &str = "64";
 
-/// Longest time that writes may stop after a crash. The promise is 3 seconds, which the long version holds to; the short
-/// one runs a build without optimisation on machines that are busy with other things.
+/// Returns the longest time for which writes may fail after a crash. The long version of the suite uses the documented
+/// 3 seconds. The short version allows more, because it runs a less optimised build on busy machines.
 pub(crate) fn writes_back_max() -> Duration {
     Duration::from_secs(sized(6, 3))
 }
 
-/// Whether everything is to be larger and longer.
+/// Returns whether the long version of the suite is running.
 pub(crate) fn is_long() -> bool {
     std::env::var_os(LONG).is_some()
 }
 
-/// `short` usually, `long` in the long version.
+/// Returns `long` in the long version of the suite, and `short` otherwise.
 pub(crate) fn sized<T>(short: T, long: T) -> T {
     if is_long() { long } else { short }
 }
 
-/// A cluster that has the machine for itself.
+/// A cluster of real processes that holds the machine's lock, so that no other test runs beside it.
 pub(crate) struct Ground {
     pub(crate) fleet: Fleet,
     since: Instant,
@@ -57,29 +58,29 @@ impl Drop for Ground {
     }
 }
 
-/// What kind of cluster.
+/// The shape of a test cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
     pub(crate) nodes: usize,
     pub(crate) routers: usize,
-    /// Copies of each range.
+    /// The replication factor.
     pub(crate) copies: u8,
-    /// Nodes are behind proxies.
+    /// Whether the nodes run behind fault-injecting proxies.
     pub(crate) proxies: bool,
 }
 
 impl Ground {
-    /// A cluster without limits that is healthy and has all of its copies.
+    /// Starts a cluster without item or memory limits, and waits until it is healthy and fully replicated.
     pub(crate) async fn start(plan: Plan) -> Self {
         Self::start_with(plan, &["--cache-max-items", "0"]).await
     }
 
-    /// The same with these flags for the nodes.
+    /// Like [`Self::start`], but with these node flags in place of the one that removes the item limit.
     pub(crate) async fn start_with(plan: Plan, flags: &[&str]) -> Self {
         Self::start_prepared(plan, flags, |_| {}).await
     }
 
-    /// The same, after something was done with the fleet before its nodes start.
+    /// Like [`Self::start_with`], but calls `prepare` on the fleet before its nodes start.
     pub(crate) async fn start_prepared(plan: Plan, flags: &[&str], prepare: impl FnOnce(&mut Fleet)) -> Self {
         let (machine, since) = (MACHINE.lock().await, Instant::now());
         let usual = ["--cache-max-memory", "0", "--cache-default-ttl", "0", "--ranges", RANGES, "--workers", "1"];
@@ -91,23 +92,25 @@ impl Ground {
         fleet.start_nodes(&(0..plan.nodes).collect::<Vec<_>>());
         for _ in 0..plan.routers {
             let flags = ["--cache-access-log-enabled", "false", "--workers", "1"];
-            // Older releases pass over it.
+            // The Redis port is set in the environment, because releases without that port ignore the variable but
+            // would reject the flag.
             fleet.add_router(&flags, &[("RINGHOLD_REDIS_PORT", "0")]).await;
         }
         fleet.wait_healthy().await;
         let ground = Self { fleet, since, _machine: machine };
-        // Also that all nodes are in the plan, which those that were late at the formation are not at first.
+        // Waiting for the plan also covers nodes that were late for the cluster's formation and are not in the first
+        // plan.
         ground.settings(&json!({"replication_factor": plan.copies})).await;
         ground.wait_settled().await;
         ground
     }
 
-    /// Changes replicated settings.
+    /// Changes the cluster settings.
     pub(crate) async fn settings(&self, settings: &Value) {
         self.fleet.api().patch("/api/cluster/settings", settings).await.ok();
     }
 
-    /// The same while there may be no leader for a moment.
+    /// Like [`Self::settings`], but retries while the cluster has no leader.
     pub(crate) async fn settings_when_possible(&self, settings: &Value) {
         wait::until("settings to be taken", async || {
             (self.fleet.api().patch("/api/cluster/settings", settings).await.status == 200).then_some(())
@@ -115,22 +118,22 @@ impl Ground {
         .await;
     }
 
-    /// `GET /api/cluster`, if it is answered.
+    /// Returns the body of `GET /api/cluster`, or `None` if the request fails.
     pub(crate) async fn cluster(&self) -> Option<Value> {
         status::cluster(&self.fleet.api()).await
     }
 
-    /// Waits until every range has all of its copies and is served.
+    /// Waits until every range is served and has all of its replicas.
     pub(crate) async fn wait_full(&self) {
         wait::until("all copies of all ranges", async || is_full(&self.cluster().await?).then_some(())).await;
     }
 
-    /// The same, and until nothing is left to move.
+    /// Waits until every range is fully replicated and placed as planned.
     pub(crate) async fn wait_settled(&self) {
         self.fleet.wait_settled().await;
     }
 
-    /// Waits until a node is primary of nothing, as the cluster sees it, and everything is served.
+    /// Waits until the `dead` nodes are no longer the primary of any range, and all takeovers have finished.
     pub(crate) async fn wait_taken_over(&self, dead: &[usize]) {
         wait::until("others to take over", async || {
             let cluster = self.cluster().await?;
@@ -142,8 +145,9 @@ impl Ground {
         .await;
     }
 
-    /// Waits until the replicas know that the writes of these keys, in this order, are committed. They are told up to 50 ms after the client.
-    /// A replica that takes over before that excludes the former primary, although nobody writes any more.
+    /// Waits until all replicas know that the writes of these keys, given in write order, are committed. Replicas learn
+    /// that up to 50 ms after the client. A replica that takes over before then excludes the former primary, even if
+    /// there are no further writes.
     pub(crate) async fn wait_commits_known(&self, written: impl IntoIterator<Item = String>) {
         let state = self.state().await;
         let placement = direct::placement(&state);
@@ -160,22 +164,22 @@ impl Ground {
         }
     }
 
-    /// Where the routers serve.
+    /// Returns the routers' REST addresses.
     pub(crate) fn routers(&self) -> Vec<SocketAddr> {
         self.fleet.routers().iter().map(Router::address).collect()
     }
 
-    /// A node, spoken to directly.
+    /// Returns an RPC client for a node, which bypasses its proxy.
     pub(crate) fn direct(&self, number: usize) -> Direct {
         Direct::to(self.fleet.members[number].listen)
     }
 
-    /// Numbers of the nodes that were started and not ended since.
+    /// Returns the indexes of the running nodes.
     pub(crate) fn running(&self) -> Vec<usize> {
         (0..self.fleet.members.len()).filter(|number| self.fleet.members[*number].process.is_some()).collect()
     }
 
-    /// The replicated state, from the node that has the newest.
+    /// Returns the newest cluster state that any running node has.
     pub(crate) async fn state(&self) -> ClusterState {
         let mut newest = ClusterState::default();
         for number in self.running() {
@@ -185,7 +189,7 @@ impl Ground {
         newest
     }
 
-    /// Id of a node in a state.
+    /// Returns the node id of the node at the given index.
     pub(crate) fn id_in(&self, state: &ClusterState, number: usize) -> NodeId {
         let address = self.fleet.members[number].rpc.to_string();
         let is_it =
@@ -193,19 +197,19 @@ impl Ground {
         *state.nodes.iter().find(|(_, node)| is_it(node)).expect("the node is known").0
     }
 
-    /// Number of a node by its id.
+    /// Returns the index of the node with the given id.
     pub(crate) fn number_of(&self, state: &ClusterState, node: NodeId) -> usize {
         let address = &state.nodes[&node].addresses.rpc;
         let found = self.fleet.members.iter().position(|member| member.rpc.to_string() == *address);
         found.expect("the node is ours")
     }
 
-    /// Ranges whose primary is this node.
+    /// Returns the ranges whose primary is the given node.
     pub(crate) fn primaries_of(&self, state: &ClusterState, number: usize) -> BTreeSet<usize> {
         state.primaries_of(self.id_in(state, number)).map(|(range, _)| usize::from(range.0)).collect()
     }
 
-    /// Number of the node that leads.
+    /// Returns the index of the Raft leader.
     pub(crate) async fn leader(&self) -> usize {
         wait::until("a leader", async || {
             let cluster = self.cluster().await?;
@@ -215,8 +219,8 @@ impl Ground {
         .await
     }
 
-    /// The state, the leader, and a node beside it that is the primary of some hot keys, with them. After a pause it gets its ranges back
-    /// a little later than its copies.
+    /// Returns the cluster state, the leader, a follower, and the hot keys of which that follower is the primary. It
+    /// waits for such keys, because a node regains its primaries after a pause slightly later than its replicas.
     pub(crate) async fn follower_with_keys(&self, load: &Load) -> (ClusterState, usize, usize, Vec<u32>) {
         wait::until("a follower to serve hot keys", async || {
             let (state, leader) = (self.state().await, self.leader().await);
@@ -227,7 +231,7 @@ impl Ground {
         .await
     }
 
-    /// A range with two replicas, neither of them on the leader, and the numbers of its primary and of the other node.
+    /// Returns a range whose two replicas are both on followers, with the indexes of its primary and of the other node.
     pub(crate) async fn range_of_two_followers(&self, state: &ClusterState) -> (usize, [usize; 2]) {
         let leader = self.leader().await;
         let holders = |(range, record): (usize, &RangeRecord)| {
@@ -239,26 +243,26 @@ impl Ground {
         state.ranges.iter().enumerate().find_map(holders).expect("two followers share a range")
     }
 
-    /// A load on all routers that has written every key once and does not run yet.
+    /// Creates a load over all routers and writes every register once, without starting the load.
     pub(crate) async fn load(&self, options: Options) -> Load {
         self.load_through(&self.routers(), options).await
     }
 
-    /// The same on some routers.
+    /// Like [`Self::load`], but over the given routers only.
     pub(crate) async fn load_through(&self, routers: &[SocketAddr], options: Options) -> Load {
         let load = Load::new(routers, direct::placement(&self.state().await), options);
         load.fill().await;
         load
     }
 
-    /// Starts a node that ended, and waits until it has everything that it is to have.
+    /// Restarts a stopped node and waits until all ranges are fully replicated.
     pub(crate) async fn restart(&mut self, number: usize) {
         self.fleet.start_nodes(&[number]);
         self.fleet.wait_ready(number).await;
         self.wait_full().await;
     }
 
-    /// Starts a node anew if its process has ended by itself.
+    /// Restarts a node if its process has exited on its own.
     pub(crate) fn start_again_if_ended(&mut self, number: usize) {
         let process = self.fleet.members[number].process.as_mut().expect("the node was started");
         if !process.is_running() {
@@ -268,7 +272,7 @@ impl Ground {
     }
 }
 
-/// Connects a Redis client that waits as long as the tests do.
+/// Connects an asynchronous Redis client with the tests' timeout.
 pub(crate) async fn connect_redis(router: SocketAddr) -> MultiplexedConnection {
     let client = redis::Client::open(format!("redis://{router}")).expect("a URL");
     let timeout = Some(wait::PATIENCE);
@@ -276,12 +280,12 @@ pub(crate) async fn connect_redis(router: SocketAddr) -> MultiplexedConnection {
     client.get_multiplexed_async_connection_with_config(&config).await.expect("the router accepts Redis clients")
 }
 
-/// The load of most tests.
+/// Returns the load options that most tests use.
 pub(crate) fn options() -> Options {
     Options { rate: sized(600, 2_000), registers: sized(20_000, 200_000), ..Options::default() }
 }
 
-/// How long a load runs before something happens, and after it.
+/// Returns how long a load runs before and after a fault.
 pub(crate) fn while_nothing_happens() -> Duration {
     sized(Duration::from_secs(1), Duration::from_secs(5))
 }

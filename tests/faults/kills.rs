@@ -1,4 +1,4 @@
-//! Crashes under load: what was acknowledged stays, reads do not fail, writes come back soon.
+//! Crashes under load: acknowledged writes survive, reads do not fail, and writes resume quickly.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::{
     },
 };
 
-/// The first is the leader, the second the node that serves most of the others; then whoever.
+/// The first victim is the leader, the second is the follower with the most primaries, and the rest are random.
 #[tokio::test]
 async fn random_kills_in_a_row_lose_no_acknowledged_write_and_fail_no_read() {
     let mut ground = Ground::start(Plan { nodes: 5, routers: 2, copies: 2, proxies: false }).await;
@@ -48,7 +48,7 @@ async fn random_kills_in_a_row_lose_no_acknowledged_write_and_fail_no_read() {
     report.assert_reads_answered();
 }
 
-/// Kills a node and says for how long its ranges were not served.
+/// Kills a node, prints how long its ranges were unavailable, and asserts that writes resumed in time.
 async fn kill(ground: &mut Ground, load: &Load, victim: usize, what: &str) {
     let state = ground.state().await;
     let ranges = ground.primaries_of(&state, victim);
@@ -81,7 +81,7 @@ async fn with_three_copies_two_nodes_may_be_killed_one_after_the_other() {
     kill(&mut ground, &load, second, "the second of two, the new leader").await;
     load.read_back().await;
     load.requests_of(while_nothing_happens()).await;
-    // With one of them alone, some ranges would have to wait for the other.
+    // Both nodes start together, because some ranges cannot be fully replicated with only one of them.
     ground.fleet.start_nodes(&[first, second]);
     ground.wait_full().await;
     load.read_back().await;
@@ -97,7 +97,7 @@ async fn with_three_copies_two_nodes_may_be_killed_one_after_the_other() {
 async fn the_kill_of_a_router_is_not_noticed_through_the_other_one() {
     let mut ground = Ground::start(Plan { nodes: 3, routers: 2, copies: 2, proxies: false }).await;
     let routers = ground.routers();
-    // Both write, so that operations of the dead one are under way when it dies.
+    // Both routers get a load, so that the killed router has operations in flight.
     let mut other = ground.load_through(&routers[1..], crate::ground::options()).await;
     let mut dying = ground
         .load_through(&routers[..1], crate::harness::oracle::options::Options { prefix: "dying-", ..options() })

@@ -1,8 +1,8 @@
-//! Real processes under load while things break: kills, pauses, partitions, moves, restarts. What every client was
-//! answered is held against what may be true.
+//! Fault tests: real processes under load go through kills, pauses, partitions, range moves and restarts, while the
+//! harness's oracle checks every response.
 //!
-//! One test at a time has the machine ([`ground`]), so that figures mean something. `RINGHOLD_LONG=1` makes everything
-//! larger and longer.
+//! The tests run one at a time ([`ground`]), so that their timings are meaningful. `RINGHOLD_LONG=1` selects the long
+//! version, with larger loads and longer faults.
 
 #[path = "../harness/mod.rs"]
 #[expect(dead_code, unreachable_pub, reason = "the harness serves several suites")]

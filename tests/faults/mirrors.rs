@@ -1,6 +1,7 @@
-//! A client that keeps local copies by the event stream, and a pub/sub subscriber, while the cluster changes and fails.
+//! Tests a client that keeps a local cache from the event stream, and a pub/sub subscriber, during cluster changes and
+//! faults.
 //!
-//! Writers store each key only twice, so a missed event leaves a stale copy for good.
+//! Each key is written only twice, so a missed event leaves a permanently stale cache entry.
 
 use std::{
     collections::BTreeMap,
@@ -33,17 +34,17 @@ const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: true };
 #[derive(Default)]
 struct Mirror {
     copies: BTreeMap<String, Value>,
-    /// The key that is being read, until an event makes the result useless.
+    /// The key whose read is in flight. An event for the key clears this, so that the outdated result is not cached.
     reading: Option<String>,
     is_ready: bool,
     resets: u64,
-    /// The number of the last event of each key, to check their order.
+    /// The sequence number of each key's last event, used to check the events' order.
     versions: BTreeMap<String, u64>,
 }
 
 #[derive(Default)]
 struct Shared {
-    /// The router of the stream; the client reads and writes through the first.
+    /// The router that serves the event stream. Reads and writes always use the first router.
     streaming: Mutex<Option<Api>>,
     mirror: Mutex<Mirror>,
     rounds: AtomicU64,
@@ -57,7 +58,7 @@ struct Clients {
     listening: JoinSet<()>,
 }
 
-// The clients go on while this thread waits for a node to exit.
+// A multi-threaded runtime keeps the clients running while the test blocks on a node's exit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn planned_changes_cause_no_reset_and_drop_no_subscriber() {
     let mut ground = Ground::start(PLAN).await;
@@ -120,7 +121,7 @@ async fn no_copy_stays_stale_through_kills_pauses_and_partitions() {
         ground.wait_settled().await;
         clients.check().await;
 
-        // The node commits writes whose events never reach the router, and then dies.
+        // The node commits writes whose events never reach the router, and is then killed.
         let victim = (node + 1) % PLAN.nodes;
         ground.fleet.network().set(Party::Node(victim), Party::Router(1), Rule::Lose);
         clients.progress(20).await;
@@ -154,7 +155,7 @@ impl Clients {
         wait::until("more writes", async || (self.shared.rounds.load(SeqCst) >= goal).then_some(())).await;
     }
 
-    /// Kills the router of the stream, which resumes at a new one after writes that it has missed.
+    /// Kills the router that serves the stream, lets some writes pass, and then resumes the stream at a new router.
     async fn restart_streaming_router(&self, ground: &mut Ground) {
         let mut former = ground.fleet.replace_router(1, &["--workers", "1"]).await;
         former.process.kill();
@@ -162,7 +163,7 @@ impl Clients {
         *self.shared.streaming.lock() = Some(ground.fleet.api_of(1));
     }
 
-    /// Waits until the stream is ready, the client has new copies, and no copy from before is stale.
+    /// Waits until the stream is ready and every entry that is cached at that moment is either current or dropped.
     async fn check(&self) {
         wait::until("the stream to be ready", async || self.shared.mirror.lock().is_ready.then_some(())).await;
         let copies = self.shared.mirror.lock().copies.clone();
@@ -179,7 +180,7 @@ impl Clients {
         }
     }
 
-    /// Stops the clients, checks the copies, and returns the number of resets.
+    /// Stops the clients, checks the local cache, and returns the number of resets.
     async fn finish(mut self) -> u64 {
         self.check().await;
         self.progress(50).await;
@@ -197,7 +198,7 @@ async fn read(api: &Api, key: &str) -> Option<Value> {
     matches!(answer.status, 200 | 404).then(|| answer.json()["value"].clone())
 }
 
-/// Stores each key, copies it, and changes it once more ten rounds later.
+/// Stores each key, caches it five rounds later, and overwrites it after another five rounds.
 async fn write_and_read(api: Api, shared: Arc<Shared>) {
     let set = async |round: u64, value: u64| {
         let body = json!({"key": format!("k{round}"), "value": value});

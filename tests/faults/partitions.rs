@@ -1,5 +1,5 @@
-//! The network is cut, in both directions or in one: the side with the majority goes on, the other refuses, and when it
-//! heals nothing that was acknowledged is lost.
+//! Network partitions, in one or both directions. The majority keeps serving, the minority rejects requests, and no
+//! acknowledged write is lost after healing.
 
 use std::{
     cell::Cell,
@@ -17,7 +17,7 @@ use crate::{
 };
 
 const PLAN: Plan = Plan { nodes: 5, routers: 2, copies: 2, proxies: true };
-/// A lease, and as much again for a busy machine.
+/// The time within which the minority must stop serving: one lease duration, doubled for busy machines.
 const REFUSES_MAX: Duration = Duration::from_millis(2 * 1_500);
 
 #[tokio::test]
@@ -30,7 +30,7 @@ async fn an_isolated_minority_refuses_within_a_lease_and_nothing_is_lost_when_it
     load.start();
     load.requests_of(while_nothing_happens()).await;
 
-    // The leader is on the small side, with another one and the second router.
+    // The minority consists of the leader, one other node and the second router.
     let state = ground.state().await;
     let leader = ground.leader().await;
     let small = [leader, (leader + 1) % PLAN.nodes];
@@ -47,7 +47,7 @@ async fn an_isolated_minority_refuses_within_a_lease_and_nothing_is_lost_when_it
         wait::until("a node of the minority to refuse", async || {
             for key in &keys {
                 let asked = cut.elapsed();
-                // As long as it serves, what it returns is judged: it must be right.
+                // While the node still serves, the oracle checks that its values are correct.
                 if load.probe(&direct, &state, *key, true).await == Probed::Served {
                     served.set(asked);
                     return None;
@@ -66,7 +66,7 @@ async fn an_isolated_minority_refuses_within_a_lease_and_nothing_is_lost_when_it
     let refused = ground.fleet.api_of(1).post("/api/cache/set", &serde_json::json!({"key": "k", "value": 1})).await;
     assert!(matches!(refused.status, 503 | 504), "{} {}", refused.status, refused.text);
 
-    // Ranges with a copy on the large side are served there.
+    // The majority serves the ranges that have a replica on its side.
     let shared = state.ranges.iter().enumerate().filter(|(_, range)| {
         let numbers = range.in_sync.iter().map(|member| ground.number_of(&state, member.node));
         numbers.into_iter().any(|number| !small.contains(&number))
@@ -146,7 +146,7 @@ async fn a_router_that_is_cut_off_from_one_node_is_served_by_the_others() {
     println!("a router without way to one node:\n{report}");
     report.assert_reads_answered();
     network.heal();
-    // Slow links with jitter: everything is late, nothing is wrong.
+    // Delays with jitter may slow requests down, but must not cause wrong results.
     for from in 0..3 {
         for to in (0..3).filter(|to| *to != from) {
             let rule =

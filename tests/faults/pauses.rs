@@ -1,4 +1,5 @@
-//! Processes that stand still and go on: nothing that they return is stale, and nobody loses memory that was never lost.
+//! Processes that are paused and resumed: they return no stale values, and no data is dropped while a live node still
+//! has it.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +18,7 @@ use crate::{
     },
 };
 
-/// Passes in which the process that went on is asked for each key.
+/// How often each key is read directly from the resumed node.
 const PASSES: usize = 20;
 
 #[tokio::test]
@@ -34,7 +35,8 @@ async fn a_primary_that_stood_still_returns_nothing_stale_when_it_is_read_direct
 
         ground.fleet.process(victim).stall();
         load.requests_of(Duration::from_secs(*seconds)).await;
-        // These wait in its socket, so they are the first that it reads; and more while it finds out what happened.
+        // These reads queue up in the paused node's socket, so it handles them first. More reads follow while it learns
+        // of the new state.
         let waiting = async {
             let asked = keys.iter().flat_map(|key| [false, true].map(|any_copy| (key, any_copy)));
             join_all(asked.map(|(key, any_copy)| load.probe(&direct, &state, *key, any_copy))).await
@@ -126,12 +128,12 @@ async fn with_one_of_two_copies_killed_the_other_may_stand_still() {
     assert_eq!(cluster["ranges"]["resets"], 0, "{cluster}");
 }
 
-/// Two of three nodes hold a range. One stands still, the other is killed, the first goes on: where nobody wrote meanwhile it has all
-/// there is, and where somebody did, what it has is old (rule L9).
+/// One of a range's two replicas is paused, the other is killed, and the first resumes. It must serve the ranges that
+/// got no writes meanwhile, but not its outdated data for the others (rule L9).
 #[tokio::test]
 async fn what_a_node_that_stood_still_has_is_served_again_unless_it_was_changed_meanwhile() {
     let mut ground = Ground::start(Plan { nodes: 3, routers: 1, copies: 2, proxies: false }).await;
-    // Ranges that are lost begin again sooner; a node is waited for as long.
+    // A shorter timeout resets the lost ranges sooner, but must still outlast the pause.
     ground.settings(&json!({"reset_after_s": 6})).await;
     let (api, state) = (ground.fleet.api(), ground.state().await);
     let (shared, [paused, dead]) = ground.range_of_two_followers(&state).await;
@@ -173,12 +175,12 @@ async fn write<'a>(api: &Api, value: u32, keys: impl Iterator<Item = &'a String>
     assert_eq!(answer["failed_count"], 0, "{answer}");
 }
 
-/// The renewal race: the paused node goes on at about the moment at which its removal is committed, which takes long, and the
-/// leader changes meanwhile.
+/// Tests the race between a lease renewal and a removal: the paused node resumes at about the time when its removal is
+/// committed over slow links, and in some rounds the leader changes too.
 #[tokio::test]
 async fn a_node_that_goes_on_while_its_removal_is_committed_returns_nothing_stale() {
     let ground = Ground::start(Plan { nodes: 3, routers: 1, copies: 2, proxies: true }).await;
-    // Reads and writes of few keys, so that what is read directly has just changed.
+    // The load uses few keys, so that the keys that are read directly have just changed.
     let mut load = ground.load(Options { registers: 500, hot: 200, ..options() }).await;
     load.start();
     load.requests_of(while_nothing_happens()).await;
@@ -191,7 +193,7 @@ async fn a_node_that_goes_on_while_its_removal_is_committed_returns_nothing_stal
         let (state, leader, victim, keys) = ground.follower_with_keys(&load).await;
         let direct = ground.direct(victim);
         load.probe(&direct, &state, keys[0], true).await;
-        // Below the shortest election timeout, so that this alone changes no leader.
+        // The delay is below the shortest election timeout, so it does not cause an election on its own.
         let slow = Rule::Delay { by: Duration::from_millis(80), jitter: Duration::from_millis(40) };
         for other in (0..3).filter(|other| *other != leader) {
             ground.fleet.network().set_both(Party::Node(leader), Party::Node(other), slow);
@@ -258,12 +260,14 @@ async fn a_leader_that_stands_still_costs_no_read_and_no_acknowledged_write() {
     report.assert_reads_answered();
 }
 
-/// The crashed node's last report, that it cannot reach the paused one, stands until its lease ends.
+/// The crashed node's last report, that it cannot reach the paused node, stays valid until the crashed node's lease
+/// ends.
 #[tokio::test]
 async fn a_pause_that_ends_just_after_a_crash_loses_no_idle_key() {
     let mut ground = Ground::start(Plan { nodes: 5, routers: 1, copies: 2, proxies: false }).await;
     let state = ground.state().await;
-    // On an idle cluster, only a replica that takes over from the paused node calls it.
+    // On an idle cluster, only a replica that takes over from the paused node calls it, so the killed node must share a
+    // range with it.
     let (_, [paused, killed]) = ground.range_of_two_followers(&state).await;
     let report = format!("\"node.id\":{}", ground.id_in(&state, paused).0);
     let load = ground.load(options()).await;
@@ -297,7 +301,7 @@ async fn a_router_that_has_not_heard_from_the_cluster_does_not_take_it_for_an_ol
     let number = ground.fleet.add_router(&[], &[("CACHE_REQUEST_TIMEOUT_MS", "30000")]).await;
     let (api, item) = (ground.fleet.api_of(number), stale("new"));
     let resume = async {
-        // The router has one more round trip in which to take the requests that were sent before.
+        // Two round trips give the router time to receive the three requests before the nodes resume.
         api.get("/livez").await.ok();
         api.get("/livez").await.ok();
         (0..3).for_each(|node| ground.fleet.process(node).signal(Signal::CONT));

@@ -31,7 +31,7 @@ async fn a_session_lives_as_long_as_it_is_used() {
     one.post("/api/cache/set", &session).await.ok();
     one.post("/api/cache/set", &session).await.refused(409, "condition_not_met");
 
-    // Each request of the user, through whichever router, gives it the whole time again.
+    // Each of the user's requests renews the session's full TTL, through either router.
     let mut touched = 0;
     let begin = std::time::Instant::now();
     while begin.elapsed().as_secs() < 5 {
@@ -44,7 +44,7 @@ async fn a_session_lives_as_long_as_it_is_used() {
     }
     assert_eq!(other.value("session:7f3a").await, Some(json!({"user": 42})), "longer than its ttl");
 
-    // Unused, it ends, and a touch does not bring it back.
+    // An unused session expires, and a touch does not revive it.
     wait::until("the session to end", async || one.value("session:7f3a").await.is_none().then_some(())).await;
     let late = other.post("/api/cache/touch/session:7f3a", &json!({"ttl": 3})).await.ok();
     assert_eq!(late["found"], false);
@@ -56,7 +56,7 @@ async fn a_window_lets_exactly_as_many_calls_through_as_it_should() {
     const CALLS: usize = 1_000;
     const LIMIT: i64 = 300;
     let (_ground, one, other) = two_routers().await;
-    // One key a client and window; it goes by itself when the window is over.
+    // There is one key per client and window, which expires with the window.
     let window = "/api/cache/incr/rate:client-9:28401234";
     let call = async |n: usize| {
         let router = if n.is_multiple_of(2) { &one } else { &other };
@@ -90,11 +90,11 @@ async fn a_flag_that_was_flipped_is_read_so_through_every_router() {
         for reader in readers {
             assert_eq!(flag(reader).await.0, !was_on, "round {round}: a flip is seen at once, everywhere");
         }
-        // Who decides by what he read before does not undo it.
+        // A write with the outdated ETag must not undo the flip.
         let request = writer.request(reqwest::Method::POST, "/api/cache/set").header("If-Match", &etag).json(&body);
         assert_eq!(writer.send(request).await.status, 412, "round {round}");
     }
-    // Pollers are told that nothing changed, without a body.
+    // A poll with the current ETag gets 304 Not Modified.
     let (_, etag) = flag(&one).await;
     let poll = other.request(reqwest::Method::GET, "/api/cache/get/flag:new-checkout").header("If-None-Match", &etag);
     assert_eq!(other.send(poll).await.status, 304);

@@ -1,10 +1,10 @@
-//! Nodes that end and come back: all of them at once, and one again and again.
+//! Restarts of all nodes at once, and repeated restarts of one node.
 
 use std::time::{Duration, Instant};
 
 use crate::ground::{Ground, Plan, options, sized, while_nothing_happens};
 
-/// The promise of a restart of all.
+/// The documented time within which a cluster serves again after all of its nodes have restarted.
 const SERVING_MAX: Duration = Duration::from_secs(10);
 
 #[tokio::test]
@@ -22,7 +22,7 @@ async fn a_restart_of_all_nodes_serves_soon_and_empty_says_so_and_returns_nothin
     load.reset();
     ground.fleet.start_nodes(&[0, 1, 2]);
     let started = Instant::now();
-    // Whoever writes from the first moment on loses nothing of it.
+    // The load starts immediately, to check that even the earliest acknowledged writes survive.
     load.start();
     ground.wait_full().await;
     let serving = started.elapsed();

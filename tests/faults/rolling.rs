@@ -1,4 +1,5 @@
-//! Planned changes under load: no request fails, no key is lost, none is stale. Every key is read back after each step.
+//! Planned changes under load: no request fails, no key is lost and no read is stale. Every key is read back after each
+//! step.
 
 use reqwest::Method;
 use serde_json::json;
@@ -59,7 +60,7 @@ async fn a_join_and_a_drain_fail_no_request_and_lose_no_key() {
     load.read_back().await;
     println!("join of a fourth node:\n{}", load.report());
 
-    // The first one goes, which was there from the beginning.
+    // Drain and remove the first node, which is one of the cluster's founders.
     let (api, begun) = (ground.fleet.api(), std::time::Instant::now());
     let id = ground.fleet.id(0).await;
     api.send(api.request(Method::POST, &format!("/api/cluster/nodes/{id}/drain"))).await.ok();

@@ -1,4 +1,4 @@
-//! Walks and exports while ranges move and nodes die: no key twice, none missing.
+//! Key listings and exports while ranges move and nodes are killed: no key is missing or returned twice.
 
 use std::{cell::Cell, collections::BTreeMap};
 
@@ -10,7 +10,7 @@ use crate::{
 };
 
 const PLAN: Plan = Plan { nodes: 4, routers: 2, copies: 2, proxies: false };
-/// Keys that stay as they are, beside those of the load, which change.
+/// The number of keys that never change, in addition to the load's keys.
 const STABLE: usize = 3_000;
 
 #[tokio::test]
@@ -61,7 +61,7 @@ async fn a_walk_gives_each_key_that_stays_exactly_once_while_ranges_move_and_nod
     assert!(walks > 0);
 }
 
-/// Walks once; a page that is not complete is asked for again.
+/// Pages through all stable keys once, and retries any incomplete page.
 async fn walk(api: &Api) {
     let (mut found, mut cursor) = (BTreeMap::new(), String::new());
     loop {
@@ -82,7 +82,7 @@ async fn walk(api: &Api) {
     assert_all_once(&found, "a walk");
 }
 
-/// Exports once; an export that says that it is not complete is begun anew.
+/// Exports all stable keys once, and starts over if the export is incomplete.
 async fn export(api: &Api) {
     let found = wait::until("a whole export", async || {
         let text = api.get("/api/cache/export?format=ndjson&pattern=stable-*").await.text;

@@ -28,13 +28,15 @@ const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: true };
 const KEYS: usize = 12;
 const CLIENTS_PER_KEY: usize = 2;
 
-/// Taking a lock that the caller already has succeeds, so a client can repeat the script until it knows the outcome.
+/// Acquires a lock. It also succeeds if the caller already owns the lock, so a client can retry until it knows the
+/// outcome.
 const ACQUIRE: &str = "
     local owner = redis.call('GET', KEYS[1])
     if not owner then redis.call('SET', KEYS[1], ARGV[1]) end
     return (not owner or owner == ARGV[1]) and 1 or 0";
 const RELEASE: &str = "return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1]) or 0";
-/// Reads and writes in separate commands, so that only atomicity keeps it from losing counts. A second key makes the router run it.
+/// Increments a counter with a separate read and write, so that it loses counts unless the script is atomic. With a
+/// second key, the script runs in the router.
 const COUNT: &str = "
     local count = (redis.call('GET', KEYS[1]) or 0) + 1
     if KEYS[2] then redis.call('GET', KEYS[2]) end
@@ -44,7 +46,7 @@ const COUNT: &str = "
 #[derive(Default)]
 struct Shared {
     is_stopped: AtomicBool,
-    /// Successful scripts of all clients.
+    /// The number of completed rounds of all clients.
     completed: AtomicU64,
     has_owner: [AtomicBool; KEYS],
     counters: [Mutex<Counter>; KEYS],
@@ -54,7 +56,7 @@ struct Shared {
 struct Counter {
     /// The values that increments have returned.
     returned: BTreeSet<u64>,
-    /// The increments that may or may not have been applied.
+    /// The number of increments that may or may not have been applied.
     unknown: u64,
 }
 
@@ -115,7 +117,7 @@ async fn lock_repeatedly(router: SocketAddr, key: usize, client: usize, shared: 
     while !shared.is_stopped.load(SeqCst) {
         if until_known(&mut connection, ACQUIRE, &keys, client).await == 1 {
             assert!(!shared.has_owner[key].swap(true, SeqCst), "lock {key} has two owners");
-            // The other client gets a round trip's time to take the lock too.
+            // This round trip gives the other client a chance to acquire the lock wrongly.
             let is_still_owner =
                 until_known(&mut connection, "return redis.call('GET', KEYS[1]) == ARGV[1] and 1 or 0", &keys, client);
             assert_eq!(is_still_owner.await, 1, "lock {key} was taken from its owner");
@@ -137,7 +139,7 @@ async fn count_repeatedly(router: SocketAddr, key: usize, client: usize, shared:
                 assert!(shared.counters[key].lock().returned.insert(count), "counter {key} returned {count} twice");
                 shared.completed.fetch_add(1, SeqCst);
             }
-            // This code promises that nothing was applied.
+            // The error code `LOADING` guarantees that nothing was applied.
             Err(error) if error.code() == Some("LOADING") => {}
             Err(error) => {
                 println!("  counter {key}: {error}");
@@ -147,7 +149,7 @@ async fn count_repeatedly(router: SocketAddr, key: usize, client: usize, shared:
     }
 }
 
-/// Repeats an idempotent script until it has a result.
+/// Retries an idempotent script until it returns a result.
 async fn until_known(connection: &mut MultiplexedConnection, script: &str, keys: &[String], client: usize) -> u64 {
     let connection = &*connection;
     wait::until("a script to have a result", async || eval(&mut connection.clone(), script, keys, client).await.ok())

@@ -32,7 +32,7 @@ const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: true };
 /// The number of keys in each group. With so many, every node owns some.
 const GROUP_SIZES: [usize; 8] = [1, 1, 1, 1, 3, 3, 4, 6];
 
-/// Everything that the clients of one group were told.
+/// The results that the clients of one group have received.
 #[derive(Default)]
 struct Group {
     /// For each key, the values that acknowledged transactions returned.
@@ -48,7 +48,7 @@ struct Group {
 struct Shared {
     is_stopped: AtomicBool,
     groups: Vec<Mutex<Group>>,
-    /// For each group, the transactions that the first router has completed.
+    /// For each group, the number of transactions that the first router has completed.
     completed: [AtomicU64; GROUP_SIZES.len()],
 }
 
@@ -57,7 +57,7 @@ struct Clients {
     tasks: JoinSet<()>,
 }
 
-// The clients go on while this thread waits for a node to exit.
+// A multi-threaded runtime keeps the clients running while the test blocks on a node's exit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn planned_changes_fail_no_transaction_and_show_no_part_of_one() {
     let mut ground = Ground::start(PLAN).await;
@@ -140,7 +140,7 @@ impl Clients {
         .await;
     }
 
-    /// Stops the clients, and checks the counters against what the clients were told.
+    /// Stops the clients, and checks the counters against the results that the clients received.
     async fn finish(self, ground: &Ground) -> Vec<Group> {
         self.shared.is_stopped.store(true, SeqCst);
         self.tasks.join_all().await;
@@ -197,7 +197,8 @@ async fn increment_repeatedly(router: SocketAddr, is_first_router: bool, number:
     }
 }
 
-/// The reply of `EXEC`. `Pipeline::query_async` would replace an error of `EXEC` with one that does not say whether it was applied.
+/// Runs a transaction and returns the reply of `EXEC`. `Pipeline::query_async` would replace an error of `EXEC` with
+/// one that does not say whether the transaction was applied.
 async fn execute(connection: &mut impl ConnectionLike, transaction: &Pipeline) -> RedisResult<Vec<u64>> {
     let reply = connection.req_packed_commands(transaction, transaction.len() + 1, 1).await?.remove(0);
     Ok(redis::from_redis_value(reply.extract_error()?)?)

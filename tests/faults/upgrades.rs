@@ -1,4 +1,4 @@
-//! From each earlier release to this build, one process after the other, under load.
+//! Rolling upgrades under load, from each earlier release to this build.
 
 mod listener;
 mod queue;
@@ -22,7 +22,7 @@ use crate::{
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
 
-// The Redis clients go on while this thread waits for a process to exit.
+// A multi-threaded runtime keeps the Redis clients running while the test blocks on a process's exit.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "builds that release first, which takes minutes: cargo test-slow --test faults -- --ignored upgrade"]
 async fn an_upgrade_from_6e93ae4_fails_no_request_and_loses_no_key() {
@@ -41,14 +41,15 @@ async fn an_upgrade_from_1168c6a_fails_no_request_and_loses_no_key() {
     upgrade("1168c6a", FeatureLevel::V1).await;
 }
 
-/// Covers both orders: the first router is new before any node is, and the second one is old until all nodes are new.
+/// Upgrades a cluster from the release at `commit`. One router is upgraded before the nodes and the other after them,
+/// to cover both orders.
 async fn upgrade(commit: &str, level: FeatureLevel) {
     let old = release(commit);
     let mut ground = Ground::start_prepared(PLAN, &["--cache-max-items", "0"], |fleet| fleet.binary = old).await;
     let mut load = ground.load(Options { rate: sized(150, 1_000), registers: sized(2_000, 50_000), ..options() }).await;
     ground.fleet.binary = PRESENT.into();
     load.start();
-    // The Redis port came with level 2.
+    // Releases below feature level 2 have no Redis port.
     let routers = ground.fleet.routers().iter().map(Router::redis);
     let mut redis = (level >= FeatureLevel::V2).then(|| RedisLoad::start(routers, level));
     load.requests_of(while_nothing_happens()).await;
@@ -89,7 +90,7 @@ fn release(commit: &str) -> PathBuf {
     PathBuf::from(String::from_utf8_lossy(&built.stdout).trim())
 }
 
-/// Another router takes the place of one that ends, as behind a balancer.
+/// Starts a new router, moves the load to it as a load balancer would, and stops the old router.
 async fn replace_router(ground: &mut Ground, load: &Load, redis: Option<&mut RedisLoad>, number: usize) {
     let flags = ["--cache-access-log-enabled", "false", "--workers", "1", "--redis-port", "0"];
     let mut old = ground.fleet.replace_router(number, &flags).await;
@@ -98,12 +99,13 @@ async fn replace_router(ground: &mut Ground, load: &Load, redis: Option<&mut Red
     if let Some(redis) = redis {
         redis.route(number, ground.fleet.routers()[number].redis()).await;
     }
-    // What was sent to it before is answered.
+    // Give the requests in flight at the old router time to complete.
     load.requests_of(Duration::from_millis(500)).await;
     assert_eq!(old.process.terminate().code(), Some(0));
 }
 
-/// Reads everything back and says how it went so far. Figures of all nodes are told, too, whichever release asks whichever.
+/// Reads all keys back, prints and checks the load's report, and checks that routers of either release get statistics
+/// from all nodes.
 async fn looked_at(ground: &Ground, load: &Load, what: &str) {
     load.read_back().await;
     println!("{what}:\n{}", load.report());
@@ -133,7 +135,8 @@ async fn new_nodes(ground: &Ground, old_level: FeatureLevel) -> usize {
     told
 }
 
-/// Somebody uses the console while every second request goes to the old router, which has another console or none.
+/// Runs the console's browser checks with every second request going to the old router, which has an older console or
+/// none.
 async fn browse(ground: &Ground) {
     let urls: Vec<_> = ground.fleet.routers().iter().map(|router| router.url.clone()).collect();
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/console/checks.py");

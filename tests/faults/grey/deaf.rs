@@ -1,4 +1,4 @@
-//! Links that carry one direction only: who is heard does not hear, or the other way round.
+//! One-way links: a node can send but not receive, or receive but not send.
 
 use super::{Grey, INTERRUPTED, PLAN, lasting};
 use crate::harness::proxy::rule::{Party, Rule};

@@ -1,4 +1,4 @@
-//! Disks that stall or are full: what is in memory does not wait for them.
+//! Stalled, slow and full disks must not hold up requests for data in memory.
 
 use std::time::Duration;
 
@@ -10,9 +10,9 @@ use crate::{
     harness::disk::Disk,
 };
 
-/// How long nothing becomes durable.
+/// The duration of a disk's stall.
 const STALLED: Duration = Duration::from_secs(10);
-/// All nodes apply a change of the cluster within this time, which may take another leader first.
+/// The time within which all nodes must apply a cluster change, which may require an election first.
 const APPLIED_MAX: Duration = Duration::from_secs(3);
 
 #[tokio::test]
@@ -69,8 +69,8 @@ async fn a_cluster_on_equally_slow_disks_forms_and_keeps_its_leader_through_a_dr
     load.report().assert_all_answered();
 }
 
-/// After how long every node, the one with the stalled disk too, had applied a change that was asked for when the fault began; `None`:
-/// not within `time`.
+/// Changes a setting and returns how long after the fault's start all nodes, including the stalled one, had applied it.
+/// Returns `None` if that took longer than `time`.
 async fn applied_by_all(grey: &Grey, time: Duration) -> Option<Duration> {
     let api = grey.ground.fleet.api();
     while grey.elapsed() < time {
@@ -84,7 +84,7 @@ async fn applied_by_all(grey: &Grey, time: Duration) -> Option<Duration> {
     None
 }
 
-/// A node may end when it cannot keep its log; the others do not notice more of it than of a crash.
+/// A node may exit when it cannot write its Raft log, which must affect clients no more than a crash.
 #[tokio::test]
 async fn a_full_disk_costs_no_more_than_a_crash() {
     let (mut grey, disks) = Grey::start_on_disks().await;

@@ -1,4 +1,4 @@
-//! Links that are cut and healed again and again, faster than anybody settles.
+//! Links that are cut and healed repeatedly, faster than the cluster can converge.
 
 use std::time::Duration;
 

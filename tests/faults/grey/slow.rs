@@ -1,4 +1,4 @@
-//! Links with a delay: between zones and regions, and to a machine that is throttled.
+//! Links with a high latency, as between zones and regions or to a throttled machine.
 
 use std::time::Duration;
 
@@ -10,13 +10,14 @@ use crate::{
     harness::{oracle::figures::Class, proxy::rule::Party},
 };
 
-/// A write at a slow primary takes two round trips, which is no gap; one more for what is on its way when the delay begins.
+/// The bounds for a distant follower. They allow two round trips for a write at a distant primary, and one more for
+/// messages in flight when the delay begins.
 const SERVED: Promise = Promise { at_rest: Duration::from_millis(500), others: Duration::from_millis(2_000) };
-/// The same where a round trip is shorter.
+/// Like [`SERVED`], for links with a shorter round trip.
 const NO_GAP: Promise = Promise { at_rest: Duration::from_millis(500), others: Duration::from_millis(1_000) };
-/// What a dead leader may cost where all links are slow.
+/// The bounds for a leader's crash while all links are slow.
 const DEAD_LEADER: Promise = Promise { at_rest: Duration::from_secs(3), others: Duration::from_secs(3) };
-/// A leader that is slow leads no longer than this.
+/// The time within which a slow leader must be replaced.
 const SUCCEEDED_MAX: Duration = Duration::from_secs(2);
 
 #[tokio::test]
@@ -51,7 +52,7 @@ async fn a_leader_that_is_far_away_is_succeeded_in_time() {
     grey.finish().await;
 }
 
-/// The removal in each backend waits for the writes that are on their way to the far replica.
+/// The removal in each backend waits for the writes that are in flight to the distant replica.
 #[tokio::test]
 async fn invalidation_by_tag_works_while_a_follower_is_far_away() {
     let mut grey = Grey::start().await;
@@ -63,7 +64,8 @@ async fn invalidation_by_tag_works_while_a_follower_is_far_away() {
         grey.ground.fleet.network().set(Party::Node(other), Party::Node(follower), late(350));
         grey.ground.fleet.network().set(Party::Node(follower), Party::Node(other), late(350));
     }
-    // The first one also opens the connections over which replicas confirm their disks, which takes two more round trips.
+    // The first invalidation also opens the connections over which replicas confirm their disks, which takes two more
+    // round trips.
     let first = api.post("/api/cache/invalidate", &json!({"tags": ["t"]})).await;
     grey.expect(first.status == 200, || format!("over new connections: {}", first.text));
     while grey.elapsed() < lasting() * 2 {
@@ -77,7 +79,7 @@ async fn invalidation_by_tag_works_while_a_follower_is_far_away() {
     grey.finish().await;
 }
 
-/// Between all nodes, but not between them and the routers.
+/// Delays all links between nodes by 150 ms. Links to routers stay fast.
 fn set_all_apart(grey: &Grey) {
     for from in 0..PLAN.nodes {
         for to in (0..PLAN.nodes).filter(|to| *to != from) {
@@ -100,7 +102,7 @@ async fn a_cluster_over_regions_has_no_gap() {
 async fn a_cluster_over_regions_survives_its_leader() {
     let mut grey = Grey::start().await;
     set_all_apart(&grey);
-    // The nodes know by then how far they are from each other: each has asked all others three times.
+    // Wait until the nodes have measured their latencies, which takes three probes of each peer.
     grey.load.requests_of(Duration::from_secs(4)).await;
     let leader = grey.ground.leader().await;
     grey.begin();
@@ -112,9 +114,10 @@ async fn a_cluster_over_regions_survives_its_leader() {
     grey.finish().await;
 }
 
-/// Two sides that tell different things about a node for longer than this do not tell the truth: a lease, and the time that a look takes.
+/// How long the leader and a node may disagree about the node's lease: one lease duration, plus the time that polling
+/// both takes.
 const LIE_MAX: Duration = Duration::from_millis(2_500);
-/// A range that has stood so long is not served.
+/// A range that has been unavailable for this long must be reported as not serving.
 const STANDS: Duration = Duration::from_secs(3);
 
 #[tokio::test]
@@ -124,7 +127,8 @@ async fn a_node_too_far_away_for_a_lease_holds_up_nothing_and_nobody_is_lied_to(
     let id = grey.ground.id_in(&grey.ground.state().await, follower).0;
     grey.begin();
     grey.set_links(follower, late(350), late(350));
-    // When leader and node told the same last, the longest time that they did not, and ranges that stood and nobody said it.
+    // Track when the leader and the node last agreed about the lease, their longest disagreement, and the most ranges
+    // that were unavailable but reported as serving.
     let (mut agreed, mut longest, mut unsaid) = (Duration::ZERO, Duration::ZERO, 0);
     while grey.elapsed() < lasting() * 2 {
         let cluster = grey.ground.cluster().await;
@@ -149,7 +153,7 @@ async fn a_node_too_far_away_for_a_lease_holds_up_nothing_and_nobody_is_lied_to(
     grey.finish().await;
 }
 
-/// What the cluster tells of a node's lease; `None`: it does not say.
+/// Returns whether `GET /api/cluster` shows a lease for the node, or `None` if it has no such information.
 fn has_lease(cluster: &Value, id: u64) -> Option<bool> {
     cluster["nodes"].as_array()?.iter().find(|node| node["id"] == id)?["has_lease"].as_bool()
 }

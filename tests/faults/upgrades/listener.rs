@@ -17,7 +17,7 @@ pub(super) struct Listener {
 }
 
 impl Listener {
-    /// Subscribes, and moves `writer` to a database in which only listeners write.
+    /// Subscribes to both channels, and switches `writer` to a database that only this workload uses.
     pub(super) async fn subscribe(router: SocketAddr, writer: &mut MultiplexedConnection) -> Self {
         let mut setup = redis::pipe();
         setup.cmd("SELECT").arg(2).cmd("CONFIG").arg("SET").arg("notify-keyspace-events").arg("E$");

@@ -4,7 +4,7 @@ use redis::aio::MultiplexedConnection;
 
 use super::redis_load::PACE;
 
-/// With so many lists, every node is the primary of some.
+/// The queue's lists. With so many, every node is the primary of some.
 const LISTS: [&str; 6] = ["queue:a", "queue:b", "queue:c", "queue:d", "queue:e", "queue:f"];
 
 /// Blocks on all lists, pushes one element meanwhile, and returns the element that it got, which may be another client's. If an element
@@ -19,7 +19,7 @@ pub(super) async fn round(
     pop.arg(&LISTS[..]).arg(0);
     push.arg(LISTS[round as usize % LISTS.len()]).arg(element(client, round));
     let pushing = async {
-        // The consumer spends most of its time blocked, so that handovers meet it in that state.
+        // The delay keeps the consumer blocked most of the time, so that handovers happen while it is blocked.
         tokio::time::sleep(3 * PACE).await;
         push.exec_async(producer).await.unwrap_or_else(|error| panic!("client {client}, push {round}: {error}"));
     };

@@ -12,11 +12,11 @@ use crate::ground::connect_redis;
 /// The pause between a client's rounds, which paces the load.
 pub(super) const PACE: Duration = Duration::from_millis(20);
 
-/// One client per router and workload.
+/// The running Redis clients, one per router and workload.
 pub(super) struct RedisLoad {
-    /// The address of each router; `None` ends its clients.
+    /// The current address of each router. `None` stops that router's clients.
     routes: Vec<watch::Sender<Option<SocketAddr>>>,
-    /// For each client, the number of its router and the address through which it completed its latest round.
+    /// For each client, the index of its router and the address through which it completed its latest round.
     reached: Vec<(usize, watch::Receiver<Option<SocketAddr>>)>,
     clients: JoinSet<Client>,
 }
@@ -31,10 +31,10 @@ enum Workload {
 
 struct Client {
     workload: Workload,
-    /// The number of its router.
+    /// The index of the client's router.
     number: usize,
     rounds: u64,
-    /// The elements that it has taken from the queue.
+    /// The elements that the client has popped from the queue.
     popped: Vec<String>,
 }
 
@@ -68,7 +68,7 @@ impl RedisLoad {
         }
     }
 
-    /// Ends the clients. Panics if any of them got an error or a wrong reply.
+    /// Stops the clients. Panics if any of them got an error or a wrong reply.
     pub(super) async fn finish(self) {
         for route in &self.routes {
             route.send_replace(None);
@@ -129,7 +129,8 @@ async fn connect(router: SocketAddr) -> MultiplexedConnection {
     connection
 }
 
-/// Each reply depends on all rounds before it, so a write that was lost or applied twice shows.
+/// Runs one round of writes to each data type. Each reply depends on all earlier rounds, which reveals a write that was
+/// lost or applied twice.
 async fn write_items(connection: &mut MultiplexedConnection, client: usize, round: u64) {
     let key = |name: &str| [format!("{client}:{name}:").as_bytes(), b"\xff"].concat();
     let value = |round: u64| [b"\x00\xfe", &round.to_be_bytes()[..]].concat();
@@ -145,7 +146,7 @@ async fn write_items(connection: &mut MultiplexedConnection, client: usize, roun
         .unwrap_or_else(|error| panic!("client {client}, round {round}: {error}"));
     assert_eq!(replies, ((round > 1).then(|| value(round - 1)), round, round, round, round), "client {client}");
 
-    // All clients share these keys, so the writes of an old router meet the holds of a new one.
+    // All clients share these keys, so that an old router's writes conflict with a new router's holds.
     let mut transaction = redis::pipe();
     transaction.atomic().hincr("shared:hash", client, 1).zincr("shared:sorted", client, 1).incr(key("second"), 1);
     let replies: (u64, f64, u64) = transaction

@@ -9,7 +9,8 @@ const SUM: &str =
     "local sum = 0 for _, key in ipairs(KEYS) do sum = sum + (redis.call('GET', key) or 0) end return sum";
 const COUNT: &str = "return redis.call('INCR', KEYS[1])";
 
-/// Each transfer also increments a counter of the client, which shows a transfer that was lost or applied twice.
+/// Runs one round of transfers and checks the sum. Each transfer also increments the client's counter, which reveals a
+/// transfer that was lost or applied twice.
 pub(super) async fn round(connection: &mut MultiplexedConnection, client: usize, round: u64) {
     let account = |offset: u64| format!("account:{}", (round + offset) % ACCOUNTS);
     let (accounts, counter): (Vec<String>, _) = ((0..ACCOUNTS).map(account).collect(), format!("transfers:{client}"));
