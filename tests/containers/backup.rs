@@ -1,4 +1,4 @@
-//! The backup service of `docker-compose.cluster.yml`, used as the runbook says.
+//! Tests the backup service of `docker-compose.cluster.yml`, following the runbook.
 
 use serde_json::json;
 

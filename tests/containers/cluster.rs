@@ -1,4 +1,4 @@
-//! A cluster of containers on a network of its own.
+//! A cluster of containers on a private network.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -25,7 +25,7 @@ use crate::{
     seen,
 };
 
-/// So few ranges that each change is soon done, so many that each node has some.
+/// The number of ranges: few enough that changes finish quickly, and enough that every node has some.
 const RANGES: &str = "64";
 
 /// Nodes and routers in containers.
@@ -35,9 +35,9 @@ pub(crate) struct Cluster {
     _engine: Engine,
 }
 
-/// One container; removed with its volume when it is dropped, and after the last of them their network.
+/// One container. Dropping it removes it and its volume, and the last container also removes the network.
 pub(crate) struct Container {
-    /// Name on the network and of the machine.
+    /// The container's name, which is also its host name on the network.
     pub(crate) host: String,
     network: String,
     running: ContainerAsync<GenericImage>,
@@ -58,7 +58,7 @@ impl Container {
         let running = named
             .with_readonly_rootfs(true)
             .with_cap_drop("ALL")
-            // It would run the binary every two seconds, which the test has no use for.
+            // The image's health check would run the binary every two seconds, which these tests do not need.
             .with_health_check(Healthcheck::none())
             .with_host_config_modifier(|host| host.publish_all_ports = Some(false))
             .start()
@@ -66,51 +66,51 @@ impl Container {
         Self { host: host.into(), network: network.into(), running: running.expect("the container starts") }
     }
 
-    /// Its address on the network, which may be another one after each start; `None` while it has none.
+    /// Returns the container's IP address, which can change at each start, or `None` while it has none.
     pub(crate) async fn ip(&self) -> Option<IpAddr> {
         self.running.get_bridge_ip_address().await.ok()
     }
 
-    /// Ends it at once, as a crash does.
+    /// Kills the container, to simulate a crash.
     pub(crate) async fn kill(&self) {
         client().await.kill_container(self.running.id(), None).await.expect("it runs");
     }
 
-    /// Starts it again.
+    /// Restarts the stopped container.
     pub(crate) async fn start_again(&self) {
         self.running.start().await.expect("it starts again");
     }
 
-    /// Makes it stand still. On a busy machine the kernel may need several attempts to freeze all threads.
+    /// Pauses the container. On a busy machine the kernel may need several attempts to freeze all threads.
     pub(crate) async fn pause(&self) {
         wait::until("the container to stand still", async || self.running.pause().await.ok()).await;
     }
 
-    /// Lets it go on.
+    /// Resumes the paused container.
     pub(crate) async fn unpause(&self) {
         self.running.unpause().await.expect("it stood still");
     }
 
-    /// Takes it off the network.
+    /// Disconnects the container from the network.
     pub(crate) async fn disconnect(&self) {
         let request = NetworkDisconnectRequest { container: self.running.id().into(), force: None };
         client().await.disconnect_network(&self.network, request).await.expect("it was on the network");
     }
 
-    /// Puts it back.
+    /// Reconnects the container to the network.
     pub(crate) async fn reconnect(&self) {
         let request = NetworkConnectRequest { container: self.running.id().into(), endpoint_config: None };
         client().await.connect_network(&self.network, request).await.expect("it was not on the network");
     }
 }
 
-/// For what containers are not asked themselves.
+/// Returns a Docker API client, for the operations that `testcontainers` does not offer.
 async fn client() -> Docker {
     docker_client_instance().await.expect("the engine answers")
 }
 
 impl Cluster {
-    /// Three nodes and two routers, with all copies of all ranges.
+    /// Starts three nodes and two routers, and waits until all ranges are fully replicated.
     pub(crate) async fn start() -> Self {
         let engine = Engine::take().await;
         let network = format!("ringhold-test-{}", rand::random::<u32>());
@@ -132,25 +132,25 @@ impl Cluster {
         cluster
     }
 
-    /// A client of the first router.
+    /// Returns a REST client for the first router.
     pub(crate) async fn api(&self) -> Api {
         let ip = self.routers[0].ip().await.expect("the router is on the network");
         Api::new(format!("http://{ip}:8000"))
     }
 
-    /// Waits until `is_so` of `GET /api/cluster`.
+    /// Waits until the body of `GET /api/cluster` satisfies `is_so`.
     pub(crate) async fn wait(&self, reason: &str, is_so: impl Fn(&serde_json::Value) -> bool) {
         let api = self.api().await;
         seen::wait_until(&api, reason, is_so).await;
     }
 
-    /// A node, spoken to directly.
+    /// Returns an RPC client for a node.
     async fn direct(&self, number: usize) -> Direct {
         let ip = self.nodes[number].ip().await.expect("the node is on the network");
         Direct::to(SocketAddr::from((ip, 7400)))
     }
 
-    /// A load on both routers that has written every key once and does not run yet.
+    /// Creates a load over both routers and writes every register once, without starting the load.
     pub(crate) async fn load(&self, options: Options) -> Load {
         let mut routers = Vec::new();
         for router in &self.routers {
@@ -161,7 +161,7 @@ impl Cluster {
         load
     }
 
-    /// Number of the node that leads.
+    /// Returns the index of the Raft leader.
     pub(crate) async fn leader(&self) -> usize {
         let api = self.api().await;
         wait::until("a leader", async || {
@@ -173,7 +173,7 @@ impl Cluster {
         .await
     }
 
-    /// Waits until others serve everything that these nodes served.
+    /// Waits until other nodes have taken over all ranges of the node at index `gone`.
     pub(crate) async fn wait_taken_over(&self, gone: usize) {
         let left = (0..self.nodes.len()).find(|number| *number != gone).expect("there are others");
         let address = format!("{}:7400", self.nodes[gone].host);
@@ -188,17 +188,17 @@ impl Cluster {
         .await;
     }
 
-    /// Waits until nothing is missing.
+    /// Waits until every range is served and has all of its replicas.
     pub(crate) async fn wait_full(&self) {
         self.wait("all copies of all ranges", status::is_full).await;
     }
 
-    /// Changes replicated settings.
+    /// Changes the cluster settings.
     pub(crate) async fn settings(&self, settings: &serde_json::Value) {
         self.api().await.patch("/api/cluster/settings", settings).await.ok();
     }
 
-    /// Whether a write of this key is taken.
+    /// Writes the key and returns whether the write succeeded.
     pub(crate) async fn takes_writes(api: &Api, key: &str) -> bool {
         let request = api.request(Method::POST, "/api/cache/set").json(&json!({"key": key, "value": 1}));
         api.try_send(request).await.is_ok_and(|answer| answer.status == 200)

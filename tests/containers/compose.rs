@@ -1,4 +1,4 @@
-//! `docker-compose.cluster.yml` as users start it, under a name and port of its own.
+//! Starts `docker-compose.cluster.yml` as users do, with a project name and port that are unique to the test.
 
 use std::{
     net::{IpAddr, SocketAddr, TcpListener},
@@ -10,7 +10,7 @@ use crate::{
     harness::{client::Api, direct::Direct, wait},
 };
 
-/// A project of Compose, taken down with all it has when it is dropped.
+/// A Compose project. Dropping it removes its containers and volumes.
 pub(crate) struct Project {
     name: String,
     port: u16,
@@ -20,7 +20,7 @@ pub(crate) struct Project {
 }
 
 impl Project {
-    /// Everything in the file, healthy.
+    /// Starts all default services in the file.
     pub(crate) async fn up() -> Self {
         Self::up_with(&[]).await
     }
@@ -35,7 +35,7 @@ impl Project {
         project
     }
 
-    /// Compose on this project.
+    /// Runs a Compose command on this project and returns its output.
     pub(crate) fn compose(&self, arguments: &[&str]) -> String {
         let mut command = self.command(arguments);
         command.env("RINGHOLD_IMAGE", engine::image()).env("HAPROXY_IMAGE", BALANCER);
@@ -45,7 +45,8 @@ impl Project {
         engine::run(&mut command)
     }
 
-    /// `docker-compose`, or `docker compose` where that is all there is or `RINGHOLD_COMPOSE=v2` asks for it.
+    /// Builds a command for `docker-compose`, or for `docker compose` if only that is installed or
+    /// `RINGHOLD_COMPOSE=v2` is set.
     fn command(&self, arguments: &[&str]) -> Command {
         let has_v1 =
             || engine::program("docker-compose").arg("version").output().is_ok_and(|output| output.status.success());
@@ -63,7 +64,7 @@ impl Project {
         command
     }
 
-    /// The balancer.
+    /// Returns the load balancer's REST address.
     pub(crate) fn address(&self) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.port))
     }
@@ -75,33 +76,33 @@ impl Project {
         ports.split_whitespace().map(str::to_owned).collect()
     }
 
-    /// A client of the balancer.
+    /// Returns a REST client for the load balancer.
     pub(crate) fn api(&self) -> Api {
         Api::new(format!("http://{}", self.address()))
     }
 
-    /// Containers of a service, running or not.
+    /// Returns the ids of a service's containers, whether they are running or not.
     pub(crate) fn containers(&self, service: &str) -> Vec<String> {
         self.compose(&["ps", "-q", service]).split_whitespace().map(str::to_owned).collect()
     }
 
-    /// Where the only container of a service is on the network.
+    /// Returns the IP address of a service that has a single container.
     fn ip(&self, service: &str) -> Option<IpAddr> {
         let of = "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}";
         engine::docker(&["inspect", "--format", of, self.containers(service).first()?]).trim().parse().ok()
     }
 
-    /// A node, spoken to directly.
+    /// Returns an RPC client for the node of the given service.
     pub(crate) fn direct(&self, service: &str) -> Direct {
         Direct::to(SocketAddr::from((self.ip(service).expect("it is on the network"), 7400)))
     }
 
-    /// Host name of a container, which is what its node calls itself.
+    /// Returns a container's host name, which its node advertises.
     pub(crate) fn host(container: &str) -> String {
         engine::docker(&["inspect", "--format", "{{.Config.Hostname}}", container]).trim().to_owned()
     }
 
-    /// Waits until the balancer sends requests to a router.
+    /// Waits until the load balancer reports the router as up.
     pub(crate) async fn wait_balanced(&self, router: &str) {
         let ip = self.ip("balancer").expect("the balancer is on the network");
         let api = Api::new(format!("http://{ip}:8404"));
@@ -122,7 +123,7 @@ pub(crate) fn free_port() -> u16 {
 impl Drop for Project {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            // Not `compose`, which would panic again.
+            // Use `command` here, because `compose` would panic again if it failed.
             let _ = self.command(&["logs", "--tail", "30"]).status();
         }
         let _ = self.command(&["down", "-v", "-t", "0"]).output();

@@ -1,4 +1,4 @@
-//! The container engine: one test at a time, and the images that all of them use.
+//! Access to the container engine. It builds the images once, and lets one test at a time use them.
 
 #![expect(unsafe_code, reason = "`testcontainers` is told by the environment where the engine is")]
 
@@ -14,21 +14,21 @@ use tokio::sync::{Mutex, MutexGuard};
 
 use crate::gateway;
 
-/// What `deploy/base` makes.
+/// The base image and, below, the load balancer's image. `deploy/base` builds both.
 pub(crate) const BASE: &str = "ringhold-base:local";
 pub(crate) const BALANCER: &str = "ringhold-haproxy:local";
-/// The image under test, name and tag: the binary of this build.
+/// The name and tag of the image under test, which contains this build's binary.
 pub(crate) const IMAGE: (&str, &str) = ("ringhold", "under-test");
 
-/// Held by the test that has the machine.
+/// The lock that makes the tests run one at a time.
 static MACHINE: Mutex<()> = Mutex::const_new(());
 
-/// Where the kernel weighs all containers together, in both versions of control groups, and the weight of so many processes as a test
-/// starts. Without it they share what a single process gets, and on a busy machine nodes lose their leases for want of time.
+/// The cgroup v1 and v2 files with the CPU weight of all containers together, each with the weight of ten processes. By
+/// default the containers share the weight of one process, so on a busy machine nodes would lose their leases.
 const WEIGHTS: [(&str, &str); 2] =
     [("/sys/fs/cgroup/cpu/docker/cpu.shares", "10240"), ("/sys/fs/cgroup/docker/cpu.weight", "1000")];
 
-/// The engine, for one test.
+/// One test's exclusive use of the container engine.
 pub(crate) struct Engine {
     since: Instant,
     _weight: Weight,
@@ -42,7 +42,7 @@ impl Drop for Engine {
 }
 
 impl Engine {
-    /// The engine with the images.
+    /// Waits for exclusive use of the engine, and builds the images on first use.
     pub(crate) async fn take() -> Self {
         static PREPARED: OnceLock<()> = OnceLock::new();
         let (machine, since) = (MACHINE.lock().await, Instant::now());
@@ -54,11 +54,11 @@ impl Engine {
     }
 }
 
-/// Gives the containers their former weight when it is dropped.
+/// A guard that restores the containers' CPU weight when it is dropped.
 struct Weight(Vec<(&'static str, String)>);
 
 impl Weight {
-    /// Only root can; others need a machine that is not busy.
+    /// Raises the containers' CPU weight. That needs root; other users must run these tests on an idle machine.
     fn raise() -> Self {
         let raised = WEIGHTS.iter().filter_map(|(path, weight)| {
             let former = std::fs::read_to_string(path).ok()?;
@@ -77,7 +77,7 @@ impl Drop for Weight {
     }
 }
 
-/// Runs a program of this machine; fails the test when it fails.
+/// Runs a command on the host and returns its standard output. Panics if the command fails.
 pub(crate) fn run(command: &mut Command) -> String {
     let Output { status, stdout, stderr } =
         command.output().unwrap_or_else(|error| panic!("{command:?} cannot be run: {error}"));
@@ -86,7 +86,7 @@ pub(crate) fn run(command: &mut Command) -> String {
     stdout.into_owned()
 }
 
-/// A program that speaks to the engine, and not through the gateway, which is for plain requests only.
+/// Builds a command that talks to the container engine directly. The gateway supports only plain HTTP requests.
 pub(crate) fn program(name: &str) -> Command {
     static HOST: OnceLock<Option<OsString>> = OnceLock::new();
     let mut command = Command::new(name);
@@ -97,27 +97,28 @@ pub(crate) fn program(name: &str) -> Command {
     command
 }
 
-/// `docker` with arguments.
+/// Runs `docker` with the given arguments and returns its output.
 pub(crate) fn docker(arguments: &[&str]) -> String {
     run(program("docker").args(arguments))
 }
 
-/// From here on `testcontainers` finds the engine behind the gateway.
+/// Starts the gateway and points `testcontainers` at it through `DOCKER_HOST`.
 fn open_gateway() {
     let host = docker(&["context", "inspect", "--format", "{{.Endpoints.docker.Host}}"]);
     let socket =
         host.trim().strip_prefix("unix://").expect("the engine runs on this machine: its containers are spoken to");
     let gateway = gateway::open(socket.into());
-    // SAFETY: the C library is not asked for the environment meanwhile: the other tests wait for the machine.
+    // SAFETY: No other thread reads the environment through libc now, because the other tests are waiting for
+    // `MACHINE`.
     unsafe { std::env::set_var("DOCKER_HOST", format!("unix://{}", gateway.display())) };
 }
 
-/// [`IMAGE`] as one word.
+/// Returns [`IMAGE`] as `name:tag`.
 pub(crate) fn image() -> String {
     format!("{}:{}", IMAGE.0, IMAGE.1)
 }
 
-/// Where the repository lies.
+/// Returns the repository's root folder.
 pub(crate) fn repository() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
@@ -128,7 +129,8 @@ fn build_images() {
     if !is_there(BASE) || !is_there(BALANCER) {
         run(Command::new(repository().join("deploy/base")).arg("haproxy"));
     }
-    // The context holds what the Dockerfile takes from it, and not the whole repository with its outputs.
+    // The build context gets only the files that the Dockerfile needs, instead of the whole repository with its build
+    // outputs.
     let context = tempfile::TempDir::new().expect("a temporary folder");
     let (data, binary) = (context.path().join("deploy/data"), context.path().join("ringhold"));
     std::fs::create_dir_all(&data).expect("the folder can be made");

@@ -1,4 +1,4 @@
-//! Containers that are killed, stand still, and are cut off, one after the other, under one load.
+//! Kills, pauses and disconnects containers, one after another, under a single load.
 
 use std::time::Duration;
 
@@ -16,16 +16,17 @@ use crate::{
     },
 };
 
-/// The load of all tests here: small, because the machine runs all containers and the engine besides.
+/// Returns the load options for the container tests. The load is small, because one machine runs all containers and the
+/// engine.
 pub(crate) fn options() -> Options {
     let mix = Mix { reads: 60, counts: 10, claims: 2 };
     Options { rate: 120, registers: 2_000, hot: 100, mix, ..Options::default() }
 }
 
-/// How long a load runs between two events.
+/// How long the load runs between two faults.
 pub(crate) const BETWEEN: Duration = Duration::from_secs(1);
 
-/// Says how long ranges did not work, and reads everything back.
+/// Prints how long ranges were unavailable, and reads all keys back.
 async fn look(load: &Load, what: &str) {
     let report = load.report();
     let gap = |class| report.gap(class).as_millis();
@@ -42,7 +43,7 @@ async fn look(load: &Load, what: &str) {
 #[ignore = "needs a container engine: cargo test-slow --test containers -- --include-ignored"]
 async fn containers_that_are_killed_paused_and_cut_off_lose_nothing_and_show_nothing_stale() {
     let cluster = Cluster::start().await;
-    // That the cut of a majority may last as long as it likes.
+    // A long timeout keeps ranges from being reset while the majority is disconnected.
     cluster.settings(&json!({"reset_after_s": 600})).await;
     let mut load = cluster.load(options()).await;
     load.start();
@@ -78,7 +79,7 @@ async fn containers_that_are_killed_paused_and_cut_off_lose_nothing_and_show_not
     for number in cut {
         cluster.nodes[number].disconnect().await;
     }
-    // A node without a majority refuses, whatever it holds.
+    // A node without a majority rejects writes, whichever replicas it has.
     let api = cluster.api().await;
     wait::until("the last node to refuse", async || {
         (!Cluster::takes_writes(&api, "during-the-cut").await).then_some(())

@@ -1,5 +1,6 @@
-//! Lets `testcontainers` speak to engines that are older than it is. It puts the newest version of the engine's API in front of
-//! every path, which an engine that does not know it refuses; without a version the engine takes its own.
+//! A proxy that lets `testcontainers` work with older container engines. The library prefixes every path with the
+//! newest API version, which older engines reject. The proxy strips the prefix, so that the engine uses its own
+//! version.
 
 use std::{path::PathBuf, sync::OnceLock, thread};
 
@@ -14,10 +15,10 @@ use reqwest::Client;
 
 use crate::harness::client;
 
-/// Socket of the gateway, which answers as long as the process lives.
+/// Starts the proxy and returns its socket's path. The proxy runs until the process exits.
 pub(crate) fn open(engine: PathBuf) -> PathBuf {
     static FOLDER: OnceLock<tempfile::TempDir> = OnceLock::new();
-    // Only its owner may open the folder, as only some may speak to the engine.
+    // The temporary folder is private to its owner, because access to the engine's socket is privileged.
     let folder = FOLDER.get_or_init(|| tempfile::TempDir::new().expect("a temporary folder"));
     let socket = folder.path().join("engine.sock");
     let listener = std::os::unix::net::UnixListener::bind(&socket).expect("the socket can be made");
@@ -49,7 +50,7 @@ async fn forward(
     }
 }
 
-/// `/v1.53/containers/json` is `/containers/json`.
+/// Strips the API version from a path: `/v1.53/containers/json` becomes `/containers/json`.
 fn without_version(path: &str) -> &str {
     path.strip_prefix("/v1.").and_then(|rest| rest.find('/').map(|end| &rest[end..])).unwrap_or(path)
 }

@@ -1,8 +1,9 @@
-//! The image of `deploy/Dockerfile` in containers with their own addresses on private networks: what is killed, paused, cut
-//! off, restarted and scaled under load, judged by the oracle; and `docker-compose.cluster.yml` as users start it.
+//! Tests the image of `deploy/Dockerfile` in containers on private networks. Containers are killed, paused,
+//! disconnected, restarted and scaled under load, while the oracle checks every response. `docker-compose.cluster.yml`
+//! is tested as users start it.
 //!
-//! Needs a container engine and, for the base images, root on a Debian: therefore ignored unless asked for. One test at a
-//! time has the machine.
+//! The tests need a container engine, and building the base images needs root on Debian, so they are ignored by
+//! default. They run one at a time.
 
 #[path = "../harness/mod.rs"]
 #[expect(dead_code, unreachable_pub, reason = "the harness serves several suites")]

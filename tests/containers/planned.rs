@@ -1,4 +1,5 @@
-//! What operators do on purpose with `docker-compose.cluster.yml`, behind the balancer: no request fails, nothing is lost.
+//! Planned operations on `docker-compose.cluster.yml`, with a load through the balancer: no request fails and no data
+//! is lost.
 
 use crate::{
     compose::Project,
@@ -52,7 +53,7 @@ async fn scaling_rolling_restarts_and_drains_of_the_compose_file_fail_no_request
     looked_at(&load, "5 to 3 nodes").await;
     load.report().assert_all_answered();
 
-    // Not planned: what was under way through it is broken, and what comes after is not.
+    // Killing a router is not a planned operation: its requests in flight may fail, but no response may be wrong.
     project.compose(&["kill", "router-2"]);
     load.requests_of(BETWEEN).await;
     project.compose(&["start", "router-2"]);
@@ -64,14 +65,14 @@ async fn scaling_rolling_restarts_and_drains_of_the_compose_file_fail_no_request
     load.report().assert_right();
 }
 
-/// Reads everything back and says how it went so far.
+/// Reads all keys back, prints the load's report, and asserts that it has no violations.
 async fn looked_at(load: &Load, what: &str) {
     load.read_back().await;
     println!("{what}:\n{}", load.report());
     load.report().assert_right();
 }
 
-/// The two nodes that joined go by the commands of `docs/deploy.md`: drained, ended, removed.
+/// Drains, stops and removes the two added nodes, with the commands in `docs/deploy.md`.
 async fn scale_in(project: &Project) {
     let api = project.api();
     let cluster = status::cluster(&api).await.expect("an answer");

@@ -1,4 +1,4 @@
-//! All containers lose power at once.
+//! Simulates a power failure, in which all containers stop at once.
 
 use serde_json::json;
 
@@ -38,7 +38,7 @@ async fn after_all_containers_stopped_at_once_the_configuration_is_there_and_not
     }
     let stats = api.get("/api/cache/stats").await.ok();
     assert_eq!(stats["statistics"]["total_items"], 0, "{stats}");
-    // Routers may have other addresses now.
+    // A new load is needed, because the routers' addresses may have changed.
     let mut load = cluster.load(Options { prefix: "again-", ..options() }).await;
     load.start();
     load.requests_of(BETWEEN).await;

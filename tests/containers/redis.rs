@@ -36,7 +36,7 @@ async fn compose_passes_settings_on_and_serves_redis_clients_while_either_router
     assert_eq!(project.published_ports(), ["6379/tcp", "8000/tcp"]);
     assert_eq!(api.get("/api/cache/config").await.ok()["config"]["encryption_enabled"], true);
 
-    // The event stream passes the balancer too.
+    // The event stream also works through the load balancer.
     let mut events = Events::ready(&api, "").await;
     cmd("SET").arg("watched").arg(1).exec_async(&mut connect(address).await).await.expect("the key is stored");
     assert_eq!(events.summaries(1).await, ["set watched"]);

@@ -1,22 +1,22 @@
-//! What is seen of a cluster through a router, whatever it runs in.
+//! Helpers that inspect a cluster of containers through `GET /api/cluster`.
 
 use serde_json::Value;
 
 use crate::harness::{client::Api, status::cluster, wait};
 
-/// Waits until `is_so` of `GET /api/cluster`.
+/// Waits until the body of `GET /api/cluster` satisfies `is_so`.
 pub(crate) async fn wait_until(api: &Api, reason: &str, is_so: impl Fn(&Value) -> bool) {
     wait::until(reason, async || is_so(&cluster(api).await?).then_some(())).await;
 }
 
-/// The nodes that were not removed, by the host in their address.
+/// Returns the active node whose RPC address has the given host name.
 pub(crate) fn node<'c>(cluster: &'c Value, host: &str) -> Option<&'c Value> {
     let address = format!("{host}:7400");
     let nodes = cluster["nodes"].as_array()?;
     nodes.iter().find(|node| node["addresses"]["rpc"] == *address && node["state"] == "active")
 }
 
-/// How many nodes hold copies.
+/// Returns the number of nodes that have replicas.
 pub(crate) fn holders(cluster: &Value) -> usize {
     let nodes = cluster["nodes"].as_array().map_or(&[][..], Vec::as_slice);
     nodes.iter().filter(|node| node["ranges"].as_u64() > Some(0)).count()

@@ -1,4 +1,4 @@
-//! A memory cgroup, of either version.
+//! Creates memory cgroups, with cgroup v1 or v2.
 
 use std::{
     fs,
@@ -9,14 +9,14 @@ use std::{
 
 use crate::harness::process::PRESENT;
 
-/// Removed when dropped, after the processes in it have ended.
+/// A memory cgroup. Dropping it removes it, so its processes must have exited by then.
 pub(crate) struct Cgroup {
     folder: PathBuf,
     is_v2: bool,
 }
 
 impl Cgroup {
-    /// Makes one with a limit. Errors where the system or its owner does not allow that.
+    /// Creates a cgroup with a memory limit. Fails without a memory controller or the necessary permissions.
     pub(crate) fn make(name: &str, limit: u64) -> Result<Self> {
         let (v1, v2) = (Path::new("/sys/fs/cgroup/memory"), Path::new("/sys/fs/cgroup"));
         let controllers = fs::read_to_string(v2.join("cgroup.controllers")).unwrap_or_default();
@@ -31,7 +31,7 @@ impl Cgroup {
         }
         fs::create_dir(&cgroup.folder)?;
         fs::write(cgroup.file("memory.max", "memory.limit_in_bytes"), limit.to_string())?;
-        // Without it what is too much is swapped out instead. Missing where there is no swap accounting.
+        // Disable swap, or memory above the limit would be swapped out. The file is missing without swap accounting.
         let _ = if is_v2 {
             fs::write(cgroup.folder.join("memory.swap.max"), "0")
         } else {
@@ -40,7 +40,7 @@ impl Cgroup {
         Ok(cgroup)
     }
 
-    /// A program in `folder` that is `ringhold` from its first moment on inside.
+    /// Writes a wrapper script to `folder` that joins the cgroup and then executes `ringhold`. Returns its path.
     pub(crate) fn program(&self, folder: &Path) -> PathBuf {
         let (program, group) = (folder.join("confined"), self.folder.join("cgroup.procs"));
         let script = format!("#!/bin/sh\necho $$ >{} && exec {PRESENT} \"$@\"\n", group.display());
@@ -49,7 +49,7 @@ impl Cgroup {
         program
     }
 
-    /// Processes that were killed in it for want of memory.
+    /// Returns the number of processes in the cgroup that the OOM killer has killed.
     pub(crate) fn kills(&self) -> u64 {
         let file = self.file("memory.events", "memory.oom_control");
         let text = fs::read_to_string(file).expect("the cgroup is there");
@@ -57,7 +57,7 @@ impl Cgroup {
         line.trim().parse().expect("a number")
     }
 
-    /// The most that it ever held.
+    /// Returns the cgroup's peak memory usage in bytes.
     pub(crate) fn peak(&self) -> u64 {
         let text = fs::read_to_string(self.file("memory.peak", "memory.max_usage_in_bytes")).unwrap_or_default();
         text.trim().parse().unwrap_or(0)

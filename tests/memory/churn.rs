@@ -1,4 +1,4 @@
-//! A node at its limit of memory, and a load whose sizes shift.
+//! A workload that keeps a node at its memory limit while the sizes of the values change.
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -13,23 +13,23 @@ use crate::{
 };
 
 const MIB: u64 = 1 << 20;
-/// By which tests tell a process how many cores there are.
+/// The environment variable that overrides the number of cores that a process detects.
 pub(crate) const CORES: &str = "RINGHOLD_TEST_CORES";
-/// Bytes of one request.
+/// The size of the values in one batch request, at which the batch is sent.
 const REQUEST_BYTES: usize = 256 * 1024;
 const ITEMS_MAX: usize = 100;
 
-/// Bytes of values, from and to, of the phases of a churn: mixed, small, large, mixed.
+/// The minimum and maximum value size in each phase, in bytes: mixed, small, large and mixed again.
 const PHASES: [(u64, u64); 4] = [(64, 16_384), (64, 512), (4_096, 16_384), (64, 16_384)];
 
-/// One node and a router.
+/// One node and a router, with the clients that write to them.
 pub(crate) struct Churn {
     pub(crate) fleet: Fleet,
     max_memory: u64,
     writers: Vec<Writer>,
 }
 
-/// One who writes, on a connection of its own.
+/// A client that writes over its own connection.
 struct Writer {
     api: Api,
     name: u64,
@@ -38,12 +38,12 @@ struct Writer {
 }
 
 impl Churn {
-    /// Starts them.
+    /// Starts a node with the given memory limit and eviction policy, and a router.
     pub(crate) async fn start(max_memory: u64, strategy: &str) -> Self {
         Self::start_node(Fleet::prepare(1), max_memory, strategy).await
     }
 
-    /// The same with the node in a control group, on a machine that seems to have so many cores.
+    /// Like [`Self::start`], but runs the node in a cgroup and makes it detect `cores` cores.
     pub(crate) async fn start_in(cgroup: &Cgroup, cores: usize, max_memory: u64) -> Self {
         let mut fleet = Fleet::prepare(1);
         fleet.binary = cgroup.program(fleet.folder());
@@ -63,17 +63,18 @@ impl Churn {
         Self { fleet, max_memory, writers }
     }
 
-    /// From now on so many workers of a router write at once, so that as many workers of the node have work.
+    /// Restarts the router with `workers` workers and writes through all of them, so that as many of the node's workers
+    /// are busy.
     pub(crate) async fn spread(&mut self, workers: usize) {
         let workers_flag = workers.to_string();
         self.fleet.start_router_with(&["--workers", &workers_flag], &[]).await;
         self.fleet.wait_healthy().await;
-        // The system spreads connections by chance: with so many hardly a worker gets none.
+        // The OS assigns connections to workers at random, so use three per worker to reach nearly all of them.
         let base = self.fleet.api().base().to_owned();
         self.writers = (1..=3 * workers as u64).map(|name| Writer::new(Api::new(&base), name)).collect();
     }
 
-    /// Fills the node with mixed sizes, then writes `times` its limit in phases of other sizes.
+    /// Fills the node with values of mixed sizes, and then writes `times` times its limit over all [`PHASES`].
     pub(crate) async fn run(&mut self, times: u64) {
         self.write(PHASES[0], self.max_memory * 5 / 4).await;
         for phase in PHASES {
@@ -82,7 +83,7 @@ impl Churn {
         }
     }
 
-    /// Writes so many bytes of small values, and then others under the same keys.
+    /// Writes `bytes` bytes of small values, and then overwrites the same keys.
     pub(crate) async fn overwrite(&mut self, bytes: u64) {
         for _ in 0..2 {
             self.writers.iter_mut().for_each(|writer| writer.written = 0);
@@ -95,14 +96,14 @@ impl Churn {
         join_all(self.writers.iter_mut().map(|writer| writer.write(sizes, each))).await;
     }
 
-    /// Bytes that the node says it holds.
+    /// Returns the memory usage that the node reports, in bytes.
     pub(crate) async fn reported(&self) -> u64 {
         let stats = self.fleet.api().get("/api/cache/stats").await.ok();
         let bytes = stats["raw_stats"]["total_memory_usage"].as_u64();
         bytes.unwrap_or_else(|| panic!("no total_memory_usage in {stats}"))
     }
 
-    /// Bytes that the system says the node has.
+    /// Returns the node's resident memory according to the OS, in bytes.
     pub(crate) fn resident(&self) -> u64 {
         resident(self.fleet.process(0))
     }
@@ -137,7 +138,7 @@ impl Writer {
     }
 }
 
-/// Resident memory of a process; of an unoptimised one without its code.
+/// Returns a process's resident memory in bytes. In debug builds it excludes the code, which is much larger there.
 pub(crate) fn resident(process: &Process) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", process.id())).expect("the process runs");
     let field = if cfg!(debug_assertions) { "RssAnon:" } else { "VmRSS:" };
@@ -145,7 +146,7 @@ pub(crate) fn resident(process: &Process) -> u64 {
     line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
 }
 
-/// In MiB, for people.
+/// Converts bytes to MiB.
 pub(crate) fn mib(bytes: u64) -> u64 {
     bytes / MIB
 }

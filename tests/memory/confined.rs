@@ -1,4 +1,4 @@
-//! A node in a memory cgroup.
+//! A node in a memory cgroup must stay below the cgroup's limit.
 
 use crate::{
     cgroup::Cgroup,
@@ -11,7 +11,7 @@ const MIB: u64 = 1 << 20;
 #[tokio::test]
 #[ignore = "makes a memory cgroup, which only root may"]
 async fn a_node_whose_limit_is_seven_tenths_of_its_cgroup_is_never_killed() {
-    // Three tenths have to hold what does not grow with the limit, about 80 MiB: in 256 MiB they do not.
+    // The other 30 % must hold the node's fixed overhead of about 80 MiB, so a cgroup of 256 MiB would be too small.
     let (limit, times) = if std::env::var_os(LONG).is_some() { (1024 * MIB, 5) } else { (512 * MIB, 1) };
     stays_inside(limit, limit * 7 / 10, 2, times).await;
 }
@@ -27,7 +27,7 @@ async fn nor_is_one_that_sees_many_cores() {
 async fn stays_inside(limit: u64, max_memory: u64, cores: usize, times: u64) {
     let cgroup = Cgroup::make("ringhold-memory", limit).expect("a memory cgroup can be made");
     let mut churn = Churn::start_in(&cgroup, cores, max_memory).await;
-    // More than the node has workers by then.
+    // 32 router workers are enough, because a node never has that many workers.
     churn.spread(cores.min(32)).await;
     churn.run(times).await;
     println!(

@@ -1,4 +1,4 @@
-//! Processes that nobody asks for anything.
+//! The memory usage of idle processes.
 
 use crate::{
     churn::{CORES, mib, resident},

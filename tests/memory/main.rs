@@ -1,7 +1,8 @@
-//! What the system counts against what a node reports: resident memory after churn at the limit, life in a memory
-//! cgroup, and what many cores cost.
+//! Compares a node's real memory usage with what it reports: resident memory after churn at the limit, usage in a
+//! memory cgroup, and the cost of many cores.
 //!
-//! Small by default; `RINGHOLD_LONG=1` fills 1 GiB and takes the median of five runs (to be run with `--release`).
+//! The tests are small by default. `RINGHOLD_LONG=1` fills 1 GiB and takes the median of five runs; use it with
+//! `--release`.
 
 #[path = "../harness/mod.rs"]
 #[expect(dead_code, unreachable_pub, reason = "the harness serves several suites")]

@@ -1,4 +1,4 @@
-//! Resident memory stays near what is reported.
+//! A node's resident memory stays close to the usage that it reports.
 
 use serde_json::json;
 
@@ -8,13 +8,13 @@ use crate::{
 };
 
 const MIB: u64 = 1 << 20;
-/// What a process needs besides what it reports: code, threads, buffers, and pages that are half empty. Unoptimised code is several
-/// times as large as a release's and says nothing of it: there neither it is counted nor the share that it would have.
+/// A node's fixed overhead beyond its reported usage: code, threads, buffers and partly used pages. Debug builds leave
+/// out the code, as their measurement does, because it is several times larger than a release's.
 const FIXED: u64 = if cfg!(debug_assertions) { 40 * MIB } else { 64 * MIB };
 
-/// Hundredths of what is reported: median and worst.
+/// The limits for the median and the worst resident memory, in percent of the reported usage.
 const EXACT: (u64, u64) = (115, 125);
-/// The same where what goes lies between what stays, so that fewer pages become free.
+/// The same limits for policies that evict items scattered among surviving ones, which frees fewer pages.
 const SCATTERED: (u64, u64) = (130, 140);
 
 #[tokio::test]
@@ -53,7 +53,7 @@ async fn takes_little_more(strategy: &str, (median_max, worst_max): (u64, u64)) 
         churn.run(times).await;
         let (reported, resident) = (churn.reported().await, churn.resident());
         assert!(reported <= max_memory && reported > max_memory * 9 / 10, "at the limit: {reported} of {max_memory}");
-        // What is beyond the fixed part, as hundredths of what is reported.
+        // The resident memory beyond the fixed overhead, in percent of the reported usage.
         let ratio = resident.saturating_sub(FIXED) * 100 / reported;
         println!(
             "{strategy}, run {run}: {} MiB reported, {} MiB resident: {}.{:02} without the fixed part",
