@@ -1,7 +1,7 @@
-//! Decides how a restore changes the configuration, without IO.
+//! Decides how a restore changes the configuration. This module does no IO.
 //!
-//! Every step is first applied to a copy of the cluster's state. So whatever the cluster would refuse halfway is refused before anything
-//! has changed. Only what differs becomes a step.
+//! Every step is first applied to a copy of the cluster state, so a restore that the cluster would reject halfway fails
+//! before it has changed anything. Settings that already match the backup produce no step.
 
 use std::collections::BTreeMap;
 
@@ -19,12 +19,12 @@ use super::{
 };
 use crate::failure::Failure;
 
-/// The changes of a restore.
+/// The configuration changes of a restore.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
-    /// Made before the items are loaded.
+    /// The steps that run before the items are loaded.
     pub(super) before: Vec<Step>,
-    /// Made after them, because they could reject items: quotas and `min_in_sync`.
+    /// The steps that run after the items are loaded, such as quotas and `min_in_sync`, which could reject items.
     pub(super) after: Vec<Step>,
     /// The expected differences between the restored cluster and the backup, with their reasons.
     pub(super) warnings: Vec<String>,
@@ -40,7 +40,7 @@ struct Planner<'a> {
     warnings: Vec<String>,
 }
 
-/// One of a configuration's two limits per node.
+/// A configuration's `max_items` or `max_memory`, which apply to each node.
 struct Limit {
     name: &'static str,
     saved: u64,
@@ -48,14 +48,15 @@ struct Limit {
     present: Option<u64>,
     /// Whether the target holds items under this limit, which a lower one could evict.
     is_in_use: bool,
-    /// How much the items need in the whole cluster, without replicas.
+    /// The amount that the items need in the whole cluster, not counting replicas.
     demand: u64,
 }
 
 pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) -> Result<Plan, Failure> {
     let (steps, warnings) = (Vec::new(), Vec::new());
     let mut planner = Planner { backup, target, allows_eviction, state: target.state.clone(), steps, warnings };
-    // The present reservations may not fit under the restored limits, nor the restored ones under the present limits.
+    // Remove differing reservations first: the current ones may not fit under the restored limits, nor the restored
+    // ones under the current limits.
     for (name, quota, reservation) in namespaces(&target.state) {
         let saved = namespaces(&backup.state).find(|(saved, ..)| *saved == name);
         if reservation != Reservation::default() && saved.is_some_and(|(.., saved)| saved != reservation) {
@@ -64,7 +65,7 @@ pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) ->
     }
     planner.configs()?;
     for (name, quota, reservation) in namespaces(&backup.state) {
-        // A namespace may hold more than its quota, which can be lowered at any time.
+        // Quotas are set after the items, because a namespace may hold more than a quota that was lowered later.
         let has_items = backup.spaces.keys().any(|space| space.namespace == name);
         planner.reserve(name, if has_items { Quota::default() } else { quota }, reservation)?;
     }
@@ -76,7 +77,7 @@ pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) ->
         let reservation = namespaces(&planner.state).find(|(other, ..)| *other == name).map(|(.., kept)| kept);
         planner.namespace(name, quota, reservation.unwrap_or_default())?;
     }
-    // After the items, so that restoring them notifies nobody who has not asked this cluster for it.
+    // Keyspace notifications are enabled after the items are loaded, so that the restore itself does not trigger them.
     for (id, flags) in &backup.state.notifications {
         let Some(namespace) = backup.state.namespaces.get(id) else { continue };
         planner.push(Step::Notifications { namespace: namespace.name.clone(), flags: *flags })?;
@@ -94,14 +95,14 @@ fn namespaces(state: &ClusterState) -> impl Iterator<Item = (&str, Quota, Reserv
     state.namespaces.iter().map(move |(id, namespace)| (&*namespace.name, namespace.quota, reservation(id)))
 }
 
-/// The configuration that a space has of its own. The namespace `default` always has one.
+/// Returns a space's own configuration, or `None` if it inherits one. The namespace `default` always has its own.
 fn own_config(state: &ClusterState, space: &Space) -> Option<CacheConfig> {
     let id = state.namespace_id(&space.namespace)?;
     let is_own = space.namespace == DEFAULT_NAMESPACE || state.configs.contains_key(&(id, space.backend));
     is_own.then(|| state.config_of(id, space.backend).0)
 }
 
-/// The configuration that applies to a space. A namespace that does not exist yet inherits that of `default`.
+/// Returns the configuration that applies to a space. A namespace that does not exist yet inherits that of `default`.
 fn config_in_force(state: &ClusterState, space: &Space) -> CacheConfig {
     let id = state.namespace_id(&space.namespace).or(state.namespace_id(DEFAULT_NAMESPACE)).unwrap_or_default();
     state.config_of(id, space.backend).0
@@ -157,8 +158,9 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// The new configuration of a space that has its own in the target but not in the backup. A namespace cannot go back to inheriting,
-    /// so it gets a copy of what it inherited in the backup, with its present limits.
+    /// Returns the new configuration for a space that has its own in the target but not in the backup. A namespace
+    /// cannot go back to inheriting, so it gets a copy of the configuration that it inherited in the backup, with its
+    /// current limits.
     fn inherited_config(&self, space: &Space) -> Option<CacheConfig> {
         let (own, backup) = (own_config(&self.target.state, space)?, &self.backup.state);
         let inherited = backup.namespace_id(DEFAULT_NAMESPACE).and_then(|id| backup.configs.get(&(id, space.backend)));
@@ -186,7 +188,7 @@ impl Planner<'_> {
             self.warnings.push(format!("encryption stays on for {space}; it was off in the backup"));
             config.encryption_enabled = true;
         }
-        // The router would refuse the change. A configuration that needs none stays as it is.
+        // The router would reject a change with this TTL. A configuration that needs no change is left alone.
         if own.as_ref() != Some(&config) && config.default_ttl > target.max_ttl {
             self.warnings.push(format!(
                 "default_ttl of {space} is {} instead of {}, because CACHE_MAX_TTL allows no more",
@@ -200,14 +202,14 @@ impl Planner<'_> {
         self.push(Step::Config { namespace: space.namespace, config })
     }
 
-    /// Whether the items of `space` count against the configuration of `limited`.
+    /// Returns whether the items of `space` count against the limits of `limited`.
     fn counts_against(&self, space: &Space, limited: &Space) -> bool {
         let has_own = || own_config(&self.backup.state, space).or(own_config(&self.target.state, space)).is_some();
         let is_shared = limited.namespace == DEFAULT_NAMESPACE && (limited.backend == Backend::Memory || !has_own());
         space.backend == limited.backend && (space == limited || is_shared)
     }
 
-    /// The items and bytes that count against the configuration of `limited` after the restore, at least.
+    /// Returns a lower bound for the items and bytes that count against the limits of `limited` after the restore.
     fn demand(&self, limited: &Space) -> (u64, u64) {
         let saved = self.backup.spaces.iter();
         let mut spaces: BTreeMap<_, _> =
@@ -216,7 +218,8 @@ impl Planner<'_> {
             let is_tiered = config_in_force(&self.target.state, space).strategy.is_in_tiers()
                 || self.backup.spaces.get(space).is_some_and(|demand| demand.tiered > 0);
             if !is_tiered {
-                // The target's items may have the same keys as the backup's.
+                // Take the maximum instead of the sum, because the target's items may have the same keys as the
+                // backup's.
                 let demand = spaces.entry(space).or_default();
                 *demand = (demand.0.max(*items), demand.1.max(*memory));
             }
@@ -227,7 +230,7 @@ impl Planner<'_> {
         if !is_node_limit {
             return (items, bytes);
         }
-        // Reservations may take half of a node.
+        // Reservations may use at most half of a node's limit, so they need twice their amount.
         let reserved = |figure: fn(&Reservation) -> u64| {
             self.backup.state.reservations.values().map(figure).fold(0, u64::saturating_add).saturating_mul(2)
         };
@@ -267,7 +270,7 @@ impl Planner<'_> {
         let patch = SettingsPatch {
             replication_factor: Some(saved.replication_factor),
             min_in_sync: Some(min_in_sync),
-            // A pause belongs to some maintenance, not to the configuration.
+            // A pause belongs to a maintenance task, so it is not restored.
             moves_paused: None,
             fill_bytes_per_s: Some(saved.fill_bytes_per_s),
             rehome_after_s: Some(saved.rehome_after_s),
@@ -280,7 +283,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Adds the API keys that the target lacks. Its own are never changed or removed, so the operator's stays valid.
+    /// Adds the API keys that the target lacks. The target's own keys are never changed or removed, so the operator's
+    /// key stays valid.
     fn api_keys(&mut self) -> Result<(), Failure> {
         let (backup, target) = (&self.backup.state, self.target);
         for (&id, key) in backup.keys.iter().filter(|(id, _)| !target.state.keys.contains_key(id)) {

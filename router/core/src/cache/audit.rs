@@ -1,4 +1,4 @@
-//! The audit log, which every node has: whoever answers first will do.
+//! Reads the audit log. Every node has the whole log, so the first node that responds is used.
 
 use std::time::Duration;
 
@@ -10,11 +10,12 @@ use ringhold_rpc::Deadline;
 
 use super::{Cache, Failure, Reason};
 
-/// One attempt at one node; the next node is asked when it passes.
+/// The timeout of one attempt at one node.
 const ATTEMPT_WAIT: Duration = Duration::from_millis(1_000);
 
 impl Cache {
-    /// At most `entries_max` entries below the index `before`, the newest first, as of this router's view or later.
+    /// Returns at most `entries_max` entries whose log index is below `before`, newest first. The result is at least as
+    /// recent as the router's view.
     pub async fn audit(&self, before: u64, entries_max: u32, deadline: Deadline) -> Result<AuditReply, Failure> {
         let view = self.dispatcher.view.load_full();
         let nodes: Vec<NodeId> = view.active_nodes().collect();

@@ -13,18 +13,18 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{Cache, Failure, Reason};
 
 impl Cache {
-    /// Wraps or unwraps the data key of a backup, and returns the node that did it.
+    /// Wraps or unwraps the data key of a backup. Returns the node that did so, and the resulting key.
     pub async fn data_key(&self, request: &DataKeyRequest, deadline: Deadline) -> Result<(NodeId, Vec<u8>), Failure> {
         self.ask_any(Method::DataKey, request, deadline).await
     }
 
-    /// Returns the shared backends that hold rows of this namespace which another cluster wrote.
+    /// Returns the shared backends in which another cluster has written rows of this namespace.
     pub async fn foreign_rows(&self, namespace: &str, deadline: Deadline) -> Result<Vec<Backend>, Failure> {
         let request = ForeignRowsRequest { namespace: namespace.to_owned() };
         Ok(self.ask_any(Method::ForeignRows, &request, deadline).await?.1)
     }
 
-    /// Asks all nodes at once and returns the first success, so that a node which is down delays nothing.
+    /// Calls all nodes concurrently and returns the first success, so that a node that is down causes no delay.
     async fn ask_any<T: DeserializeOwned>(
         &self,
         method: Method,

@@ -19,7 +19,7 @@ use ringhold_rpc::Deadline;
 
 use super::{Cache, Failure, Reason, view::View};
 
-// These follow the engine's accounting, which a test compares them with.
+// These constants mirror the engine's memory accounting. A test checks that they agree.
 /// The bytes of a record besides its key, metadata, tags and value.
 const HEAD_BYTES: u64 = 40;
 /// The bytes of a record's slot and its share of the index.
@@ -28,15 +28,15 @@ const SLOT_BYTES: u64 = 60;
 const PART_BYTES: u64 = 48;
 /// The bytes that encryption adds to a value.
 const SEAL_BYTES: u64 = 38;
-/// The bytes that stand in memory for a value that a backend holds.
+/// The bytes of a stub, which stays in memory in place of a value that a backend holds.
 const STUB_BYTES: u64 = 25;
-/// A primary evicts when only this fraction of a limit is left, which it keeps for replicated writes.
+/// A primary starts to evict when 1/50 of a limit is left. It keeps that margin for replicated writes.
 const MARGIN_DIVISOR: u64 = 50;
 
 /// The setting that a limit comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LimitScope {
-    /// The configuration of the namespace `default`, which bounds the whole node.
+    /// The configuration of the namespace `default`, which limits the whole node.
     Node,
     /// The namespace's own configuration.
     Namespace,
@@ -47,17 +47,17 @@ pub enum LimitScope {
 /// One limit on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit {
-    /// Whether it counts items (`max_items`) or bytes (`max_memory`).
+    /// Whether the limit counts items (`max_items`) instead of bytes (`max_memory`).
     pub counts_items: bool,
-    /// The setting that it comes from.
+    /// The setting that the limit comes from.
     pub scope: LimitScope,
-    /// The node that enforces it.
+    /// The node that enforces the limit.
     pub node: NodeId,
     /// The value of the setting.
     pub setting: u64,
-    /// The most that the node holds under this setting without evicting or refusing.
+    /// The amount that the node can hold under this limit without evicting items or rejecting writes.
     pub usable: u64,
-    /// The amount that was in use at first.
+    /// The amount that was in use when the statistics were collected.
     pub used: u64,
     /// The amount that the charged items add.
     pub needed: u64,
@@ -71,12 +71,12 @@ pub struct Footprint {
 }
 
 impl Footprint {
-    /// The least that a structure grows by, or takes already, if it has members with this many bytes.
+    /// Returns the minimum footprint of a structure whose members total `bytes` bytes.
     pub(super) const fn of_members(bytes: u64) -> Self {
         Self { items: 1, bytes }
     }
 
-    /// The footprint of the same write if it replaces an item whose value has `former_size` bytes.
+    /// Returns the footprint of the same write if it replaces an item whose value has `former_size` bytes.
     #[must_use]
     pub fn replacing(self, record: &NewRecord<'_>, former_size: u64) -> Self {
         let is_no_larger = former_size >= record.size();
@@ -84,7 +84,7 @@ impl Footprint {
     }
 }
 
-/// The room that the nodes have for one namespace on one backend.
+/// The capacity that the nodes have for one namespace on one backend.
 #[derive(Clone, Debug)]
 pub struct Capacity {
     view: Arc<View>,
@@ -95,17 +95,18 @@ pub struct Capacity {
 }
 
 impl Cache {
-    /// Asks the nodes how much room they have. The namespace need not exist.
+    /// Collects the nodes' limits and current usage. The namespace need not exist.
     ///
     /// # Errors
-    /// A node that leads ranges did not answer.
+    /// A node that is the primary of some range did not respond.
     pub async fn capacity(
         &self,
         namespace: NamespaceId,
         backend: Backend,
         deadline: Deadline,
     ) -> Result<Capacity, Failure> {
-        // Only for memory do the nodes report the total of all namespaces.
+        // The nodes report a total over all namespaces only for memory. For other backends it is summed from each
+        // namespace's statistics.
         let nodes = self.node_stats((backend == Backend::Memory).then_some(namespace), deadline).await;
         let mut capacity = Capacity::without_nodes(self.dispatcher.view.load_full(), namespace, backend);
         for (node, stats) in &nodes {
@@ -125,7 +126,7 @@ impl Cache {
 }
 
 impl Capacity {
-    /// The room that a namespace would have in memory if the nodes held nothing else.
+    /// Returns the capacity that a namespace would have in memory if the nodes were empty.
     pub(super) fn of_empty_nodes(view: Arc<View>, namespace: NamespaceId) -> Self {
         let mut capacity = Self::without_nodes(view.clone(), namespace, Backend::Memory);
         for node in view.active_nodes() {
@@ -141,17 +142,17 @@ impl Capacity {
         Self { view, namespace, config, quota, limits: Vec::new() }
     }
 
-    /// Whether the nodes compress values, so that they may take far less than their footprints.
+    /// Returns whether the nodes compress values, in which case items may need far less than their footprints.
     pub(super) const fn is_compressed(&self) -> bool {
         self.config.compression_enabled
     }
 
-    /// The limits that are set, with what the charged items need of them.
+    /// Returns the configured limits, each with the amount that the charged items need.
     pub fn limits(&self) -> &[Limit] {
         &self.limits
     }
 
-    /// The reason why a node would refuse this record however much room it has.
+    /// Returns the fault with which a node would reject this record regardless of free capacity.
     pub fn refusal(&self, record: &NewRecord<'_>) -> Option<Fault> {
         let (backend, strategy) = (self.config.backend, record.strategy.unwrap_or(self.config.strategy));
         let is_structure = record.data_type.is_structure();
@@ -166,7 +167,7 @@ impl Capacity {
         (max != 0 && bytes > max).then_some(Fault::ValueTooLarge { bytes, max })
     }
 
-    /// The footprint of a record under a key that does not exist yet.
+    /// Returns the footprint of a record whose key does not exist yet.
     pub fn footprint(&self, key: &str, record: &NewRecord<'_>) -> Footprint {
         let tags: usize = record.tags.iter().map(|tag| tag.len() + 1).sum();
         let head = HEAD_BYTES + (key.len() + record.metadata.map_or(0, <[u8]>::len) + tags) as u64;
@@ -181,7 +182,7 @@ impl Capacity {
         Footprint { items: u64::from(!is_in_tiers), bytes: block + SLOT_BYTES + record.tags.len() as u64 * PART_BYTES }
     }
 
-    /// The first limit that a write would exceed.
+    /// Returns the first limit that a write would exceed.
     pub fn exceeded(&self, key: &str, footprint: Footprint) -> Option<Limit> {
         let share = shares(&self.view, self.view.hash(self.namespace, key), footprint);
         let is_exceeded = |limit: &&Limit| share(limit) > 0 && limit.used + limit.needed + share(limit) > limit.usable;
@@ -196,7 +197,7 @@ impl Capacity {
         }
     }
 
-    /// Counts a write against the limits of its primary alone.
+    /// Counts a write against the limits of the key's primary only.
     pub(super) fn charge_primary(&mut self, key: &str, footprint: Footprint) {
         let primary = self.view.route(self.view.hash(self.namespace, key)).primary;
         for limit in self.limits.iter_mut().filter(|limit| Some(limit.node) == primary) {
@@ -204,7 +205,7 @@ impl Capacity {
         }
     }
 
-    /// Adds the limits of a node that holds `total` items and bytes in these spaces.
+    /// Adds the limits of one node. `total` is the number of items and bytes in its memory.
     fn add_node(&mut self, node: NodeId, primary_ranges: u64, total: [u64; 2], spaces: &[SpaceStats]) {
         let (view, backend) = (self.view.clone(), self.config.backend);
         let default = view.namespace(DEFAULT_NAMESPACE).unwrap_or_default();
@@ -232,7 +233,7 @@ impl Capacity {
         self.add_limits(LimitScope::Quota, node, [self.quota.max_items, self.quota.max_memory], led, share);
     }
 
-    /// Adds the limits on items and on bytes, in that order, unless they are 0.
+    /// Adds an item limit and a byte limit, given in that order. A setting of 0 means unlimited and is skipped.
     fn add_limits(
         &mut self,
         scope: LimitScope,
@@ -248,21 +249,21 @@ impl Capacity {
     }
 }
 
-/// The bytes of a structure's record, if encryption adds `seal` bytes to each value.
+/// Returns the size in bytes of a structure's record, where encryption adds `seal` bytes to each value.
 fn structure_bytes(head: u64, record: &NewRecord<'_>, seal: u64) -> u64 {
     let kind = record.data_type;
     let seal = if matches!(kind, Kind::Hash | Kind::Sequence) { seal } else { 0 };
     let tree = match Contents::read(kind, record.value) {
         Some(Contents::Tree(tree)) => tree,
         Some(Contents::Packed(members)) if seal == 0 => return size_class(head + members.len() as u64),
-        // Encrypted values may be too large to be packed, and a tree takes more.
+        // Encrypted values may be too large for the packed form, so assume the larger tree form.
         _ => Structure::read(kind, record.value).unwrap_or_default(),
     };
     // The allocator rounds up by at most a quarter.
     size_class(head) + PART_BYTES + tree.bytes() + tree.len() * seal * 5 / 4
 }
 
-/// Returns a function that tells how much of a limit a write to the key with this hash takes.
+/// Returns a function that computes how much of a limit is used by a write to the key with this hash.
 fn shares(view: &View, hash: u64, footprint: Footprint) -> impl Fn(&Limit) -> u64 {
     let range = view.state.range(view.state.range_of(hash));
     move |limit| {

@@ -1,4 +1,4 @@
-//! What calls cost, and whether who makes them can pay.
+//! Charges requests to the caller's rate limit, and operations to the namespace's quota.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -21,17 +21,17 @@ use super::{
     rate_limit::{Payer, Prepaid, RateLimit, RateLimitStatus, Told},
 };
 
-/// How long after a refusal work that waits for its turn tries again.
+/// The pause before long-running work retries a charge that the quota has rejected.
 const TURN_PAUSE: Duration = Duration::from_millis(100);
-/// What limits of requests are about.
+/// The window of a caller's rate limit.
 const MINUTE: Duration = Duration::from_secs(60);
 
-/// So many operations a second.
+/// Returns a rate limit of `limit` operations per second.
 const fn a_second(limit: u64) -> RateLimit {
     RateLimit { limit, window: Duration::from_secs(1) }
 }
 
-/// The work of a transaction in one namespace, as far as it is known beforehand.
+/// The work of a transaction in one namespace, as far as it is known in advance.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Demand {
     /// The number of commands.
@@ -41,14 +41,14 @@ pub struct Demand {
 }
 
 impl Cache {
-    /// Requests a minute that a caller may make; `None`: as many as it likes.
+    /// Returns the number of requests per minute that a caller may make, or `None` if it is unlimited.
     #[inline]
     pub fn requests_per_minute(&self, caller: &Caller) -> Option<u32> {
         let own = caller.grant().and_then(|grant| grant.per_minute);
         Some(own.unwrap_or(self.admission.requests_per_minute)).filter(|limit| *limit > 0)
     }
 
-    /// Takes a request from its caller's account. Answers how that stands, if anything limits it.
+    /// Charges one request to the caller. Returns the status of the caller's rate limit, if there is one.
     pub async fn charge_request(&self, caller: &Caller) -> Result<Option<RateLimitStatus>, Failure> {
         let Some(rate_limit) = self.rate_limit(caller) else { return Ok(None) };
         match self.charge(&caller.payer(), rate_limit, 1).await {
@@ -57,17 +57,18 @@ impl Cache {
         }
     }
 
-    /// Charges the requests of a pipeline. Returns how many of them may run, and the failure of the rest if there is any.
+    /// Charges the requests of a pipeline. Returns how many of them may run, and the failure to report for the others.
     pub async fn charge_each_request(&self, caller: &Caller, count: usize) -> (usize, Option<Failure>) {
         let Some(rate_limit) = self.rate_limit(caller) else { return (count, None) };
         let (paid, standing) = self.charge_each(&caller.payer(), rate_limit, count).await;
         (paid, (paid < count).then(|| Failure::not_applied(Reason::RateLimited(standing))))
     }
 
-    /// Charges a whole transaction. For as long as the result lives, no rate limit or operations quota refuses the caller.
+    /// Charges a whole transaction in advance. Until the result is dropped, neither the rate limit nor an operations
+    /// quota rejects the caller.
     ///
     /// # Errors
-    /// The transaction does not fit into the rate limit or into the quota of one of its namespaces.
+    /// The transaction exceeds the rate limit or the quota of one of its namespaces.
     pub async fn charge_transaction(
         &self,
         caller: &mut Caller,
@@ -81,7 +82,8 @@ impl Cache {
         let mut paid = HashMap::new();
         for (name, Demand { commands, operations }) in demands {
             let Some((id, limit)) = self.operations_quota(&name) else { continue };
-            // An account lets a price above its limit through, which would make a transaction a way around the quota.
+            // The ledger admits a single charge that is larger than the limit, so without this check a large
+            // transaction would bypass the quota.
             if commands > limit || self.charge(&Payer::Namespace(id), a_second(limit), operations as u64).await.is_err()
             {
                 return Err(Failure::not_applied(Reason::TooManyOperations(limit)));
@@ -93,16 +95,16 @@ impl Cache {
         Ok(prepaid)
     }
 
-    /// Whether the caller has a rate limit, or the namespace a quota of operations.
+    /// Returns whether the caller has a rate limit or the namespace has an operations quota.
     pub fn is_metered(&self, caller: &Caller, namespace: &str) -> bool {
         self.requests_per_minute(caller).is_some() || self.operations_quota(namespace).is_some()
     }
 
-    /// Charges a command of a script: as a request if `is_request`, and one operation for each key. A transaction cannot know these in
-    /// advance, so they are refused even within one.
+    /// Charges a command that a script calls: one request if `is_request` is set, and one operation per key. These
+    /// calls are not known in advance, so they can be rejected even inside a prepaid transaction.
     ///
     /// # Errors
-    /// The rate limit or the quota is used up.
+    /// The rate limit or the quota is exhausted.
     pub async fn charge_script_call(
         &self,
         caller: &Caller,
@@ -115,26 +117,29 @@ impl Cache {
             charged.map_err(|standing| Failure::not_applied(Reason::RateLimited(standing)))?;
         }
         match self.operations_quota(namespace).filter(|_| keys > 0) {
-            // A transaction has paid for its scripts' first commands.
+            // The first command of a script is not a request of its own, and a surrounding transaction has already paid
+            // for it.
             Some(quota) => self.charge_whole(quota, keys, Some(caller).filter(|_| !is_request)).await,
             None => Ok(()),
         }
     }
 
-    /// The limit that the caller's next request counts against; `None` also within a transaction, which has paid already.
+    /// Returns the rate limit for the caller's next request. Returns `None` if there is no limit, or inside a prepaid
+    /// transaction.
     fn rate_limit(&self, caller: &Caller) -> Option<RateLimit> {
         let limit = self.requests_per_minute(caller).filter(|_| caller.prepaid.strong_count() == 0)?;
         Some(RateLimit { limit: limit.into(), window: MINUTE })
     }
 
-    /// The id of a namespace and its operations per second, if they are limited.
+    /// Returns the namespace's id and its limit of operations per second, if it has such a limit.
     fn operations_quota(&self, namespace: &str) -> Option<(NamespaceId, u64)> {
         let view = self.dispatcher.view.load();
         let id = view.has_operation_limits().then(|| view.namespace(namespace))??;
         Some((id, view.operations_per_second(id)?))
     }
 
-    /// Refuses to look at a request in a namespace that has made all its operations already, so that who does not listen costs little.
+    /// Rejects a request early if the namespace has exhausted its operations quota, so that a client that ignores
+    /// rejections costs little.
     pub fn check_operations(&self, namespace: &str) -> Result<(), Failure> {
         match self.operations_quota(namespace) {
             Some((id, limit)) if self.admission.ledger.is_spent(&Payer::Namespace(id), a_second(limit)) => {
@@ -144,9 +149,9 @@ impl Cache {
         }
     }
 
-    /// Takes operations on single keys from the account of their namespace. A batch passes or fails as a whole. Of
-    /// [independent](Operations::are_independent) operations the first ones may pass: the result is then the place of the first one that
-    /// does not, and its failure.
+    /// Charges single-key operations to their namespace's quota. A batch is admitted or rejected as a whole, unless its
+    /// operations are [independent](Operations::are_independent). In that case a prefix may be admitted, and the result
+    /// is the index of the first rejected operation with its failure.
     pub(super) async fn charge_operations(
         &self,
         namespace: NamespaceId,
@@ -163,10 +168,10 @@ impl Cache {
         Ok(places().nth(paid).map(|unpaid| (unpaid, Failure::not_applied(Reason::TooManyOperations(limit)))))
     }
 
-    /// Takes operations on this many keys from the account of a namespace, all or none.
+    /// Charges `count` operations to a namespace's quota, either all or none.
     ///
     /// # Errors
-    /// The namespace's quota of operations is used up.
+    /// The namespace's operations quota is exhausted.
     pub async fn charge_keys(&self, namespace: &str, count: usize, caller: &Caller) -> Result<(), Failure> {
         match self.operations_quota(namespace).filter(|_| count > 0) {
             Some(quota) => self.charge_whole(quota, count, Some(caller)).await,
@@ -182,7 +187,8 @@ impl Cache {
     ) -> Result<(), Failure> {
         let payer = Payer::Namespace(namespace);
         if let Some(prepaid) = caller.and_then(|caller| caller.prepaid.upgrade()) {
-            // Operations that an admitted transaction did not foresee use up the quota too, but are never refused.
+            // Operations beyond those that a transaction has prepaid count against the quota too, but are never
+            // rejected.
             self.charge_each(&payer, a_second(limit), prepaid.spend(namespace, count)).await;
             return Ok(());
         }
@@ -193,7 +199,7 @@ impl Cache {
     /// Charges a batch of long-running work, and waits for the quota instead of failing.
     ///
     /// # Errors
-    /// When others use up the quota for a whole minute.
+    /// Other clients kept the quota exhausted for a whole minute.
     pub async fn await_operations(&self, namespace: NamespaceId, ops: &dyn Operations) -> Result<(), Failure> {
         let end = Instant::now() + MINUTE;
         loop {
@@ -211,7 +217,7 @@ impl Cache {
         rate_limit: RateLimit,
         price: u64,
     ) -> Result<RateLimitStatus, RateLimitStatus> {
-        // Apart, so that requests that ask nobody do not carry what it takes.
+        // The call to the shared counter is rare, so it is boxed to keep the future of every request small.
         let ask = |amount| Box::pin(self.count(payer, amount, rate_limit.window));
         self.admission.ledger.spend(payer, (rate_limit, price), ask).await
     }
@@ -222,9 +228,10 @@ impl Cache {
         (paid as usize, standing)
     }
 
-    /// Adds to the payer's counter, which lives as long as its window.
+    /// Adds `amount` to the payer's cluster-wide counter, which expires with its window. Returns the new total and the
+    /// time left in the window.
     async fn count(&self, payer: &Payer, amount: u64, window: Duration) -> Option<Told> {
-        // Nodes of the first level have no counters.
+        // Nodes below feature level 1 do not support counters.
         if self.dispatcher.view.load().state.level < FeatureLevel::V1 {
             return None;
         }

@@ -1,4 +1,4 @@
-//! Reads of which one caller loads what is missing, while the others wait for it.
+//! Stampede protection: when many callers miss the same key, one of them gets the claim to load it and the others wait.
 
 use std::time::Duration;
 
@@ -16,24 +16,26 @@ use super::{
     operations::{Selected, held},
 };
 
-/// How items are loaded by one caller.
+/// The options of a read that claims missing keys.
 #[derive(Clone, Copy, Debug)]
 pub struct Loading<'c> {
-    /// How long that may take.
+    /// How long a claim stays valid.
     pub lease: Duration,
-    /// How long the others wait.
+    /// How long a caller waits for another caller's load.
     pub wait: Duration,
-    /// What has less time left is loaded anew, so that nobody ever misses it.
+    /// The remaining TTL below which an item may be refreshed early, so that callers never miss it.
     pub early: Duration,
-    /// Cancelled when nobody is to wait any more.
+    /// Ends all waits when it is cancelled, as at shutdown.
     pub leaving: &'c CancellationToken,
 }
 
-/// Of so many callers that see an item shortly before its end, one asks whether to load it anew: items that nobody wants are not.
+/// One in this many reads of an item that is about to expire tries to claim it, so that only popular items are
+/// refreshed early.
 const EARLY_ODDS: u32 = 10;
 
 impl Loading<'_> {
-    /// Whether somebody is to load what was found; and the version that was seen, if it is still good.
+    /// Decides whether to claim a key after reading it. Returns `None` for no claim, `Some(None)` for a missing or
+    /// stale item, and `Some(Some(version))` for the early refresh of a live item.
     fn wants(&self, found: &OwnedOutcome) -> Option<Option<Version>> {
         match found {
             OwnedOutcome::Miss => Some(None),
@@ -47,13 +49,13 @@ impl Loading<'_> {
     }
 }
 
-/// Is told the outcome of a read, and the token of who is to load what is missing.
+/// Receives the outcome of each read, with the claim's token if this caller must load the item.
 pub(crate) type ClaimSink<'s> = dyn FnMut(usize, Outcome<'_>, Option<Version>) + Send + 's;
 
-/// Claims to the keys of reads.
+/// The claim operations for some of a batch's reads.
 struct Claims<'a> {
     reads: &'a dyn Operations,
-    /// Places, ascending, and the versions that were seen there.
+    /// The indexes of the reads to claim, in ascending order, each with the version that the read returned.
     wanted: &'a [(usize, Option<Version>)],
     lease: Duration,
 }
@@ -71,7 +73,7 @@ impl Operations for Claims<'_> {
     }
 
     fn subject(&self, at: usize) -> Option<Subject<'_>> {
-        // Somebody is about to store something.
+        // A claim counts as a store, because its owner is about to store the item.
         self.seen(at).and_then(|_| Some(Subject { access: Access::Store, ..self.reads.subject(at)? }))
     }
 
@@ -81,11 +83,12 @@ impl Operations for Claims<'_> {
 }
 
 impl Cache {
-    /// Reads keys. Who is the first to miss one gets a token, which stands for the item's version in conditions while the lease lasts. The
-    /// others wait for the item, unless they have another one to load themselves.
+    /// Reads keys and claims the missing ones. The first caller to miss a key gets a token, which stands in for the
+    /// item's version in write conditions while the claim lasts. Other callers wait for the item, unless they hold a
+    /// claim of their own to load.
     ///
     /// # Errors
-    /// As [`Cache::run`].
+    /// See [`Cache::run`].
     pub async fn read_or_claim(
         &self,
         call: Call<'_>,
@@ -118,7 +121,8 @@ impl Cache {
                 Outcome::Claimed { token, is_own: true } => found[at].1 = Some(token),
                 Outcome::Claimed { token, .. } if matches!(found[at].0, OwnedOutcome::Miss) => others.push((at, token)),
                 Outcome::Claimed { .. } => {}
-                // Something was stored meanwhile. What was found is good all the same, unless it was nothing.
+                // Another client has stored the item since the read. A hit is still valid, but a miss must be read
+                // again.
                 Outcome::Conflict(_) => has_changed |= matches!(found[at].0, OwnedOutcome::Miss),
                 outcome if matches!(found[at].0, OwnedOutcome::Miss) => found[at].0 = held(&outcome),
                 _ => {}
@@ -138,7 +142,7 @@ impl Cache {
         Ok(coverage)
     }
 
-    /// Waits until others have loaded all of it. False: it took too long.
+    /// Waits until the other callers' claims have ended. Returns `false` on timeout or cancellation.
     async fn wait_for(
         &self,
         call: Call<'_>,
@@ -155,7 +159,7 @@ impl Cache {
         });
         tokio::select! {
             _ = join_all(ends) => true,
-            // The next read refuses the caller.
+            // The credential is no longer valid, so the next read will reject the caller.
             _ = self.lapsed(call.caller) => true,
             () = tokio::time::sleep_until(end) => false,
             () = leaving.cancelled() => false,

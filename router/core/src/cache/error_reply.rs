@@ -1,7 +1,7 @@
-//! Failures as error replies of Redis commands.
+//! Converts failures into Redis error replies.
 //!
-//! Clients retry by themselves after the code `LOADING`, so only a command that was surely not applied gets it. If nobody knows, a plain `ERR`
-//! says so.
+//! Clients retry automatically after the code `LOADING`, so it is used only for a command that was certainly not
+//! applied. If the outcome is unknown, the reply is a plain `ERR` that says so.
 
 use std::borrow::Cow;
 
@@ -10,9 +10,9 @@ use ringhold_model::wire::{Allotted, Fault};
 
 use super::{Applied, Failure, Reason};
 
-/// The caller has not logged in.
+/// The error for a caller that has not authenticated.
 pub const NO_AUTH: Error = Error::of("NOAUTH Authentication required.");
-/// The command has written nothing, because its reply or the data that it reads would pass the limit.
+/// The error for a command whose reply or input data would exceed the size limit. The command has written nothing.
 pub const REPLY_TOO_LARGE: Error =
     Error::of("ERR the reply, or the data that it is made of, would be larger than 256 MiB; ask for less at once");
 

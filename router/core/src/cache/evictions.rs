@@ -1,5 +1,5 @@
-//! What is evicted while a call stores many items: of more than fits the first ones are gone again, and whoever sent them should hear
-//! of it.
+//! Counts the evictions during a bulk write. If more items are sent than fit, the first ones are evicted again, and the
+//! response should report that.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
@@ -12,32 +12,33 @@ use ringhold_rpc::Deadline;
 
 use super::Cache;
 
-/// What was evicted while items were stored.
+/// A summary of the evictions during a bulk write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Evicted {
-    /// So many items.
+    /// The number of evicted items.
     pub count: u64,
-    /// The limit that caused most of them.
+    /// The name of the limit that caused most of the evictions.
     pub by: &'static str,
-    /// What it is set to.
+    /// The configured value of that limit, if it has one.
     pub limit: Option<u64>,
 }
 
-/// Counts of evictions as they were before the first item was stored.
+/// The nodes' eviction counters from before the first item was stored.
 #[derive(Debug, Default)]
 pub struct Evictions {
     before: BTreeMap<Backend, BTreeMap<NodeId, EvictionCauses>>,
 }
 
 impl Evictions {
-    /// Notes the counts of `backend`, unless they were noted before.
+    /// Records the current eviction counters for a space's backend, unless they are already recorded.
     pub async fn note(&mut self, cache: &Cache, space: (NamespaceId, Backend), deadline: Deadline) {
         if let Entry::Vacant(free) = self.before.entry(space.1) {
             free.insert(counted(cache, space, deadline).await);
         }
     }
 
-    /// What was evicted since then, as far as nodes tell. Other writers may have had a part in it.
+    /// Returns the evictions since the counters were recorded, on the nodes that respond. This includes evictions that
+    /// other writers caused.
     pub async fn since(&self, cache: &Cache, namespace: NamespaceId, deadline: Deadline) -> Option<Evicted> {
         let mut evicted: Option<Evicted> = None;
         for (&backend, before) in &self.before {
@@ -61,14 +62,14 @@ impl Evictions {
 }
 
 impl Evicted {
-    /// Those of two backends.
+    /// Merges the evictions of two backends, keeping the cause of the larger count.
     pub fn and(self, other: Self) -> Self {
         let most = if self.count < other.count { other } else { self };
         Self { count: self.count + other.count, ..most }
     }
 }
 
-/// All of them, under the cause of most.
+/// Sums all evictions, and attributes them to the most frequent cause.
 fn by_cause(causes: EvictionCauses, items_max: u64, bytes_max: u64) -> Option<Evicted> {
     let count = causes.max_items + causes.max_memory + causes.room_for_copies;
     let (most, by, limit) = [

@@ -1,4 +1,4 @@
-//! Why something was not done, as far as a front must know.
+//! The errors that the cache layer returns to the front ends.
 
 use ringhold_model::wire::Fault;
 
@@ -7,68 +7,68 @@ use super::rate_limit::RateLimitStatus;
 /// Whether a failed write was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Applied {
-    /// Surely not.
+    /// The write was certainly not applied.
     No,
-    /// It may have been.
+    /// The write may or may not have been applied.
     Unknown,
 }
 
-/// Why something failed.
+/// The cause of a failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
-    /// The owner of the key's range cannot be reached, or the range has none.
+    /// The primary of the key's range is unreachable, or the range has no primary.
     Unavailable,
-    /// The owner does not serve because it has no lease: it, or the cluster, lacks a majority.
+    /// The primary does not serve because it has no lease: it cannot reach a majority, or the cluster has none.
     NoLease,
-    /// The deadline passed.
+    /// The request's deadline has passed.
     DeadlinePassed,
-    /// The owner works at its bound.
+    /// The primary is overloaded.
     Overloaded,
-    /// No range contributed to what many were asked for.
+    /// Too few ranges contributed to a request that was sent to many nodes.
     NoAnswer,
-    /// There is no leader with a majority.
+    /// The cluster has no leader with a majority.
     NoLeader,
-    /// The router has not heard of the cluster yet.
+    /// The router has not received the cluster state yet.
     NoView,
-    /// It is decided, but not every node that serves acts by it yet.
+    /// The change is committed, but not every serving node has applied it yet.
     NotEverywhere,
-    /// Other clients changed the key between every read and the write that depended on it.
+    /// On every attempt, another client changed a key between the read and the write that depended on it.
     Contended,
-    /// The node refused for a reason that another attempt does not change.
+    /// A node rejected the request with this fault.
     Refused(Fault),
-    /// Nobody is known by what the caller showed.
+    /// The caller's credential is missing, unknown, revoked or expired.
     UnknownCaller,
-    /// The caller's token is good, but for somebody else.
+    /// The caller's token is validly signed, but was issued for another audience.
     MisdirectedToken,
-    /// The caller may not do this; why not.
+    /// The caller lacks a permission. The text explains which one.
     Forbidden(String),
-    /// The caller has made all the requests of this minute.
+    /// The caller has exhausted its rate limit for this minute.
     RateLimited(RateLimitStatus),
-    /// The namespace has made all the operations of this second, so many.
+    /// The namespace has exhausted its quota, which is this many operations per second.
     TooManyOperations(u64),
 }
 
-/// Something that was not done, or perhaps was.
+/// A failed request or operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Failure {
-    /// Why.
+    /// The cause of the failure.
     pub reason: Reason,
-    /// Whether a write was applied all the same; reads do not care.
+    /// Whether a write may have been applied despite the failure. Irrelevant for reads.
     pub applied: Applied,
 }
 
 impl Failure {
-    /// A failure before anything was done.
+    /// Returns a failure that certainly changed nothing.
     pub fn not_applied(reason: Reason) -> Self {
         Self { reason, applied: Applied::No }
     }
 
-    /// A failure after which nobody knows.
+    /// Returns a failure whose write may or may not have been applied.
     pub fn unknown(reason: Reason) -> Self {
         Self { reason, applied: Applied::Unknown }
     }
 
-    /// What a node's fault means for the caller, if it is the last word.
+    /// Converts a node's fault into the failure that the caller receives if there is no retry.
     pub fn from_fault(fault: &Fault) -> Self {
         match fault {
             Fault::Unknown => Self::unknown(Reason::Unavailable),

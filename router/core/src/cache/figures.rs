@@ -1,5 +1,5 @@
-//! What nodes tell of themselves: statistics, their releases, how keys are used and how the last hour was, what is written behind, what
-//! they hold and fill; and who contributed.
+//! Collects the nodes' reports about themselves: statistics, releases, key usage, history, write-behind queues and fill
+//! progress.
 
 use std::collections::BTreeSet;
 
@@ -16,9 +16,9 @@ use ringhold_rpc::{CallError, Deadline};
 use super::{Cache, Coverage, Failure, dispatch::Told, view::View};
 
 impl Cache {
-    /// Statistics of a namespace, or of all.
+    /// Returns each node's statistics for one namespace, or for all namespaces.
     pub async fn node_stats(&self, namespace: Option<NamespaceId>, deadline: Deadline) -> Told<NodeStats> {
-        // A node of the release before knows only the first form.
+        // Nodes at feature level 0 support only the original statistics format.
         let is_first = self.dispatcher.view.load().state.level == FeatureLevel::V0;
         let ask = |node| async move {
             let request = StatsRequest { namespace };
@@ -32,7 +32,7 @@ impl Cache {
         self.dispatcher.ask_each(ask).await
     }
 
-    /// How keys are used.
+    /// Returns each node's key usage analytics.
     pub async fn node_usage(&self, request: &AnalyticsRequest, deadline: Deadline) -> Told<Usage> {
         let ask = |node| async move {
             let frame = self.dispatcher.call(node, Method::Analytics, request, deadline).await?;
@@ -41,7 +41,8 @@ impl Cache {
         self.dispatcher.ask_each(ask).await
     }
 
-    /// How each minute of the last hour ended, as each node tells it. Nodes of the last release do not know the call, and refuse it.
+    /// Returns the nodes' per-minute samples of the last hour. Nodes that do not respond, or whose release lacks this
+    /// call, are skipped.
     pub async fn history(&self, request: &AnalyticsRequest, deadline: Deadline) -> Vec<MinuteEnd> {
         let ask = |node| async move {
             let frame = self.dispatcher.call(node, Method::History, request, deadline).await?;
@@ -50,17 +51,17 @@ impl Cache {
         self.dispatcher.ask_each(ask).await.into_iter().filter_map(|(_, ends)| ends).flatten().collect()
     }
 
-    /// Which release each node runs; the last one did not tell.
+    /// Returns the release that each node runs, or `None` for a node whose release lacks this call.
     pub async fn releases(&self, deadline: Deadline) -> Told<String> {
         let ask = |node| async move { Ok(decode(&self.dispatcher.call(node, Method::Release, &(), deadline).await?)?) };
         self.dispatcher.ask_each(ask).await
     }
 
-    /// What is written behind, or what becomes of it. Each node tells of the ranges that it leads, so it first has to act by this router's view:
-    /// nobody would tell of a range that has just changed hands.
+    /// Sends a write-behind request to every node. Each node reports on the ranges of which it is the primary, so it
+    /// must first apply this router's view. Otherwise a range that has just moved could be reported by no node.
     pub async fn node_behind(&self, request: &BehindRequest, deadline: Deadline) -> Told<BehindReply> {
         let view = self.dispatcher.view.load_full();
-        // Nothing is written behind before all nodes can do it.
+        // Write-behind is not used until all nodes support it.
         let (is_first, index) = (view.state.level == FeatureLevel::V0, view.state.applied);
         let ask = |node| async move {
             if is_first {
@@ -73,22 +74,23 @@ impl Cache {
         self.dispatcher.ask_each(ask).await
     }
 
-    /// What they hold and fill.
+    /// Returns each node's progress report: the ranges that it holds and the fills that it runs.
     pub async fn progress(&self, deadline: Deadline) -> Told<ProgressReply> {
         self.dispatcher.ask_each(|node| self.dispatcher.progress_of(node, deadline)).await
     }
 
-    /// Who holds a lease, as the leader counts; `None`: no node that answered in time leads.
+    /// Returns the leader's list of leases, or `None` if no leader responds in time.
     pub async fn leases(&self, deadline: Deadline) -> Option<LeasesReply> {
         self.dispatcher.leases(deadline).await
     }
 
-    /// Who told its part, of the nodes that hold ranges or could.
+    /// Returns the coverage of a set of per-node responses, using the current view.
     pub fn contributors<T>(&self, nodes: &[(NodeId, Option<T>)]) -> Coverage {
         Self::contributors_by(&self.dispatcher.view.load(), nodes)
     }
 
-    /// The same by a view from before they were asked: who has led a range since may have told nothing of it.
+    /// Returns the coverage of a set of per-node responses, using a view from before the request. A node that has
+    /// become a range's primary since then may not have reported on that range.
     pub fn contributors_by<T>(view: &View, nodes: &[(NodeId, Option<T>)]) -> Coverage {
         let silent = nodes.iter().filter(|(_, told)| told.is_none());
         let missing: BTreeSet<NodeId> = silent.map(|(node, _)| *node).collect();
@@ -98,7 +100,8 @@ impl Cache {
         Coverage { nodes_total, ranges_total, ranges_done: ranges_total - ranges_lost, missing }
     }
 
-    /// A node that has no such backend: what concerns it would be refused there, or done to nothing.
+    /// Returns a node on which this backend is not configured, if there is one. That node would reject or ignore
+    /// requests for the backend.
     pub async fn lacks(&self, backend: Backend, deadline: Deadline) -> Result<Option<NodeId>, Failure> {
         if backend == Backend::Memory {
             return Ok(None);

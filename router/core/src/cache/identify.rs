@@ -1,4 +1,4 @@
-//! From a credential to a caller.
+//! Authenticates callers, and detects credentials that are revoked or expire while in use.
 
 use std::{net::IpAddr, time::Duration};
 
@@ -11,17 +11,18 @@ use super::{
     wall_ms,
 };
 
-/// Longest wait for a state that may know a key.
+/// The longest wait for a newer view that may contain an unknown API key.
 const LOOK_WAIT: Duration = Duration::from_millis(500);
-/// How often a waiting caller's credential is checked. Revocation and expiry are promised to take effect within a second.
+/// The interval at which a waiting caller's credential is checked. Revocation and expiry must take effect within a
+/// second.
 const LAPSE_CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// How often uses of keys are told to the cluster, if there is news.
+/// The interval at which newly used API keys are reported to the cluster.
 const USES_PAUSE: Duration = Duration::from_secs(20);
-/// Longest wait until that is noted.
+/// The timeout of the proposal that reports used API keys.
 const NOTE_WAIT: Duration = Duration::from_secs(5);
 
 impl Cache {
-    /// Who calls from `address` and shows this key or token.
+    /// Identifies the caller at `address` by its API key or token.
     pub async fn identify(&self, credential: Option<&str>, address: IpAddr) -> Caller {
         if !self.admission.is_on {
             return Caller::anyone(address);
@@ -36,7 +37,7 @@ impl Cache {
         Caller::new(address, identity)
     }
 
-    /// Refuses a caller whose credential has been revoked or has expired since it was identified.
+    /// Rejects a caller whose credential has been revoked or has expired since it was identified.
     #[inline]
     pub fn confirm(&self, caller: &Caller) -> Result<(), Failure> {
         match caller.grant().is_some() && caller.has_lapsed(&self.dispatcher.view.load().keys) {
@@ -45,7 +46,7 @@ impl Cache {
         }
     }
 
-    /// Takes all rights from a long-lived caller whose credential is no longer valid.
+    /// Logs out a long-lived caller whose credential is no longer valid.
     #[inline]
     pub fn revalidate(&self, caller: &mut Caller) {
         if self.confirm(caller).is_err() {
@@ -67,8 +68,8 @@ impl Cache {
         }
     }
 
-    /// A key that another router made a moment ago is not in sight yet, nor is any right after the start. Who floods the router
-    /// with made-up keys has a few of them looked for at a time.
+    /// Updates the view, which lacks all API keys right after startup, and may lack a key that another router has just
+    /// created. Only a few updates run at a time, so that a flood of invalid keys cannot overload the nodes.
     async fn look_anew(&self) {
         let deadline = Deadline::after(LOOK_WAIT);
         if self.dispatcher.view.load().index() == 0 {
@@ -78,7 +79,7 @@ impl Cache {
         }
     }
 
-    /// Tells the cluster which keys were used here, for as long as it is polled.
+    /// Periodically reports to the cluster which API keys this router has seen in use. Never returns.
     pub async fn note_uses(&self) {
         loop {
             tokio::time::sleep(USES_PAUSE).await;
@@ -86,7 +87,7 @@ impl Cache {
             let uses = view.keys.unnoted_uses(&view.state);
             if !uses.is_empty() {
                 let command = Command::Access(AccessCommand::NoteUses { uses });
-                // Lost, it is told the next time.
+                // If the proposal fails, the next round reports the same uses again.
                 let _ = self.dispatcher.propose(command, Deadline::after(NOTE_WAIT)).await;
             }
         }

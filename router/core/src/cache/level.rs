@@ -1,4 +1,4 @@
-//! Gates on the cluster's feature level.
+//! Checks whether the cluster's feature level allows a feature.
 
 use ringhold_model::{FeatureLevel, config::Backend, value::Kind, wire::Fault};
 use ringhold_rpc::Deadline;
@@ -6,7 +6,7 @@ use ringhold_rpc::Deadline;
 use super::{Cache, Failure, Reason};
 
 impl Cache {
-    /// The reason why list commands are refused in this cluster, if they are.
+    /// Returns the failure with which this cluster rejects list commands, or `None` if it supports them.
     pub fn list_refusal(&self) -> Option<Failure> {
         let view = self.dispatcher.view.load();
         let reason = match view.default_backend() {
@@ -17,10 +17,11 @@ impl Cache {
         Some(Failure::not_applied(Reason::Refused(Fault::Unsupported(reason))))
     }
 
-    /// Whether all nodes have reached `level`.
+    /// Returns whether all nodes have reached `level`.
     ///
-    /// A router that has not heard from the cluster sees level 0, and so does the router of a cluster that is still forming. Neither means
-    /// that an old release is running, so this waits for the first plan, which the leader makes after it has raised the level.
+    /// A router sees level 0 before it has reached the cluster, and while the cluster is still forming. Neither means
+    /// that an old release is running, so this function waits for the first plan, which the leader creates after it has
+    /// raised the level.
     ///
     /// # Errors
     /// The level was still unknown at the deadline.

@@ -1,4 +1,4 @@
-//! Records in the order of their keys.
+//! Lists keys and items in key order.
 
 use ringhold_model::{
     FeatureLevel,
@@ -11,19 +11,20 @@ use super::{
     held,
 };
 
-/// Records in key order.
+/// One page of items in key order.
 #[derive(Debug)]
 pub struct Listing {
-    /// With their keys, ascending.
+    /// The keys and their items, in ascending key order.
     pub items: Vec<(String, Item)>,
-    /// How many match in all.
+    /// The total number of matching items.
     pub total: u64,
-    /// Who contributed.
+    /// The nodes and ranges that contributed.
     pub coverage: Coverage,
 }
 
 impl Cache {
-    /// The first keys in key order, and how many there are. Without any tags the filter alone says which.
+    /// Returns the first `keys_max` matching keys in key order, and the total number of matches. If there are no tags,
+    /// only the filter applies.
     pub async fn first_keys(
         &self,
         filter: Filter<'_>,
@@ -41,8 +42,8 @@ impl Cache {
         self.dispatcher.tagged_keys(filter, tagged, keys_max, deadline).await
     }
 
-    /// Lists `count` records after the first `skipped` ones; with a tag, of those that carry it. Every node sorts as many keys as both;
-    /// what is listed is then read key by key.
+    /// Lists `count` items after skipping the first `skipped`, optionally only items with `tag`. Each node sorts its
+    /// first `skipped + count` keys, and the items of the page are then read by key.
     pub async fn list(
         &self,
         filter: Filter<'_>,
@@ -56,14 +57,14 @@ impl Cache {
         let backend = Some(filter.backend);
         let ops: Vec<One<'_>> = keys.iter().map(|key| One { key, backend, action: Action::Peek }).collect();
         let mut items = Vec::with_capacity(keys.len());
-        // What is gone was removed since, or expired.
+        // Skip the keys that have been removed or have expired since they were listed.
         let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
             if let OwnedOutcome::Hit(item) = held(&outcome) {
                 items.push((keys[at].clone(), item));
             }
         };
         let mut coverage = first.coverage;
-        // Where a node was lost since, the page is not complete, and says so.
+        // If a node has failed since the keys were listed, the coverage reports the page as incomplete.
         let reads = (Reads::Fresh, deadline);
         coverage.join(&self.run_in(filter.namespace, reads, &&ops[..], &mut on_outcome).await);
         Ok(Listing { items, total: first.total, coverage })

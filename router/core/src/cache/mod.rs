@@ -77,7 +77,7 @@ pub use transaction::{
 pub use view::ViewCell;
 pub use view_watch::watch;
 
-/// Wall clock, milliseconds since 1970.
+/// Returns the wall-clock time in milliseconds since the Unix epoch.
 #[inline]
 pub fn wall_ms() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64

@@ -1,4 +1,4 @@
-//! Namespaces by their names: they are made by the first write.
+//! Resolves namespaces by name. A namespace is created by its first write.
 
 use ringhold_model::{
     NamespaceId,
@@ -10,18 +10,18 @@ use ringhold_rpc::Deadline;
 use super::{Applied, Cache, Failure, Reason};
 
 impl Cache {
-    /// The namespace of this name. `None`: nobody has written to it yet, so it is empty.
+    /// Returns the id of the namespace, or `None` if it does not exist and is therefore empty.
     pub async fn find_namespace(&self, name: &str, deadline: Deadline) -> Result<Option<NamespaceId>, Failure> {
         self.await_view(deadline).await?;
         if let Some(id) = self.dispatcher.view.load().namespace(name) {
             return Ok(Some(id));
         }
-        // Another router may have had it made a moment ago, and a write to it acknowledged.
+        // Another router may have just created the namespace and acknowledged a write to it.
         self.dispatcher.catch_up(deadline).await?;
         Ok(self.dispatcher.view.load().namespace(name))
     }
 
-    /// The namespace of this name, made if it is not there yet.
+    /// Returns the id of the namespace, and creates it if it does not exist.
     pub async fn make_namespace(&self, name: &str, deadline: Deadline) -> Result<NamespaceId, Failure> {
         self.await_view(deadline).await?;
         if let Some(id) = self.dispatcher.view.load().namespace(name) {
@@ -30,19 +30,20 @@ impl Cache {
         match self.dispatcher.propose(Command::CreateNamespace { name: name.to_owned() }, deadline).await {
             Ok((_, Reply::Namespace(id))) => Ok(id),
             Ok(_) => Err(Failure::not_applied(Reason::Refused(Fault::Malformed))),
-            // Nothing of the caller's was written, so its outcome is certain.
+            // Whether or not the namespace was created, the caller's own write has not been sent.
             Err(failure) => Err(Failure { applied: Applied::No, ..failure }),
         }
     }
 
-    /// Waits for the first view of the cluster, so that requests right after the start are served late rather than refused.
+    /// Waits for the first view of the cluster, so that requests right after startup are delayed instead of rejected.
     pub async fn await_view(&self, deadline: Deadline) -> Result<(), Failure> {
         loop {
             let (is_formed, index) = {
                 let view = self.dispatcher.view.load();
                 (view.state.is_formed(), view.index())
             };
-            // The first entries of a log are about who has it.
+            // A view can arrive before the cluster is formed, because the first log entries only describe Raft
+            // membership.
             if is_formed {
                 return Ok(());
             }

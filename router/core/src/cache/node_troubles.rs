@@ -1,4 +1,5 @@
-//! Records why the router's nodes have not given it a cluster state, so that its health can name the cause.
+//! Records why each configured node has not provided a cluster state, so that the router's health check can name the
+//! cause.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -8,12 +9,14 @@ use ringhold_rpc::{CallError, Callers, Deadline};
 
 const EXPLANATION_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The latest trouble of each configured node, by address. Written only by the watch task, and only until the first state arrives.
+/// The latest problem of each configured node, by address. Only the state poll writes it, and only until the first
+/// state arrives.
 #[derive(Debug, Default)]
 pub(super) struct NodeTroubles(Mutex<BTreeMap<String, String>>);
 
 impl NodeTroubles {
-    /// Records the outcome of a poll that brought no state. A node that responded is asked why it is in no cluster.
+    /// Records the outcome of a poll that returned no state. If the node responded, asks it why it has not joined a
+    /// cluster.
     pub(super) async fn record(&self, callers: &Callers, address: &str, error: Option<&CallError>) {
         let trouble = match error {
             Some(CallError::Unreachable(cause)) => format!("is unreachable ({cause})"),
@@ -21,7 +24,7 @@ impl NodeTroubles {
             None => {
                 let (caller, deadline) =
                     (callers.to(address, Channel::Control, None), Deadline::after(EXPLANATION_TIMEOUT));
-                // Nodes of earlier releases refuse the call.
+                // Nodes of earlier releases reject this call.
                 match caller.call_typed::<_, Option<String>>(Method::JoinObstacle, &(), deadline).await {
                     Ok(Some(obstacle)) => format!("is in no cluster yet ({obstacle})"),
                     Ok(None) | Err(_) => "responds, but knows no leader".to_owned(),
@@ -31,7 +34,7 @@ impl NodeTroubles {
         self.0.lock().insert(address.to_owned(), trouble);
     }
 
-    /// One sentence per trouble, which names all the nodes that have it.
+    /// Returns one sentence per problem, which names all nodes that have that problem.
     pub(super) fn sentences(&self) -> Vec<String> {
         let troubles = self.0.lock();
         let mut addresses_by_trouble: BTreeMap<&str, Vec<&str>> = BTreeMap::new();

@@ -1,5 +1,7 @@
-//! What a front gives and takes. Operations are read where they lie in its request, as often as they are sent; their outcomes are told
-//! where they lie in the nodes' answers.
+//! The types in which a front end passes operations to the cache and receives their outcomes.
+//!
+//! Neither is copied. An operation is read from the front end's request each time that it is sent, and an outcome
+//! borrows from the node's response.
 
 use bytes::Bytes;
 use ringhold_model::{
@@ -9,39 +11,40 @@ use ringhold_model::{
 
 use super::Failure;
 
-/// What became of an operation; the record borrows from a node's answer.
+/// The outcome of an operation. Its item borrows from the node's response.
 pub type Outcome<'a> = wire::Outcome<ItemRef<'a>, Failure>;
 
-/// A record that keeps the bytes it is in.
+/// An item that owns its bytes.
 pub type Item = wire::Item<Bytes>;
 
-/// An outcome that borrows nothing.
+/// An outcome that owns its data.
 pub type OwnedOutcome = wire::Outcome<Item, Failure>;
 
-/// Is told the outcome of the operation at a place: once for each, in ascending order.
+/// A callback that receives each operation's index and outcome exactly once, in ascending order of index.
 pub type Sink<'s> = dyn FnMut(usize, Outcome<'_>) + Send + 's;
 
-/// What an operation does to its key.
+/// The kind of access that an operation needs to its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Looks.
+    /// Reads the item.
     Read,
-    /// Changes what is there.
+    /// Changes or deletes an existing item.
     Change,
-    /// Stores, so that it makes the namespace where that is not there.
+    /// May create an item, and therefore creates the namespace if it does not exist.
     Store,
 }
 
 impl Access {
-    /// What an action does.
+    /// Returns the kind of access that an action needs.
     pub const fn of(action: &Action<'_>) -> Self {
         match action {
             Action::Get | Action::Peek | Action::Pick(_) | Action::Latest | Action::Query(_) => Self::Read,
-            // A program for a namespace that does not exist is run by the router, which finds out whether it stores anything.
+            // If the namespace does not exist, the router runs the program itself, and so finds out whether it stores
+            // anything.
             Action::Run { .. } | Action::Transact { .. } => Self::Change,
             Action::Delete { .. } | Action::Touch { .. } => Self::Change,
             Action::Edit { edit, .. } if edit.put.is_empty() => Self::Change,
-            // Whoever claims a key is about to store something.
+            // A claim counts as a store, because its owner is about to store the item.
             Action::Set { .. }
             | Action::Swap { .. }
             | Action::Increment { .. }
@@ -51,56 +54,57 @@ impl Access {
     }
 }
 
-/// What an operation is about.
+/// The key that an operation addresses, and the properties that are needed to route it.
 #[derive(Clone, Copy, Debug)]
 pub struct Subject<'a> {
-    /// The key.
+    /// The key of the item.
     pub key: &'a str,
-    /// Where the item is; `None`: where the cluster has items by default.
+    /// The item's backend, or `None` for the cluster's default backend.
     pub backend: Option<Backend>,
-    /// What is done to it.
+    /// The kind of access.
     pub access: Access,
-    /// Whether only the primary may answer, even if replicas may answer the other reads of the request.
+    /// Whether only the primary may serve this read, even if replicas may serve the request's other reads.
     pub needs_primary: bool,
 }
 
 impl<'a> Subject<'a> {
-    /// An operation that follows the request's choice of who may answer reads.
+    /// Creates a subject that follows the request's [`Reads`](super::Reads) setting.
     pub const fn new(key: &'a str, backend: Option<Backend>, access: Access) -> Self {
         Self { key, backend, access, needs_primary: false }
     }
 }
 
-/// The operations of one request. Those on one key are done in their order.
+/// The operations of one request, addressed by index. Operations on the same key are executed in order.
 pub trait Operations: Sync {
-    /// How many places there are.
+    /// Returns the number of operations, including skipped ones.
     fn places(&self) -> usize;
 
-    /// What the operation at a place is about; `None`: there is nothing to do.
+    /// Returns the subject of the operation at index `at`, or `None` if the operation is skipped.
     fn subject(&self, at: usize) -> Option<Subject<'_>>;
 
-    /// What is to be done there, without an operation id. Asked for whenever it is sent.
+    /// Returns the action at index `at`, without an operation id. Called each time that the operation is sent.
     fn action(&self, at: usize) -> Option<Action<'_>>;
 
-    /// Whether each operation is a request of its own, as in a pipeline, so that a quota may let some through and refuse the rest.
+    /// Returns whether each operation is a request of its own, as in a pipeline, so that a quota may admit some and
+    /// reject the rest.
     fn are_independent(&self) -> bool {
         false
     }
 
-    /// How an operation reacts to a transaction that holds its key.
+    /// Returns how the operations react when a transaction holds their key.
     fn when_held(&self) -> WhenHeld {
         WhenHeld::Wait
     }
 }
 
-/// How an operation reacts to a transaction that holds its key.
+/// The reaction of an operation when a transaction holds its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WhenHeld {
-    /// It is sent to the primary again, where it waits for its turn.
+    /// The operation is retried at the primary, where it waits for the hold to end.
     Wait,
-    /// It waits at the primary from the start, because its key is known to be held.
+    /// The operation waits at the primary from its first attempt, because the key is known to be held.
     WaitAtOnce,
-    /// It fails with [`Fault::Held`](wire::Fault::Held).
+    /// The operation fails with [`Fault::Held`](wire::Fault::Held).
     Fail,
 }
 
@@ -125,16 +129,16 @@ impl Operations for Independent<'_> {
     }
 }
 
-/// One place of a list.
+/// A single operation. A slice of these implements [`Operations`].
 pub trait Operation: Sync {
-    /// See [`Operations::subject`].
+    /// Returns the operation's subject, or `None` if the operation is skipped.
     fn subject(&self) -> Option<Subject<'_>>;
 
-    /// See [`Operations::action`].
+    /// Returns the operation's action, without an operation id.
     fn action(&self) -> Option<Action<'_>>;
 }
 
-/// An item of a batch that could not be parsed keeps its place and does nothing.
+/// A batch entry that could not be parsed keeps its index and is skipped.
 impl<O: Operation, E: Sync> Operation for Result<O, E> {
     fn subject(&self) -> Option<Subject<'_>> {
         self.as_ref().ok()?.subject()
@@ -159,14 +163,14 @@ impl<O: Operation> Operations for &[O] {
     }
 }
 
-/// An operation by itself.
+/// A single operation, given by its key and action.
 #[derive(Clone, Debug)]
 pub struct One<'a> {
-    /// The key.
+    /// The key of the item.
     pub key: &'a str,
-    /// Where the item is; `None`: where the cluster has items by default.
+    /// The item's backend, or `None` for the cluster's default backend.
     pub backend: Option<Backend>,
-    /// What to do.
+    /// The action to perform.
     pub action: Action<'a>,
 }
 
@@ -180,7 +184,8 @@ impl Operation for One<'_> {
     }
 }
 
-/// Some of the operations, at their places: `has` is asked with place and key.
+/// A subset of a batch that keeps the original indexes. An operation is skipped unless `has` returns `true` for its
+/// index and key.
 pub(super) struct Selected<'a> {
     pub(super) ops: &'a dyn Operations,
     pub(super) has: &'a (dyn Fn(usize, &str) -> bool + Sync),
@@ -204,7 +209,7 @@ impl Operations for Selected<'_> {
     }
 }
 
-/// The outcome with a copy of its record.
+/// Copies an outcome, so that it no longer borrows from the node's response.
 #[inline]
 pub fn held(outcome: &Outcome<'_>) -> OwnedOutcome {
     outcome.map(|item| item.map(|bytes| Bytes::copy_from_slice(bytes)), Failure::clone)

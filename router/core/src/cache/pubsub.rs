@@ -1,7 +1,9 @@
-//! Publish and subscribe, as a router does it with the nodes.
+//! The router's side of pub/sub.
 //!
-//! A feed is open at one node, and every node that serves knows that this node is there before the first client hears that it has subscribed.
-//! Who publishes tells all nodes that serve, as far as it or any of them knows. So no message passes by a feed unless that ends.
+//! A worker's subscriptions live in a mailbox at one node. Before a subscription is confirmed to a client, every
+//! serving node has a view that includes the mailbox's node. A publisher sends its message to all serving nodes,
+//! including those that appear only in another node's newer view. So a mailbox misses no message for as long as it
+//! stays open.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -14,16 +16,16 @@ use ringhold_rpc::{Backoff, CallError, Deadline};
 
 use super::{Cache, Failure, Reason};
 
-/// One attempt to give a message to a node.
+/// The timeout of one attempt at one node.
 const ATTEMPT_WAIT: Duration = Duration::from_millis(500);
-/// What is added to a wait for messages before the node counts as silent.
+/// The time that is added to a long poll for messages to get the call's timeout.
 const LISTEN_SLACK: Duration = Duration::from_secs(1);
-/// Pause before a call about a feed is sent again to an overloaded node.
+/// The pause before a mailbox call is retried at an overloaded node.
 const OVERLOAD_PAUSE: Duration = Duration::from_millis(20);
-/// Shortest and longest pause before a message is sent again to a node that has no room for it.
+/// The minimum and maximum backoff before a publish is retried at a node that applies backpressure.
 const THROTTLE_PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(200));
 
-/// An open feed.
+/// A handle to an open mailbox: one worker's subscriptions at a node, with the messages that wait for it.
 #[derive(Debug)]
 pub struct Feed {
     id: u64,
@@ -34,7 +36,7 @@ pub struct Feed {
 pub type MessageId = (RouterId, u64);
 
 impl Cache {
-    /// Gives a message to all who have subscribed, through any router. Answers how many clients that is.
+    /// Publishes a message to the subscribers of all routers. Returns the number of clients that receive it.
     pub async fn publish(&self, message: Message<'_>, deadline: Deadline) -> Result<u64, Failure> {
         self.check_pubsub(deadline).await?;
         let ids = self.dispatcher.window.open(1);
@@ -78,7 +80,7 @@ impl Cache {
         if has_lease { Ok(receivers) } else { Err(Failure::not_applied(Reason::NoLease)) }
     }
 
-    /// Opens a feed without topics at any node that serves.
+    /// Opens a mailbox without subscriptions at a random serving node.
     pub async fn open_feed(&self, deadline: Deadline) -> Result<Feed, Failure> {
         self.check_pubsub(deadline).await?;
         let view = self.dispatcher.view.load_full();
@@ -95,10 +97,10 @@ impl Cache {
         Err(Failure::not_applied(Reason::Unavailable))
     }
 
-    /// Changes what a feed wants.
+    /// Updates the number of subscribers of each of a mailbox's `topics`. With `is_new`, creates the mailbox.
     ///
     /// # Errors
-    /// The feed may be over.
+    /// The mailbox may have been closed.
     pub async fn change_feed(
         &self,
         feed: &Feed,
@@ -110,16 +112,18 @@ impl Cache {
         decode::<FeedReply<'_>>(&frame).is_ok_and(|reply| reply.is_open).then_some(()).ok_or_else(over)
     }
 
-    /// Closes a feed that has moved, so that its node can stop. Needs `FeatureLevel::V3`.
+    /// Closes a mailbox whose subscriptions have moved to another node, so that its node can stop. Needs
+    /// `FeatureLevel::V3`.
     pub async fn close_feed(&self, feed: &Feed, deadline: Deadline) -> Result<(), Failure> {
         self.call_feed(feed, &PubSubRequest::Close { feed: feed.id }, deadline).await.map(drop)
     }
 
-    /// Waits for messages for a moment, and gives them to `hear`; `from` is the number of the next one, and moves on. Returns whether the
-    /// feed's node is about to stop. Nodes of earlier releases say neither that nor the ids of messages.
+    /// Waits up to `wait` for messages, and passes each to `hear`. `from` is the sequence number of the next message,
+    /// and is advanced. Returns whether the mailbox's node is about to stop. Nodes of earlier releases report neither
+    /// that nor message ids.
     ///
     /// # Errors
-    /// Messages may have been missed: the feed is over.
+    /// The mailbox is closed, and messages may have been lost.
     pub async fn listen(
         &self,
         feed: &Feed,
@@ -145,7 +149,7 @@ impl Cache {
         Ok(is_leaving)
     }
 
-    /// The topics of a namespace that clients have subscribed to, through any router, each with its number of clients.
+    /// Returns the topics of a namespace that have subscribers on any router, each with its number of subscribers.
     pub async fn topics(&self, namespace: &str, deadline: Deadline) -> Result<Vec<(Topic, u64)>, Failure> {
         self.check_pubsub(deadline).await?;
         let view = &self.dispatcher.view.load_full();
@@ -168,7 +172,7 @@ impl Cache {
     async fn call_feed(&self, feed: &Feed, request: &PubSubRequest<'_>, deadline: Deadline) -> Result<Bytes, Failure> {
         loop {
             match self.dispatcher.call(feed.node, Method::PubSub, request, deadline).await {
-                // The load of other clients is no reason to disconnect subscribers.
+                // Retry, because load from other clients must not disconnect subscribers.
                 Err(CallError::Overloaded | CallError::Fault(Fault::Overloaded)) if !deadline.has_passed() => {
                     tokio::time::sleep(OVERLOAD_PAUSE).await;
                 }

@@ -1,7 +1,7 @@
-//! Remembers in which namespaces a router has recently met transactions.
+//! Remembers the namespaces in which the router has recently seen transactions.
 //!
-//! Replicas know no holds, so a read that one of them answers can see a part of a transaction. In these namespaces a read therefore waits for
-//! its primary until that has really stalled, instead of being hedged after a few milliseconds.
+//! Replicas do not know about holds, so a read from a replica can see part of a transaction. In these namespaces a read
+//! is therefore hedged only when the primary has stalled, instead of after a few milliseconds.
 
 use std::{
     sync::atomic::{AtomicU64, Ordering::Relaxed},
@@ -13,14 +13,15 @@ use tokio::time::Instant;
 
 /// How long a namespace is remembered.
 const REMEMBERED: Duration = Duration::from_secs(10);
-/// Namespaces share this many slots, which only makes a router careful in more of them.
+/// The number of slots. Namespaces that share a slot only delay each other's hedged reads, which is harmless.
 const SLOTS: usize = 64;
 
-/// Shared by all workers. Relaxed, because it is only a hint.
+/// The namespaces with recent transactions, shared by all workers. Relaxed ordering suffices, because this is only a
+/// hint.
 #[derive(Debug)]
 pub(super) struct RecentHolds {
     origin: Instant,
-    /// Until when the namespaces of each slot are remembered, in whole seconds since `origin`; 0 if never.
+    /// The time until which each slot is marked, in whole seconds since `origin`, or 0 if it never was.
     until_s: [AtomicU64; SLOTS],
 }
 

@@ -1,4 +1,5 @@
-//! Removes many records at once. What could not be done is part of the answer: repeating it is safe.
+//! Removes many records at once: by pattern or tag, a whole space, or a namespace. The result reports an incomplete
+//! removal, which is safe to retry.
 
 use std::time::Duration;
 
@@ -13,31 +14,31 @@ use ringhold_rpc::Deadline;
 
 use super::{Afterwards, Cache, Coverage, Failure, Filter};
 
-/// Longest wait for the figures from before a clear.
+/// The timeout for collecting the nodes' statistics at the start of a clear.
 const FIGURES_WAIT: Duration = Duration::from_millis(250);
-/// The pattern and the tags of a clear's fence.
+/// The pattern and tags of a fence that covers all items.
 const EVERYTHING: (Option<&str>, &[&str]) = (Some("*"), &[]);
 
-/// What was removed.
+/// The result of a bulk removal.
 #[derive(Debug)]
 pub struct Removed {
-    /// So many records.
+    /// The number of removed records.
     pub count: u64,
-    /// Of which nodes and ranges that is known.
+    /// The nodes and ranges that the count covers.
     pub coverage: Coverage,
-    /// Nobody can read any of it.
+    /// Whether the removal is complete, so that none of the records can be read any more.
     pub is_done: bool,
-    /// The count is what was there before.
+    /// Whether the count is estimated from the statistics before the clear.
     pub is_estimate: bool,
 }
 
 impl Cache {
-    /// Nothing, because nothing was there.
+    /// Returns the result of a removal that found no records.
     pub fn nothing_removed(&self) -> Removed {
         Removed { count: 0, coverage: self.whole(), is_done: true, is_estimate: false }
     }
 
-    /// Removes what matches the filter's pattern or carries one of `tags`.
+    /// Removes the records that match the filter's pattern or carry one of `tags`.
     pub async fn remove(&self, filter: Filter<'_>, tags: &[&str], deadline: Deadline) -> Result<Removed, Failure> {
         let removal = self.dispatcher.remove(filter, tags, deadline);
         let total = self.dispatcher.behind_fence(with_holds(filter), (filter.pattern, tags), deadline, removal).await?;
@@ -45,8 +46,8 @@ impl Cache {
         Ok(Removed { count: total.count, coverage: total.coverage, is_done, is_estimate: false })
     }
 
-    /// Clears a namespace and backend, so that nobody can read anything older. A node that cannot be reached acts by it before it serves
-    /// again. With `caller` it is noted in the audit log.
+    /// Clears a space, so that no older record can be read. An unreachable node applies the clear before it serves
+    /// again. If `caller` is given, the clear is recorded in the audit log.
     pub async fn clear(
         &self,
         filter: Filter<'_>,
@@ -70,11 +71,11 @@ impl Cache {
         Ok(Removed { count, coverage, is_done, is_estimate: estimate.is_some() })
     }
 
-    /// Runs `clears`, which clears these namespaces one after another, so that no transaction can move an item from one that is still to be
-    /// cleared to one that has been.
+    /// Runs `clears`, which clears these namespaces one after another, behind a single fence. No transaction can then
+    /// move an item from a namespace that is yet to be cleared into one that has been cleared.
     ///
     /// # Errors
-    /// The router could not find out which of the namespaces exist, and `clears` has not been started.
+    /// The router could not determine which of the namespaces exist. `clears` has not been started.
     pub async fn clearing_together<T>(
         &self,
         namespaces: &[&str],
@@ -87,7 +88,8 @@ impl Cache {
         Ok(self.dispatcher.behind_fence(ids, EVERYTHING, deadline, clears).await)
     }
 
-    /// Removes a namespace with all it holds, by the command that `command` makes. Where it could not be cleared everywhere it stays.
+    /// Clears a namespace on all backends, and then proposes `command`, which removes it. If a clear is incomplete, the
+    /// namespace is kept.
     pub async fn remove_namespace(
         &self,
         namespace: NamespaceId,
@@ -95,8 +97,8 @@ impl Cache {
         deadline: Deadline,
     ) -> Result<Removed, Failure> {
         let mut all = self.nothing_removed();
-        // Cleared first: that frees what it holds everywhere and counts it. What is written meanwhile goes with the namespace.
-        // Each clear takes two commits, so they run together.
+        // Clearing first frees and counts the records on all nodes. Records that are written in the meantime are
+        // dropped with the namespace. Each clear needs several Raft commits, so the clears run concurrently.
         let clear =
             |&backend| self.clear(Filter { namespace, backend, pattern: None }, None, Afterwards::StaySilent, deadline);
         let cleared: Vec<Removed> =
@@ -105,18 +107,20 @@ impl Cache {
         if let Some(unfinished) = cleared.into_iter().find(|removed| !removed.is_done) {
             return Ok(Removed { count: all.count, ..unfinished });
         }
-        // A node that has not heard of it yet would still acknowledge writes of other routers, and then drop them.
+        // Wait for all nodes: one that has not applied the removal would still acknowledge writes from other routers,
+        // and then drop them.
         self.change(command, deadline).await.map(|_| all)
     }
 }
 
-/// The filter's namespace, if transactions can hold keys in its backend.
+/// Returns the filter's namespace if transactions can hold keys on its backend, and otherwise nothing.
 fn with_holds(filter: Filter<'_>) -> Vec<NamespaceId> {
     if filter.backend == Backend::Memory { vec![filter.namespace] } else { Vec::new() }
 }
 
-/// Freeing what was cleared may take longer than the caller waits, and is counted only as it is done. Where all nodes act by the clear,
-/// and those that have not counted told what they held `before`, that is about how much it was.
+/// Estimates the number of cleared records from the statistics `before` the clear. Nodes count records as they free
+/// them, which may outlast the request. Returns an estimate only if the exact count is incomplete, all nodes have
+/// applied the clear, and every node that has not finished counting has reported statistics.
 fn estimate(
     counted: &Coverage,
     reached: &Coverage,

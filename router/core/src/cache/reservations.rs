@@ -1,4 +1,4 @@
-//! Warnings about reservations that the nodes cannot keep in full.
+//! Warns about reservations that the nodes cannot fully honour.
 
 use ringhold_model::{
     NodeId,
@@ -10,17 +10,17 @@ use ringhold_model::{
 
 use super::Cache;
 
-/// One of a node's two limits.
+/// A node's `max_items` or `max_memory` limit.
 struct Limit {
     name: &'static str,
     max: u64,
     reserved: fn(&Reservation) -> u64,
-    /// The amount that a node holds of a namespace, replicas included.
+    /// Returns the amount that a node holds of a namespace, replicas included.
     held: fn(&SpaceStats) -> u64,
 }
 
 impl Cache {
-    /// One warning for each limit that wins over the reservations.
+    /// Returns one warning for each limit that can force the eviction of reserved items.
     pub fn reservation_warnings(&self, nodes: &[(NodeId, Option<NodeStats>)]) -> Vec<String> {
         let view = self.dispatcher.view.load();
         let overbookings = view.state.overbookings().into_iter();
@@ -45,9 +45,11 @@ impl Cache {
 }
 
 impl Limit {
-    /// A namespace that reserves only items can fill half of the memory, and the other way round. Admission cannot foresee that.
+    /// Returns a warning if namespaces with reservations fill half of this limit on some node. A namespace that
+    /// reserves only items can fill half of the memory, and vice versa, which cannot be checked when the reservation is
+    /// made.
     fn filled(&self, state: &ClusterState, nodes: &[(NodeId, Option<NodeStats>)]) -> Option<String> {
-        // The nodes evict down to half of the limit, so the warning has to begin a little below it.
+        // Nodes evict reserved items until those fill half of the limit, so the warning must start slightly below half.
         let threshold = self.max / 2 - self.max / 40;
         let is_filled = |stats: &NodeStats| {
             let in_memory = stats.spaces.iter().filter(|space| space.backend == Backend::Memory);

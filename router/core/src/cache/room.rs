@@ -1,4 +1,5 @@
-//! Tells of a cache that is full by the number of its items while its memory is nearly empty: nothing else would show why items go.
+//! Warns when `max_items` is reached while most memory is free, because the resulting evictions would otherwise be
+//! puzzling.
 
 use ringhold_model::{
     NamespaceId, NodeId,
@@ -11,7 +12,8 @@ use ringhold_model::{
 use super::Cache;
 
 impl Cache {
-    /// What a person should know of the room in memory: of the nodes as a whole, and of a namespace that has limits of its own.
+    /// Returns a warning if a node is limited by `max_items` although it has much free memory, and another if the same
+    /// holds for the namespace's own limits.
     pub fn warnings(&self, nodes: &[(NodeId, Option<NodeStats>)], namespace: Option<NamespaceId>) -> Vec<String> {
         let view = self.dispatcher.view.load();
         let default = view.namespace(DEFAULT_NAMESPACE).unwrap_or_default();

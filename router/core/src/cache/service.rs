@@ -1,4 +1,5 @@
-//! Operations in a namespace: found or made, admitted, done, and told.
+//! Runs a request's operations: checks the caller, resolves the namespace, charges the quota, dispatches the operations
+//! and delivers their outcomes.
 
 use std::sync::Arc;
 
@@ -17,10 +18,12 @@ use super::{
     view::ViewCell,
 };
 
-/// How often a namespace is looked for anew within one request. Each time somebody removed it in between.
+/// The maximum number of times that one request resolves its namespace again because the namespace was removed
+/// meanwhile.
 const RENEWALS_MAX: usize = 3;
 
-/// The cache. One a worker thread; its fronts have clones.
+/// The front ends' interface to the cluster. Each worker thread has one cache, which its front ends share through cheap
+/// clones.
 #[derive(Clone, Debug)]
 pub struct Cache {
     pub(super) dispatcher: Arc<Dispatcher>,
@@ -28,21 +31,22 @@ pub struct Cache {
     pub(super) feeds: Arc<SharedFeeds>,
 }
 
-/// What the operations of a request have in common.
+/// The parameters that all operations of a request share.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'c> {
-    /// Who makes it.
+    /// The client that makes the request.
     pub caller: &'c Caller,
     /// The name of the namespace.
     pub namespace: &'c str,
-    /// Who may answer reads.
+    /// The replicas that may serve the reads.
     pub reads: Reads,
-    /// When nobody waits for it any more.
+    /// The request's deadline.
     pub deadline: Deadline,
 }
 
 impl Cache {
-    /// The cache of a worker, with its own connections to the nodes, and operation ids under `router`, a random number.
+    /// Creates a worker's cache, with its own connections to the nodes. `router` is a random id that makes its
+    /// operation ids unique in the cluster.
     pub fn new(
         view: ViewCell,
         callers: Callers,
@@ -57,16 +61,17 @@ impl Cache {
         }
     }
 
-    /// A record of one client's writes through this worker.
+    /// Returns an empty history for one client's writes through this worker.
     pub fn own_writes(&self) -> OwnWrites {
         OwnWrites::new(self.dispatcher.router)
     }
 
-    /// Does operations and tells what became of each. A namespace that is not there is made when one of them stores something. Answers
-    /// who contributed.
+    /// Executes `ops`, passes each outcome to `on_outcome`, and returns the coverage. A namespace that does not exist
+    /// is created if an operation stores an item.
     ///
     /// # Errors
-    /// Nothing was done, and nothing told: the credential has lapsed, there is no way to the cluster, or the namespace has spent what it may.
+    /// The credential is no longer valid, the cluster is unreachable, or the namespace's quota is exhausted. No
+    /// operation has been executed, and `on_outcome` has not been called.
     pub async fn run(
         &self,
         call: Call<'_>,
@@ -97,10 +102,10 @@ impl Cache {
         Ok(coverage)
     }
 
-    /// Does one operation; `answer` makes something of what became of it.
+    /// Executes one operation, and returns its outcome as converted by the given function.
     ///
     /// # Errors
-    /// As [`Cache::run`].
+    /// See [`Cache::run`].
     pub async fn one<T: Send>(
         &self,
         call: Call<'_>,
@@ -149,7 +154,7 @@ impl Cache {
         Ok(coverage)
     }
 
-    /// Does operations in a namespace that the caller found before, without asking who may what.
+    /// Executes operations in a namespace that is already resolved, without checking permissions or quotas.
     pub async fn run_in(
         &self,
         namespace: NamespaceId,
@@ -173,8 +178,9 @@ impl Cache {
         Coverage::without(&view, lost.map(|subject| view.hash(namespace, subject.key)))
     }
 
-    /// The router's view may still name a namespace that another router removed. The owners refuse what is sent to that one and have done
-    /// nothing of it; so the router catches up with the nodes, and does it in the namespace that has the name now.
+    /// Retries the operations that were rejected because their namespace no longer exists. This happens when another
+    /// router has removed the namespace and this router's view is behind. The rejected operations had no effect, so
+    /// this function updates the view and runs them in the namespace that now has the name.
     async fn renew(
         &self,
         call: Call<'_>,
@@ -184,7 +190,7 @@ impl Cache {
     ) {
         for _ in 0..RENEWALS_MAX {
             let gone: Vec<usize> = told.iter().filter(|(_, outcome)| is_gone(outcome)).map(|(at, _)| *at).collect();
-            // What could be done is told even when the router cannot catch up.
+            // If the view cannot be updated, the outcomes so far are still delivered.
             if gone.is_empty() || self.dispatcher.catch_up(call.deadline).await.is_err() {
                 return;
             }
@@ -208,7 +214,7 @@ impl Cache {
         }
     }
 
-    /// The namespace of a request's operations. `None`: nobody has written to it, and they do not either.
+    /// Resolves the request's namespace. Returns `None` if it does not exist and no operation stores an item.
     async fn namespace_for(&self, call: Call<'_>, ops: &dyn Operations) -> Result<Option<NamespaceId>, Failure> {
         if let Some(namespace) = self.dispatcher.view.load().namespace(call.namespace) {
             return Ok(Some(namespace));
@@ -221,19 +227,19 @@ impl Cache {
         }
     }
 
-    /// The coverage of an answer for which no node had to be asked.
+    /// Returns complete coverage, as for a response that needed no node.
     #[inline]
     pub fn whole(&self) -> Coverage {
         Coverage::whole(&self.dispatcher.view.load())
     }
 }
 
-/// Whether the owner refused because the namespace was removed.
+/// Returns whether the primary rejected the operation because its namespace was removed.
 fn is_gone<I>(outcome: &wire::Outcome<I, Failure>) -> bool {
     matches!(outcome, wire::Outcome::Failed(Failure { reason: Reason::Refused(Fault::UnknownNamespace), .. }))
 }
 
-/// What becomes of an operation that stores nothing, where there is nothing.
+/// Returns the outcome of a non-storing operation in a namespace that does not exist.
 fn of_nothing(action: &Action<'_>) -> Outcome<'static> {
     let when = match action {
         Action::Delete { when, .. } | Action::Touch { when, .. } => &when[..],

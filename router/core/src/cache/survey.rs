@@ -1,4 +1,4 @@
-//! What records there are.
+//! Surveys the records of a space, by having each primary scan its own.
 
 use bytes::Bytes;
 use ringhold_model::wire::{Method, Survey, SurveyReply, SurveyRequest, decode};
@@ -6,25 +6,25 @@ use ringhold_rpc::Deadline;
 
 use super::{Cache, Coverage, Failure, Filter, dispatch::Part};
 
-/// Records that one node looks at for one answer; beyond them it answers by those.
+/// The maximum number of records that one node scans for a survey. If it has more, it extrapolates.
 const SURVEY_RECORDS_MAX: u64 = 1_000_000;
 
-/// What all records are, and who contributed.
+/// The result of a survey.
 #[derive(Debug)]
 pub struct Surveyed {
-    /// Merged over the nodes.
+    /// The statistics, merged over all nodes.
     pub survey: Survey,
-    /// Who contributed.
+    /// The nodes and ranges that contributed.
     pub coverage: Coverage,
 }
 
 impl Cache {
-    /// Has the primaries look at all records.
+    /// Surveys all matching records, up to a million on each node.
     pub async fn survey(&self, filter: Filter<'_>, deadline: Deadline) -> Result<Surveyed, Failure> {
         self.sample(filter, SURVEY_RECORDS_MAX, deadline).await
     }
 
-    /// Has each primary look at about `records_max` records, and extrapolate from them if it has more.
+    /// Surveys a sample: each primary scans about `records_max` records, and extrapolates if it has more.
     pub async fn sample(&self, filter: Filter<'_>, records_max: u64, deadline: Deadline) -> Result<Surveyed, Failure> {
         let ask = |selection| SurveyRequest { selection, records_max };
         let read = |_, frame: &Bytes| {

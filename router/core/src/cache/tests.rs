@@ -1,4 +1,4 @@
-//! The cache in front of scripted nodes, as a front uses it.
+//! Tests of the cache's front-end interface against scripted mock nodes.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -28,7 +28,7 @@ async fn run(cache: &Cache, caller: &Caller, namespace: &str, ops: &dyn Operatio
     told
 }
 
-/// Nodes that serve by a state of this index, which `point` answers operations with.
+/// Scripts all nodes to report a lease and the applied index `index`, and to respond to other calls with `point`.
 fn script(mock: &MockCluster, index: u64, point: fn(&Asked) -> Answer) {
     for node in 1..=NODES {
         mock.script(node, move |asked| match asked.method {

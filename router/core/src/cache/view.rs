@@ -1,4 +1,5 @@
-//! What the router knows of the cluster: a snapshot compiled for lookups. It only ever moves forward.
+//! The router's view of the cluster: a snapshot of the cluster state with lookup tables. A view is only ever replaced
+//! by a newer one.
 
 use std::{
     collections::{BTreeMap, HashMap, HashSet},
@@ -19,23 +20,24 @@ use tokio::sync::watch;
 
 use super::{admission::Keys, node_troubles::NodeTroubles};
 
-/// Most copies beside the primary that reads are sent to; a range has more only for moments, while it moves.
+/// The maximum number of replicas besides the primary that reads are sent to. A range has more only briefly, while it
+/// moves.
 pub(crate) const COPIES_MAX: usize = 4;
 
-/// Who holds a range.
+/// The nodes that serve one range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Route {
-    /// Its epoch.
+    /// The range's current epoch.
     pub epoch: Epoch,
-    /// Orders its effects.
+    /// The range's primary, if it has one.
     pub primary: Option<NodeId>,
-    /// Whether another copy is being filled.
+    /// Whether a new replica is being filled.
     pub(crate) is_filling: bool,
     copies_len: u8,
     copies: [NodeId; COPIES_MAX],
 }
 
-/// Of a range that is not known.
+/// The route of a range that is not in the view.
 static NOWHERE: Route =
     Route { epoch: Epoch(0), primary: None, is_filling: false, copies_len: 0, copies: [NodeId(0); COPIES_MAX] };
 
@@ -55,35 +57,35 @@ impl Route {
         route
     }
 
-    /// In-sync members beside the primary.
+    /// Returns the in-sync replicas other than the primary.
     #[inline]
     pub fn copies(&self) -> &[NodeId] {
         &self.copies[..usize::from(self.copies_len)]
     }
 }
 
-/// One replicated state, compiled: who holds which range, and where nodes are reached.
+/// One version of the cluster state, with tables for looking up routes, namespaces and API keys.
 #[derive(Debug)]
 pub struct View {
-    /// The state itself.
+    /// The cluster state from which the tables were built.
     pub state: ClusterState,
-    /// Its API keys.
+    /// The API keys of this state.
     pub keys: Arc<Keys>,
     routes: Vec<Route>,
     namespaces: BTreeMap<String, NamespaceId>,
-    /// How many nodes are primary of some range.
+    /// The number of nodes that are the primary of at least one range.
     holders: usize,
-    /// Operations a second of the namespaces that have a quota of them.
+    /// The limit of operations per second of each namespace that has one.
     operations: HashMap<NamespaceId, u64>,
 }
 
 impl View {
-    /// Compiles a state.
+    /// Builds the view of a state.
     pub(crate) fn new(state: ClusterState) -> Self {
         Self::following(state, &Arc::default())
     }
 
-    /// The same after a view with these keys.
+    /// Builds the view of a state, reusing the previous view's `keys` where they are unchanged.
     fn following(state: ClusterState, keys: &Arc<Keys>) -> Self {
         let routes = state.ranges.iter().map(Route::new).collect();
         let namespaces = state.namespaces.iter().map(|(id, ns)| (ns.name.clone(), *id)).collect();
@@ -94,42 +96,42 @@ impl View {
         Self { state, keys, routes, namespaces, holders, operations }
     }
 
-    /// Log index of the last command in this view; zero: nothing known yet.
+    /// Returns the view's applied index, or 0 if no state has been received yet.
     #[inline]
     pub fn index(&self) -> u64 {
         self.state.applied
     }
 
-    /// Hash of a key.
+    /// Returns the hash that determines a key's range.
     #[inline]
     pub fn hash(&self, namespace: NamespaceId, key: &str) -> u64 {
         key_hash(self.state.hash_seed, namespace, key)
     }
 
-    /// Who holds the range of `hash`.
+    /// Returns the route of the range that contains `hash`.
     #[inline]
     pub fn route(&self, hash: u64) -> &Route {
         self.route_of(range_of(hash, self.state.range_bits))
     }
 
-    /// Who holds a range.
+    /// Returns the route of a range.
     pub(crate) fn route_of(&self, range: RangeId) -> &Route {
         self.routes.get(usize::from(range.0)).unwrap_or(&NOWHERE)
     }
 
-    /// How many ranges there are.
+    /// Returns the number of ranges.
     #[inline]
     pub fn ranges(&self) -> usize {
         self.routes.len()
     }
 
-    /// How many nodes are primary of some range.
+    /// Returns the number of nodes that are the primary of at least one range.
     #[inline]
     pub fn holders(&self) -> usize {
         self.holders
     }
 
-    /// All ranges by primary, ascending in each list; ranges without a primary under `None`.
+    /// Groups all ranges by primary, each group in ascending order. Ranges without a primary are under `None`.
     pub(crate) fn ranges_by_primary(&self) -> BTreeMap<Option<NodeId>, Vec<RangeRef>> {
         let mut by_primary: BTreeMap<Option<NodeId>, Vec<RangeRef>> = BTreeMap::new();
         for (at, route) in self.routes.iter().enumerate() {
@@ -139,19 +141,19 @@ impl View {
         by_primary
     }
 
-    /// Where a node's internal port is.
+    /// Returns a node's RPC address.
     #[inline]
     pub(crate) fn address(&self, node: NodeId) -> Option<&str> {
         self.state.nodes.get(&node).map(|node| node.addresses.rpc.as_str())
     }
 
-    /// The running (or last) process of a node.
+    /// Returns a node's current or most recent incarnation.
     #[inline]
     pub(crate) fn incarnation(&self, node: NodeId) -> Option<Incarnation> {
         self.state.nodes.get(&node).and_then(|node| node.incarnation)
     }
 
-    /// Nodes that should be running.
+    /// Returns the nodes that are expected to be running: the active and the leaving ones.
     pub fn active_nodes(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.state
             .nodes
@@ -160,37 +162,37 @@ impl View {
             .map(|(id, _)| *id)
     }
 
-    /// The namespace of this name.
+    /// Returns the id of the namespace with this name.
     #[inline]
     pub fn namespace(&self, name: &str) -> Option<NamespaceId> {
         self.namespaces.get(name).copied()
     }
 
-    /// `notify-keyspace-events` of the namespace with this name.
+    /// Returns the `notify-keyspace-events` setting of the namespace with this name.
     pub fn notify_flags(&self, name: &str) -> NotifyFlags {
         self.namespace(name).and_then(|id| self.state.notifications.get(&id)).copied().unwrap_or_default()
     }
 
-    /// Whether any namespace has a quota of operations.
+    /// Returns whether any namespace has an operations quota.
     #[inline]
     pub(crate) fn has_operation_limits(&self) -> bool {
         !self.operations.is_empty()
     }
 
-    /// Operations a second that a namespace may make; `None`: as many as it likes.
+    /// Returns a namespace's limit of operations per second, or `None` if it is unlimited.
     #[inline]
     pub(crate) fn operations_per_second(&self, namespace: NamespaceId) -> Option<u64> {
         self.operations.get(&namespace).copied()
     }
 
-    /// Backend of requests that name none.
+    /// Returns the backend for requests that do not name one.
     #[inline]
     pub fn default_backend(&self) -> Backend {
         self.state.default_backend.unwrap_or(Backend::Memory)
     }
 }
 
-/// Shares the newest view; cheap to clone.
+/// Holds the newest view and shares it between workers. Clones refer to the same view.
 #[derive(Clone, Debug)]
 pub struct ViewCell {
     current: Arc<ArcSwap<View>>,
@@ -208,7 +210,7 @@ impl Default for ViewCell {
 }
 
 impl ViewCell {
-    /// Knows nothing yet.
+    /// Creates a cell with an empty view.
     pub fn new() -> Self {
         Self {
             current: Arc::new(ArcSwap::from_pointee(View::new(ClusterState::default()))),
@@ -219,31 +221,32 @@ impl ViewCell {
         }
     }
 
-    /// The newest view, to be held across waits.
+    /// Returns the newest view as an `Arc`, which may be held across an `await`.
     #[inline]
     pub fn load_full(&self) -> Arc<View> {
         self.current.load_full()
     }
 
-    /// The newest view.
+    /// Returns a short-lived guard for the newest view.
     #[inline]
     pub fn load(&self) -> arc_swap::Guard<Arc<View>> {
         self.current.load()
     }
 
-    /// How the node that was asked last sees the cluster.
+    /// Returns the cluster status that the last polled node reported.
     pub fn status(&self) -> Arc<NodeStatus> {
         self.status.load_full()
     }
 
-    /// Says for each configured node why it has not provided a state. Empty once the router has one.
+    /// Explains why each configured node has not provided a state. The list is empty once the router has a state.
     pub fn node_troubles(&self) -> Vec<String> {
         if self.load().index() == 0 { self.troubles.sentences() } else { Vec::new() }
     }
 
-    /// Takes a newer state. Ignores an older one, and one of another cluster than the one first seen.
+    /// Installs a newer state, and returns whether it did. Ignores a state that is not newer, or that belongs to a
+    /// different cluster than the first state did.
     ///
-    /// Only the watch task calls this, so load and store need not be one step.
+    /// Only the state poll calls this, so the load and the store need not be atomic together.
     pub(crate) fn offer(&self, state: ClusterState) -> bool {
         let known = self.current.load();
         let stranger = known.state.cluster != ClusterId(0) && known.state.cluster != state.cluster;
@@ -256,7 +259,7 @@ impl ViewCell {
         true
     }
 
-    /// Remembers how a node sees the cluster.
+    /// Stores the cluster status that a node has reported.
     pub fn set_status(&self, status: NodeStatus) {
         self.status.store(Arc::new(status));
     }
@@ -266,13 +269,13 @@ impl ViewCell {
         let mut changed = self.changed.subscribe();
         async move {
             if changed.wait_for(|at| *at > index).await.is_err() {
-                // Whoever waits has the cell, and the cell the other end.
+                // The sender is dropped only together with the last `ViewCell`, after which no view can arrive.
                 std::future::pending::<()>().await;
             }
         }
     }
 
-    /// Waits until the view is at `index` or newer; false when the deadline came first.
+    /// Waits until the view's applied index is at least `index`. Returns `false` if the deadline passes first.
     pub(crate) async fn at_least(&self, index: u64, deadline: Deadline) -> bool {
         let mut changed = self.changed.subscribe();
         tokio::time::timeout(deadline.remaining(), changed.wait_for(|at| *at >= index))

@@ -1,4 +1,5 @@
-//! Keeps the view new: a long poll at one node after the other.
+//! The state poll, which keeps the router's view current. It long-polls one node, and moves to the next if that node
+//! fails or knows no leader.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -8,16 +9,18 @@ use tokio_util::sync::CancellationToken;
 
 use super::ViewCell;
 
-/// How long a node holds a poll when nothing changes.
+/// How long a node keeps a poll open if the state does not change.
 const POLL_WAIT: Duration = Duration::from_millis(500);
-/// What is added to that before the node counts as silent: a node that hears nobody must not keep a range's new primary from this router.
+/// The time that is added to `POLL_WAIT` to get the call's timeout. It is short, so that an isolated node cannot hide a
+/// failover from this router for long.
 const POLL_SLACK: Duration = Duration::from_millis(1_000);
 
-/// Polls until `cancel`. `seeds` are internal addresses of any nodes; once the cluster is known, all its nodes are asked.
+/// Polls the cluster state into `view` until `cancel` is triggered. `seeds` are the RPC addresses of some nodes. Once
+/// the cluster is known, its other nodes are used too.
 pub async fn watch(view: ViewCell, callers: Callers, seeds: Arc<[String]>, cancel: CancellationToken) {
     let mut turn = 0_usize;
     let mut backoff = Backoff::new(Duration::from_millis(20), Duration::from_millis(500));
-    // Each cause is told once in an outage.
+    // Each distinct error is logged only once per outage.
     let mut reported = BTreeSet::new();
     while !cancel.is_cancelled() {
         let addresses = addresses(&view, &seeds);
@@ -55,10 +58,10 @@ pub async fn watch(view: ViewCell, callers: Callers, seeds: Arc<[String]>, cance
     }
 }
 
-/// One poll; false when the node knows no leader, so that its state may be old.
+/// Polls one node once. Returns `false` if the node knows no leader, in which case its state may be outdated.
 async fn poll(view: &ViewCell, callers: &Callers, address: &str) -> Result<bool, CallError> {
     let known = view.load_full();
-    // Without a leader in sight no long poll: another node may know more.
+    // While no leader is known, skip the long poll, because another node may have newer information.
     let has_leader = view.status().leader.is_some();
     let wait = if has_leader { POLL_WAIT } else { Duration::ZERO };
     let request = WatchRequest { since: known.index(), timeout_ms: wait.as_millis() as u32 };
@@ -72,7 +75,8 @@ async fn poll(view: &ViewCell, callers: &Callers, address: &str) -> Result<bool,
         }
     };
     if known.state.is_formed() && caller.welcome().is_some_and(|welcome| welcome.cluster != known.state.cluster) {
-        // It was in no cluster when it was met, and may be in another one by now: a new handshake tells.
+        // The node belonged to no cluster at the handshake, and may have joined a different one since. A new handshake
+        // checks that.
         callers.forget(address);
         return Ok(false);
     }
@@ -84,7 +88,7 @@ async fn poll(view: &ViewCell, callers: &Callers, address: &str) -> Result<bool,
     Ok(leads)
 }
 
-/// The nodes of the view, then the seeds that are none of them.
+/// Returns the addresses of the view's active nodes, followed by the remaining seeds.
 fn addresses(view: &ViewCell, seeds: &[String]) -> Vec<String> {
     let view = view.load();
     let mut addresses: Vec<String> =

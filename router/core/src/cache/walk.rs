@@ -1,11 +1,12 @@
-//! All records of a namespace, for fronts that walk through them or count them.
+//! Scans and counts the records of a namespace.
 
 use ringhold_rpc::Deadline;
 
 use super::{Cache, Failure, Filter, Page, PageRequest, Reason, Tagged, dispatch::Total};
 
 impl Cache {
-    /// The records of a namespace whose keys match. `None`: nobody has written to it yet, so there are none.
+    /// Returns a filter for the keys of a namespace that match `pattern`, on the default backend. Returns `None` if the
+    /// namespace does not exist.
     pub async fn records<'f>(
         &self,
         namespace: &str,
@@ -17,15 +18,16 @@ impl Cache {
         Ok(namespace.map(|namespace| Filter { namespace, backend, pattern }))
     }
 
-    /// A page of the walk in hash order, of the nodes that answer.
+    /// Returns one page of a scan in hash order. The page lacks the records of nodes that do not respond.
     pub async fn page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
         self.dispatcher.page(request, deadline).await
     }
 
-    /// A page that is as long as was asked, unless the walk is over: pages are put together until it is.
+    /// Returns a page with the full number of records, unless the scan ends first, by joining several pages.
     ///
-    /// Near one place of the hash space one node may hold most ranges, so that even shares give short pages; and nodes look for one only
-    /// for a moment. Where little matches that may take longer than there is time: then the page goes out as it is.
+    /// A single page can be short, because one node may own most ranges in that part of the hash space, and because
+    /// nodes limit how long they search. If few keys match, this function stops after half of the remaining time and
+    /// returns a short page.
     pub async fn whole_page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
         let patience = Deadline::after(deadline.remaining() / 2);
         let mut whole = self.page(request, deadline).await?;
@@ -35,7 +37,7 @@ impl Cache {
         {
             let records_max = request.records_max - whole.entries.len();
             let more = self.page(PageRequest { from_hash, records_max, ..request }, deadline).await;
-            // The next page will tell the reason, if it is still there.
+            // Return the records found so far. If the error persists, the request for the next page reports it.
             let Ok(more) = more else { break };
             whole.entries.extend(more.entries);
             whole.next_hash = more.next_hash;
@@ -44,13 +46,13 @@ impl Cache {
         Ok(whole)
     }
 
-    /// A page of which nothing is missing.
+    /// Returns one page of a scan, and fails if any range did not contribute.
     pub async fn complete_page(&self, request: PageRequest<'_>, deadline: Deadline) -> Result<Page, Failure> {
         let page = self.page(request, deadline).await?;
         if page.coverage.is_complete() { Ok(page) } else { Err(Failure::not_applied(Reason::NoAnswer)) }
     }
 
-    /// How many records match; with a tag, of those that carry it.
+    /// Counts the matching records, optionally only those with `tag`.
     pub async fn count_records(
         &self,
         filter: Filter<'_>,
@@ -64,7 +66,8 @@ impl Cache {
         Ok(Total { count: first.total, coverage: first.coverage })
     }
 
-    /// How many records a namespace has on a backend, whatever their keys. Those that expired a moment ago may be among them.
+    /// Returns the number of records in the filter's space, ignoring its pattern. The count may include records that
+    /// have just expired.
     pub async fn size(&self, filter: Filter<'_>, deadline: Deadline) -> Result<u64, Failure> {
         let nodes = self.node_stats(Some(filter.namespace), deadline).await;
         // Only primaries count items, so a node that is down matters only until its ranges have failed over.

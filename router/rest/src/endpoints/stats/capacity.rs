@@ -31,7 +31,7 @@ pub(super) struct Capacity {
 }
 
 impl Capacity {
-    /// `stored` is the namespace's usage, summed over the nodes.
+    /// Estimates the capacity of a space. `stored` is its usage, summed over the nodes.
     pub(super) fn estimate(
         state: &ClusterState,
         namespace: NamespaceId,
