@@ -17,22 +17,22 @@ use super::{
 };
 use crate::cache::{Applied, Cache, Failure, Reason, wall_ms};
 
-/// The first and the longest pause before an attempt is repeated.
+/// The minimum and maximum backoff before a transaction is retried.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
 
 /// Whether a transaction may run where the nodes cannot isolate it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
-    /// It is refused there, with [`Fault::Unsupported`] and the reason.
+    /// Without isolation the transaction is rejected, with [`Fault::Unsupported`] and the reason.
     Required,
-    /// It is atomic for each key there.
+    /// Without isolation the transaction still runs, and is atomic only for each single key.
     WherePossible,
 }
 
 /// The reason why an attempt has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Abort {
-    /// Nothing was lost, and another attempt may succeed. The client gets this failure if time runs out.
+    /// The failure is transient, so another attempt may succeed. The client gets this failure if the deadline passes.
     Retry(Failure),
     /// A watched key has changed. Nothing was written.
     WatchLost,
@@ -41,7 +41,7 @@ pub enum Abort {
 }
 
 impl Abort {
-    /// The failure that the client gets if this is the end.
+    /// Returns the failure that the client gets if there is no further attempt.
     pub fn into_failure(self) -> Failure {
         match self {
             Self::Retry(failure) | Self::Failed(failure) => failure,
@@ -50,25 +50,25 @@ impl Abort {
     }
 }
 
-/// How an attempt runs its commands.
+/// The way in which an attempt runs its commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Method {
-    /// Under holds. Commands with one key run at its owner.
+    /// The keys are held, and each single-key command runs at its key's owner.
     AtOwners,
-    /// Under holds. All commands run in the router, and their writes are staged at the commit. An owner has declined a command, or the
-    /// transaction is large.
+    /// The keys are held, but all commands run in the router, and their writes are staged at the commit. Used when an
+    /// owner has declined a command, or the transaction is large.
     InRouter,
-    /// Without holds. All commands run in the router, and each key gets one conditional write.
+    /// No keys are held. All commands run in the router, and each key gets one conditional write.
     Conditional,
 }
 
-/// Commands on any keys that are applied together.
+/// A set of commands on any number of keys that are applied together.
 #[derive(Debug)]
 pub struct Transaction<'a> {
     pub(super) cache: &'a Cache,
     pub(super) terms: Terms<'a>,
     pub(super) is_write: bool,
-    /// Whether it has a command that only the primary may answer.
+    /// Whether the transaction has a command that only the primary may serve.
     pub(super) needs_primary: bool,
     isolation: Isolation,
     pub(super) keys: Keys,
@@ -78,20 +78,21 @@ pub struct Transaction<'a> {
     resolved: usize,
     pub(super) holds: Holds,
     pub(super) buffer: Buffer,
-    /// An estimate of the bytes that this attempt has written: the arguments of its writing commands, and the results of those that ran in
-    /// the router. It starts again whenever a large transaction has to stage its buffer early.
+    /// An estimate of the bytes that this attempt has written: the arguments of its write commands, and the results of
+    /// those that ran in the router. It is reset whenever a large transaction has to stage its buffer early.
     pub(super) written_bytes: usize,
     pub(super) conditional: Conditional,
     /// The environment of the first command. It is the same in every attempt, so that a rerun makes the same choices.
     first_environment: Environment,
     pub(super) environment: Environment,
     backoff: Backoff,
-    /// The round trips that the size of the transaction has made necessary: in this attempt, and at most in any.
+    /// The number of extra round trips that the transaction's size has caused: in this attempt, and the maximum over
+    /// all attempts.
     pub(super) extra_round_trips: (usize, usize),
 }
 
 impl<'a> Transaction<'a> {
-    /// A transaction without keys. `is_write` says whether it may write.
+    /// Creates a transaction without keys. `is_write` is whether it may write.
     pub fn new(cache: &'a Cache, terms: Terms<'a>, is_write: bool, isolation: Isolation) -> Self {
         let environment =
             Environment { now_ms: wall_ms(), seed: rand::random(), value_bytes_max: terms.value_bytes_max };
@@ -116,8 +117,9 @@ impl<'a> Transaction<'a> {
         }
     }
 
-    /// Adds a key, by its text. Keys that are declared before the first step are acquired together. A later one is acquired if it is free;
-    /// otherwise the attempt is aborted, and the next one starts with the larger set.
+    /// Adds a key to the transaction. Keys that are declared before the first step are acquired together. A key that is
+    /// declared later is acquired only if it is free; otherwise the attempt is aborted, and the next attempt starts
+    /// with the larger set.
     ///
     /// # Errors
     /// The key is outside the caller's patterns.
@@ -136,10 +138,10 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Counts one operation for each of these keys against the quota of its namespace.
+    /// Charges one operation for each of these keys to the quota of its namespace.
     ///
     /// # Errors
-    /// A quota is used up.
+    /// A quota is exhausted.
     pub async fn charge(&self, keys: &[KeyIndex]) -> Result<(), Failure> {
         for (at, namespace) in self.keys.namespaces.iter().enumerate() {
             let count = keys.iter().filter(|key| self.keys.get(**key).namespace == at).count();
@@ -148,10 +150,10 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Applies everything that this attempt has written.
+    /// Applies all writes of this attempt.
     ///
     /// # Errors
-    /// The attempt has ended. A failure says whether a part may have been applied.
+    /// The attempt has ended. The failure reports whether some writes may have been applied.
     pub async fn commit(&mut self) -> Result<(), Abort> {
         self.prepare().await?;
         match self.method {
@@ -207,7 +209,7 @@ impl<'a> Transaction<'a> {
         self.release_all().await;
     }
 
-    /// Whether an earlier attempt has applied some of its conditional writes.
+    /// Returns whether an attempt has already applied some of its conditional writes.
     pub fn has_written(&self) -> bool {
         self.conditional.has_written()
     }
@@ -258,8 +260,9 @@ impl<'a> Transaction<'a> {
         result
     }
 
-    /// Checks that the namespaces that this attempt found missing still are, now that it holds all its other keys. A transaction in one
-    /// missing namespace needs no check, because it takes effect at the moment of its lookup.
+    /// Checks that the namespaces that this attempt found missing are still missing, now that it holds all its other
+    /// keys. A transaction in a single missing namespace needs no check, because it takes effect at the moment of its
+    /// lookup.
     pub(super) async fn confirm_missing_namespaces(&self) -> Result<(), Abort> {
         let namespaces = &self.keys.namespaces;
         if namespaces.len() == 1 || namespaces.iter().all(|namespace| namespace.id.is_some()) {

@@ -1,7 +1,8 @@
 //! The keyspace of commands that run in a router.
 //!
-//! Command functions are synchronous. When one reads something that the buffer lacks, it is interrupted, the router fetches that, and the
-//! function runs again. Its changes are applied to the buffer only once it has run to its end.
+//! Command functions are synchronous. When a command reads data that the buffer lacks, it is interrupted, the router
+//! fetches the data, and the command runs again. Its changes are applied to the buffer only after it has run to
+//! completion.
 
 use std::collections::BTreeMap;
 
@@ -25,9 +26,10 @@ use super::{
 };
 use crate::cache::Failure;
 
-/// After this many fetches of members, a structure is fetched whole.
+/// The number of partial fetches of a structure after which the whole structure is fetched.
 const PARTIAL_FETCHES_MAX: usize = 6;
-/// The most bytes that a buffer fetches. A transaction under holds also stages its buffered writes when they reach this size.
+/// The maximum number of bytes that a buffer fetches. A transaction under holds also stages its buffered writes when
+/// they reach this size.
 pub(super) const BYTES_MAX: usize = 256 << 20;
 
 /// A read that a command waits for.
@@ -39,7 +41,8 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
-    /// The reads as steps under a hold. The first one returns the owner's clock, which makes the record's expiry exact.
+    /// Returns the fetch as read steps under a hold. The first step returns the owner's clock, which makes the record's
+    /// expiry exact.
     pub(super) fn steps(&self) -> impl Iterator<Item = Step<'_>> {
         let content = match &self.need {
             Need::Meta => self.is_access.then_some(Some(Pick::Count)),
@@ -50,7 +53,7 @@ impl Fetch {
         std::iter::once(clock).chain(content.map(|pick| Step::Read { pick, is_access: self.is_access }))
     }
 
-    /// The reads as ordinary operations.
+    /// Returns the fetch as ordinary operations, for a transaction without holds.
     pub(super) fn actions(&self) -> impl Iterator<Item = Action<'_>> {
         self.steps().map(|step| match step {
             Step::Read { pick: Some(pick), .. } => Action::Pick(pick),
@@ -96,22 +99,23 @@ impl Buffer {
         if self.entries.entry(key).or_default().absorb(fetched) { Ok(()) } else { Err(Abort::Retry(contention())) }
     }
 
-    /// The version that a key had when it was read; `Some(None)` if it was missing, and `None` if it has not been read.
+    /// Returns the version that a key had when it was read: `Some(None)` if it was missing, and `None` if it has not
+    /// been read.
     pub(super) fn base(&self, key: KeyIndex) -> Option<Option<Version>> {
         self.entries.get(&key)?.base
     }
 
-    /// One write for each key that has changed.
+    /// Returns one write for each key that has changed.
     pub(super) fn writes(&self, level: FeatureLevel) -> Vec<(KeyIndex, Write)> {
         self.entries.iter().filter_map(|(key, entry)| Some((*key, entry.write(level)?))).collect()
     }
 
-    /// The names of the changes of a key.
+    /// Returns the event names of a key's changes, for the change feed.
     pub(super) fn names(&self, key: KeyIndex) -> EventNames {
         self.entries.get(&key).map(|entry| entry.names).unwrap_or_default()
     }
 
-    /// Forgets all changes, and what was fetched of the keys that are not to be kept.
+    /// Discards all changes. Fetched data is kept only for the keys for which `keeps` returns `true`.
     pub(super) fn reset(&mut self, keeps: impl Fn(KeyIndex) -> bool) {
         let Self { entries, .. } = std::mem::take(self);
         for (key, entry) in entries.into_iter().filter(|(key, _)| keeps(*key)) {
@@ -149,7 +153,8 @@ impl View<'_> {
         Error::INTERRUPTED
     }
 
-    /// Interrupts the command with `need` unless the key is missing, or `has` is true of its record.
+    /// Interrupts the command to fetch `need`, unless the key is known to be missing or its buffered record satisfies
+    /// `has`.
     fn require(
         &mut self,
         key: KeyIndex,
@@ -162,7 +167,7 @@ impl View<'_> {
         }
     }
 
-    /// The record of a key that [`View::require`] has let pass.
+    /// Returns the record of a key for which [`View::require`] has succeeded.
     fn record(&mut self, key: KeyIndex) -> Option<&mut Record> {
         self.entries.get_mut(&key)?.record.as_mut()?.as_mut()
     }
@@ -200,7 +205,8 @@ impl Keyspace for View<'_> {
         let key = self.index(key)?;
         let encoded = || Bytes::from(encode(pick).unwrap_or_default());
         let is_by_name = matches!(pick, Pick::Named(_) | Pick::Count | Pick::Nothing);
-        // The owner does not know this transaction's changes, and they shift positions.
+        // Buffered changes shift the positions of members, and the owner does not know them, so a pick by position
+        // needs the whole structure.
         let is_shifted = !is_by_name && self.entries.get(&key).is_some_and(Entry::has_member_changes);
         let has = |record: &Record| match (&record.content, pick) {
             _ if record.meta.kind != kind => true,
@@ -326,7 +332,7 @@ impl Keyspace for View<'_> {
         keys.into_iter().map(|key| self.require(key, need, has)).fold(Ok(()), Result::and)
     }
 
-    /// A router does not know whether anybody listens at the owners.
+    /// Returns `true`, because a router does not know whether the owners have change feed listeners.
     fn wants_names(&self) -> bool {
         true
     }

@@ -1,4 +1,4 @@
-//! The inputs of a transaction: commands, watched keys, and the terms of the request.
+//! The inputs of a transaction: its commands, its watched keys, and the request's caller and limits.
 
 use std::time::Duration;
 
@@ -11,30 +11,30 @@ use ringhold_rpc::Deadline;
 
 use crate::cache::Caller;
 
-/// A program takes no more commands once it has this many bytes.
+/// The size in bytes at which a program accepts no further commands.
 const PROGRAM_BYTES: usize = 4 << 20;
 
 /// A data command with its arguments. The front end has checked its arity, the caller's scopes and the length of its keys.
 #[derive(Clone, Debug)]
 pub struct Command<'a> {
-    /// Its row in the command table.
+    /// The command's entry in the command table.
     pub spec: &'static CommandSpec,
-    /// The arguments after its name.
+    /// The arguments after the command's name.
     pub args: Vec<&'a [u8]>,
-    /// The namespace of its keys.
+    /// The namespace of the command's keys.
     pub namespace: &'a str,
     /// The namespace that `COPY … DB` names, if the caller has that database.
     pub copy_namespace: Option<&'a str>,
 }
 
 impl<'a> Command<'a> {
-    /// Its keys with their namespaces.
+    /// Returns the command's keys, each with its namespace.
     pub fn keys(&self) -> impl Iterator<Item = (&'a str, &'a [u8])> {
         let namespace = |at| self.copy_namespace.filter(|_| at == 1).unwrap_or(self.namespace);
         self.spec.keys.of(&self.args).enumerate().map(move |(at, key)| (namespace(at), *key))
     }
 
-    /// Its key, if it has exactly one, so that the owner of that key can run it.
+    /// Returns the command's key if it has exactly one, in which case that key's owner can run the command.
     pub fn only_key(&self) -> Option<&'a [u8]> {
         let mut keys = self.keys();
         let first = keys.next()?;
@@ -45,7 +45,7 @@ impl<'a> Command<'a> {
 /// A key that must not have changed when a transaction runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Watched {
-    /// Its namespace.
+    /// The namespace of the key.
     pub namespace: String,
     /// The key's text.
     pub key: String,
@@ -58,9 +58,9 @@ pub struct Watched {
 pub struct Terms<'a> {
     /// The client.
     pub caller: &'a Caller,
-    /// The end of the request. A large transaction that makes progress gets more time.
+    /// The request's deadline. It is extended for a large transaction that makes progress.
     pub deadline: Deadline,
-    /// The time that one round trip may take.
+    /// The timeout of one round trip.
     pub timeout: Duration,
     /// The largest string that a command may build, in bytes.
     pub value_bytes_max: usize,
@@ -79,13 +79,13 @@ pub struct CommandProgram {
 }
 
 impl CommandProgram {
-    /// A program without commands, whose replies will be in this protocol.
+    /// Creates an empty program whose replies use `protocol`.
     pub fn new(protocol: Protocol, value_bytes_max: usize) -> Self {
         let (packed, seed) = (Vec::with_capacity(128), rand::random());
         Self { packed, commands: 0, is_write: false, is_access: false, protocol, seed, value_bytes_max }
     }
 
-    /// Whether it may take another command.
+    /// Returns whether another command may be appended.
     pub fn has_room(&self) -> bool {
         self.commands < PROGRAM_COMMANDS_MAX && self.packed.len() < PROGRAM_BYTES
     }
@@ -98,12 +98,12 @@ impl CommandProgram {
         self.is_access |= spec.is_access;
     }
 
-    /// Whether any of its commands may write.
+    /// Returns whether any of the program's commands may write.
     pub const fn is_write(&self) -> bool {
         self.is_write
     }
 
-    /// The action that runs it if the conditions hold.
+    /// Returns the action that runs the program if the conditions `when` hold.
     pub fn action(&self, when: Vec<Condition>) -> Action<'_> {
         let program = self.program();
         if self.is_write || !when.is_empty() { Action::Run { n: 0, program, when } } else { Action::Query(program) }

@@ -1,8 +1,9 @@
-//! The second phase of a commit on holds: confirming that the holds still exist, and then writing.
+//! The second phase of a commit on holds: confirming that the holds still exist, and then writing (rule S7).
 //!
-//! A failure before the first write costs only a retry, but one after it leaves a part of the transaction. So the keys that were only read
-//! are committed first, which makes a transaction with one written key all or nothing. With several written keys, those whose owner may
-//! have failed since its last response are checked in the same round trip.
+//! A failure before the first write costs only a retry, but a later failure leaves the transaction partly applied. So
+//! the keys that were only read are committed first, which makes a transaction with one written key all or nothing.
+//! With several written keys, those whose owner may have failed since its last response are checked in the same round
+//! trip.
 
 use std::time::Duration;
 
@@ -20,15 +21,16 @@ use super::{
 };
 use crate::cache::{Applied, Failure, OwnedOutcome, WhenHeld, view::View};
 
-/// A hold whose owner has not responded for this long is checked. Only an attempt that has waited for something is that slow.
+/// The time without a response from a hold's owner after which the hold is checked before the commit. Only an attempt
+/// that had to wait is this slow.
 const CHECKED_AFTER: Duration = Duration::from_millis(50);
 
 impl Transaction<'_> {
-    /// Like [`Transaction::commit`] with [`Isolation::Required`](super::Isolation::Required). Returns the version that each key has afterwards,
-    /// in the order in which the keys were first declared.
+    /// Commits the staged steps of a transaction with [`Isolation::Required`](super::Isolation::Required). Returns the
+    /// resulting version of each key, in the order in which the keys were first declared.
     ///
     /// # Errors
-    /// The attempt has ended. A failure says whether a part may have been applied.
+    /// The attempt has ended. The failure reports whether some writes may have been applied.
     pub async fn commit_holds(&mut self) -> Result<Vec<Option<Version>>, Abort> {
         self.acquire(&[]).await?;
         self.confirm_missing_namespaces().await?;
@@ -43,7 +45,7 @@ impl Transaction<'_> {
                 continue;
             }
             let ops: Vec<_> = keys.iter().map(|key| self.holds.op(*key, false, Step::Commit)).collect();
-            // Giving up now would leave a part, so a commit has its own time.
+            // Giving up now would leave the transaction partly applied, so the commit gets a fresh timeout.
             let outcomes = self.send(&ops, WhenHeld::Fail, Deadline::after(self.terms.timeout)).await;
             let mut first_failure = None;
             for (key, outcome) in keys.into_iter().zip(outcomes) {

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::cache::{Applied, Failure, OwnedOutcome, Reason, WhenHeld};
 
-/// Lets the transactions of a worker take turns on a key after a conflict, instead of all retrying at once.
+/// Per-key locks that make a worker's transactions retry one at a time after a conflict, instead of all at once.
 #[derive(Debug, Default)]
 pub(in crate::cache) struct KeyLocks(Mutex<HashMap<u64, Weak<AsyncMutex<()>>>>);
 
@@ -50,19 +50,20 @@ impl Conditional {
     }
 }
 
-/// The condition that a key still has this version, or is still missing.
+/// Returns the condition that a key still has this version, or is still missing.
 pub(super) fn as_seen(version: Option<Version>) -> Option<Condition> {
     let condition = version.map_or(Condition::Absent, |version| Condition::OneOf(vec![version]));
     Some(condition).filter(|_| !FailPoint::OverwriteUnseen.is_set())
 }
 
-/// The failure of a transaction that runs out of time because other clients keep changing a key.
+/// Returns the failure of a transaction that times out because other clients keep changing a key.
 pub(super) fn contention() -> Failure {
     Failure::not_applied(Reason::Contended)
 }
 
 impl Transaction<'_> {
-    /// Whether later attempts must see a key as the first write found it. After that write it is too late to lose a watch.
+    /// Returns whether later attempts must reuse the state in which this key was first read. That holds for written
+    /// keys, and for watched keys once any key is written, because a watch can no longer abort the transaction then.
     pub(super) fn is_pinned(&self, key: KeyIndex) -> bool {
         self.conditional.is_written(key)
             || (self.conditional.has_written() && self.watched.iter().any(|(watched, _)| *watched == key))
@@ -75,7 +76,7 @@ impl Transaction<'_> {
         }
     }
 
-    /// Reads from the owners' tables, in as many round trips as it takes.
+    /// Fetches keys without holds, in as many round trips as needed.
     pub(super) async fn fetch_directly(&mut self, fetches: &[Fetch]) -> Result<Vec<OwnedOutcome>, Abort> {
         let ops: Vec<Op<'_>> =
             fetches.iter().flat_map(|fetch| fetch.actions().map(|action| (fetch.key, action))).collect();
@@ -101,7 +102,8 @@ impl Transaction<'_> {
         outcomes
     }
 
-    /// Compares the versions of the watched keys before anything is written. Those that are written are compared again by their writes.
+    /// Checks the versions of the watched keys before anything is written. A watched key that is also written is
+    /// checked again by its write's condition.
     pub(super) async fn check_watched(&mut self) -> Result<(), Abort> {
         if !self.conditional.are_watched_checked {
             let ops: Vec<Op<'_>> = self.watched.iter().map(|(key, _)| (*key, Action::Pick(Pick::Nothing))).collect();
@@ -120,7 +122,7 @@ impl Transaction<'_> {
     /// Sends the buffered writes: first those of watched keys, then the others wave by wave.
     pub(super) async fn commit_conditionally(&mut self) -> Result<(), Abort> {
         self.check_watched().await?;
-        // A watched key may have changed between that check and the commands' read of it.
+        // A watched key may have changed between `check_watched` and the moment at which a command read it.
         let has_changed = |(key, seen): &(KeyIndex, _)| self.buffer.base(*key).is_some_and(|base| base != *seen);
         if !self.conditional.has_written() && self.watched.iter().any(has_changed) {
             return Err(Abort::WatchLost);
@@ -128,7 +130,7 @@ impl Transaction<'_> {
         let level = self.cache.dispatcher.view.load().state.level;
         let mut writes: BTreeMap<KeyIndex, Write> = self.buffer.writes(level).into_iter().collect();
         for (key, _) in self.conditional.written.iter().filter(|(key, _)| self.buffer.base(**key) == Some(None)) {
-            // An earlier attempt has created a key that this attempt does not want.
+            // An earlier attempt created this key, but the current attempt does not write it, so remove it again.
             writes.entry(*key).or_insert(Write::Remove);
         }
         if self.conditional.written.keys().any(|key| !writes.contains_key(key)) {
@@ -225,7 +227,7 @@ impl Transaction<'_> {
     }
 }
 
-/// Of two reasons to end an attempt, the one that the client must hear of.
+/// Returns the more severe of two aborts, which is the one to report to the client.
 fn worse(known: Option<Abort>, new: Abort) -> Abort {
     let rank = |abort: &Abort| match abort {
         Abort::Retry(_) => 0,

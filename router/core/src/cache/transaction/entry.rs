@@ -1,4 +1,5 @@
-//! A router's knowledge of one key during a transaction: the parts that it has fetched, and its own changes on top of them.
+//! The buffered state of one key in a transaction: the parts that the router has fetched, and the transaction's changes
+//! on top of them.
 
 use std::collections::HashMap;
 
@@ -59,7 +60,8 @@ impl Fetched {
         Ok(Self { need, found: Some((record, item.version, item.value)) })
     }
 
-    /// Forgets the record's strategy if it is the namespace's, so that a rewritten record still follows the configuration.
+    /// Clears the record's strategy if it equals the namespace's default, so that a rewritten record still follows the
+    /// configuration.
     pub(super) fn without_strategy(mut self, default: Strategy) -> Self {
         if let Some((record, ..)) = &mut self.found {
             record.strategy.take_if(|strategy| *strategy == default);
@@ -133,10 +135,10 @@ impl Record {
 pub(super) enum Change {
     /// Stores this record whole, or removes the key.
     Replace(Option<Record>),
-    /// Changes members of a structure that exists, and leaves this many.
+    /// Changes members of an existing structure. The number is the structure's resulting length.
     Members(MemberChanges, u64),
     Touch(Expiry),
-    /// Names the preceding change.
+    /// Gives the preceding change its event names.
     Name(EventNames),
 }
 
@@ -150,7 +152,7 @@ pub(super) struct Entry {
     pub(super) fetched: Vec<Fetched>,
     /// Whether a response was cut short, so that the structure has to be fetched whole.
     pub(super) needs_whole: bool,
-    /// The names of the changes, for the change feed.
+    /// The event names of the changes, for the change feed.
     pub(super) names: EventNames,
     is_replaced: bool,
     is_touched: bool,
@@ -162,7 +164,7 @@ impl Entry {
         !self.members.is_empty()
     }
 
-    /// Adds a response. Returns false if it is about another version than the earlier ones.
+    /// Adds a fetch response. Returns `false` if the key's version differs from that in earlier responses.
     pub(super) fn absorb(&mut self, fetched: Fetched) -> bool {
         let version = fetched.found.as_ref().map(|(_, version, _)| *version);
         if *self.base.get_or_insert(version) != version {
@@ -214,7 +216,7 @@ impl Entry {
         }
     }
 
-    /// The write that applies all changes, in a form that nodes of this level understand.
+    /// Returns the single write that applies all changes, in a form that nodes of this feature level support.
     pub(super) fn write(&self, level: FeatureLevel) -> Option<Write> {
         let Some(record) = self.record.as_ref()? else { return self.is_replaced.then_some(Write::Remove) };
         let (kind, ttl) = match (record.meta.kind, record.ttl) {
@@ -232,7 +234,7 @@ impl Entry {
     }
 }
 
-/// Changes the members of a record that is known whole.
+/// Applies member changes to a record, if its whole structure is buffered.
 fn edit(record: &mut Record, members: &MemberChanges) {
     record.parse();
     if let Content::Structure(structure) = &mut record.content {
@@ -241,7 +243,7 @@ fn edit(record: &mut Record, members: &MemberChanges) {
 }
 
 impl Partial {
-    /// Adds the result of a pick. `None` if it is incomplete.
+    /// Adds the result of a pick. Returns `None` if the result is incomplete.
     fn absorb(&mut self, encoded: &Bytes, result: &Bytes) -> Option<()> {
         let (pick, found) = (decode::<Pick<'_>>(encoded).ok()?, Found::read(result).ok()?);
         found.is_complete(&pick).then_some(())?;

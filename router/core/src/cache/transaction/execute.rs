@@ -1,4 +1,4 @@
-//! The way in for the Redis front end: runs commands as one transaction, by the cheapest method that works.
+//! The entry point for front ends: runs commands as one transaction, by the cheapest method that works.
 
 use ringhold_commands::Reply;
 use ringhold_model::{
@@ -12,8 +12,8 @@ use super::{Abort, Command, CommandProgram, Isolation, Terms, Transaction, Watch
 use crate::cache::{Cache, Call, Failure, One, Outcome, Reads, Reason};
 
 impl Cache {
-    /// Whether the nodes run programs and grant holds in a namespace, as far as the router knows. They still decline single keys that a backend
-    /// has.
+    /// Returns whether the nodes run programs and grant holds in a namespace, as far as the router knows. They still
+    /// decline individual keys whose value is in a backend.
     pub fn runs_programs(&self, namespace: &str) -> bool {
         let view = self.dispatcher.view.load();
         let is_in_tiers = |id| view.state.config_of(id, Backend::Memory).0.strategy.is_in_tiers();
@@ -22,10 +22,11 @@ impl Cache {
             && !is_in_tiers(view.namespace(namespace).unwrap_or_default())
     }
 
-    /// Runs commands as one transaction, and appends a reply for each. Returns false, and has written nothing, if a watched key has changed.
+    /// Runs commands as one transaction, and appends a reply for each. Returns `false`, without writing anything, if a
+    /// watched key has changed.
     ///
     /// # Errors
-    /// The failure says whether anything may have been written. Nothing is appended then.
+    /// The failure reports whether anything may have been written. No reply is appended.
     pub async fn execute(
         &self,
         terms: Terms<'_>,
@@ -57,7 +58,7 @@ impl Cache {
             }
             is_charged = true;
         }
-        // Boxed, so that commands on one key do not carry the state of a transaction.
+        // The transaction is boxed, so that its state does not enlarge the future of single-key commands.
         Box::pin(self.transact(terms, (commands, watched), is_charged, reply)).await
     }
 
@@ -96,7 +97,8 @@ impl Cache {
 }
 
 impl Failure {
-    /// Whether a node has left a program to the router, or had no room for a reply. Nothing was written.
+    /// Returns whether a node has declined the operation, either leaving a program to the router or because its
+    /// response was full. Nothing was written.
     pub fn is_declined(&self) -> bool {
         matches!(&self.reason, Reason::Refused(fault) if fault.is_declined())
     }
@@ -106,7 +108,7 @@ impl Failure {
     }
 }
 
-/// The namespace and the key, if all commands and watches are about the same one.
+/// Returns the namespace and the key, if all commands and watches use the same single key.
 fn only_key<'a>(commands: &[Command<'a>], watched: &[Watched]) -> Option<(&'a str, &'a [u8])> {
     let first = commands.first()?;
     let (namespace, key) = (first.namespace, first.only_key()?);
@@ -115,7 +117,7 @@ fn only_key<'a>(commands: &[Command<'a>], watched: &[Watched]) -> Option<(&'a st
     (commands[1..].iter().all(is_same) && watched.iter().all(is_watched)).then_some((namespace, key))
 }
 
-/// `None` if the commands are too many for one program.
+/// Packs the commands into one program, or returns `None` if they do not fit.
 fn pack(commands: &[Command<'_>], terms: &Terms<'_>, reply: &Reply) -> Option<CommandProgram> {
     let mut program = CommandProgram::new(reply.protocol, terms.value_bytes_max);
     for command in commands {

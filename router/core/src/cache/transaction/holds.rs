@@ -1,7 +1,9 @@
-//! The first phase of a commit on holds: acquiring the keys and staging steps at their owners, or releasing them.
+//! The first phase of a commit on holds: acquiring the keys and staging steps at their owners, or releasing them (rule
+//! S6).
 //!
-//! All keys are tried at once. If one is held by another transaction, this one keeps only the keys that come before it in a global order, and
-//! then waits for it. Nobody waits while holding a later key, so there is no deadlock.
+//! All keys are requested at once. If another transaction holds one of them, this transaction keeps only the keys that
+//! precede it in a global order, and then waits for it. No transaction waits while holding a later key, so there is no
+//! deadlock.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,37 +24,39 @@ use super::{
 };
 use crate::cache::{Applied, Failure, OwnedOutcome, Reason, WhenHeld};
 
-/// How long after their last renewal the router relies on its holds. The rest of their time is for the commit to arrive.
+/// How long after their last renewal the router relies on its holds. The rest of their lifetime is left for the commit
+/// to arrive.
 const RELIED_ON: Duration = Duration::from_millis(HOLD_MS - 500);
-/// Holds that are this old are renewed before the next round trip.
+/// The age at which holds are renewed before the next round trip.
 const RENEWED_AFTER: Duration = Duration::from_millis(700);
-/// After a round trip of this length, an attempt stops renewing its holds, so that a slow node cannot keep the keys of others blocked.
+/// The duration of a round trip after which an attempt stops renewing its holds, so that one slow node cannot keep keys
+/// on other nodes blocked.
 const STALLED_AFTER: Duration = Duration::from_millis(500);
 /// Without renewal, an attempt starts round trips only while its holds are younger than this, which leaves time for the commit.
 const UNRENEWED_MAX: Duration = Duration::from_millis(HOLD_MS / 2);
-/// How long the router waits for a release. A hold whose release is lost ends by itself.
+/// The timeout of a release. If the release is lost, the hold expires.
 const RELEASE_WAIT: Duration = Duration::from_secs(1);
 
 /// The holds of one attempt.
 #[derive(Debug)]
 pub(super) struct Holds {
     id: u64,
-    /// The keys that are held, or may be because a request for them was not answered.
+    /// The keys that are held, or may be held because their request got no response.
     pub(super) keys: BTreeMap<KeyIndex, Held>,
-    /// When the oldest hold was granted or renewed.
+    /// The time at which the oldest hold was granted or renewed.
     renewed_at: Instant,
     has_stalled: bool,
 }
 
-/// The router's knowledge of one hold.
+/// The router's record of one hold.
 #[derive(Debug)]
 pub(super) struct Held {
     pub(super) hash: u64,
     /// The epoch of the key's range when the hold was requested. A hold ends with its epoch.
     pub(super) epoch: Epoch,
-    /// When the owner last responded to a step on the key.
+    /// The time at which the owner last responded to a step on the key.
     pub(super) heard_at: Instant,
-    /// Whether a write may be staged.
+    /// Whether a write may have been staged on the key.
     pub(super) is_written: bool,
 }
 
@@ -71,9 +75,9 @@ impl Holds {
 }
 
 impl Transaction<'_> {
-    /// Takes steps at the owners of declared keys, in order for each key, and returns their outcomes. Nothing is visible before the commit.
-    /// This needs [`Isolation::Required`](super::Isolation::Required). A read fails with [`Fault::ReplyFull`] if the response has no room
-    /// for it; every other failure aborts the attempt.
+    /// Executes steps at the owners of declared keys, in order for each key, and returns their outcomes. Nothing is
+    /// visible before the commit. This needs [`Isolation::Required`](super::Isolation::Required). A read fails with
+    /// [`Fault::ReplyFull`] if it does not fit into the response; every other failure aborts the attempt.
     ///
     /// # Errors
     /// The attempt has ended, and nothing was written.
@@ -102,7 +106,8 @@ impl Transaction<'_> {
         Ok(outcomes)
     }
 
-    /// Acquires all declared keys that are not held yet, checks the watched ones, and takes `steps` in the same round trip.
+    /// Acquires all declared keys that are not held yet, checks the watched ones, and executes `steps` in the same
+    /// round trip.
     pub(super) async fn acquire(&mut self, steps: &[(KeyIndex, Step<'_>)]) -> Result<Vec<OwnedOutcome>, Abort> {
         if self.watched.iter().any(|(key, seen)| seen.is_some() && self.keys.namespace_id(*key).is_none()) {
             return Err(Abort::WatchLost);
@@ -160,7 +165,7 @@ impl Transaction<'_> {
         Ok(outcomes)
     }
 
-    /// The keys that are not held, in the order that all routers use.
+    /// Returns the keys that are not held yet, in the lock order that all routers use.
     fn missing_in_order(&self) -> Vec<KeyIndex> {
         if self.holds.keys.len() == self.keys.all.len() {
             return Vec::new();
@@ -207,9 +212,10 @@ impl Transaction<'_> {
         }
     }
 
-    /// Waits for a key while holding no other, so that the wait blocks nobody and may take as long as the request.
+    /// Waits for a key while holding no other, so the wait blocks no other client and may last until the request's
+    /// deadline.
     ///
-    /// The owner deducts the wait from the time of the hold, so after a long wait the hold is due for renewal at once.
+    /// The owner deducts the wait from the hold's lifetime, so after a long wait the hold is due for renewal at once.
     async fn wait_for_first(&mut self, ops: &[Op<'_>]) -> Result<Vec<OwnedOutcome>, Abort> {
         let sent_at = Instant::now();
         let outcomes = self.send(ops, WhenHeld::WaitAtOnce, self.terms.deadline).await;
@@ -218,7 +224,7 @@ impl Transaction<'_> {
         checked(ops, outcomes)
     }
 
-    /// Sends steps that must be answered while the holds last.
+    /// Sends steps whose responses must arrive before the holds expire.
     pub(super) async fn round_trip(&mut self, ops: &[Op<'_>], when_held: WhenHeld) -> Result<Vec<OwnedOutcome>, Abort> {
         let deadline = Deadline::since(self.holds.renewed_at, RELIED_ON).earlier(self.terms.deadline);
         let sent_at = Instant::now();
@@ -237,7 +243,8 @@ impl Transaction<'_> {
         if self.holds.is_empty() || age < RENEWED_AFTER {
             return Ok(());
         }
-        // The round trips of a transaction that needs several because of its size are long without any fault.
+        // A transaction that is too large for one round trip has slow round trips even on healthy nodes, so it keeps
+        // renewing.
         if self.holds.has_stalled && self.extra_round_trips.0 == 0 {
             return if age < UNRENEWED_MAX { Ok(()) } else { Err(Abort::Retry(Failure::refused(Fault::HoldLost))) };
         }
@@ -256,7 +263,7 @@ impl Transaction<'_> {
         }
     }
 
-    /// Releases everything. The next attempt has another id, so that a delayed step of this one cannot affect it.
+    /// Releases all holds. The next attempt gets a new id, so that a delayed step of this attempt cannot affect it.
     pub(super) async fn release_all(&mut self) {
         self.release(&self.holds.keys.keys().copied().collect::<Vec<_>>()).await;
         self.holds = Holds::new();
@@ -266,7 +273,7 @@ impl Transaction<'_> {
 /// The reason why a step is sent while a key is acquired.
 enum Purpose {
     Hold,
-    /// The key must have this version.
+    /// The step checks that the key has this version.
     Watch(Option<Version>),
     /// The caller's step with this index.
     Step(usize),
@@ -288,7 +295,8 @@ pub(super) fn failure_of(outcome: OwnedOutcome) -> Failure {
     }
 }
 
-/// Turns the first failed step into the end of the attempt. Staged steps change nothing, so whatever has failed was not applied.
+/// Aborts the attempt at the first failed step. Staged steps have no visible effect, so the failure is always reported
+/// as not applied.
 fn checked(ops: &[Op<'_>], outcomes: Vec<OwnedOutcome>) -> Result<Vec<OwnedOutcome>, Abort> {
     for ((_, action), outcome) in ops.iter().zip(&outcomes) {
         let OwnedOutcome::Failed(Failure { reason, applied }) = outcome else { continue };

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use ringhold_model::NamespaceId;
 
-/// The most keys of a transaction that is isolated. A larger one is atomic for each key.
+/// The maximum number of keys in an isolated transaction. A larger transaction is atomic only for each single key.
 pub const ISOLATED_KEYS_MAX: usize = 1_000;
 
 /// Identifies a key within its transaction.
@@ -12,7 +12,7 @@ pub const ISOLATED_KEYS_MAX: usize = 1_000;
 pub struct KeyIndex(pub(super) usize);
 
 impl KeyIndex {
-    /// The key's place in the order in which the keys were first declared.
+    /// Returns the key's position in the order in which the keys were first declared.
     pub const fn position(self) -> usize {
         self.0
     }
@@ -21,19 +21,20 @@ impl KeyIndex {
 #[derive(Debug)]
 pub(super) struct Namespace {
     pub(super) name: String,
-    /// `None` if it does not exist, or has not been looked up.
+    /// The namespace's id, or `None` if it does not exist or has not been looked up.
     pub(super) id: Option<NamespaceId>,
-    /// Whether an attempt has tried to store something in it, so that the next attempt has to create it.
+    /// Whether an attempt has tried to store an item in the namespace, so that the next attempt has to create it.
     pub(super) is_needed: bool,
     by_text: HashMap<Box<str>, KeyIndex>,
 }
 
 #[derive(Debug)]
 pub(super) struct Key {
-    /// The index of its namespace.
+    /// The index of the key's namespace.
     pub(super) namespace: usize,
     pub(super) text: Box<str>,
-    /// Keys are committed in waves, from 0 upwards. The source of a move comes after its destination.
+    /// The key's commit wave. Waves are committed in order from 0, and the source of a move is in a later wave than its
+    /// destination.
     pub(super) wave: u8,
 }
 
@@ -82,7 +83,8 @@ impl Keys {
         (0..self.all.len()).map(KeyIndex)
     }
 
-    /// Notes that data moves from one key to another, so that a failure between their commits cannot lose it.
+    /// Records that data moves from one key to another. The destination is then committed first, so that a failure
+    /// between the two commits cannot lose the data.
     pub(super) fn note_move(&mut self, from: KeyIndex, to: KeyIndex) {
         if from != to {
             let wave = (self.get(to).wave + 1).min(Self::WAVE_MAX);

@@ -1,5 +1,8 @@
-//! Runs the commands of an attempt. A command with one key is queued for that key's owner. Any other command runs here, on a buffer that
-//! fetches what the command reads; its writes are then queued for the owners, or stay in the buffer until the commit if all commands run here.
+//! Runs the commands of an attempt.
+//!
+//! A single-key command is queued for its key's owner. Any other command runs in the router, on a buffer that fetches
+//! what the command reads. Its writes are then queued for the owners, or stay in the buffer until the commit if all
+//! commands run in the router.
 
 use std::collections::HashMap;
 
@@ -25,7 +28,7 @@ use crate::cache::{Failure, OwnedOutcome};
 #[derive(Default)]
 struct Queue {
     work: Vec<(KeyIndex, Work)>,
-    /// The index of the last work on each key.
+    /// The index in `work` of the last entry for each key.
     last: HashMap<KeyIndex, usize>,
 }
 
@@ -33,7 +36,7 @@ enum Work {
     /// A program, with the indices of its commands.
     Run(CommandProgram, Vec<usize>),
     Write(Write),
-    /// Names the preceding write.
+    /// Gives the preceding write its event names.
     Name(EventNames),
 }
 
@@ -78,10 +81,12 @@ impl Queue {
 }
 
 impl Transaction<'_> {
-    /// Runs commands, and appends a reply for each. Their keys are declared if they have not been. They see the writes of the attempt so far.
+    /// Runs commands, and appends a reply for each. Undeclared keys are declared first. The commands see the attempt's
+    /// earlier writes.
     ///
     /// # Errors
-    /// The attempt has ended, and nothing was appended. [`Fault::ReplyFull`] means that the replies would pass the limit of `reply`.
+    /// The attempt has ended, and nothing was appended. [`Fault::ReplyFull`] means that the replies would exceed the
+    /// limit of `reply`.
     pub async fn run(&mut self, commands: &[Command<'_>], reply: &mut Reply) -> Result<(), Abort> {
         for command in commands {
             self.declare_keys_of(command).map_err(Abort::Failed)?;
@@ -136,7 +141,8 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Empties the buffer. From here on, the staged records at the owners are the only copy of its writes.
+    /// Moves the buffer's writes to the queue and empties the buffer. Later reads fetch the staged records from the
+    /// owners.
     fn queue_buffer(&mut self, queue: &mut Queue) {
         let buffer = std::mem::take(&mut self.buffer);
         for (key, write) in buffer.writes(FeatureLevel::V3) {
@@ -164,7 +170,7 @@ impl Transaction<'_> {
         Ok(())
     }
 
-    /// Fetches in one round trip what each of many commands reads first.
+    /// Fetches the data that each command reads first, for all commands in one round trip.
     async fn prefetch(&mut self, commands: &[Command<'_>], replies: &mut Replies) -> Result<(), Abort> {
         if commands.len() < 2 {
             return Ok(());
@@ -261,7 +267,8 @@ impl Transaction<'_> {
         Ok(fetched)
     }
 
-    /// Puts the outcomes of fetches into the buffer. Those that a response had no room for are fetched again when the command needs them.
+    /// Stores the outcomes of fetches in the buffer. Data that did not fit into the response is fetched again when a
+    /// command needs it.
     fn absorb(&mut self, fetches: &[Fetch], outcomes: Vec<OwnedOutcome>) -> Result<(), Abort> {
         let (mut outcomes, mut full) = (outcomes.into_iter(), Vec::new());
         for fetch in fetches {
@@ -271,7 +278,8 @@ impl Transaction<'_> {
                     let own_strategy = self.default_strategy(fetch.key);
                     self.buffer.absorb(fetch.key, fetched.without_strategy(own_strategy)).map_err(
                         |abort| match abort {
-                            // What was written cannot be computed again from the same state.
+                            // The key has changed since an earlier attempt wrote some keys, so a retry could not
+                            // recompute those writes from the same state.
                             Abort::Retry(failure) if self.is_pinned(fetch.key) => Abort::Failed(failure),
                             abort => abort,
                         },

@@ -7,13 +7,13 @@ use ringhold_rpc::Deadline;
 use super::{KeyIndex, Transaction};
 use crate::cache::{Access, Operations, Outcome, OwnedOutcome, Reads, Subject, WhenHeld, held};
 
-/// A round trip takes no more operations once it has this many, or this many bytes.
+/// The number of operations and the number of bytes at which a round trip accepts no further operations.
 const CHUNK: (usize, usize) = (4_096, 4 << 20);
 
 /// An operation on a key of the transaction.
 pub(super) type Op<'a> = (KeyIndex, Action<'a>);
 
-/// The operations of one namespace, at their places among all.
+/// The operations of one namespace. They keep their indexes, and those of other namespaces are skipped.
 struct InNamespace<'a> {
     transaction: &'a Transaction<'a>,
     namespace: usize,
@@ -60,7 +60,8 @@ impl Transaction<'_> {
         outcomes
     }
 
-    /// Gives a transaction that is too large for one round trip the time for another, if it has got further than ever before.
+    /// Extends the deadline of a large transaction for its next round trip, but only if this attempt has got further
+    /// than any earlier one.
     pub(super) fn extend_deadline(&mut self) {
         let (now, most) = &mut self.extra_round_trips;
         *now += 1;
@@ -70,7 +71,7 @@ impl Transaction<'_> {
     }
 }
 
-/// The number of leading items that make one round trip.
+/// Returns the number of leading items that fit into one round trip.
 pub(super) fn chunk_length<T>(items: &[T], bytes_of: impl Fn(&T) -> usize) -> usize {
     let mut bytes = 0;
     let fits = |item: &&T| {
@@ -81,7 +82,7 @@ pub(super) fn chunk_length<T>(items: &[T], bytes_of: impl Fn(&T) -> usize) -> us
     items.iter().take(CHUNK.0).take_while(fits).count()
 }
 
-/// Roughly the bytes that an action takes in a frame.
+/// Estimates the size of an action in a frame, in bytes.
 pub(super) fn action_bytes(action: &Action<'_>) -> usize {
     match action {
         Action::Set { record, .. } => record_bytes(record),
@@ -90,7 +91,7 @@ pub(super) fn action_bytes(action: &Action<'_>) -> usize {
     }
 }
 
-/// Roughly the bytes that a step takes in a frame.
+/// Estimates the size of a step in a frame, in bytes.
 pub(super) fn step_bytes(step: &Step<'_>) -> usize {
     match step {
         Step::Set(record) | Step::Increment { record, .. } => record_bytes(record),

@@ -1,7 +1,8 @@
-//! Refuses a transaction that can never fit, before it has evicted anything.
+//! Rejects a transaction that can never fit, before it has evicted anything.
 //!
-//! Owners evict to make room for each write as it is staged. Once an attempt is large compared with a node's limits, its writes therefore
-//! stay in the router's buffer until the commit. Their sizes are then known, and are compared with the limits before any is staged.
+//! Owners evict to make room for each write as it is staged. Once an attempt is large compared with a node's limits,
+//! its writes therefore stay in the router's buffer until the commit. Their sizes are then known, and are compared with
+//! the limits before any is staged.
 
 use std::collections::BTreeMap;
 
@@ -15,11 +16,12 @@ use ringhold_model::{
 use super::{Abort, ISOLATED_KEYS_MAX, KeyIndex, Transaction};
 use crate::cache::{Capacity, Failure, Footprint, Limit, LimitScope};
 
-/// An attempt is large if it may write more than this fraction of a limit.
+/// An attempt counts as large if it may write more than 1/64 of a limit.
 const LARGE_DIVISOR: u64 = 64;
 
 impl Transaction<'_> {
-    /// Whether writes of this many bytes, or writes to all the transaction's keys, are large compared with a node's limits.
+    /// Returns whether writes of this many bytes, or writes to all the transaction's keys, are large compared with a
+    /// node's limits.
     pub(super) fn is_large(&self, bytes: usize) -> bool {
         let view = self.cache.dispatcher.view.load();
         let is_large_for = |namespace: NamespaceId| {
@@ -34,8 +36,8 @@ impl Transaction<'_> {
         self.is_write && namespaces.any(is_large_for)
     }
 
-    /// Fails if the items that these steps leave behind would not fit at their primaries even if those were empty. Replicas are not
-    /// counted, because they take what their primaries have accepted.
+    /// Fails if the items that these steps store would not fit at their primaries even if those were empty. Replicas
+    /// are not checked, because they accept every write that their primaries have accepted.
     pub(super) fn check_fit(&self, steps: &[(KeyIndex, Step<'_>)]) -> Result<(), Abort> {
         let view = self.cache.dispatcher.view.load_full();
         for (at, namespace) in self.keys.namespaces.iter().enumerate() {

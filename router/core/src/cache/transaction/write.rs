@@ -1,4 +1,4 @@
-//! The one write that the commands in a router make of a key.
+//! The single write that combines all buffered changes to one key.
 
 use std::borrow::Cow;
 
@@ -23,12 +23,12 @@ pub(super) enum Write {
 }
 
 impl Write {
-    /// The tags in the metadata that it stores. [`Write::step`] and [`Write::action`] borrow them.
+    /// Returns the tags in the metadata that this write stores. [`Write::step`] and [`Write::action`] borrow them.
     pub(super) fn tags(&self) -> Vec<Cow<'_, str>> {
         if let Self::Put { metadata, .. } = self { known_tags(metadata.as_deref()) } else { Vec::new() }
     }
 
-    /// The write as a step of a transaction under holds.
+    /// Returns the write as a step of a transaction under holds.
     pub(super) fn step<'a>(&'a self, tags: &'a [Cow<'a, str>]) -> Step<'a> {
         match self {
             &Self::Put { kind, ref value, ref metadata, strategy, ttl } => {
@@ -41,7 +41,7 @@ impl Write {
         }
     }
 
-    /// The write as an operation that is applied if the conditions hold.
+    /// Returns the write as an operation that is applied if the conditions `when` hold.
     pub(super) fn action<'a>(&'a self, tags: &'a [Cow<'a, str>], when: Vec<Condition>) -> Action<'a> {
         match self.step(tags) {
             Step::Set(record) => Action::Set { n: 0, record: NewRecord { when, ..record } },

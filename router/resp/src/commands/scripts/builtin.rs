@@ -1,8 +1,8 @@
-//! Lua of our own for the hashes that clients call without loading their scripts.
+//! Built-in Lua implementations for the script hashes that client libraries call without loading the scripts.
 //!
-//! Routers of release `1f45d4b` know these hashes and store nothing when a client loads one of them. A client that did so goes on sending
-//! `EVALSHA`, and some clients never load a script again. Each text here has the interface of the client's script. A client that sends its
-//! own text has that run instead.
+//! Routers of release `1f45d4b` recognise these hashes and store nothing when a client loads one of them. Such a client
+//! keeps sending `EVALSHA`, and some clients never load a script again. Each script here has the same interface as the
+//! library's script. If a client sends the script's text, that text runs instead.
 
 use std::{
     collections::HashMap,
@@ -19,7 +19,8 @@ const RENEW: &str = "
     if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end
     return ARGV[2] + 0 <= 0 and 1 or redis.call('PEXPIRE', KEYS[1], ARGV[2])";
 
-/// Like [`RENEW`], but adds the remaining TTL if `ARGV[3]` is 0, and refuses a lock without a TTL.
+/// Sets the lock's TTL like [`RENEW`], but adds the remaining TTL if `ARGV[3]` is 0, and fails for a lock without a
+/// TTL.
 const EXTEND: &str = "
     local remaining = redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('PTTL', KEYS[1]) or -1
     if remaining < 0 then return 0 end
@@ -162,13 +163,13 @@ const SCRIPTS: &[(&str, &str)] = &[
     ("04907746998413a590f8f9d3fa941875bd85c6a8", TAKE_TAGS),
 ];
 
-/// Returns our script for a hash that nobody has loaded.
+/// Returns the built-in script for a hash, if there is one.
 pub(super) fn find(sha1: Sha1) -> Option<Arc<Script>> {
     static COMPILED: LazyLock<HashMap<Sha1, Arc<Script>>> = LazyLock::new(|| compile_all(SCRIPTS.iter().copied()));
     COMPILED.get(&sha1).cloned()
 }
 
-/// Compiles a table of hashes and our texts for them.
+/// Compiles a table that maps the libraries' hashes to built-in script texts.
 pub(super) fn compile_all<T: AsRef<[u8]>>(
     scripts: impl IntoIterator<Item = (&'static str, T)>,
 ) -> HashMap<Sha1, Arc<Script>> {

@@ -17,25 +17,26 @@ use crate::{
     context::Context,
 };
 
-/// The longest time for which a walk that makes progress may go on.
+/// The maximum duration of a script that walks the keyspace, even if it keeps making progress.
 const WALK_TIME_MAX: Duration = Duration::from_secs(60);
-/// The most messages of one transaction, and their most bytes. They wait in memory for the commit.
+/// The maximum number of messages that one transaction may publish, and their total size. They are buffered in memory
+/// until the commit.
 const MESSAGES_MAX: usize = 10_000;
 const MESSAGE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// The state of the calls of one transaction's scripts.
+/// The state that the `redis.call`s of one transaction's scripts share.
 pub(super) struct Calls {
     /// Whether this attempt has sent any command to the transaction.
     pub(super) has_used_keys: bool,
     /// The database that the current script has selected.
     database: usize,
-    /// The result of `TIME`, once a script has asked.
+    /// The result of `TIME` in microseconds, fixed by the first call.
     now_us: Option<u64>,
     seed: u64,
     /// The number of scripts and of calls in this attempt.
     scripts: u64,
     count: u64,
-    /// The calls that have been charged. An attempt that repeats them is free.
+    /// The number of calls that have been charged. A retry is charged only for calls beyond this number.
     charged: u64,
     /// The channels and payloads to publish after the commit.
     messages: Vec<[Bytes; 2]>,
@@ -59,7 +60,8 @@ impl Calls {
         }
     }
 
-    /// Starts the next attempt. If some keys have been written already, it must see the same time, so that it makes the same choices.
+    /// Resets the state for the next attempt. If some keys are already written, the result of `TIME` is kept, so that
+    /// the script makes the same choices.
     pub(super) fn restart(&mut self, has_written: bool) {
         let now_us = self.now_us.filter(|_| has_written);
         *self = Self { now_us, seed: self.seed, charged: self.charged, has_used_keys: has_written, ..Self::new() };
@@ -71,7 +73,8 @@ impl Calls {
         xxhash_rust::xxh3::xxh3_64_with_seed(&self.scripts.to_le_bytes(), self.seed)
     }
 
-    /// Runs a command and appends its reply, which may be an error reply. Returns whether a walk has made progress.
+    /// Runs a command and appends its reply, which may be an error reply. Returns whether the command advanced a
+    /// keyspace walk.
     pub(super) async fn run(
         &mut self,
         cx: &mut Context<'_>,
@@ -149,7 +152,8 @@ impl Calls {
         Ok(known)
     }
 
-    /// Counts a call against the rate limit and the quota of operations. The request that started the script has paid for the first call.
+    /// Charges a call to the rate limit and the operations quota. The request that started the script has paid for the
+    /// first call.
     async fn charge(&mut self, cx: &Context<'_>, known: &Known, args: &[Bytes], is_isolated: bool) -> Result<(), Stop> {
         self.count += 1;
         if self.count <= self.charged {
@@ -196,7 +200,7 @@ impl Calls {
         }
     }
 
-    /// Keeps a message for after the commit, and replies with the number of the channel's subscribers.
+    /// Buffers a message until after the commit, and replies with the number of the channel's subscribers.
     async fn defer_message(&mut self, cx: &mut Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Stop> {
         self.message_bytes += args[0].len() + args[1].len();
         if self.messages.len() >= MESSAGES_MAX || self.message_bytes > MESSAGE_BYTES_MAX {
@@ -220,13 +224,14 @@ impl Calls {
         let result = result.and_then(|()| if reply.is_full() { Err(crate::errors::REPLY_TOO_LARGE) } else { Ok(()) });
         if let Err(error) = result {
             reply.truncate(0);
-            // Clients retry after this code, but the script's earlier commands stay applied.
+            // Strip `LOADING`, after which clients retry, because the script's earlier commands stay applied.
             reply.error(&error.text().strip_prefix("LOADING ").map_or_else(|| error.clone(), Error::new));
         }
     }
 }
 
-/// Whether scripts may call a command. Those that wait, or that act on the connection or the server, are left out.
+/// Returns whether scripts may call a command. Commands that block, or that act on the connection or the server, are
+/// not allowed.
 fn is_allowed(known: &Known) -> bool {
     match known.handler {
         Handler::Data(spec) => spec.blocking.is_none(),
@@ -237,7 +242,7 @@ fn is_allowed(known: &Known) -> bool {
     }
 }
 
-/// Whether a command has removed a key, or has advanced a scan that is not over yet.
+/// Returns whether a command has removed a key, or has advanced a scan that is not finished yet.
 fn is_progress(name: &str, reply: &[u8]) -> bool {
     match name {
         "del" | "unlink" => reply.starts_with(b":") && reply != b":0\r\n",

@@ -1,4 +1,4 @@
-//! The request to run a script: finding the script, and packing it for the owner of its key.
+//! Parses a request to run a script, finds the script, and packs it for the owner of its key.
 
 use std::{borrow::Cow, sync::Arc};
 
@@ -16,7 +16,7 @@ use crate::{
 
 const NO_SCRIPT: Error = Error::of("NOSCRIPT No matching script. Please use EVAL.");
 
-/// Whether a command is `EVAL`, `EVALSHA` or one of their read-only forms.
+/// Returns whether a command is `EVAL`, `EVALSHA` or one of their read-only forms.
 pub(crate) fn is_eval(name: &str) -> bool {
     name.starts_with("eval")
 }
@@ -61,7 +61,8 @@ fn split_keys<'r>(cx: &Context<'_>, args: &'r [Bytes]) -> Result<(&'r [Bytes], &
         .split_at_checked(count)
         .ok_or(Error::of("ERR Number of keys can't be greater than number of args"))?;
     let keys = match split.0 {
-        // These scripts work without the signal list, because a waiting client also watches the lock.
+        // The caller may access only python-redis-lock's lock key, so drop the signal list. The scripts work without
+        // it, because a waiting client also checks the lock itself.
         [_, signal] if opens_only_lock(&cx.session.caller, signal) && imitations::takes_lock_signal(&args[0]) => {
             &split.0[..1]
         }
@@ -73,7 +74,7 @@ fn split_keys<'r>(cx: &Context<'_>, args: &'r [Bytes]) -> Result<(&'r [Bytes], &
     Ok((keys, split.1))
 }
 
-/// The script that runs for a hash, if the router has it without asking the cluster.
+/// Returns the script for a hash, if the router has it without asking the cluster.
 pub(super) fn cached(cx: &Context<'_>, sha1: Sha1) -> Option<Arc<Script>> {
     imitations::find(cx, sha1)
         .or_else(|| cx.front.common.scripts.pool.script(tenant(cx), sha1))
@@ -83,7 +84,7 @@ pub(super) fn cached(cx: &Context<'_>, sha1: Sha1) -> Option<Arc<Script>> {
 /// Compiles and caches a script.
 pub(super) async fn compile(cx: &Context<'_>, text: &[u8]) -> Result<Arc<Script>, Error> {
     let script = cx.front.common.scripts.pool.compile(tenant(cx), text);
-    // Compiling can take milliseconds, and a pipeline may have thousands of scripts.
+    // Yield, because compiling can take milliseconds and a pipeline may have thousands of scripts.
     tokio::task::yield_now().await;
     script
 }
@@ -105,8 +106,9 @@ impl ScriptProgram {
         let (caller, namespace) = (&cx.session.caller, cx.session.namespace());
         check_enabled(cx).ok()?;
         let split @ ([key], _) = split_keys(cx, args).ok()? else { return None };
-        // An owner checks neither scopes nor rate limits. Even a read-only script travels as a write, because only a write has the operation
-        // id that tells the next owner not to run it again.
+        // An owner checks neither scopes nor rate limits, so only unrestricted callers use this path. Even a read-only
+        // script is sent as a write, because only a write has an operation id, which keeps a new owner from running it
+        // twice.
         if caller.check(READ_WRITE, Some(namespace)).is_err() || cx.cache.is_metered(caller, namespace) {
             return None;
         }
@@ -127,7 +129,7 @@ impl ScriptProgram {
         Some((cache_key(key).ok()?, program))
     }
 
-    /// The bytes that the script's text adds to a request.
+    /// Returns the number of bytes that the script's text adds to a request.
     pub(crate) fn text_bytes(&self) -> usize {
         self.script.text().len()
     }

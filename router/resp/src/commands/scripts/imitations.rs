@@ -1,7 +1,9 @@
-//! Stand-ins for the scripts of two libraries that use lists: the moving window of limits, and python-redis-lock.
+//! Replacements for the scripts of two Python libraries that use lists: the moving window of `limits`, and
+//! python-redis-lock.
 //!
-//! These libraries work on release `1f45d4b`, which has no lists. They must go on working where lists are refused, and with the keys that
-//! that release has written. So these texts run in place of the clients' own, and use a list wherever they can.
+//! These libraries work on release `1f45d4b`, which has no lists. They must keep working where lists are not supported,
+//! and with the keys that this older release has written. So these scripts run in place of the libraries' own, and use
+//! a list wherever they can.
 
 use std::{
     collections::HashMap,
@@ -97,7 +99,8 @@ pub(super) fn find(cx: &Context<'_>, sha1: Sha1) -> Option<Arc<Script>> {
     if has_lists(cx) { COMPILED[1].get(&sha1).cloned() } else { Some(without_lists.clone()) }
 }
 
-/// Whether a script, given by its hash or its text, is one of python-redis-lock's that name the lock's signal list in `KEYS[2]`.
+/// Returns whether a script, given by its hash or its text, is one of python-redis-lock's that name the lock's signal
+/// list in `KEYS[2]`.
 pub(super) fn takes_lock_signal(script: &[u8]) -> bool {
     let sha1 = Sha1::parse(script).unwrap_or_else(|| Sha1::of(script));
     [UNLOCK_HASH, PROLONG_HASH].contains(&sha1.to_string().as_str())

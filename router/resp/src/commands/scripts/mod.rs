@@ -1,8 +1,9 @@
 //! `EVAL`, `EVALSHA` and `SCRIPT`.
 //!
-//! A cached script that declares one key travels to that key's owner in a batch, like any command (`eval`). Every other script, and one that
-//! its owner has declined, runs here (`runner` and `calls`). Loaded scripts are stored in the cluster (`store`). `builtin` and `imitations`
-//! keep the clients of an earlier release working.
+//! A cached script that declares one key is sent to that key's owner in a batch, like any command (`eval`). Every other
+//! script, and any script that its owner has declined, runs in the router (`runner`, `calls` and `slots`). Loaded
+//! scripts are stored in the cluster (`store`). `builtin` and `imitations` keep the clients of an earlier release
+//! working.
 
 mod builtin;
 mod calls;
@@ -25,7 +26,7 @@ use crate::context::Context;
 
 const COUNTED_KEYS: Keys = Keys::NONE.and_counted_at(2);
 
-/// The commands of this file.
+/// The command table entries of the scripting commands.
 pub(super) const COMMANDS: &[Command] = &[
     command("eval", -3, READ_WRITE, COUNTED_KEYS),
     command("eval_ro", -3, READ, COUNTED_KEYS),
@@ -35,16 +36,16 @@ pub(super) const COMMANDS: &[Command] = &[
     command("script", -2, Permission::Known, NO_KEYS),
 ];
 
-/// The state of scripts that all workers of a router share.
+/// The scripting state that all workers of a router share.
 #[derive(Debug, Default)]
 pub(crate) struct Scripts {
-    /// Interpreters are kept by the selected database, and compiled scripts by [`tenant`].
+    /// The Lua interpreters, keyed by the selected database, and the compiled scripts, keyed by [`tenant`].
     pool: Pool,
     slots: slots::Slots,
     copies: store::Copies,
 }
 
-/// The namespace that owns the caller's scripts. As in Redis, all databases of a client have the same scripts.
+/// Returns the namespace that owns the caller's scripts. As in Redis, all databases of a client share the same scripts.
 fn home<'a>(cx: &'a Context<'_>) -> &'a str {
     cx.session.namespace_of(0).unwrap_or_default()
 }
@@ -58,7 +59,7 @@ fn check_enabled(cx: &Context<'_>) -> Result<(), Error> {
     if cx.front.shared.options.scripts { Ok(()) } else { Err(disabled) }
 }
 
-/// The number of the caller's scripts that this router has compiled.
+/// Returns the number of the caller's scripts that this router has compiled.
 pub(super) fn cached_count(cx: &Context<'_>) -> usize {
     cx.front.common.scripts.pool.count(tenant(cx))
 }
@@ -69,13 +70,13 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
         "function" => function(args, reply),
         _ => {
             let eval = Eval::resolve(cx, name, args).await?;
-            // Boxed, so that other commands do not carry the state of a transaction.
+            // The runner is boxed, so that its state does not enlarge the future of other commands.
             Box::pin(runner::run(cx, eval, reply)).await
         }
     }
 }
 
-/// There are no functions, but tools list and flush them.
+/// Handles `FUNCTION`. Functions are not supported, but `LIST` and `FLUSH` succeed because tools send them.
 fn function(args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
     match &args[0].to_ascii_lowercase()[..] {
         b"flush" => reply.ok(),
@@ -94,7 +95,7 @@ async fn script(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(
             let check = |permission| cx.session.caller.check(permission, Some(home(cx)));
             let is_writer = check(WRITE).is_ok();
             if !is_writer {
-                // A reader loads scripts for `EVALSHA_RO`.
+                // A read-only caller may load scripts too, for use with `EVALSHA_RO`.
                 check(READ)?;
             }
             let script = eval::compile(cx, text).await?;
@@ -112,7 +113,8 @@ async fn script(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(
             }
         }
         (b"flush", modes @ ([] | [_])) if modes.iter().all(is_mode) => {
-            // Any login may send this command, but only a writer may take scripts away from other clients.
+            // Any authenticated caller may send this command, but it has an effect only with the `write` scope, because
+            // other clients share the scripts.
             if cx.session.caller.check(WRITE, Some(home(cx))).is_ok() {
                 store::clear(cx).await?;
                 pool.forget(tenant(cx));

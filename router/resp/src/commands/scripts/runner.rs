@@ -25,18 +25,19 @@ const BUDGET: Budget = Budget {
     counts_calls: false,
     // The worker serves its other connections between slices.
     slice: Duration::from_millis(1),
-    // More than fit into the time.
+    // This is more than can run within `time_max`, so the time limit normally applies first.
     instructions_max: 20_000_000,
     memory_bytes_max: 32 * MIB,
     reply_bytes_max: 32 * MIB,
 };
-/// The time and the instructions that a walk gains whenever it makes progress, so that it can delete any number of keys.
+/// The extra time and instructions that a keyspace walk is granted whenever it makes progress, so that it can delete
+/// any number of keys.
 const WALK_REWARD: (Duration, u64) = (Duration::from_micros(200), 10_000);
 
-/// A part of a transaction that has a script.
+/// One command or script of a transaction that contains scripts.
 #[derive(Debug)]
 pub(in crate::commands) enum Item<'r> {
-    /// A checked data command.
+    /// A data command whose arguments and permissions have been checked.
     Command {
         database: usize,
         spec: &'static CommandSpec,
@@ -50,7 +51,7 @@ pub(in crate::commands) enum Item<'r> {
     Refused(Error),
 }
 
-/// The end of a transaction that has not failed.
+/// The result of a transaction that has not failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::commands) enum Ending {
     Committed,

@@ -1,12 +1,12 @@
-//! Limits how many scripts run in the router at once, because each may take its whole memory budget.
+//! Limits how many scripts run in the router at once, because each may use its whole memory budget.
 
 use ringhold_commands::Error;
 use ringhold_rpc::Deadline;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
-/// The most runs of all tenants together.
+/// The maximum number of concurrent scripts over all tenants.
 const RUNS_MAX: usize = 64;
-/// The most runs of one tenant, so that it leaves room for others.
+/// The maximum number of concurrent scripts of one tenant, so that it cannot starve the others.
 const TENANT_RUNS_MAX: usize = 16;
 /// Tenants are hashed to this many queues.
 const QUEUES: usize = 256;

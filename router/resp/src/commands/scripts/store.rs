@@ -1,10 +1,11 @@
-//! The scripts that clients have loaded. Each tenant has one hash from SHA-1 to text, in the cluster's own namespace.
+//! Stores the scripts that clients have loaded. Each tenant has one hash that maps SHA-1 to text, in the cluster's
+//! internal namespace.
 //!
-//! Only a caller with the `write` scope may evict scripts from that hash. A reader adds to it while it is less than half full, and after that to
-//! a second hash, which only readers use.
+//! Only a caller with the `write` scope may evict scripts from that hash. A read-only caller adds to it while it is
+//! less than half full, and after that to a second hash, which only read-only callers write to.
 //!
-//! Routers of release `1f45d4b` store each script under a key of its own, for all tenants. Those keys are still read, and short scripts are
-//! copied there, so that a script works whichever release has loaded it.
+//! Routers of release `1f45d4b` store each script under a key of its own, for all tenants. Those keys are still read,
+//! and short scripts are copied there, so that a script works whichever release has loaded it.
 
 use std::collections::HashSet;
 
@@ -24,20 +25,21 @@ use ringhold_script::{Script, Sha1};
 use super::home;
 use crate::{context::Context, errors::unexpected};
 
-/// The most scripts in one hash.
+/// The maximum number of scripts in one hash.
 const SCRIPTS_MAX: u32 = 1_024;
-/// The most bytes of the scripts in one hash.
+/// The maximum total size of the scripts in one hash, in bytes.
 const BYTES_MAX: u64 = 4 * 1024 * 1024;
 /// The time for which scripts are kept after the last one was loaded.
 const TTL: Ttl = Ttl::Millis(30 * 24 * 60 * 60 * 1_000);
-/// The most scripts that one load evicts.
+/// The maximum number of scripts that one load evicts.
 const EVICTIONS_MAX: usize = 1_024;
 
-/// The most copies for older routers that one process makes.
+/// The maximum number of scripts that one process copies for older routers.
 const COPIES_MAX: usize = 1_024;
-/// Older routers recognise no longer script.
+/// The size of the largest script that older routers recognise, in bytes.
 const COPY_BYTES_MAX: usize = 4 * 1024;
-/// Starts a copy. Older routers skip it as a comment, and this release knows that the script belongs to some tenant's hash.
+/// The prefix of a copy. Older routers skip it as a Lua comment, and this release can tell that the script belongs to
+/// some tenant's hash.
 const COPY_MARK: &[u8] = b"-- copy\n";
 
 /// The scripts that this process has copied for older routers.
@@ -68,11 +70,11 @@ pub(super) async fn fetch(cx: &Context<'_>, sha1: Sha1) -> Result<Option<Bytes>,
     }
     let stored = read(cx, &old_key(sha1), Action::Get).await?;
     let text = stored.map(|stored| Bytes::copy_from_slice(&Value { kind: Kind::Text, stored: &stored }.bytes()));
-    // A copy has another hash than its name says.
+    // A copy's prefix changes its SHA-1, so this check keeps one tenant from finding another tenant's scripts.
     Ok(text.filter(|text| Sha1::of(text) == sha1))
 }
 
-/// Stores a script. `is_writer` says whether the caller has the `write` scope.
+/// Stores a script. `is_writer` is whether the caller has the `write` scope.
 pub(super) async fn save(cx: &Context<'_>, script: &Script, is_writer: bool) -> Result<(), Error> {
     if is_writer {
         add_and_evict(cx, &hash_key(cx), script).await?;
@@ -82,7 +84,8 @@ pub(super) async fn save(cx: &Context<'_>, script: &Script, is_writer: bool) -> 
     copy_for_older_routers(cx, script).await
 }
 
-/// Adds a script to a hash that is less than half full. Returns false if it is not, or if another client has changed it meanwhile.
+/// Adds a script to a hash if that is less than half full. Returns `false` if the hash is fuller, or if another client
+/// has changed it meanwhile.
 async fn add_if_half_empty(cx: &Context<'_>, key: &str, script: &Script) -> Result<bool, Error> {
     let (count, unchanged) = apply(cx, key, Action::Pick(Pick::Count), |outcome| match outcome {
         Outcome::Hit(item) => {
@@ -139,7 +142,8 @@ async fn copy_for_older_routers(cx: &Context<'_>, script: &Script) -> Result<(),
     Ok(())
 }
 
-/// The bytes of a hash. Nodes below feature level 3 do not report them, and then only the number of scripts is limited.
+/// Returns the size of a hash in bytes. Nodes below feature level 3 do not report it, and then only the number of
+/// scripts is limited.
 async fn size(cx: &Context<'_>, key: &str) -> Result<u64, Error> {
     let summary = read(cx, key, Action::Pick(Pick::Nothing)).await?.unwrap_or_default();
     Ok(summary.get(8..).and_then(|size| size.first_chunk()).map_or(0, |size| u64::from_le_bytes(*size)))

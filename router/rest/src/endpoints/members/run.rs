@@ -17,10 +17,11 @@ use crate::{
     rest::{self, ApiError, CallKind},
 };
 
-/// The most bytes of members that one response may hold: twice the largest structure, because members may be stored compressed.
+/// The maximum size of the members in one response, in bytes. It is twice the largest structure, because members may be
+/// stored compressed.
 const REPLY_BYTES_MAX: usize = 64 << 20;
 
-/// The key of a request, and who asks for it.
+/// The key of a request, with its namespace and caller.
 pub(super) struct Target {
     pub(super) caller: Caller,
     pub(super) namespace: String,
@@ -49,18 +50,19 @@ impl KeyCommand<'_> {
     }
 }
 
-/// Whether a command may fail while another one writes.
+/// Whether the writes of a request may have to be rolled back because another of its commands fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rollback {
-    /// It may, so the replies must be checked before the commit.
+    /// A command may fail while another writes, so the replies must be checked before the commit.
     Needed,
-    /// It cannot, so the key's owner runs and commits the commands in one round trip.
+    /// No rollback can be needed, so the key's owner runs and commits the commands in one round trip.
     NotNeeded,
 }
 
-/// Runs the commands, and returns what `respond` makes of their replies. If that is an error, nothing was written.
+/// Runs the commands, and returns the response that `respond` builds from their replies. If `respond` fails, nothing is
+/// written.
 ///
-/// The future must be polled to its end: dropping it may leave a hold on the key.
+/// The future must be polled to completion: dropping it may leave a hold on the key until the hold expires.
 pub(super) async fn run(
     api: &ApiState,
     (target, deadline): (&Target, Deadline),
@@ -79,7 +81,7 @@ pub(super) async fn run(
     let (timeout, value_bytes_max) = (options.request_timeout, options.limits.value_bytes);
     let terms = Terms { caller: &target.caller, deadline, timeout, value_bytes_max };
     let mut reply = Reply::new(Protocol::Resp2, REPLY_BYTES_MAX);
-    // Without a program, `execute` would count each command against the quota.
+    // If the commands could not run as one program, `execute` would charge each of them to the quota.
     if rollback == Rollback::NotNeeded && commands.len() <= PROGRAM_COMMANDS_MAX && api.cache.runs_programs(namespace) {
         api.cache.execute(terms, &resolved, &[], &mut reply).await.map_err(error)?;
         return respond(&replies::decode(&reply.out)?);
