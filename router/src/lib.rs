@@ -1,16 +1,17 @@
-//! Ringhold's router: it starts the workers and puts the REST and Redis front ends on their ports.
+//! Ringhold's router: starts the workers and serves the REST and Redis front ends on their ports.
 //!
-//! A router is stateless: it knows the cluster by following the replicated state, owns no data, and any number of them serve
-//! the same cluster. What it promises is partial failure that shows: an answer never hides that a part of the cluster did
-//! not contribute. It knows nothing of Raft's insides or of how nodes store things.
+//! A router is stateless. It follows the cluster state and stores no data, so any number of routers can serve the same
+//! cluster. It never hides a partial failure: a response reports when part of the cluster did not contribute. It knows
+//! neither Raft's internals nor how nodes store data.
 //!
-//! The front ends are the crates `ringhold-rest` and `ringhold-resp`. Both reach the nodes through `ringhold-router-core`.
+//! The front ends are the crates `ringhold-rest` and `ringhold-resp`. Both reach the nodes through
+//! `ringhold-router-core`.
 
 mod service;
 #[doc(hidden)]
 pub mod simulated;
 
-/// The parsers of both front ends, for tests with arbitrary bytes.
+/// The parsers of both front ends, exposed for fuzz tests.
 #[doc(hidden)]
 pub mod any_bytes {
     pub use ringhold_resp::any_bytes::commands;

@@ -1,4 +1,4 @@
-//! A router: build (bind) → run (until cancelled, then drained).
+//! The router's lifecycle: `build` binds the ports, and `run` serves until it is cancelled and then drains.
 
 use std::{io, net::SocketAddr, sync::Arc, thread, time::Duration};
 
@@ -20,32 +20,32 @@ use thiserror::Error;
 use tokio::{net::TcpListener, runtime};
 use tokio_util::sync::CancellationToken;
 
-/// Why a router could not be built.
+/// An error while building or starting a router.
 #[derive(Debug, Error)]
 pub enum BuildError {
-    /// The address cannot be bound.
+    /// A listen address cannot be bound.
     #[error("cannot listen on {address}: {source}")]
     Listen {
-        /// The address asked for.
+        /// The configured address.
         address: SocketAddr,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The certificate cannot be used.
+    /// The TLS files cannot be used.
     #[error("cannot speak TLS: {0}")]
     Tls(#[from] TlsFault),
-    /// No node was named.
+    /// No node address is configured.
     #[error("a router needs the internal address of at least one node (--nodes host:7400)")]
     NoNodes,
-    /// A thread or runtime could not be made.
+    /// A thread or runtime could not be created.
     #[error("cannot start the router's threads: {0}")]
     Threads(#[from] io::Error),
 }
 
-/// Longer than any process runs.
+/// A timeout that never expires in practice.
 const FOR_EVER: Duration = Duration::from_secs(10 * 365 * 86_400);
 
-/// What one worker listens with.
+/// The listeners of one worker.
 #[derive(Debug, Default)]
 struct Listeners {
     rest: Vec<std::net::TcpListener>,
@@ -60,11 +60,11 @@ struct Common {
     redis: Arc<ringhold_resp::Common>,
 }
 
-/// A router that listens but does not answer yet.
+/// A router whose ports are bound, but which does not serve yet.
 #[derive(Debug)]
 pub struct Router {
     options: Options,
-    /// Those of each worker.
+    /// The listeners, one entry per worker.
     listeners: Vec<Listeners>,
     address: SocketAddr,
     redis_address: Option<SocketAddr>,
@@ -73,7 +73,7 @@ pub struct Router {
 }
 
 impl Router {
-    /// Binds the ports of its fronts.
+    /// Loads the TLS files and binds the ports of the front ends.
     pub fn build(mut options: Options) -> Result<Self, BuildError> {
         if options.nodes.is_empty() {
             return Err(BuildError::NoNodes);
@@ -95,17 +95,17 @@ impl Router {
         Ok(Self { options, listeners, address, redis_address, view: ViewCell::new(), tls })
     }
 
-    /// Where the REST API is reached.
+    /// Returns the bound address of the REST API.
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// Where clients of Redis are served, if anywhere.
+    /// Returns the bound address for Redis clients, if that port is enabled.
     pub fn redis_address(&self) -> Option<SocketAddr> {
         self.redis_address
     }
 
-    /// Serves until `cancel` and for the shutdown delay after it, then drains. Blocks the calling thread.
+    /// Serves until `cancel` is triggered and the shutdown delay has passed, then drains. Blocks the calling thread.
     pub fn run(self, cancel: CancellationToken) -> Result<(), BuildError> {
         let Self { options, listeners, view, tls, .. } = self;
         let (access, writer) = options.access_log.then(AccessLog::start).transpose()?.unzip();
@@ -141,7 +141,8 @@ impl Router {
                 })
             };
             let workers = listeners.into_iter().enumerate().map(spawn).collect::<io::Result<Vec<_>>>();
-            // The view is followed for as long as requests may need it, which is until the last worker has drained.
+            // The state poll must run until the last worker has drained, because in-flight requests need a current
+            // view.
             let seeds = shared.options.nodes.clone().into();
             let callers = callers(&shared.options);
             let follow = thread::Builder::new().name("router-watch".into()).spawn_scoped(scope, || {
@@ -149,7 +150,7 @@ impl Router {
             });
             let (workers, follow) = match (workers, follow) {
                 (Ok(workers), Ok(follow)) => (workers, follow),
-                // A thread that cannot be made ends those that were.
+                // If a thread cannot be started, stop the threads that are already running.
                 (Err(error), _) | (_, Err(error)) => {
                     cancel.cancel();
                     watch_cancel.cancel();
@@ -165,7 +166,7 @@ impl Router {
             let _ = follow.join();
             outcome.map_err(BuildError::Threads)
         });
-        // The writer ends with its last sender, after the lines of the last requests.
+        // The access log's writer ends when its last handle is dropped, after writing the remaining lines.
         drop((common, shared));
         if let Some(writer) = writer {
             let _ = writer.join();
@@ -174,7 +175,7 @@ impl Router {
     }
 }
 
-/// One worker: a runtime, listeners, connections to the nodes and operation ids of its own.
+/// Runs one worker, with its own runtime, listeners, node connections and operation ids.
 fn run_worker(
     common: Common,
     (is_first, listeners): (bool, Listeners),
@@ -200,7 +201,7 @@ fn run_worker(
         let redis_front = Arc::new(Redis::new(shared.clone(), cache.clone(), common.redis));
         let api = Arc::new(Api::new(shared, cache, common.rest, router));
         let serve_rest = |listener| serve(listener, api.clone(), tls.clone(), serving, limiter.clone(), stop.clone());
-        // Pools of clients and subscribers keep their connections for as long as they live, and Redis lets them.
+        // Redis has no idle timeout by default, and connection pools and subscribers rely on that.
         let patient = ServeOptions { idle_timeout: FOR_EVER, ..serving };
         let serve_redis =
             |listener| serve(listener, redis_front.clone(), tls.clone(), patient, limiter.clone(), stop.clone());
@@ -217,7 +218,7 @@ fn run_worker(
             serving.await;
             return Ok(());
         }
-        // What one worker does for all.
+        // The first worker also runs the background tasks that the process needs only once.
         tokio::select! {
             _ = serving => {}
             () = api.note_uses() => {}
@@ -228,7 +229,7 @@ fn run_worker(
     })
 }
 
-/// Takes new certificates for as long as it is polled, where there are any.
+/// Runs a certificate reload task if there is one, and otherwise never completes.
 async fn follow(following: Option<impl Future<Output = ()>>) {
     match following {
         Some(following) => following.await,

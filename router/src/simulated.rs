@@ -1,5 +1,5 @@
-//! A router for simulations: the real cache and the real watch, on the runtime that polls them, over any network. No HTTP:
-//! calls come as values, and those of Redis' clients as text.
+//! A router for simulation tests: the real cache layer and state poll, on the caller's runtime and over any network.
+//! There is no HTTP. Operations are method calls, and Redis commands are passed as text.
 
 use std::{
     sync::{Arc, OnceLock},
@@ -26,50 +26,51 @@ pub use ringhold_router_core::cache::{Listener, Notice, Position};
 use ringhold_rpc::{Callers, CallersOptions, Connector, Deadline};
 use tokio_util::sync::CancellationToken;
 
-/// What a call came to.
+/// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// The record.
+    /// The item's value and version.
     Hit(Vec<u8>, Version),
-    /// There is none.
+    /// The key does not exist.
     Miss,
-    /// Stored under this version.
+    /// The item was stored with this version.
     Stored(Version),
-    /// Not done, because of what is there; its version if it is known.
+    /// A condition failed. Holds the item's current version, if it is known.
     Conflict(Option<Version>),
-    /// Removed, or there was nothing.
+    /// The delete succeeded. Holds whether the key existed.
     Deleted(bool),
-    /// The sum.
+    /// The counter's new value and version.
     Counted(i64, Version),
-    /// Given another time to live.
+    /// The TTL was changed, which gave the item this version.
     Touched(Version),
-    /// So many records went.
+    /// This number of records was removed.
     Removed(u64),
-    /// Whoever has the token loads what is missing; `None`: another client.
+    /// The claim's token, or `None` if another client holds the claim.
     Claimed(Option<Version>),
     /// The keys and versions of all records.
     Keys(Vec<(String, Version)>),
-    /// Surely not done, for this reason.
+    /// The operation was certainly not applied, for this reason.
     Refused(String),
-    /// Perhaps done, perhaps not.
+    /// The operation may or may not have been applied.
     Unknown(String),
 }
 
-/// One worker of a router.
+/// One worker of a simulated router.
 #[derive(Debug)]
 pub struct Client {
     view: ViewCell,
     cache: Cache,
     connector: ConnectorCell,
     backend: Backend,
-    /// Made when it is first used.
+    /// The Redis front end, which is created on first use.
     redis: OnceLock<Redis>,
 }
 
-/// The member that has the value of a key that is a structure.
+/// The name of the hash field that holds the test value, for keys that are stored as hashes.
 const CHANGING: &[u8] = b"changing";
 
-/// Whether a key's value is a member of a structure, so that writes change that alone: of every third.
+/// Returns whether a key is stored as a hash, so that its writes exercise member edits. This holds for about a third of
+/// the keys.
 fn is_structure(key: &str) -> bool {
     key.bytes().last().is_some_and(|last| last % 3 == 0)
 }
@@ -83,7 +84,7 @@ impl std::fmt::Debug for ConnectorCell {
 }
 
 impl Client {
-    /// A worker that knows nothing of the cluster yet. `router` names it, and is used by no other.
+    /// Creates a worker that has no view yet. `router` must be unique in the simulation.
     pub fn new(router: RouterId, connector: Arc<dyn Connector>) -> Self {
         let view = ViewCell::new();
         let callers = Callers::new(CallersOptions::default(), Arc::clone(&connector));
@@ -92,24 +93,24 @@ impl Client {
         Self { view, cache, connector: ConnectorCell(connector), backend: Backend::Memory, redis: OnceLock::new() }
     }
 
-    /// Follows the cluster until `cancel`, first at these addresses.
+    /// Runs the state poll until `cancel` is triggered, starting with the addresses in `seeds`.
     pub async fn watch(&self, seeds: Vec<String>, cancel: CancellationToken) {
         let callers = Callers::new(CallersOptions::default(), Arc::clone(&self.connector.0));
         cache::watch(self.view.clone(), callers, seeds.into(), cancel).await;
     }
 
-    /// What this router knows of the cluster.
+    /// Returns the cluster state of this router's current view.
     pub fn state(&self) -> ClusterState {
         self.view.load().state.clone()
     }
 
-    /// Reads.
+    /// Reads a key. With `is_strict`, only the primary may serve the read.
     pub async fn get(&self, namespace: NamespaceId, key: &str, is_strict: bool, deadline: Deadline) -> Answer {
         let reads = if is_strict { Reads::Strict } else { Reads::Fresh };
         self.point(namespace, key, Action::Get, reads, deadline).await
     }
 
-    /// Stores.
+    /// Stores a value with its tags, if the conditions `when` hold.
     pub async fn set(
         &self,
         namespace: NamespaceId,
@@ -129,7 +130,7 @@ impl Client {
                 return edited;
             }
         }
-        // There is nothing to change.
+        // The hash does not exist, or the write has conditions, so store the whole hash.
         let mut members = Vec::new();
         append(&mut members, Member { name: CHANGING, value });
         append(&mut members, Member { name: b"other", value: &[b' '; 100] });
@@ -137,7 +138,7 @@ impl Client {
         self.point(namespace, key, action, Reads::Strict, deadline).await
     }
 
-    /// Asks to be the one who loads what is missing.
+    /// Claims the right to load a missing key.
     pub async fn claim(&self, namespace: NamespaceId, key: &str, lease_ms: u64, deadline: Deadline) -> Answer {
         self.point(namespace, key, Action::Claim { n: 0, seen: None, lease_ms }, Reads::Strict, deadline).await
     }
@@ -147,13 +148,13 @@ impl Client {
         self.point(namespace, key, Action::Delete { n: 0, when: Vec::new() }, Reads::Strict, deadline).await
     }
 
-    /// Adds to a number, which begins at zero.
+    /// Adds `by` to a counter, which starts at zero.
     pub async fn increment(&self, namespace: NamespaceId, key: &str, by: i64, deadline: Deadline) -> Answer {
         let action = Action::Increment { n: 0, by, initial: 0, record: record(b"", &[], Vec::new()) };
         self.point(namespace, key, action, Reads::Strict, deadline).await
     }
 
-    /// Gives a record a time to live.
+    /// Sets the TTL of an existing record.
     pub async fn touch(&self, namespace: NamespaceId, key: &str, ttl_ms: u64, deadline: Deadline) -> Answer {
         let when = vec![Condition::Present];
         self.point(namespace, key, Action::Touch { n: 0, ttl: Ttl::Millis(ttl_ms), when }, Reads::Strict, deadline)
@@ -198,7 +199,7 @@ impl Client {
         }
     }
 
-    /// Items that all primaries count, if every node says so.
+    /// Returns the number of items over all primaries, or `None` if a node does not respond.
     pub async fn items(&self, namespace: NamespaceId, deadline: Deadline) -> Option<u64> {
         let stats = self.cache.node_stats(Some(namespace), deadline).await;
         stats.into_iter().map(|(_, stats)| Some(stats?.spaces.iter().map(|space| space.items).sum::<u64>())).sum()
@@ -209,12 +210,12 @@ impl Client {
         self.cache.changes(namespace, position)
     }
 
-    /// Changes the replicated state.
+    /// Proposes a change of the cluster state.
     pub async fn propose(&self, command: Command, deadline: Deadline) -> Result<(u64, Reply), String> {
         self.cache.propose(command, deadline).await.map_err(|failure| format!("{failure:?}"))
     }
 
-    /// Says lines to the front for clients of Redis, on a connection of their own, and hears all that comes back.
+    /// Sends Redis commands, one per line, on a new connection to the Redis front end, and returns all replies.
     pub async fn say(&self, lines: &str) -> String {
         let front = || redis_front(&self.view, &self.cache);
         exchange(self.redis.get_or_init(front), lines).await
@@ -266,7 +267,7 @@ fn answer(outcome: Outcome<'_>) -> Answer {
 }
 
 fn record<'a>(value: &'a [u8], tags: &[&'a str], when: Vec<Condition>) -> NewRecord<'a> {
-    // It lives for an hour: longer than a simulation lasts, and shorter than its wall clocks jump.
+    // The default TTL of one hour is longer than a simulation lasts, but shorter than the jumps of its wall clocks.
     NewRecord { tags: tags.to_vec(), when, ..NewRecord::new(value, Kind::String) }
 }
 

@@ -1,6 +1,6 @@
-//! What a router tells Prometheus: requests by route and status, and how long they took.
+//! The router's Prometheus metrics, mainly request counts and durations by route and status.
 //!
-//! Labels are bounded: routes are those of the calls, statuses are shown by class.
+//! Label cardinality is bounded: routes and commands come from fixed lists, and statuses are grouped by class.
 
 use std::{fmt, sync::atomic::Ordering::Relaxed, time::Duration};
 
@@ -18,32 +18,34 @@ use ringhold_rpc::tls::certificate_ends;
 
 use crate::cache::Counters;
 
-/// Content type of the text.
+/// The content type of the metrics response.
 pub const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 const INSUFFICIENT_STORAGE: u16 = 507;
 const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
-/// From 100 microseconds to about 13 seconds.
+/// The start, factor and count of the duration buckets, which range from 100 microseconds to about 13 seconds.
 const BUCKETS: (f64, f64, u16) = (0.0001, 2.0, 18);
 
 type Labels = [(&'static str, &'static str); 2];
 type Timed = [(&'static str, &'static str); 1];
 type Version = Timed;
 
-/// What became of commands of Redis' clients.
+/// The values of the `result` label of Redis commands.
 const RESULTS: [&str; 2] = ["ok", "error"];
 
-/// Counters of one router, written by all its workers.
+/// The metrics of one router, which all its workers update.
 pub struct Metrics {
-    /// The calls by the beginning of their path; the rest is counted as `other`.
+    /// The route labels. One that ends in `/` matches by prefix, and unmatched paths are counted as `other`.
     routes: Vec<&'static str>,
-    /// By route and class of status: looked up once, so that counting a request takes no lock.
+    /// The request counters by route and status class. They are resolved in advance, so that counting a request takes
+    /// no lock.
     counters: Vec<[Counter; CLASSES.len()]>,
     durations: Vec<Histogram>,
-    /// Commands of Redis' clients, by number and result; the last stands for all that are not known. Empty: they are not served.
+    /// The Redis command counters by command number and result. The last entry counts unknown commands. Empty if the
+    /// Redis port is off.
     commands: Vec<[Counter; RESULTS.len()]>,
     command_durations: Histogram,
-    /// Counted by the dispatchers.
+    /// The counters that the dispatchers update.
     pub dispatch: Counters,
     registry: Registry,
     view_index: Gauge,
@@ -60,7 +62,7 @@ impl fmt::Debug for Metrics {
 }
 
 impl Metrics {
-    /// All at zero, for calls whose paths begin with one of `routes`, or are one, and for the `commands` of Redis' clients.
+    /// Creates the metrics for these HTTP routes and Redis command names. A route that ends in `/` matches by prefix.
     pub fn new(routes: Vec<&'static str>, commands: &[&'static str]) -> Self {
         let requests = Family::<Labels, Counter>::default();
         let times = Family::<Timed, Histogram, fn() -> Histogram>::new_with_constructor(duration_histogram);
@@ -126,11 +128,11 @@ impl Metrics {
         self
     }
 
-    /// Counts one answered request with its HTTP status.
+    /// Counts one HTTP response, and records its duration if that was measured.
     #[inline]
     pub fn record(&self, path: &str, status: u16, duration: Option<Duration>) {
         let route = self.position(path);
-        // That a tenant holds all that it may is no failure of the service, which alerts are about.
+        // Count 507 as 4xx: a tenant that has reached its quota is not a server failure, and must not trigger alerts.
         let class = if status == INSUFFICIENT_STORAGE { 4 } else { status / 100 };
         let class = usize::from(class).clamp(1, CLASSES.len()) - 1;
         self.counters[route][class].inc();
@@ -139,7 +141,7 @@ impl Metrics {
         }
     }
 
-    /// Counts one command of Redis' clients; `None`: one that is not known.
+    /// Counts one Redis command. `number` is its index in the list of commands, or `None` if it is unknown.
     #[inline]
     pub fn record_command(&self, number: Option<usize>, is_ok: bool) {
         let counters = number.and_then(|number| self.commands.get(number)).or(self.commands.last());
@@ -148,27 +150,27 @@ impl Metrics {
         }
     }
 
-    /// Notes how long commands took that were done together.
+    /// Records the duration of one batch of Redis commands.
     #[inline]
     pub fn record_command_duration(&self, duration: Duration) {
         self.command_durations.observe(duration.as_secs_f64());
     }
 
-    /// The route of a path, if it is in the list.
+    /// Returns the route label that matches a path, if any.
     pub fn route_of(&self, path: &str) -> Option<&'static str> {
         self.routes.get(self.position(path)).copied()
     }
 
-    /// Position of the route of a path; the one after the last stands for all others.
+    /// Returns the index of a path's route, or the number of routes for `other`.
     fn position(&self, path: &str) -> usize {
         let is_of = |route: &&str| if route.ends_with('/') { path.starts_with(route) } else { path == *route };
         self.routes.iter().position(is_of).unwrap_or(self.routes.len())
     }
 
-    /// The text of one scrape.
+    /// Renders the metrics in the OpenMetrics text format.
     pub fn render(&self, view_index: u64, dropped_lines: u64, is_ready: bool) -> Result<String, fmt::Error> {
         self.view_index.set(view_index as i64);
-        // Counted elsewhere, and only ever more.
+        // The access log keeps this count itself. `fetch_max` keeps the counter monotonic under concurrent scrapes.
         self.dropped_lines.inner().fetch_max(dropped_lines, Relaxed);
         self.ready.set(is_ready.into());
         for (name, end) in certificate_ends() {

@@ -1,4 +1,4 @@
-//! What a router is built from.
+//! The settings of a router.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -7,74 +7,79 @@ use ringhold_rpc::tls::Tls;
 
 use crate::{cache::Authentication, connections::TlsFiles};
 
-/// Files that a router has open beside its clients' connections: those to nodes, listeners, queues.
+/// The number of file descriptors that a router needs besides its client connections: for node connections, listeners
+/// and event queues.
 const FILES_BESIDE: usize = 500;
 
-/// Settings of one router process.
+/// The settings of one router process.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Where the REST API listens; port 0 takes a free port.
+    /// The listen address of the REST API. Port 0 selects a free port.
     pub address: SocketAddr,
-    /// Whether `localhost` is meant: then it listens on the same port of `127.0.0.1` and `::1`, as far as the machine has them.
+    /// Whether the host was given as `localhost`. The router then listens on both `127.0.0.1` and `::1`, if the machine
+    /// has them.
     pub is_localhost: bool,
-    /// Where clients of Redis are served; port 0 takes a free port, `None`: nowhere.
+    /// The listen address for Redis clients, or `None` to disable the Redis port. Port 0 selects a free port.
     pub redis: Option<SocketAddr>,
-    /// `host:port` of the internal ports of any nodes of the cluster, at least one.
+    /// The RPC addresses (`host:port`) of one or more nodes of the cluster.
     pub nodes: Vec<String>,
-    /// Worker threads, each with its own runtime, listener and connections; at least 1.
+    /// The number of worker threads, at least 1. Each has its own runtime, listeners and connections.
     pub workers: usize,
-    /// Bounds of requests.
+    /// The size limits of requests.
     pub limits: Limits,
-    /// Deadline of a request; long work such as export is bounded by its steps instead.
+    /// The timeout of a request. For long-running work such as an export, it applies to each step.
     pub request_timeout: Duration,
-    /// Origins that browsers may call from; `*` allows all.
+    /// The origins that CORS allows. `*` allows all.
     pub allowed_origins: Vec<String>,
-    /// Names that browsers may call the router by, lower case, beside localhost and addresses.
+    /// The lowercase host names that browsers may use for the router, in addition to `localhost` and IP addresses.
     pub allowed_hosts: Vec<String>,
-    /// Whether all others are held to those names, too.
+    /// Whether `allowed_hosts` also applies to clients that are not browsers.
     pub strict_hosts: bool,
     /// Whether requests are logged to standard output.
     pub access_log: bool,
-    /// Successful requests that are faster than this are left out of that log.
+    /// The duration below which successful requests are left out of the access log.
     pub access_log_slow_after: Duration,
-    /// Whether `/metrics` answers.
+    /// Whether `/metrics` is served.
     pub metrics: bool,
-    /// Whether `/console` does.
+    /// Whether `/console` is served.
     pub console: bool,
     /// Whether Redis clients may run Lua scripts.
     pub scripts: bool,
     /// The version of Redis that `HELLO` and `INFO` announce.
     pub redis_version: String,
-    /// Whether latencies are measured.
+    /// Whether request latencies are measured.
     pub tracking: bool,
-    /// For how long a router that was told to stop serves on, while `/readyz` says 503, so that balancers look elsewhere.
+    /// How long a router keeps serving after it is asked to stop. `/readyz` returns 503 meanwhile, so that load
+    /// balancers stop sending traffic.
     pub shutdown_delay: Duration,
-    /// Time that requests in flight get at shutdown.
+    /// The time that in-flight requests get to finish at shutdown.
     pub grace: Duration,
-    /// Most connections, of all workers together; more wait to be accepted.
+    /// The maximum number of client connections over all workers. Further connections wait to be accepted.
     pub connections_max: usize,
-    /// Most files and connections that the system lets this process have open.
+    /// The process's limit on open file descriptors.
     pub open_files_max: usize,
-    /// What slow clients are given.
+    /// The timeouts for slow clients.
     pub patience: ClientTimeouts,
-    /// Most connections from one address, of all workers together; 0: no bound.
+    /// The maximum number of connections from one address, over all workers. 0 means unlimited.
     pub connections_per_address_max: usize,
-    /// Requests a minute of one caller, at all routers together; 0: no limit. A key may have a limit of its own.
+    /// The limit of requests per minute for each caller, over all routers. 0 means unlimited. An API key may override
+    /// it.
     pub requests_per_minute: u32,
-    /// Longest wait for the counter of a limit, which all routers share. Who cannot reach it goes on alone.
+    /// The timeout of a call to a rate limit's cluster-wide counter. After a timeout, the router enforces the limit
+    /// locally.
     pub counter_wait: Duration,
-    /// How callers are told apart; `None`: the API is open to everyone who reaches it.
+    /// The authentication settings. If `None`, every client that can connect has all permissions.
     pub authentication: Option<Authentication>,
-    /// The certificate of the API; `None`: it speaks plain HTTP.
+    /// The TLS files for client connections. If `None`, they are not encrypted.
     pub tls: Option<TlsFiles>,
-    /// The certificate that nodes are shown; `None`: they are spoken to in the clear.
+    /// The TLS configuration for connections to nodes. If `None`, they are not encrypted.
     pub inside: Option<Arc<Tls>>,
     /// The version of the program, as health, metrics and `INFO` show it.
     pub release: &'static str,
 }
 
 impl Options {
-    /// What a person should know of these settings: it shows at the start and in `/health`.
+    /// Returns warnings about risky settings, which are logged at startup and shown in `/health`.
     pub fn warnings(&self) -> Vec<String> {
         let is_open = self.authentication.is_none() && !self.address.ip().is_loopback();
         let open = || {
@@ -97,18 +102,19 @@ impl Options {
     }
 }
 
-/// How long clients may take. A slow one is closed, so that it cannot hold a connection for ever.
+/// The timeouts for clients, which keep a slow client from holding a connection indefinitely.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientTimeouts {
-    /// For the head of a request, from its first byte on, and for a new connection to begin one.
+    /// The timeout for a request's head, from its first byte. It also limits the wait for the first byte of a new
+    /// connection.
     pub head: Duration,
-    /// For the next request on a connection that has had one.
+    /// The timeout for an idle connection to start its next request.
     pub idle: Duration,
-    /// For any body, whatever its size.
+    /// The base timeout for a request's body, to which time for its size is added.
     pub body: Duration,
-    /// Slowest rate at which a larger body may arrive, in bytes a second.
+    /// The minimum rate at which a large body must arrive, in bytes per second.
     pub body_rate_min: u64,
-    /// For taking up an answer: longest time without any progress.
+    /// The timeout for a response write that makes no progress because the client does not read.
     pub write_stall: Duration,
 }
 
@@ -116,8 +122,8 @@ impl Default for ClientTimeouts {
     fn default() -> Self {
         Self {
             head: Duration::from_secs(10),
-            // Longer than balancers keep theirs (600 s at most by default): who closes first must not be the server, or a
-            // request that is just being sent is lost.
+            // This exceeds the default idle timeouts of load balancers (at most 600 s). If the server closed first, a
+            // request that is just being sent would be lost.
             idle: Duration::from_secs(620),
             body: Duration::from_secs(10),
             body_rate_min: 16 * 1024,
@@ -127,7 +133,7 @@ impl Default for ClientTimeouts {
 }
 
 impl ClientTimeouts {
-    /// Time that a client may take to send a body of `bytes`.
+    /// Returns the timeout for a request body of this many bytes.
     pub fn for_body(&self, bytes: u64) -> Duration {
         self.body + Duration::from_secs(bytes / self.body_rate_min.max(1))
     }

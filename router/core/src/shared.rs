@@ -23,7 +23,7 @@ pub struct Shared {
     pub metrics: Metrics,
     /// The access log, if it is enabled.
     pub access: Option<AccessLog>,
-    /// Cancelled once the router was told to stop; it may serve on for a while.
+    /// Cancelled when the router is asked to stop. It keeps serving for the shutdown delay after that.
     pub leaving: CancellationToken,
     /// Authenticates callers and keeps their rate limits.
     pub admission: Arc<Admission>,
@@ -44,18 +44,18 @@ impl Shared {
         Self { options, view, metrics, access, leaving, admission, started: Instant::now() }
     }
 
-    /// The time since the router started.
+    /// Returns the time since the router started.
     pub fn uptime(&self) -> Duration {
         self.started.elapsed()
     }
 
-    /// Whether the router was told to stop.
+    /// Returns whether the router has been asked to stop.
     #[inline]
     pub fn is_leaving(&self) -> bool {
         self.leaving.is_cancelled()
     }
 
-    /// Access log lines that were dropped because standard output did not keep up.
+    /// Returns the number of access log lines that were dropped because standard output did not keep up.
     pub fn access_lines_dropped(&self) -> u64 {
         self.access.as_ref().map_or(0, AccessLog::dropped)
     }

@@ -1,4 +1,4 @@
-//! Accepting connections, and handing them to who speaks their protocol.
+//! Accepts connections and hands them to a front end.
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -20,42 +20,45 @@ use super::{
     tls::Tls,
 };
 
-/// How long a refusal for asking too much is held back. Who does not listen and asks again at once would cost its neighbours
-/// more by being refused than by being served; so a connection gets ten refusals a second.
+/// The delay before a rate limit rejection is sent. A client that retries at once would otherwise cost more when
+/// rejected than when served. With this delay, a connection gets at most ten rejections per second.
 pub const REFUSAL_PAUSE: Duration = Duration::from_millis(100);
 
-/// Frees the slots and subscriptions of machines that vanished, and keeps NAT entries alive. With the nine probes of Linux, a dead peer
-/// is noticed after four minutes.
+/// The TCP keepalive settings, which free the slots and subscriptions of vanished clients and keep NAT entries alive.
+/// With Linux's nine probes, a dead peer is detected after four minutes.
 const KEEPALIVE: TcpKeepalive =
     TcpKeepalive::new().with_time(Duration::from_secs(60)).with_interval(Duration::from_secs(20));
 
-/// Two ways for bytes.
+/// A bidirectional byte stream, such as a TCP or TLS connection.
 pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static {}
 
 impl<S: AsyncRead + AsyncWrite + Unpin + Send + 'static> Stream for S {}
 
-/// Speaks a protocol of clients.
+/// A front end, which serves one client protocol.
 pub trait Front: Send + Sync + 'static {
-    /// Serves a connection from the address `peer` until it is over.
+    /// Serves a connection from `peer` until it is closed.
     fn serve<S: Stream>(&self, io: TimedIo<S>, peer: SocketAddr) -> impl Future<Output = ()> + Send;
 }
 
-/// Bounds of the connections of one worker.
+/// The timeouts of one worker's client connections.
 #[derive(Clone, Copy, Debug)]
 pub struct ServeOptions {
-    /// Time for a request's head to arrive, from its first byte on; and for a new connection to send any.
+    /// The timeout for a request's head, from its first byte. It also limits the wait for the first byte of a new
+    /// connection.
     pub head_timeout: Duration,
-    /// Time for the next request to begin.
+    /// The timeout for an idle connection to start its next request.
     pub idle_timeout: Duration,
-    /// Time for which a peer may leave an answer unread.
+    /// The timeout for a write that makes no progress because the peer does not read.
     pub write_stall: Duration,
-    /// Time that requests in flight get at shutdown.
+    /// The time that in-flight requests get to finish at shutdown.
     pub grace: Duration,
 }
 
-/// Accepts and serves until `cancel`, then lets requests in flight finish within the grace time.
+/// Accepts and serves connections until `cancel` is triggered, then lets in-flight requests finish within the grace
+/// period.
 ///
-/// With `tls`, connections are encrypted. `limiter` counts the connections of all workers; more wait to be accepted.
+/// With `tls`, connections are encrypted. `limiter` counts the connections of all workers; at its limit, new
+/// connections wait to be accepted.
 pub async fn serve<F: Front>(
     listener: TcpListener,
     front: Arc<F>,
@@ -66,7 +69,7 @@ pub async fn serve<F: Front>(
 ) {
     let mut connections = JoinSet::new();
     let mut welcome = |(stream, peer, counted): Accepted| {
-        // Those that are over.
+        // Reap the tasks of closed connections.
         while connections.try_join_next().is_some() {}
         let (front, tls) = (front.clone(), tls.clone());
         let activity = counted.activity.clone();
@@ -84,7 +87,7 @@ pub async fn serve<F: Front>(
             welcome(accepted);
         }
     }
-    // The system has made more connections meanwhile, perhaps with requests on them.
+    // Drain the listen backlog: the kernel has completed these connections, and they may already carry requests.
     for _ in 0..BACKLOG {
         let Some(accepted) = unconstrained(accept(&listener, &limiter, &cancel)).now_or_never() else { break };
         if let Some(accepted) = accepted {
@@ -99,20 +102,22 @@ pub async fn serve<F: Front>(
     }
 }
 
-/// A connection, its other end, and its place.
+/// An accepted connection, its peer's address, and its registration with the limiter.
 type Accepted = (TcpStream, SocketAddr, CountedConnection);
 
 async fn accept(listener: &TcpListener, limiter: &ConnectionLimiter, cancel: &CancellationToken) -> Option<Accepted> {
     match listener.accept().await {
         Ok((stream, peer)) => {
-            // Closed without a word: to answer costs more than to ask.
+            // A connection over its address's limit is closed without a response, which would cost the router more than
+            // the client.
             let counted = limiter.enter(peer.ip(), cancel.child_token())?;
-            // Not before: a worker that nobody calls would keep the slot from the others.
+            // Take the slot only after accepting. Otherwise an idle worker would hold a slot that other workers need.
             counted.occupy(limiter.slot().await?);
             Some((stream, peer, counted))
         }
         Err(error) => {
-            // Out of file descriptors, or the peer is gone already. The pause keeps the first from becoming a busy loop.
+            // The process is out of file descriptors, or the peer has already gone. The pause prevents a busy loop in
+            // the first case.
             tracing::warn!(%error, "could not accept a connection");
             tokio::time::sleep(Duration::from_millis(20)).await;
             None
@@ -131,12 +136,12 @@ async fn greet<F: Front>(
     let _ = SockRef::from(&stream).set_tcp_keepalive(&KEEPALIVE);
     match tls {
         None => serve_stream((stream, peer), front, options, activity).await,
-        // Apart, so that plain connections do not pay for what only this one holds.
+        // The TLS future is boxed, so that its state does not enlarge the tasks of plain connections.
         Some(tls) => Box::pin(serve_encrypted((stream, peer), front, tls, options, activity)).await,
     }
 }
 
-/// A client that does not get on with its greeting is closed as one that does not send a head.
+/// Performs the TLS handshake, limited by the same timeout as a request's head, and then serves the connection.
 async fn serve_encrypted<F: Front>(
     (stream, peer): (TcpStream, SocketAddr),
     front: &F,

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 
 /// The number of buffers. Each thread always uses the same one, so the lines of a connection stay in order.
 const BUFFERS: usize = 8;
-/// Lines are dropped while their buffer holds this much.
+/// The size of a buffer at which further lines are dropped, in bytes.
 const BUFFER_BYTES_MAX: usize = 2 << 20;
 /// The writer collects lines for this long, or until a buffer holds [`BATCH_BYTES`].
 const BATCH_WAIT: Duration = Duration::from_millis(20);
@@ -55,7 +55,7 @@ pub struct Noted<'a> {
     pub command: &'a str,
     /// The namespace that it ran in.
     pub namespace: &'a str,
-    /// Its first key.
+    /// The command's first key.
     pub key: Option<&'a str>,
     /// `OK`, or the code of the error.
     pub result: &'a str,
@@ -82,7 +82,7 @@ impl AccessLog {
         Self { slow_after, ..self }
     }
 
-    /// Whether a request is logged. A caller may ask before it prepares the line's fields.
+    /// Returns whether a request would be logged, so that a caller can skip preparing the line's fields.
     pub fn includes(&self, is_failed: bool, duration: Duration) -> bool {
         is_failed || duration >= self.slow_after
     }
@@ -136,7 +136,7 @@ impl AccessLog {
         }
     }
 
-    /// The number of lines that were dropped so far.
+    /// Returns the number of lines that were dropped so far.
     pub fn dropped(&self) -> u64 {
         self.pending.dropped.load(Ordering::Relaxed)
     }
@@ -170,7 +170,8 @@ fn truncated(text: &str) -> &str {
     &text[..text.floor_char_boundary(TEXT_BYTES_MAX)]
 }
 
-/// Runs until all handles are dropped. The first line of a buffer wakes it, and a full batch ends its wait.
+/// Runs the writer thread until all handles are dropped. The first line in a buffer wakes the thread, and a full batch
+/// ends its wait early.
 fn write_batches(pending: &Pending, wakeups: &Receiver<()>, out: &mut impl Write) {
     let mut batch = Vec::new();
     while wakeups.recv().is_ok() {

@@ -1,11 +1,12 @@
-//! What a connection is at: known to its socket, to who answers its requests, and to who needs its place.
+//! The state of one client connection, shared by its socket, its request handlers and the connection limiter.
 //!
 //! ```text
-//! new ──first byte──▶ head ──complete──▶ answering ──made──▶ sending ──out──▶ idle ──first byte──▶ head
+//! New ──first byte──▶ Head ──head complete──▶ Answering ──response built──▶ Sending ──flushed──▶ Idle ──first byte──▶ Head
 //! ```
 //!
-//! A server that closes an idle connection may do so just when a request is on its way, which is lost then. So who is told to leave
-//! does it with the next answer, which says that it is the last, or after nothing was asked for [`LAST_CALL`].
+//! If a server closes an idle connection just as a request is being sent, that request is lost. So a connection that is
+//! asked to close does so after its next response, which announces the close, or after it has been idle for
+//! [`LAST_CALL`].
 
 use std::{
     net::IpAddr,
@@ -23,36 +24,38 @@ use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 use super::connection_limiter::ConnectionLimiter;
 use crate::cache::Tenant;
 
-/// For how long nothing may have been asked on a connection that is closed although its client keeps it. Who asks more often hears of
-/// the end with an answer.
+/// How long a connection must have been idle before the router closes it without notice. A more active client learns of
+/// the close from a response.
 pub(crate) const LAST_CALL: Duration = Duration::from_secs(1);
 
-/// One connection; written by its own task, but for the end, which others may ask for.
+/// The state of one connection. Only the connection's own task changes it, but other tasks may ask the connection to
+/// close.
 #[derive(Debug)]
 pub struct Activity {
     phase: Mutex<Phase>,
     leave: CancellationToken,
-    /// A subscriber is in use however long it sends nothing.
+    /// Whether the client has pub/sub subscriptions. A subscriber never counts as idle, however long it sends nothing.
     is_subscriber: AtomicBool,
     /// The limiter that counts the connection, and its number there.
     place: Option<(ConnectionLimiter, u64)>,
-    /// The tenant that the limiter counts it for; kept here so that most requests do not take the limiter's lock.
+    /// The tenant that the limiter counts the connection for. It is cached here, so that most requests do not take the
+    /// limiter's lock.
     tenant: Mutex<Option<Tenant>>,
     task: OnceLock<AbortHandle>,
 }
 
-/// Where a connection stands, and since when.
+/// The phase of a connection. A phase that can time out holds the time at which it began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// Nothing has come yet.
+    /// No byte has been received yet.
     New(Instant),
-    /// A part of a head has come.
+    /// Part of a request's head has been received.
     Head(Instant),
-    /// A request is answered; until all of the answer is made.
+    /// A request is being handled, and its response is not complete yet.
     Answering,
-    /// A part of the answer may not be out yet.
+    /// The response is complete, but may not have been flushed yet.
     Sending,
-    /// Nothing has come since the last answer.
+    /// No byte has been received since the last response.
     Idle(Instant),
 }
 
@@ -61,16 +64,16 @@ pub enum Phase {
 pub struct Peer {
     /// The client's IP address.
     pub address: IpAddr,
-    /// The state of its connection.
+    /// The state of the client's connection.
     pub activity: Arc<Activity>,
 }
 
-/// A request is being answered until this is dropped.
+/// A guard that keeps the connection in [`Phase::Answering`] until it is dropped.
 #[derive(Debug)]
 pub struct Answering(Arc<Activity>);
 
 impl Activity {
-    /// A connection that begins now. It is to leave when `leave` is cancelled.
+    /// Creates the state of a new connection. Cancelling `leave` asks the connection to close.
     pub fn begin(leave: CancellationToken) -> Arc<Self> {
         Self::counted(leave, None)
     }
@@ -81,7 +84,7 @@ impl Activity {
         Arc::new(Self { phase: Mutex::new(Phase::New(Instant::now())), leave, is_subscriber, place, tenant, task })
     }
 
-    /// Whether [`Self::assign`] has nothing to do for this tenant.
+    /// Returns whether [`Self::assign`] would have nothing to do for this tenant.
     #[inline]
     pub fn is_assigned(&self, tenant: Option<Tenant>) -> bool {
         tenant.is_none() || self.place.is_none() || *self.tenant.lock() == tenant
@@ -102,7 +105,7 @@ impl Activity {
         self.is_subscriber.store(is_subscriber, Relaxed);
     }
 
-    /// Notes the task that serves the connection.
+    /// Records the task that serves the connection.
     #[inline]
     pub(super) fn runs_in(&self, task: AbortHandle) {
         let _ = self.task.set(task);
@@ -114,7 +117,7 @@ impl Activity {
         self.task.get().inspect(|task| task.abort());
     }
 
-    /// The connection's current phase.
+    /// Returns the connection's current phase.
     #[inline]
     pub fn phase(&self) -> Phase {
         *self.phase.lock()
@@ -126,7 +129,7 @@ impl Activity {
         *self.phase.lock() = phase;
     }
 
-    /// Bytes have come.
+    /// Records that bytes have been received, which starts a request's head if the connection was new or idle.
     #[inline]
     pub fn heard(&self) {
         let mut phase = self.phase.lock();
@@ -135,14 +138,14 @@ impl Activity {
         }
     }
 
-    /// A head is complete.
+    /// Records that a request's head is complete. The returned guard marks the request as being handled.
     #[inline]
     pub fn answer(self: &Arc<Self>) -> Answering {
         self.enter(Phase::Answering);
         Answering(self.clone())
     }
 
-    /// Nothing waits to leave.
+    /// Records that all output has been flushed.
     #[inline]
     pub fn sent(&self) {
         let mut phase = self.phase.lock();
@@ -151,31 +154,32 @@ impl Activity {
         }
     }
 
-    /// Has it end as soon as nothing is lost by that.
+    /// Asks the connection to close as soon as no request would be lost.
     #[inline]
     pub fn leave(&self) {
         self.leave.cancel();
     }
 
-    /// Whether the connection was asked to close.
+    /// Returns whether the connection was asked to close.
     #[inline]
     pub fn is_leaving(&self) -> bool {
         self.leave.is_cancelled()
     }
 
-    /// Ready when it is to leave.
+    /// Returns a future that completes when the connection is asked to close.
     #[inline]
     pub fn told_to_leave(&self) -> WaitForCancellationFutureOwned {
         self.leave.clone().cancelled_owned()
     }
 
-    /// Waits until it should have left.
+    /// Completes [`LAST_CALL`] after the connection is asked to close.
     pub(crate) async fn last_call(&self) {
         self.leave.cancelled().await;
         tokio::time::sleep(LAST_CALL).await;
     }
 
-    /// Since when nothing has been asked on it; `None`: something is, it has subscriptions, or it leaves already.
+    /// Returns the time since which the connection has been idle. Returns `None` if it is new, busy, a subscriber or
+    /// already closing.
     #[inline]
     pub(crate) fn idle_since(&self) -> Option<Instant> {
         match self.phase() {

@@ -1,4 +1,4 @@
-//! The connection slots of each tenant, counted in one scan that all waiting connections share.
+//! Counts the connection slots of each tenant, in one scan that all waiting connections share.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -13,12 +13,12 @@ use super::{
 };
 use crate::cache::Tenant;
 
-/// How long a census is trusted when it finds that no connection has to give way.
+/// How long a census is reused after it has found no connection to evict.
 const VALID_FOR: Duration = Duration::from_millis(100);
 
-/// The connection that gives way.
+/// The connection to evict.
 pub(super) enum Victim {
-    /// One of this tenant; `None`: one without a credential.
+    /// Any connection of this tenant, where `None` stands for unauthenticated connections.
     Of(Option<Tenant>),
     /// The idle connection with this number.
     Idle(u64),
@@ -30,7 +30,7 @@ pub(super) struct Census {
     taken_at: Instant,
     groups: HashMap<Option<u64>, Group>,
     largest_group: Option<u64>,
-    /// For each size of a group, the connection that has been idle longest. Those without a credential are listed under `usize::MAX`.
+    /// The longest-idle connection for each group size. Unauthenticated connections are listed under `usize::MAX`.
     idle: BTreeMap<usize, (Instant, u64)>,
 }
 
@@ -72,11 +72,14 @@ impl Census {
         self.taken_at.elapsed() < VALID_FOR
     }
 
-    /// The connection that gives way to one of `tenant`: one of the largest group if that has at least two more than the tenant's; else one
-    /// of the largest credential in the tenant's own group, by the same rule; else an idle one, but not of a smaller group.
+    /// Chooses the connection to evict for a new connection of `tenant`. The first rule that applies wins:
+    /// 1. A connection of the largest group, if that group has at least two more than the tenant's group.
+    /// 2. A connection of the largest credential in the tenant's own group, if it has at least two more than the
+    ///    tenant.
+    /// 3. The longest-idle connection of any group that is not smaller than the tenant's.
     ///
     /// # Errors
-    /// No connection has to give way; the time after which one may have to.
+    /// No connection can be evicted now. The error is the time after which to try again.
     pub(super) fn victim(&self, tenant: Tenant) -> Result<Victim, Duration> {
         let own = self.groups.get(&Some(tenant.group));
         let own_size = own.map_or(0, |own| own.size);

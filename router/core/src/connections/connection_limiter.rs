@@ -1,8 +1,9 @@
-//! Bounds the connections of all workers and of each address, and shares the slots among tenants.
+//! Limits the connections of all workers and of each address, and shares the slots fairly among tenants.
 //!
-//! Any tenant may use every slot. When all are taken, idle connections make room for new ones, and the tenant with the most connections
-//! makes room for those with fewer. A connection's tenant is known only once it shows a credential, so with authentication on, a full
-//! router still accepts a few connections into an overflow, where they can log in and then get a regular slot or wait for one.
+//! Any tenant may use every slot. When all are taken, idle connections are closed for new ones, and the tenant with the
+//! most connections gives up slots to those with fewer. A connection's tenant is known only once it presents a
+//! credential. So with authentication on, a full router still accepts a few connections into overflow slots, where they
+//! can log in and then get a regular slot or wait for one.
 
 use std::{net::IpAddr, pin::pin, sync::Arc, time::Duration};
 
@@ -16,24 +17,27 @@ use super::{
 };
 use crate::cache::{Tenant, network_of};
 
-/// Time for an idle connection to leave before another one is asked to: a request may have come on it meanwhile.
+/// The time that an idle connection gets to close before another is asked to. The first may have just received a
+/// request and stay open longer.
 const LEAVE_WAIT: Duration = Duration::from_millis(100);
-/// Connections beyond the limit, with authentication on. They fit into the files that a router keeps spare.
+/// The number of connections that are accepted beyond the limit if authentication is on. They fit into the router's
+/// spare file descriptors.
 const OVERFLOW_SLOTS: usize = 256;
 
-/// Counts connections; cheap to clone.
+/// Counts and limits client connections. Clones share the same counts.
 #[derive(Clone, Debug)]
 pub struct ConnectionLimiter {
     slots: Arc<Semaphore>,
-    /// `None`: callers are not told apart, so there is nothing to share.
+    /// The overflow slots, or `None` if authentication is off and there are no tenants.
     overflow: Option<Arc<Semaphore>>,
-    /// Most of one address; 0: no bound.
+    /// The maximum number of connections per address. 0 means unlimited.
     max: usize,
-    /// Taken when a connection begins, ends or changes its tenant, not for every request.
+    /// The open connections. The lock is taken when a connection opens, closes or changes its tenant, not for every
+    /// request.
     places: Arc<Mutex<Places>>,
 }
 
-/// A connection that counts until it is dropped.
+/// A guard that counts a connection against the limits until it is dropped.
 #[derive(Debug)]
 pub(super) struct CountedConnection {
     limiter: ConnectionLimiter,
@@ -42,19 +46,19 @@ pub(super) struct CountedConnection {
 }
 
 impl ConnectionLimiter {
-    /// At most `total` connections, and at most `max` of one address; 0: as many as there may be in all.
+    /// Creates a limiter for `total` connections, and `max` per address. If `max` is 0, only the total is limited.
     pub fn new(total: usize, max: usize) -> Self {
         let slots = Arc::new(Semaphore::new(total.min(Semaphore::MAX_PERMITS)));
         Self { slots, overflow: None, max, places: Arc::default() }
     }
 
-    /// Shares the slots among tenants if callers are told apart.
+    /// Enables fair sharing among tenants if `has_tenants` is set, which requires authentication.
     pub fn with_tenants(self, has_tenants: bool) -> Self {
         Self { overflow: has_tenants.then(|| Arc::new(Semaphore::new(OVERFLOW_SLOTS))), ..self }
     }
 
-    /// Waits until one more connection may be accepted, and makes room meanwhile: in the overflow, or without one by telling the
-    /// connection that has been idle longest to leave.
+    /// Waits for a free slot, and meanwhile tries to free one. With overflow slots, it closes the oldest overflow
+    /// connection. Without them, it asks the longest-idle connection to close.
     pub(super) async fn slot(&self) -> Option<Slot> {
         let mut slot = pin!(async {
             let overflow = async { self.overflow.clone()?.acquire_owned().await.ok() };
@@ -75,8 +79,9 @@ impl ConnectionLimiter {
         }
     }
 
-    /// Counts one more connection, which is to leave when `leave` is cancelled. `None`: the address has all that it may have, and
-    /// uses them. An idle one of its own makes room, and may count for a moment yet.
+    /// Registers a connection, which is asked to close when `leave` is cancelled. If the address is at its limit, its
+    /// longest-idle connection is asked to close, and may still count briefly. Returns `None` if it has no such
+    /// connection.
     pub(super) fn enter(&self, address: IpAddr, leave: CancellationToken) -> Option<CountedConnection> {
         let address = network_of(address);
         let mut places = self.places.lock();
@@ -174,7 +179,7 @@ mod tests {
         assert!(counted.iter().all(Option::is_some));
     }
 
-    /// A request was answered on it.
+    /// Simulates one complete request on the connection.
     fn use_once(activity: &Arc<Activity>) {
         drop(activity.answer());
         activity.sent();

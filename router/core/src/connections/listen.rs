@@ -1,4 +1,4 @@
-//! One listener a worker on the same port, so that the kernel spreads connections over the workers.
+//! Binds one listener per worker to the same port, so that the kernel spreads connections over the workers.
 
 use std::{
     io,
@@ -7,15 +7,16 @@ use std::{
 
 use socket2::{Domain, Protocol, Socket, Type};
 
-/// Connections that may wait to be accepted, per listener.
+/// The number of connections that may wait to be accepted, per listener.
 pub(super) const BACKLOG: i32 = 1_024;
 
-/// Binds `count` listeners to `address`; port 0 takes a free port, the same for all.
+/// Binds `count` listeners to `address`. Port 0 selects one free port for all of them.
 ///
-/// `SO_REUSEPORT` would let two routers share a port by accident, so a plain bind comes first and fails if the port is taken.
+/// `SO_REUSEPORT` would let two routers share a port by accident, so a plain bind comes first and fails if the port is
+/// taken.
 ///
 /// # Errors
-/// What binding says, `AddrInUse` above all.
+/// Binding failed, most often with `AddrInUse`.
 pub fn listen(address: SocketAddr, count: usize) -> io::Result<(Vec<TcpListener>, SocketAddr)> {
     // The probe does not listen. A child process that is started at this moment inherits it briefly, and would keep the port taken.
     let probe = bind(address, false)?;
@@ -29,8 +30,9 @@ pub fn listen(address: SocketAddr, count: usize) -> io::Result<(Vec<TcpListener>
     Ok(((0..count).map(listener).collect::<io::Result<_>>()?, address))
 }
 
-/// The same of the other address that `localhost` stands for: some clients try `127.0.0.1` first, and some `::1`. None where the
-/// machine has only one of them. A port that somebody else has there is no reason not to start, but clients may reach the wrong one.
+/// Binds `count` listeners to the same port on the other loopback address, because some clients resolve `localhost` to
+/// `127.0.0.1` and others to `::1`. Returns no listeners if the machine lacks that address, or, with a warning, if
+/// another program uses the port there.
 pub fn listen_beside(address: SocketAddr, count: usize) -> Vec<TcpListener> {
     let other = match address.ip() {
         IpAddr::V4(_) => IpAddr::V6(Ipv6Addr::LOCALHOST),

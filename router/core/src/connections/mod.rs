@@ -1,7 +1,8 @@
-//! What all fronts have in common below their protocols: listeners, TLS, bounds on connections and on the patience with them, drain at the
-//! end, and the access log.
+//! Client connection handling that all front ends share: listeners, TLS, connection limits, timeouts, graceful shutdown
+//! and the access log.
 //!
-//! Reading order: `listen` → `accept` → `connection_limiter`, `places` and `activity` → `timed_io` → `tls` → `access_log`.
+//! Reading order: `listen` → `accept` → `connection_limiter`, `places`, `census` and `activity` → `timed_io` → `tls` →
+//! `access_log`.
 
 mod accept;
 mod access_log;

@@ -1,4 +1,4 @@
-//! The open connections of a router, and which of them gives way when all slots are taken.
+//! The table of a router's open connections, and the choice of which to close when all slots are taken.
 
 use std::{collections::HashMap, net::IpAddr, sync::Arc, time::Duration};
 
@@ -14,7 +14,8 @@ use crate::cache::Tenant;
 #[derive(Debug)]
 pub(super) struct Slot {
     pub(super) _permit: OwnedSemaphorePermit,
-    /// The connection is beyond the router's limit: it has yet to get a regular slot, or has lost its own and is leaving.
+    /// Whether the connection is beyond the router's limit: it has not got a regular slot yet, or has lost its slot and
+    /// is closing.
     pub(super) is_overflow: bool,
 }
 
@@ -22,24 +23,25 @@ pub(super) struct Slot {
 pub(super) struct Place {
     pub(super) address: IpAddr,
     pub(super) activity: Arc<Activity>,
-    /// `None` until it has shown a valid credential.
+    /// The connection's tenant, or `None` until it has presented a valid credential.
     pub(super) tenant: Option<Tenant>,
-    /// `None` while it is being accepted.
+    /// The connection's slot, or `None` while it is being accepted.
     pub(super) slot: Option<Slot>,
-    /// When it got its slot.
+    /// The time at which the connection got its slot.
     pub(super) since: Instant,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Places {
-    /// Number of the next connection.
+    /// The number for the next connection.
     pub(super) next: u64,
     pub(super) open: HashMap<u64, Place>,
-    /// Addresses, or networks of version 6, with at least one connection, so never more than there are connections.
+    /// The number of connections per IPv4 address or IPv6 network. Entries are removed at zero, so the map never
+    /// outgrows `open`.
     pub(super) counts: HashMap<IpAddr, usize>,
-    /// The last census, if it found no connection to give way.
+    /// The last census, if it found no connection to evict.
     census: Option<Census>,
-    /// How often all connections were counted.
+    /// The number of censuses taken.
     #[cfg(test)]
     pub(super) scans: usize,
 }
@@ -58,20 +60,21 @@ impl Places {
         std::mem::replace(&mut place.slot, slot)
     }
 
-    /// Tells the connection that has been idle longest to leave, of all or of one address.
+    /// Asks the longest-idle connection to close. If an address is given, only its connections are considered.
     ///
     /// # Errors
-    /// None has been idle for long enough; the time after which one may have been.
+    /// No connection has been idle for long enough. The error is the time after which to try again.
     pub(super) fn make_room(&self, of: Option<IpAddr>) -> Result<(), Duration> {
         let number = self.longest_idle(|place| of.is_none_or(|of| of == place.address))?;
         self.open[&number].activity.leave();
         Ok(())
     }
 
-    /// Gives a connection in the overflow the regular slot of another one, which takes its place there and is told to leave.
+    /// Moves an overflow connection into the regular slot of an evicted connection, which gets the overflow slot and is
+    /// asked to close.
     ///
     /// # Errors
-    /// No connection has to give way; the time after which one may have to.
+    /// No connection can be evicted now. The error is the time after which to try again.
     pub(super) fn displace(&mut self, number: u64, tenant: Tenant) -> Result<(), Duration> {
         let victim = self.victim(tenant)?;
         self.open[&victim].activity.leave();
@@ -81,21 +84,23 @@ impl Places {
         Ok(())
     }
 
-    /// Closes the connection that has been in the overflow longest.
+    /// Closes the connection that has been in an overflow slot longest.
     ///
     /// # Errors
-    /// Each has had less than [`LAST_CALL`] to log in or to leave; the time until the first one has had that.
+    /// Every overflow connection has had less than [`LAST_CALL`] to log in or close. The error is the time after which
+    /// to try again.
     pub(super) fn close_overflow(&mut self) -> Result<(), Duration> {
         let overflow = self.open.values_mut().filter(|place| place.slot.as_ref().is_some_and(|slot| slot.is_overflow));
         let oldest = overflow.min_by_key(|place| place.since).ok_or(LAST_CALL)?;
         check_last_call(oldest.since)?;
         oldest.activity.abort();
-        // Another worker that needs room picks the next one.
+        // Reset the time, so that another worker that needs a slot picks a different connection.
         oldest.since = Instant::now();
         Ok(())
     }
 
-    /// The connection that gives way to one of `tenant`. A recent census is enough to find that none does, but not to close one.
+    /// Chooses the connection to evict for `tenant`. A cached census suffices to find that there is none, but an
+    /// eviction needs a fresh one.
     fn victim(&mut self, tenant: Tenant) -> Result<u64, Duration> {
         if self.census.as_ref().is_some_and(|census| census.is_recent() && census.victim(tenant).is_err()) {
             return Err(Duration::ZERO);
@@ -110,7 +115,7 @@ impl Places {
             Victim::Idle(number) => Ok(number),
             Victim::Of(largest) => {
                 let own = self.open.iter().filter(|(_, place)| place.has_regular_slot() && place.tenant == largest);
-                // The one idle longest, or else the newest.
+                // Prefer the longest-idle connection, and otherwise the newest.
                 let order =
                     |(number, place): &(&u64, &Place)| (place.activity.idle_since().map(std::cmp::Reverse), **number);
                 own.max_by_key(order).map(|(number, _)| *number).ok_or(LAST_CALL)
@@ -126,7 +131,7 @@ impl Places {
     }
 }
 
-/// Fails with the remaining time unless [`LAST_CALL`] has passed.
+/// Fails with the remaining time unless [`LAST_CALL`] has passed since `since`.
 pub(super) fn check_last_call(since: Instant) -> Result<(), Duration> {
     let early = (since + LAST_CALL).saturating_duration_since(Instant::now());
     if early.is_zero() { Ok(()) } else { Err(early) }

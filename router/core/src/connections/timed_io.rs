@@ -1,6 +1,8 @@
-//! A socket on which a slow peer cannot stay for ever: one that does not read its answer, does not get on with the head of a request
-//! that it began, or asks for nothing. (Bodies have deadlines where they are read.) And whose last answer is not lost to a peer that
-//! still sends: a socket that is closed with unread bytes is reset, and the reset overtakes the answer.
+//! A socket wrapper that enforces timeouts on a peer that does not read its response, does not finish a request's head,
+//! or stays idle. Request bodies have their own deadlines where they are read.
+//!
+//! It also implements a lingering close. Closing a socket with unread input sends a TCP reset, which can make the peer
+//! discard the last response, so remaining input is drained first.
 
 use std::{
     future::Future,
@@ -26,30 +28,31 @@ use super::{
 
 /// The unit in which bodies are read, in bytes.
 pub const BUFFER_BYTES: usize = 64 * 1024;
-/// Longest time for which what a peer still sends is read and thrown away after the last answer.
+/// The longest time for which input is drained after the last response.
 const LINGER: Duration = Duration::from_secs(2);
-/// Bytes thrown away in one go.
+/// The size of the buffer into which input is drained, in bytes.
 const LINGER_BYTES: usize = 16 * 1024;
-/// Room for reading, at least: a head and a small body.
+/// The minimum growth of the read buffer in bytes, which is enough for a head and a small body.
 const ROOM_BYTES: usize = 8 * 1024;
 
-/// Fails a write that makes no progress, and a read when a head is not complete in time; ends when nothing is asked.
+/// A stream with timeouts. A stalled write or an incomplete head fails with `TimedOut`, and an idle timeout appears as
+/// the end of the stream.
 pub struct TimedIo<S> {
     stream: S,
-    /// What has come and was not taken yet.
+    /// The bytes that have been received but not consumed yet.
     pub inbox: BytesMut,
     /// The state of the connection.
     pub activity: Arc<Activity>,
     options: ServeOptions,
-    /// Wakes a connection on which nothing is asked when it is to leave.
+    /// Wakes an idle connection when it is asked to close.
     leave: Pin<Box<WaitForCancellationFutureOwned>>,
-    /// Runs while something of the peer is waited for; mostly it is set to an earlier wait than that of now.
+    /// The timer for read timeouts. It is reset lazily, so its deadline is often earlier than the current timeout.
     reading: Option<Pin<Box<Sleep>>>,
-    /// Runs while a write waits for the peer.
+    /// The timer for a blocked write.
     waiting: Option<Pin<Box<Sleep>>>,
-    /// Runs once the last answer is out.
+    /// The timer for the lingering close.
     lingering: Option<Pin<Box<Sleep>>>,
-    /// Nothing was asked for so long that nothing is expected any more.
+    /// Whether the connection has timed out while idle, in which case there is no input to drain.
     is_over: bool,
 }
 
@@ -61,13 +64,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
         Self { stream, inbox, activity, options, leave, reading, waiting, lingering, is_over: false }
     }
 
-    /// A time after which one of its deadlines has passed, whatever it waited for.
+    /// Returns a duration after which any of the connection's read timeouts has expired.
     #[inline]
     pub fn patience(&self) -> Duration {
         self.options.idle_timeout + 2 * self.options.head_timeout
     }
 
-    /// Reads more into the inbox, which is to have room for `bytes` in all; 0: nothing more will come.
+    /// Reads more input into the inbox, after reserving capacity for `bytes` in total. Returns the number of bytes
+    /// read, where 0 means the end of the stream.
     pub fn poll_fill(&mut self, bytes: usize, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let missing = bytes.saturating_sub(self.inbox.len());
         if self.inbox.capacity() - self.inbox.len() < missing.max(ROOM_BYTES / 4) {
@@ -78,12 +82,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
         if polled.is_pending() { self.watch_peer(context).map_ok(|()| 0) } else { polled }
     }
 
-    /// Starts the wait for the peer to read anew, because it has made other progress.
+    /// Restarts the write timeout, because the peer has made other progress.
     pub fn restart_write_stall(&mut self) {
         self.waiting = None;
     }
 
-    /// Puts back what was taken and is not for who took it.
+    /// Puts consumed bytes back at the front of the inbox, for another parser to read.
     #[inline]
     pub fn put_back(&mut self, bytes: &[u8]) {
         if !bytes.is_empty() {
@@ -92,7 +96,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
         }
     }
 
-    /// Gives back memory that a large request took. Else the next request comes where the last one lay, which is still near the processor.
+    /// If the inbox is empty, frees a buffer that a large request has grown. A small buffer is rewound instead, so that
+    /// the next request reuses memory that is still in the CPU cache.
     pub fn tidy(&mut self) {
         if self.inbox.is_empty() {
             let _ = self.inbox.try_reclaim(self.inbox.capacity() + 1);
@@ -102,7 +107,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
         }
     }
 
-    /// What a read comes to for which there is nothing now.
+    /// Applies the current phase's timeout to a read that has no data.
     fn watch_peer(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         let ServeOptions { head_timeout, idle_timeout, .. } = self.options;
         let phase = self.activity.phase();
@@ -117,13 +122,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
         if let Phase::Head(_) = phase {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
-        // To who reads it looks as if the peer had closed, which is what it does with a connection that it does not need.
+        // Report the end of the stream, so that the reader treats the idle timeout like a normal close by the peer.
         self.is_over = true;
         Poll::Ready(Ok(()))
     }
 
-    /// Requests come one after the other, and each moves the end. So neither the timer is moved with it nor the clock looked at before
-    /// it rings.
+    /// Is ready once `end` has passed. Every request moves `end` later, so to save work the timer is reset, and the
+    /// clock read, only when the timer fires.
     fn sleep_until(&mut self, end: Instant, context: &mut Context<'_>) -> Poll<()> {
         if self.reading.as_ref().is_some_and(|timer| !timer.is_elapsed() && timer.deadline() <= end) {
             return Poll::Pending;
@@ -138,7 +143,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> TimedIo<S> {
         Poll::Ready(())
     }
 
-    /// Reads and throws away until the peer is done or the time is over.
+    /// Discards input until the peer closes the connection or [`LINGER`] has passed.
     fn linger(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let end = self.lingering.get_or_insert_with(|| Box::pin(sleep(LINGER)));
         if end.as_mut().poll(context).is_ready() {

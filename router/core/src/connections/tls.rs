@@ -1,5 +1,5 @@
-//! TLS on the API's port. The files are looked at while the router runs: a new certificate holds for the next connection, and
-//! those that are open go on under the one that they began with.
+//! TLS for client connections. The certificate files are reloaded while the router runs: new connections use a new
+//! certificate, and open connections keep theirs.
 
 use std::{io, path::PathBuf, sync::Arc};
 
@@ -12,23 +12,23 @@ use tokio_rustls::{
     server::TlsStream,
 };
 
-/// Where the certificate of the API is.
+/// The paths of the TLS files for client connections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The certificate and what leads from it to its authority, PEM.
+    /// The certificate and its chain, in PEM format.
     pub certificate: PathBuf,
-    /// Its private key, PEM.
+    /// The certificate's private key, in PEM format.
     pub key: PathBuf,
-    /// Authorities of which every client must bring a certificate, PEM; `None`: clients bring none.
+    /// The certificate authorities for mutual TLS, in PEM format. If `None`, clients need no certificate.
     pub client_ca: Option<PathBuf>,
 }
 
-/// The certificate in force.
+/// The current TLS configuration for client connections.
 #[derive(Debug)]
 pub struct Tls(Followed<ServerConfig>);
 
 impl Tls {
-    /// Reads the files.
+    /// Loads the certificate, the key and the client authorities.
     pub fn load(files: &TlsFiles) -> Result<Self, TlsFault> {
         let TlsFiles { certificate, key, client_ca } = files.clone();
         let watched = [Some(certificate), Some(key), client_ca].into_iter().flatten().collect();
@@ -36,12 +36,13 @@ impl Tls {
         Ok(Self(Followed::load("the API", watched, move || config(&files))?))
     }
 
-    /// Greets a client.
+    /// Performs the TLS handshake with a client.
     pub async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         TlsAcceptor::from(self.0.current()).accept(stream).await
     }
 
-    /// Takes new files when they change, for as long as it is polled. Files that cannot be used change nothing.
+    /// Reloads the files whenever they change, and never returns. If the new files are invalid, the current
+    /// configuration stays.
     pub async fn follow(&self) {
         self.0.follow().await;
     }

@@ -1,4 +1,4 @@
-//! Who makes calls.
+//! The identity of a client, and the permission checks on it.
 
 use std::{
     net::IpAddr,
@@ -17,31 +17,32 @@ use crate::cache::{
     wall_ms,
 };
 
-/// Whoever makes a call: settled once, by what a front was shown.
+/// A client that makes requests, as identified by its credential and address.
 #[derive(Clone, Debug)]
 pub struct Caller {
     address: IpAddr,
     identity: Identity,
-    /// The transaction that the caller is executing. The reference is weak so that it cannot outlive the transaction.
+    /// The prepaid charges of the transaction that the caller is executing. The reference is weak, so that it ends with
+    /// the transaction.
     pub(in crate::cache) prepaid: Weak<Prepaid>,
 }
 
-/// What is known of a caller.
+/// The result of authentication.
 #[derive(Clone, Debug)]
 pub(in crate::cache) enum Identity {
-    /// Callers are not told apart.
+    /// Authentication is off, so everything is allowed.
     Anyone,
-    /// The holder of a key or a token; when that ends, in milliseconds since 1970; and, of an API key, its id and the hash
-    /// of its text, by which it is looked up again.
+    /// A caller with a valid API key or token. The fields are its grant, its expiry in milliseconds since the Unix
+    /// epoch, and for an API key the id and secret hash with which it is revalidated.
     Holder(Arc<Grant>, Option<u64>, Option<(KeyId, SecretHash)>),
-    /// Nobody who is known.
+    /// The credential is missing or invalid.
     Unknown,
-    /// Who has a good token that is for somebody else.
+    /// The token is valid, but was issued for another audience.
     Misdirected,
 }
 
 impl Caller {
-    /// Who comes from an address, where nobody asks for more.
+    /// Returns a caller that may do everything, for a router without authentication.
     #[inline]
     pub const fn anyone(address: IpAddr) -> Self {
         Self::new(address, Identity::Anyone)
@@ -51,7 +52,8 @@ impl Caller {
         Self { address, identity, prepaid: Weak::new() }
     }
 
-    /// Refuses a call that is not the caller's to make. `namespace` is the one that it is about; `None`: it names none that can be.
+    /// Checks that the caller has the permission `need`. `namespace` is the call's namespace, or `None` if the call
+    /// names no valid one.
     pub fn check(&self, need: Permission, namespace: Option<&str>) -> Result<(), Failure> {
         match (&self.identity, need) {
             (_, Permission::Public) | (Identity::Anyone, _) | (Identity::Holder(..), Permission::Known) => Ok(()),
@@ -61,7 +63,7 @@ impl Caller {
         }
     }
 
-    /// Whether the credential was valid when it was shown, and has been revoked or has expired since.
+    /// Returns whether the credential has been revoked or has expired since it was accepted.
     pub(in crate::cache) fn has_lapsed(&self, keys: &Keys) -> bool {
         match &self.identity {
             Identity::Holder(_, _, Some((id, hash))) => !keys.accepts(*id, hash, wall_ms()),
@@ -70,24 +72,25 @@ impl Caller {
         }
     }
 
-    /// Makes the caller one without a credential.
+    /// Turns the caller into an unauthenticated one.
     pub(in crate::cache) fn log_out(&mut self) {
         self.identity = Identity::Unknown;
     }
 
-    /// The caller as the audit log names it, for a request that is made now.
+    /// Returns the caller's audit log identity for a request that is made now.
     #[inline]
     pub fn for_audit(&self, request_id: String) -> cluster::Caller {
         cluster::Caller { who: self.payer().to_string(), request_id, at_ms: wall_ms() }
     }
 
-    /// Whose account the caller's calls go to, by which name the audit log tells of them.
+    /// Returns the payer that the caller's requests are charged to. It also names the caller in the audit log.
     #[inline]
     pub fn payer(&self) -> Payer {
         self.grant().map_or_else(|| Payer::from_address(self.address), |grant| Payer::Holder(grant.holder.clone()))
     }
 
-    /// What the caller's key or token opens. `None`: there is none, or none is asked for.
+    /// Returns the permissions of the caller's API key or token, or `None` if it has no valid one or authentication is
+    /// off.
     #[inline]
     pub fn grant(&self) -> Option<&Grant> {
         match &self.identity {
@@ -96,7 +99,8 @@ impl Caller {
         }
     }
 
-    /// When the caller's key or token ends, in milliseconds since 1970; `None`: never.
+    /// Returns the expiry of the caller's API key or token in milliseconds since the Unix epoch, or `None` if it never
+    /// expires.
     #[inline]
     pub const fn ends_at_ms(&self) -> Option<u64> {
         match self.identity {
@@ -105,19 +109,19 @@ impl Caller {
         }
     }
 
-    /// Whether a namespace is the caller's.
+    /// Returns whether the caller's grant includes this namespace.
     #[inline]
     pub fn sees(&self, namespace: &str) -> bool {
         self.grant().is_none_or(|grant| grant.sees(namespace))
     }
 
-    /// Whether only some keys are the caller's.
+    /// Returns whether the caller is restricted to keys that match certain patterns.
     #[inline]
     pub fn is_bound_to_keys(&self) -> bool {
         self.grant().is_some_and(|grant| grant.patterns.is_some())
     }
 
-    /// Refuses a key of the cache that is not the caller's.
+    /// Checks that a cache key matches the caller's key patterns, if it has any.
     pub fn check_key(&self, key: &str) -> Result<(), Failure> {
         if self.grant().is_none_or(|grant| grant.opens(key)) {
             return Ok(());

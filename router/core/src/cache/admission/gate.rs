@@ -1,4 +1,4 @@
-//! What a router knows of its callers, beside the replicated state.
+//! The router's authentication settings, and the admission state that its workers share.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,41 +14,42 @@ use super::{
 };
 use crate::cache::rate_limit::Ledger;
 
-/// Keys that are looked for in a newer state at the same time.
+/// The maximum number of concurrent view updates that unknown API keys may trigger.
 const LOOKS_MAX: usize = 2;
 
-/// How callers are told apart, beside the keys that the cluster keeps.
+/// The authentication settings, which apply in addition to the API keys in the cluster state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Authentication {
-    /// A key that opens everything, to make the first ones with.
+    /// A bootstrap key with all permissions, with which the first API keys are created.
     pub api_key: Option<Secret>,
-    /// Signs the JSON web tokens that are taken; `None`: none are.
+    /// The secret that JSON web tokens must be signed with. Without it, no token is accepted.
     pub jwt_secret: Option<Secret>,
-    /// Who a token must be for (`aud`), one of these; empty: tokens that name an audience are for somebody else.
+    /// The accepted values of a token's `aud` claim. If the list is empty, every token that names an audience is
+    /// rejected.
     pub jwt_audiences: Vec<String>,
 }
 
-/// Shared by all workers of a router.
+/// The authentication and rate limit state that all workers of a router share.
 #[derive(Debug)]
 pub struct Admission {
-    /// Whether callers are told apart.
+    /// Whether authentication is on.
     pub is_on: bool,
-    /// Hash of the key of the settings.
+    /// The hash of the bootstrap key from the settings.
     first_key: Option<SecretHash>,
     tokens: Option<Tokens>,
     everything: Arc<Grant>,
-    /// Looks for keys that the view does not know; more are not looked for.
+    /// Limits the view updates for unknown API keys. Without a permit, the key is rejected at once.
     pub(in crate::cache) looks: Semaphore,
-    /// What callers and namespaces have spent here.
+    /// The rate limit accounts of callers and namespaces at this router.
     pub(in crate::cache) ledger: Ledger,
-    /// Requests a minute of a caller whose key says nothing of it; 0: no limit.
+    /// The default limit of requests per minute, for callers whose key has none of its own. 0 means unlimited.
     pub(in crate::cache) requests_per_minute: u32,
-    /// Longest wait for the counter of a limit, which all routers share.
+    /// The timeout of a call to a rate limit's cluster-wide counter.
     pub(in crate::cache) counter_wait: Duration,
 }
 
 impl Admission {
-    /// As the settings say; without any of authentication nobody is asked who it is.
+    /// Creates the state from the settings. If `settings` is `None`, authentication is off.
     pub fn new(settings: Option<&Authentication>, requests_per_minute: u32, counter_wait: Duration) -> Self {
         let tokens = |settings: &Authentication| {
             settings.jwt_secret.as_ref().map(|secret| Tokens::new(secret, &settings.jwt_audiences))
@@ -65,7 +66,7 @@ impl Admission {
         }
     }
 
-    /// Who shows this key or token.
+    /// Identifies the owner of an API key or token.
     pub(in crate::cache) fn recognise(&self, keys: &Keys, text: &str, now_ms: u64) -> Identity {
         let hash = secret::hash(text);
         if self.first_key.is_some_and(|first| secret::is_same(&first, &hash)) {

@@ -1,4 +1,4 @@
-//! What a caller may do.
+//! The permissions of a credential.
 
 use std::sync::Arc;
 
@@ -7,30 +7,31 @@ use ringhold_model::{cluster::Scopes, pattern::Pattern};
 use super::permission::{Reach, Scope};
 use crate::cache::{Failure, Reason};
 
-/// What a key or a token opens.
+/// The permissions of an API key or token.
 #[derive(Debug, Default)]
 pub struct Grant {
-    /// Who has it, as the audit log and the accounts of callers name it.
+    /// The name of the credential's owner in the audit log and in rate limit accounts.
     pub(super) holder: Arc<str>,
-    /// Requests a minute that it is good for; 0: no limit, `None`: as many as the settings say.
+    /// The credential's limit of requests per minute. 0 means unlimited, and `None` selects the router's default.
     pub per_minute: Option<u32>,
-    /// What it may be used for.
+    /// The kinds of access that are allowed.
     pub scopes: Scopes,
-    /// The namespaces that it opens; `None`: all.
+    /// The allowed namespaces, or `None` for all.
     pub namespaces: Option<Vec<String>>,
-    /// Patterns of the keys that it opens; `None`: all.
+    /// The patterns that cache keys must match, or `None` to allow all keys.
     pub patterns: Option<Vec<Pattern>>,
 }
 
 impl Grant {
-    /// All there is.
+    /// Returns the grant of the bootstrap key, which allows everything.
     #[inline]
     pub(super) fn everything() -> Self {
         let scopes = Scopes { read: true, write: true, admin: true };
         Self { holder: "key of the settings".into(), scopes, ..Self::default() }
     }
 
-    /// Refuses a call that asks for more. `namespace` is the request's; `None`: it is not legal, which the front tells.
+    /// Checks that the grant covers a call. `namespace` is `None` if the request's namespace is invalid, which the
+    /// front end reports separately.
     pub(super) fn check(&self, scope: Scope, reach: Reach, namespace: Option<&str>) -> Result<(), Failure> {
         if !self.has(scope) {
             return Err(forbidden(format!("This call needs the scope {}", scope.as_str())));
@@ -50,13 +51,13 @@ impl Grant {
         }
     }
 
-    /// Whether a namespace is the caller's.
+    /// Returns whether the grant includes this namespace.
     #[inline]
     pub(super) fn sees(&self, namespace: &str) -> bool {
         self.namespaces.as_ref().is_none_or(|names| names.iter().any(|name| name == namespace))
     }
 
-    /// Whether a key of the cache is the caller's.
+    /// Returns whether the grant includes this cache key.
     #[inline]
     pub(super) fn opens(&self, key: &str) -> bool {
         self.patterns.as_ref().is_none_or(|patterns| patterns.iter().any(|pattern| pattern.matches(key)))

@@ -1,4 +1,4 @@
-//! The replicated keys, compiled for lookups.
+//! The lookup table for the API keys in the cluster state.
 
 use std::{
     collections::HashMap,
@@ -16,13 +16,13 @@ use ringhold_model::{
 
 use super::{caller::Identity, grant::Grant, secret};
 
-/// Uses are noted to the minute: each note is an entry of the cluster's log.
+/// The resolution of an API key's last-use time. It is coarse because each update is a Raft log entry.
 const USE_STEP_MS: u64 = 60_000;
 
-/// All keys of one replicated state.
+/// The API keys of one cluster state.
 #[derive(Debug, Default)]
 pub struct Keys {
-    /// Log index of the last change of the keys.
+    /// The log index of the last change to any API key.
     changed_at: u64,
     by_id: HashMap<KeyId, Entry>,
 }
@@ -32,12 +32,13 @@ struct Entry {
     secrets: Vec<KeySecret>,
     expires_at_ms: Option<u64>,
     grant: Arc<Grant>,
-    /// Last use on this router, milliseconds since 1970; written by every worker, and only ever a hint.
+    /// The time of the last use on this router, in milliseconds since the Unix epoch. All workers write it, and a lost
+    /// update is harmless.
     used_at_ms: AtomicU64,
 }
 
 impl Keys {
-    /// The keys of `state`; those of `known` where nothing changed.
+    /// Builds the table for `state`, or returns `known` if no key has changed.
     pub(crate) fn of(state: &ClusterState, known: &Arc<Self>) -> Arc<Self> {
         if state.keys_changed_at == known.changed_at {
             return known.clone();
@@ -49,19 +50,19 @@ impl Keys {
         Arc::new(Self { changed_at: state.keys_changed_at, by_id: state.keys.iter().map(entry).collect() })
     }
 
-    /// What the key of this text and hash opens. The time that it takes tells only whether there is a key of that id, and ids
-    /// are no secrets.
+    /// Returns the identity of the key with this id and secret hash, if it is valid. The timing reveals only whether
+    /// the id exists, and ids are not secret.
     pub(super) fn find(&self, id: KeyId, hash: &SecretHash, now_ms: u64) -> Option<Identity> {
         let (entry, ends_at_ms) = self.valid(id, hash, now_ms)?;
         Some(Identity::Holder(entry.grant.clone(), ends_at_ms, Some((id, *hash))))
     }
 
-    /// Whether a key that was found before is still valid. This counts as a use.
+    /// Returns whether a previously accepted key is still valid. This counts as a use.
     pub(super) fn accepts(&self, id: KeyId, hash: &SecretHash, now_ms: u64) -> bool {
         self.valid(id, hash, now_ms).is_some()
     }
 
-    /// The entry of a valid key, and when the key expires.
+    /// Returns the entry and the expiry time of a valid key, and records the use.
     fn valid(&self, id: KeyId, hash: &SecretHash, now_ms: u64) -> Option<(&Entry, Option<u64>)> {
         let entry = self.by_id.get(&id)?;
         let lives = |end: Option<u64>| end.is_none_or(|end| now_ms < end);
@@ -78,7 +79,7 @@ impl Keys {
         Some((entry, ends.into_iter().flatten().min()))
     }
 
-    /// Uses on this router that the cluster has not heard of.
+    /// Returns the keys whose last use on this router is more than a minute newer than the cluster state records.
     pub(crate) fn unnoted_uses(&self, state: &ClusterState) -> Vec<(KeyId, u64)> {
         let fresh = |(id, entry): (&KeyId, &Entry)| {
             let used = entry.used_at_ms.load(Relaxed);
@@ -97,7 +98,7 @@ impl Entry {
             per_minute,
             scopes: key.scopes,
             namespaces: some(&key.namespaces),
-            // The rule book takes no key with a text that is no pattern; one that were there would open nothing.
+            // The state machine rejects invalid patterns. If one were stored anyway, it would match nothing.
             patterns: some(&key.patterns)
                 .map(|patterns| patterns.iter().filter_map(|text| Pattern::parse(text).ok()).collect()),
         };

@@ -1,13 +1,17 @@
-//! Who calls, and what is theirs to do.
+//! Authentication and authorisation: identifies callers and checks their permissions.
 //!
 //! ```text
-//! credential ─▶ gate ─▶ keys · tokens ─▶ Caller ── may it? ──▶ need · grant
+//! credential ─▶ gate ─▶ API key or token ─▶ Caller ── check ──▶ required Permission against the caller's Grant
 //! ```
 //!
-//! A front settles who calls by the credential that it was shown: per request, or once a connection. What a call needs the front says;
-//! what a caller may, its grant. Keys come from the replicated state, so that they hold and end on all routers alike; their texts are
-//! compared as hashes, in constant time. Who is not recognised hears the same whatever is wrong with the credential; only a good token for
-//! another audience is told so.
+//! A front end identifies the caller by its credential, once per request or once per connection. The front end states
+//! the permission that each call requires, and the caller's grant decides whether the call is allowed.
+//!
+//! API keys are part of the cluster state, so they become valid and invalid on all routers alike. Secrets are compared
+//! as hashes, in constant time. All invalid credentials get the same error, except that a valid token for another
+//! audience is reported as such.
+//!
+//! Reading order: `permission` and `grant` → `caller` → `gate` → `keys`, `secret` and `token` → `tenant`.
 
 mod caller;
 mod gate;

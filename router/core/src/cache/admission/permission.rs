@@ -1,20 +1,20 @@
 //! The permission that a call requires of its caller.
 
-/// What a call does to what it reaches.
+/// The kind of access that a call needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// Looks.
+    /// Reads items or statistics.
     Read,
     /// Changes items.
     Write,
-    /// Both: it answers what it replaces.
+    /// Both reads and changes items, as when a write returns the previous value.
     ReadWrite,
-    /// Changes configuration, cluster, namespaces or keys.
+    /// Changes the configuration, the cluster, namespaces or API keys.
     Admin,
 }
 
 impl Scope {
-    /// For people.
+    /// Returns the scope's name for error messages.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Read => "`read`",
@@ -25,14 +25,14 @@ impl Scope {
     }
 }
 
-/// What a call can touch.
+/// The extent of the data that a call can affect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
-    /// Single keys in one namespace, which are looked at one by one.
+    /// Individual keys in one namespace. Each key is checked against the caller's patterns.
     Keys,
     /// Everything in one namespace.
     Namespace,
-    /// The list of namespaces, without those that are not the caller's.
+    /// The list of namespaces, filtered to those that the caller may access.
     Namespaces,
     /// The whole cluster.
     Cluster,
@@ -41,13 +41,13 @@ pub enum Reach {
 /// The permission that a call requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Permission {
-    /// Nothing.
+    /// No credential is required.
     Public,
-    /// Any key or token that is good, whatever it opens.
+    /// Any valid API key or token suffices, whatever its grant.
     Known,
-    /// A key or token with this scope, bound to no less than this.
+    /// The credential must have this scope, and must not be restricted to less than this reach.
     Granted(Scope, Reach),
 }
 
-/// Of calls that change the cluster, and of all that are not known.
+/// The permission for calls that change the cluster. It is also the default for unknown calls.
 pub const ADMIN: Permission = Permission::Granted(Scope::Admin, Reach::Cluster);

@@ -1,4 +1,4 @@
-//! Texts of keys: made, hashed and compared.
+//! Generates, hashes and compares the secrets of API keys.
 
 use std::fmt;
 
@@ -10,14 +10,14 @@ use ring::{
 use ringhold_model::{KeyId, cluster::SecretHash};
 use subtle::ConstantTimeEq;
 
-/// What every text begins with, so that people and scanners of leaks know one when they see it.
+/// The prefix of every API key, by which people and secret scanners can recognise one.
 const MARK: &str = "rh_";
-/// Digits of the id.
+/// The number of hexadecimal digits in a key id.
 const ID_DIGITS: usize = 16;
-/// Random bytes of a text: not to be guessed, so that a plain hash of it is not to be turned back.
+/// The number of random bytes in a secret. It is too many to guess, so an unsalted, fast hash is safe to store.
 const SECRET_BYTES: usize = 32;
 
-/// A text that must not be seen. It shows nothing of itself.
+/// A secret string, which its `Debug` output does not reveal.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(pub String);
 
@@ -27,45 +27,45 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// An id as it stands in texts and paths: 16 hexadecimal digits.
+/// Formats a key id as it appears in API keys and URLs: 16 lowercase hexadecimal digits.
 pub fn id_text(id: KeyId) -> String {
     format!("{:016x}", id.0)
 }
 
-/// Reads an id; only the one spelling that [`id_text`] gives.
+/// Parses a key id. Accepts only the exact format that [`id_text`] produces.
 pub fn parse_id(text: &str) -> Option<KeyId> {
     let is_spelt = text.len() == ID_DIGITS && text.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
     u64::from_str_radix(text, 16).ok().filter(|_| is_spelt).map(KeyId)
 }
 
-/// A new id. `None`: the system gives no randomness.
+/// Generates a random key id. Returns `None` if the system's random number generator fails.
 pub fn new_id() -> Option<KeyId> {
     let mut bytes = [0; 8];
     SystemRandom::new().fill(&mut bytes).ok()?;
     Some(KeyId(u64::from_le_bytes(bytes)))
 }
 
-/// A new text for the key `id`. `None`: the system gives no randomness.
+/// Generates a new secret for the key `id`. Returns `None` if the system's random number generator fails.
 pub fn new_text(id: KeyId) -> Option<Secret> {
     let mut bytes = [0; SECRET_BYTES];
     SystemRandom::new().fill(&mut bytes).ok()?;
     Some(Secret(format!("{MARK}{}_{}", id_text(id), URL_SAFE_NO_PAD.encode(bytes))))
 }
 
-/// The id in a key's text; `None`: it is none of ours.
+/// Returns the id inside an API key, or `None` if the text does not have the format of one.
 pub(in crate::cache) fn id_in(text: &str) -> Option<KeyId> {
     let (id, secret) = text.strip_prefix(MARK)?.split_once('_')?;
     parse_id(id).filter(|_| !secret.is_empty())
 }
 
-/// The hash that recognises a text.
+/// Returns the SHA-256 hash under which a secret is stored.
 pub fn hash(text: &str) -> SecretHash {
     let mut bytes = [0; 32];
     bytes.copy_from_slice(digest(&SHA256, text.as_bytes()).as_ref());
     SecretHash(bytes)
 }
 
-/// Compares in a time that tells nothing.
+/// Compares two hashes in constant time.
 pub(super) fn is_same(one: &SecretHash, other: &SecretHash) -> bool {
     one.0.ct_eq(&other.0).into()
 }

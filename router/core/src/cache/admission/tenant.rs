@@ -1,4 +1,4 @@
-//! The parties among which a router shares its connection slots.
+//! The tenants among which a router shares its connection slots.
 
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -7,15 +7,15 @@ use super::Caller;
 /// A credential and the group that it belongs to, both as hashes of their names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Tenant {
-    /// The first namespace that the credential is bound to, so that more keys do not buy a namespace more slots. A credential that is not
-    /// bound is a group of its own.
+    /// The first namespace that the credential is restricted to, so that a namespace cannot gain slots by having more
+    /// keys. An unrestricted credential is a group of its own.
     pub group: u64,
     /// The API key, or the subject of the token.
     pub credential: u64,
 }
 
 impl Caller {
-    /// The caller's tenant; `None` without a credential.
+    /// Returns the caller's tenant, or `None` if it has no valid credential.
     pub fn tenant(&self) -> Option<Tenant> {
         let grant = self.grant()?;
         let credential = xxh3_64(grant.holder.as_bytes());

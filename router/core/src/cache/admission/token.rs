@@ -1,14 +1,14 @@
-//! JSON web tokens (RFC 7519) signed with HMAC-SHA-256: the one algorithm that is taken, whatever a token says of itself.
+//! Verifies JSON web tokens (RFC 7519). Only HMAC-SHA-256 is accepted, whichever algorithm a token's header names.
 //!
 //! | claim | meaning |
 //! | --- | --- |
-//! | `exp` | end, seconds since 1970; must be there |
-//! | `sub` | whose it is, for the audit log and for limits; left out: the token's own |
-//! | `nbf` | begin; the clocks may differ by [`LEEWAY_S`] |
-//! | `aud` | whom it is for, a text or a list (section 4.1.3); must name one of those that the settings name, if it is there |
-//! | `scopes` (list) or `scope` (words) | `read`, `write`, `admin`; others are passed over |
-//! | `namespaces` | list of namespaces; left out: all |
-//! | `key_patterns` | list of patterns of keys; left out: all |
+//! | `exp` | The expiry, in seconds since the Unix epoch. Required. |
+//! | `sub` | The owner, for the audit log and rate limits. Without it, the token's fingerprint is used. |
+//! | `nbf` | The start of validity. Clocks may differ by [`LEEWAY_S`]. |
+//! | `aud` | The audience, as a string or a list (section 4.1.3). If present, it must include a configured audience. |
+//! | `scopes` (list) or `scope` (space-separated) | `read`, `write` or `admin`. Other values are ignored. |
+//! | `namespaces` | The allowed namespaces. The default is all. |
+//! | `key_patterns` | The allowed key patterns. The default is all keys. |
 
 use std::{collections::HashMap, sync::Arc};
 
@@ -27,25 +27,26 @@ use super::{
     secret::{self, Secret},
 };
 
-/// Tokens that were found good lately. When they are more, all are forgotten: a token costs little to verify anew.
+/// The maximum number of verified tokens that are cached. A full cache is emptied, because verifying a token again is
+/// cheap.
 const VERIFIED_MAX: usize = 1_024;
-/// Longest subject that is shown as it is, in bytes.
+/// The maximum length of a subject that is used verbatim, in bytes.
 const SUBJECT_BYTES_MAX: usize = 128;
-/// How far the clock of who signs may be ahead, in seconds.
+/// How far the issuer's clock may be ahead of the router's, in seconds.
 const LEEWAY_S: f64 = 30.0;
 
-/// Verifies tokens.
+/// Verifies tokens and caches the results.
 pub(super) struct Tokens {
     key: hmac::Key,
-    /// Who this is, as tokens may name it.
+    /// The accepted values of the `aud` claim.
     audiences: Vec<String>,
-    /// By the hash of the token; every worker looks and writes, never across a wait.
+    /// The verified tokens, by hash. All workers take the lock, but never across an `await`.
     verified: Mutex<HashMap<[u8; 32], Verified>>,
 }
 
 #[derive(Clone)]
 struct Verified {
-    /// `None`: it is for somebody else.
+    /// The token's grant, or `None` if the token is for another audience.
     opens: Option<Arc<Grant>>,
     ends_at_s: f64,
 }
@@ -82,13 +83,13 @@ impl std::fmt::Debug for Tokens {
 }
 
 impl Tokens {
-    /// Verifies what was signed with this secret for one of the audiences; without any: for nobody by name.
+    /// Creates a verifier for this secret. If `audiences` is empty, only tokens without an `aud` claim are accepted.
     pub(super) fn new(secret: &Secret, audiences: &[String]) -> Self {
         let key = hmac::Key::new(hmac::HMAC_SHA256, secret.0.as_bytes());
         Self { key, audiences: audiences.to_vec(), verified: Mutex::default() }
     }
 
-    /// Who has the token; `hash` is its hash. `None`: it is not good.
+    /// Returns the identity of a token, or `None` if it is invalid or has expired. `hash` is the token's hash.
     pub(super) fn find(&self, token: &str, hash: &SecretHash, now_ms: u64) -> Option<Identity> {
         let now_s = now_ms as f64 / 1_000.0;
         let lives = |verified: &Verified| now_s < verified.ends_at_s;
@@ -105,7 +106,7 @@ impl Tokens {
         Some(verified.identity())
     }
 
-    /// Signature first: nothing of a token is read before it is known to be ours.
+    /// Verifies and parses a token. The signature is checked first, so that no unauthenticated JSON is parsed.
     fn verify(&self, token: &str, now_s: f64) -> Option<Verified> {
         let (signed, signature) = token.rsplit_once('.')?;
         let (header, claims) = signed.split_once('.')?;
@@ -162,7 +163,8 @@ impl Claims {
     }
 }
 
-/// What a token's calls go by: its subject, or a fingerprint where that is no plain text or there is none.
+/// Returns the name of a token's owner: its subject, or a fingerprint if the subject is missing, too long or not
+/// printable.
 fn holder(subject: Option<&str>, signed: &str) -> String {
     let is_plain = |text: &&str| (1..=SUBJECT_BYTES_MAX).contains(&text.len()) && !text.chars().any(char::is_control);
     if let Some(subject) = subject.filter(is_plain) {
@@ -289,7 +291,7 @@ mod tests {
         assert!(tokens.find(&token, &hash, NOW_MS + 1_000).is_none());
     }
 
-    /// The key and the signature of RFC 7515, appendix A.1.
+    /// Uses the example key and signature of RFC 7515, appendix A.1.
     #[test]
     fn the_signature_is_that_of_the_standard() {
         let key = URL_SAFE_NO_PAD

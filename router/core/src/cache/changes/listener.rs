@@ -1,4 +1,5 @@
-//! One listener's way through the change feed: live events from the shared merge, and a replay of its own for what lies before them.
+//! One listener's subscription to the change feed. It receives live events from the shared merge, and replays earlier
+//! events with a merge of its own.
 
 use std::{fmt, sync::Arc};
 
@@ -15,19 +16,21 @@ use super::{
 };
 use crate::cache::{Cache, dispatch::Dispatcher};
 
-/// A listener to the changes of one namespace. It checks no permissions, and holds up nothing however slowly it is read.
+/// A listener to the changes of one namespace. It checks no permissions, and a slow listener delays neither writes nor
+/// other listeners.
 pub struct Listener {
     dispatcher: Arc<Dispatcher>,
     feed: Arc<SharedFeed>,
     updates: Receiver<Update>,
-    /// The shared merge's position before the next update; `None` while that is starting.
+    /// The shared merge's position before the next update, or `None` while that merge is starting.
     live: Option<Position>,
     /// The position after the last event that was returned; `None` before the start and after a reset.
     position: Option<Position>,
     /// The merge that brings `position` up to `live`, and the time at which it last returned a batch.
     replay: Option<(Box<Merge>, Option<Instant>)>,
     is_ready: bool,
-    /// Since when `position` has had a higher stamp than `live`, as it can if it comes from another router.
+    /// The time since which `position` has had a higher feed index than `live`, which can happen if it comes from
+    /// another router.
     ahead_since: Option<Instant>,
 }
 
@@ -56,12 +59,12 @@ impl Cache {
 }
 
 impl Listener {
-    /// The position from which to resume after everything that has been returned.
+    /// Returns the position from which to resume after all events returned so far.
     pub const fn position(&self) -> Option<&Position> {
         self.position.as_ref()
     }
 
-    /// Waits for the next notice. It may be cancelled and called again without losing anything.
+    /// Waits for the next notice. This method is cancel safe.
     pub async fn next(&mut self) -> Notice {
         loop {
             if let Some(live) = &self.live {
@@ -92,7 +95,8 @@ impl Listener {
                 }
                 Err(RecvError::Lagged(_) | RecvError::Closed) => {
                     (self.updates, self.live) = self.feed.subscribe();
-                    // The listener has missed the shared merge's reset, which may last.
+                    // The listener lagged and missed the shared merge's reset. The restart may take long, so report the
+                    // reset now.
                     if self.live.is_none() && self.is_ready {
                         return self.reset(ResetCause::Unreachable);
                     }
@@ -120,7 +124,8 @@ impl Listener {
         }
     }
 
-    /// Returns a live batch without the events that the listener has had already, from its replay or from another router.
+    /// Returns a live batch without the events that the listener has already received, from its replay or from another
+    /// router.
     fn pass_on(&mut self, batch: Arc<Batch>) -> Notice {
         self.live = Some(batch.end.clone());
         let Some(own) = self.position.as_mut().filter(|own| **own != batch.start) else {

@@ -1,7 +1,8 @@
-//! Merges the nodes' logs of one namespace in the order of their stamps, and notices when events may be missing.
+//! Merges the nodes' change logs of one namespace in feed index order, and detects when events may be missing.
 //!
-//! A node *matters* until its log has been read up to the point at which it last stopped being a primary. The merge passes a stamp only when
-//! every node that matters has reached it. Other nodes are read too, because they may become primaries, but may be down for any time.
+//! A node is *required* until its log has been read up to the point at which it last stopped being a primary. The merge
+//! advances to a feed index only when every required node has reached it (rule F2). Other nodes are read too, because
+//! they may become primaries, but they may be down indefinitely.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -25,11 +26,12 @@ use super::{
 };
 use crate::cache::{dispatch::Dispatcher, view::View};
 
-/// The longest wait for a node that matters, or for a cluster state. Listeners are promised a reset within 3 seconds.
+/// The longest wait for a required node or for a newer cluster state. Listeners are guaranteed a reset within 3
+/// seconds.
 pub(super) const SILENCE_MAX: Duration = Duration::from_millis(2_500);
-/// How long the start waits for a node that is no primary.
+/// The timeout of the first read from a node that is not a primary.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_millis(200);
-/// The most events of a batch.
+/// The maximum number of events in a batch.
 const BATCH_EVENTS_MAX: usize = 256;
 
 pub(super) struct Merge {
@@ -40,9 +42,10 @@ pub(super) struct Merge {
     horizon: Horizon,
     sources: BTreeMap<NodeId, Source>,
     reads: FuturesUnordered<BoxFuture<'static, (NodeId, Response)>>,
-    /// The log index of the last clear of each backend. Every primary reports a clear, but listeners get it once.
+    /// The log index of the last clear of each backend. Every primary reports a clear, but listeners receive it only
+    /// once.
     cleared_at: BTreeMap<Backend, u64>,
-    /// Since when a higher stamp than that of `position` has been known.
+    /// The time since which a feed index higher than that of `position` has been known.
     behind_since: Option<Instant>,
 }
 
@@ -50,9 +53,9 @@ pub(super) struct Merge {
 #[derive(Default)]
 struct Horizon {
     view_index: u64,
-    /// The state says nothing about higher stamps.
+    /// The state's feed index. The merge cannot advance beyond it without a newer state.
     stamp: u64,
-    /// The nodes to read, each with the stamp up to which it matters.
+    /// The nodes to read, each with the feed index up to which it is required.
     nodes: BTreeMap<NodeId, u64>,
 }
 
@@ -70,7 +73,8 @@ impl Horizon {
 }
 
 impl Merge {
-    /// Starts at the ends of all logs. `None`: a primary is not ready, or the cluster has no change feed yet.
+    /// Starts a merge at the current ends of all logs. Returns `None` if a primary is not ready, or the cluster does
+    /// not support the change feed yet.
     pub(super) async fn from_now(dispatcher: &Arc<Dispatcher>, namespace: &Arc<str>) -> Option<Self> {
         let view = dispatcher.view.load_full();
         if view.state.level < FeatureLevel::V3 || view.holders() == 0 {
@@ -113,20 +117,22 @@ impl Merge {
         &self.position
     }
 
-    /// Does not count `pause` as silence of the nodes, because nobody has read them meanwhile.
+    /// Extends the timeouts by `pause`, a time during which the merge was not polled and the nodes could not respond to
+    /// it.
     pub(super) fn excuse(&mut self, pause: Duration) {
         let timers = self.sources.values_mut().map(|source| &mut source.awaited_since).chain([&mut self.behind_since]);
         timers.flatten().for_each(|since| *since += pause);
     }
 
-    /// Waits until the position moves. It may be cancelled and called again.
+    /// Waits until the position advances, and returns the events up to it. This method is cancel safe.
     pub(super) async fn next(&mut self) -> Result<Batch, ResetCause> {
         loop {
             self.follow_view();
             let batch = self.take_batch();
             self.start_reads();
             let deadline = self.deadline();
-            // Checked before the batch is returned, so that the events of busy nodes cannot hide a silent one.
+            // Check the timeout before returning the batch, so that the events of busy nodes cannot hide an
+            // unresponsive one.
             let is_late = deadline.is_some_and(|deadline| deadline <= Instant::now());
             match batch {
                 _ if is_late => return Err(ResetCause::Unreachable),
@@ -168,7 +174,8 @@ impl Merge {
         Ok(())
     }
 
-    /// Takes the events that no node can still precede. `None`: the position has not moved.
+    /// Removes and returns the events that no unread event can precede. Returns `None` if the position has not
+    /// advanced.
     fn take_batch(&mut self) -> Option<Batch> {
         let (start, mut events) = (self.position.clone(), Vec::new());
         loop {
@@ -202,7 +209,7 @@ impl Merge {
         std::mem::replace(last, change.version.epoch.0.max(*last)) >= change.version.epoch.0
     }
 
-    /// Puts the cursors of the nodes that matter into the position.
+    /// Copies the cursors of the required nodes into the position.
     fn note_cursors(&mut self) {
         let mattering = self.sources.iter().filter(|(node, _)| self.horizon.matters(**node, self.position.stamp));
         self.position.cursors = mattering.filter_map(|(node, source)| Some((*node, source.cursor?))).collect();
@@ -230,7 +237,7 @@ impl Merge {
         }
     }
 
-    /// The moment at which the merge has waited too long for a node or for a stamp.
+    /// Updates the timers, and returns the deadline of the oldest wait for a node or a feed index.
     fn deadline(&mut self) -> Option<Instant> {
         let now = Instant::now();
         for (node, source) in &mut self.sources {

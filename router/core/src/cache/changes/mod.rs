@@ -1,12 +1,19 @@
-//! The change feed of a namespace, as front ends listen to it.
+//! The router's side of the change feed: merges the nodes' change logs of a namespace and delivers the events to
+//! listeners.
 //!
 //! ```text
 //! logs of the nodes ══▶ merge ──▶ shared ──▶ listener ──▶ front end
 //!                   ╚═▶ merge ─── replay ──────┘
 //! ```
 //!
-//! A worker merges the nodes' logs once for all its listeners of a namespace. A listener that resumes from an earlier position, or has fallen
-//! behind, merges them by itself until it has caught up. Every listener gets every event, perhaps twice, or a reset.
+//! A worker merges the nodes' logs once for all its listeners of a namespace. A listener that resumes from an earlier
+//! position, or has fallen behind, runs its own merge until it has caught up.
+//!
+//! Invariants:
+//! - A new primary's events are delivered only after those of the former primary (rule F2).
+//! - Every listener receives every event at least once, or else a reset (rule F3).
+//!
+//! Reading order: `position` → `source` → `merge` → `shared` → `listener`.
 
 mod listener;
 mod merge;
@@ -27,27 +34,27 @@ pub use self::{listener::Listener, position::Position};
 /// A message from the change feed to a listener.
 #[derive(Clone, Debug)]
 pub enum Notice {
-    /// Every change that a read does not see yet will be reported, until the next reset.
+    /// The feed is live: every change that a read does not see yet will be reported, until the next reset.
     Ready,
     /// The next events, in order.
     Events(Arc<Batch>),
-    /// Events may have been lost. None come until the next [`Notice::Ready`].
+    /// Events may have been lost. No events follow until the next [`Notice::Ready`].
     Reset(ResetCause),
 }
 
-/// Why events may have been lost.
+/// The reason why events may have been lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResetCause {
-    /// A node no longer has them.
+    /// A node no longer has the events in its log.
     Gap,
-    /// A primary, or the cluster's state, has been out of reach for too long.
+    /// A primary, or the cluster state, has been unavailable for too long.
     Unreachable,
-    /// The position to resume from is not one of this cluster and namespace.
+    /// The position to resume from does not belong to this cluster and namespace.
     UnknownPosition,
 }
 
 impl ResetCause {
-    /// The explanation for clients.
+    /// Returns the explanation for clients.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Gap => {
@@ -59,21 +66,21 @@ impl ResetCause {
     }
 }
 
-/// Consecutive events. There may be none, if only the position has moved.
+/// A run of consecutive events. It is empty if only the position has advanced.
 #[derive(Clone, Debug)]
 pub struct Batch {
-    /// The position before the first event. [`Position::pass`] gives the ones in between.
+    /// The position before the first event. [`Position::pass`] computes the positions between events.
     pub start: Position,
-    /// The events.
+    /// The events, in order.
     pub events: Vec<Event>,
     /// The position after the last event.
     pub end: Position,
 }
 
-/// A change, and its place in the feed.
+/// A change, and its position in the feed.
 #[derive(Clone, Debug)]
 pub struct Event {
-    /// The change.
+    /// The change as the node reported it.
     pub change: ChangeEvent,
     node: NodeId,
     cursor: LogCursor,

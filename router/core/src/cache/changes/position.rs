@@ -12,16 +12,18 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::Event;
 
-/// The most bytes of an encoded position, which keeps its text under 1 KiB.
+/// The maximum size of an encoded position in bytes, which keeps its text form under 1 KiB.
 const BYTES_MAX: usize = 750;
 
-/// All events with lower stamps, and those before the cursors, have been passed.
+/// A position in the change feed. It lies after all events with a lower feed index, and after each node's events before
+/// its cursor.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
     /// Identifies the cluster and the namespace.
     pub(super) feed: u32,
     pub(super) stamp: u64,
-    /// A node without a cursor is read from the stamp on, which may repeat events.
+    /// The cursor in each node's log. A node without a cursor is read from the position's feed index, which may repeat
+    /// events.
     pub(super) cursors: BTreeMap<NodeId, LogCursor>,
 }
 
@@ -30,13 +32,13 @@ impl Position {
         xxh3_64_with_seed(namespace.as_bytes(), cluster.0) as u32
     }
 
-    /// Moves behind the next event.
+    /// Advances the position past `event`, which must be the next event.
     pub fn pass(&mut self, event: &Event) {
         self.stamp = self.stamp.max(event.stamp);
         self.cursors.insert(event.node, event.cursor.after(1));
     }
 
-    /// Also passes everything that `other` has passed.
+    /// Advances the position past every event that `other` has passed.
     pub(super) fn join(&mut self, other: &Self) {
         if other.has_reached(self) {
             return self.clone_from(other);
@@ -51,13 +53,14 @@ impl Position {
         event.stamp < self.stamp || self.cursors.get(&event.node).is_some_and(|own| event.cursor < *own)
     }
 
-    /// Whether everything that `other` has passed has been passed here too.
+    /// Returns whether this position has passed every event that `other` has passed.
     pub(super) fn has_reached(&self, other: &Self) -> bool {
         let is_reached = |(node, cursor)| self.cursors.get(node).is_some_and(|own| own >= cursor);
         self.stamp > other.stamp || (self.stamp == other.stamp && other.cursors.iter().all(is_reached))
     }
 
-    /// The position as URL-safe text of less than 1 KiB. A cluster of very many nodes does not fit, and loses some cursors.
+    /// Encodes the position as URL-safe text of less than 1 KiB. In a very large cluster, some cursors are dropped to
+    /// fit.
     pub fn to_text(&self) -> String {
         let bytes = encode(self).unwrap_or_default();
         if bytes.len() <= BYTES_MAX {
@@ -67,7 +70,8 @@ impl Position {
         Self { cursors: kept.collect(), ..*self }.to_text()
     }
 
-    /// Reads [`Position::to_text`]. Any other text gives a position of no feed, so that a listener starts with a reset.
+    /// Decodes the output of [`Position::to_text`]. Invalid text yields a position that belongs to no feed, so the
+    /// listener starts with a reset.
     pub fn from_text(text: &str) -> Self {
         let bytes = URL_SAFE_NO_PAD.decode(text).ok().filter(|bytes| bytes.len() <= BYTES_MAX);
         bytes.and_then(|bytes| decode(&bytes).ok()).unwrap_or_default()

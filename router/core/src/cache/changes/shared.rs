@@ -11,7 +11,8 @@ use tokio::{sync::broadcast, task::JoinSet};
 use super::{Batch, Position, ResetCause, merge::Merge, source::RETRY_PAUSE};
 use crate::cache::dispatch::Dispatcher;
 
-/// The most batches that wait for the slowest listener. One that is further behind reads the nodes' logs by itself.
+/// The maximum number of batches that are buffered for the slowest listener. A listener that is further behind replays
+/// from the nodes' logs.
 const BACKLOG_MAX: usize = 256;
 
 /// The running feeds of one worker, by namespace.
@@ -29,7 +30,7 @@ pub(super) enum Update {
 pub(super) struct SharedFeed {
     pub namespace: Arc<str>,
     output: Arc<Output>,
-    /// The merge, which ends when this is dropped.
+    /// The task that runs the merge. Dropping the feed aborts it.
     _task: JoinSet<()>,
 }
 
@@ -57,7 +58,7 @@ impl SharedFeeds {
 }
 
 impl SharedFeed {
-    /// The updates from now on, and the position before them.
+    /// Returns a receiver for future updates, and the position before the first of them.
     pub(super) fn subscribe(&self) -> (broadcast::Receiver<Update>, Option<Position>) {
         let position = self.output.position.lock();
         (self.output.updates.subscribe(), position.clone())
@@ -72,7 +73,7 @@ impl Output {
             Update::Events(batch) => Some(batch.end.clone()),
             Update::Broken(_) => None,
         };
-        // It fails only when the last listener has just gone.
+        // Sending fails only if the last listener has just been dropped.
         let _ = self.updates.send(update);
     }
 }
@@ -89,7 +90,7 @@ async fn run(dispatcher: Arc<Dispatcher>, namespace: Arc<str>, output: Arc<Outpu
                 Ok(batch) => output.send(Update::Events(Arc::new(batch))),
                 Err(cause) => break cause,
             }
-            // The listeners run on this thread too.
+            // Yield, because the listeners run on this thread too.
             tokio::task::yield_now().await;
         };
         tracing::info!(%namespace, "the change feed is reset: {}", cause.as_str());

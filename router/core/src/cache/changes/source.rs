@@ -12,9 +12,10 @@ use tokio::time::Instant;
 use super::Event;
 use crate::cache::dispatch::Dispatcher;
 
-/// The timeout of one read, including the time for which the node holds it.
+/// The timeout of one read, including the node's long poll.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_millis(CHANGES_WAIT_MS + 700);
-/// The pause after a read that brought events. A busy node then sends many at once instead of answering once for every write.
+/// The pause after a read that returned events. It lets a busy node send events in batches instead of one response per
+/// write.
 const BATCHING_PAUSE: Duration = Duration::from_millis(2);
 /// The pause after a failed read.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -44,14 +45,14 @@ pub(super) async fn read(
 /// A merge's progress through the change log of one node.
 #[derive(Debug)]
 pub(super) struct Source {
-    /// The position of the first entry that has not been passed on.
+    /// The position of the first entry that has not been delivered.
     pub cursor: Option<LogCursor>,
     entries: VecDeque<(u64, ChangeEvent)>,
-    /// No entry behind those has a lower stamp.
+    /// A lower bound for the feed index of all entries that have not been read from the node yet.
     pub stamp: u64,
     /// The pause before the next read; `None` while one is in flight.
     pause: Option<Duration>,
-    /// Since when the merge has depended on a response of the node.
+    /// The time since which the merge has been blocked on a response from the node.
     pub awaited_since: Option<Instant>,
 }
 
@@ -60,7 +61,7 @@ impl Source {
         Self { cursor, entries: VecDeque::new(), stamp, pause: Some(Duration::ZERO), awaited_since: None }
     }
 
-    /// If it is time for another read, returns the pause before it.
+    /// If another read is due, marks it as in flight and returns the pause before it.
     pub(super) fn begin_read(&mut self) -> Option<Duration> {
         self.pause.take_if(|_| self.entries.is_empty())
     }
@@ -83,12 +84,12 @@ impl Source {
         !self.entries.is_empty()
     }
 
-    /// No entry that is still to be passed on has a lower stamp.
+    /// Returns a lower bound for the feed index of all entries that have not been delivered.
     pub(super) fn lowest_stamp(&self) -> u64 {
         self.entries.front().map_or(self.stamp, |(stamp, _)| *stamp)
     }
 
-    /// Takes the next entry, unless its stamp is above `stamp_max`.
+    /// Removes and returns the next entry, unless its feed index is above `stamp_max`.
     pub(super) fn take(&mut self, node: NodeId, stamp_max: u64) -> Option<Event> {
         let (stamp, change) = self.entries.pop_front_if(|(stamp, _)| *stamp <= stamp_max)?;
         let cursor = self.cursor?;

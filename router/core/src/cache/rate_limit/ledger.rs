@@ -1,4 +1,4 @@
-//! The accounts of one router, used by all its workers.
+//! The rate limit accounts of one router, which all its workers share.
 
 use std::{collections::HashMap, sync::Arc, time::Duration};
 
@@ -10,34 +10,38 @@ use super::{
     window::{RateLimit, RateLimitStatus, Step, Window},
 };
 
-/// Most accounts that are kept. Who is forgotten loses at most a grant: the nodes know the rest.
+/// The maximum number of accounts that are kept. Dropping an account loses at most one allowance, because the nodes
+/// keep the counter.
 const ACCOUNTS_MAX: usize = 100_000;
-/// Most calls to the counter for one request. A second call is needed when the window ends during the first.
+/// The maximum number of calls to the counter for one request. A second call is needed when the window ends during the
+/// first.
 const ASKS_MAX: usize = 2;
 
-/// What a counter says: its sum, and how long it lives.
+/// A counter's response: its total, and the time until it expires.
 pub(crate) type Told = (u64, Duration);
 
-/// See the module.
+/// The accounts of all payers at one router.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
-    /// Locked for a look only, never across a wait.
+    /// The lock is held only for a lookup, never across an `await`.
     accounts: Mutex<HashMap<Payer, Arc<Account>>>,
 }
 
 #[derive(Debug)]
 struct Account {
-    /// Locked for a step only.
+    /// The lock is held only for one update, never across an `await`.
     window: Mutex<Window>,
-    /// Held by the one request that asks the nodes; the others wait for its answer.
+    /// Held by the request that calls the counter, so that concurrent requests wait for its response instead of calling
+    /// too.
     asking: tokio::sync::Mutex<()>,
 }
 
 impl Ledger {
-    /// Takes `price` from the payer's account. `ask` adds to its counter in the nodes; `None`: it could not be reached in time.
+    /// Charges `price` to the payer's account. `ask` adds to the cluster-wide counter, and returns `None` if that is
+    /// unreachable.
     ///
     /// # Errors
-    /// When nothing is left.
+    /// The limit is exhausted.
     pub(crate) async fn spend<F: Future<Output = Option<Told>>>(
         &self,
         payer: &Payer,
@@ -47,7 +51,8 @@ impl Ledger {
         self.account(payer).spend_asking(rate_limit, price, ask).await
     }
 
-    /// Takes up to `count` independent requests from the payer's account, and returns how many of them the limit lets through.
+    /// Charges up to `count` independent requests to the payer's account, and returns how many of them the limit
+    /// admits.
     pub(crate) async fn spend_each<F: Future<Output = Option<Told>>>(
         &self,
         payer: &Payer,
@@ -64,7 +69,7 @@ impl Ledger {
         }
     }
 
-    /// Whether the payer is known to have nothing left.
+    /// Returns whether the payer is known to have exhausted its limit.
     pub(crate) fn is_spent(&self, payer: &Payer, rate_limit: RateLimit) -> bool {
         let account = self.accounts.lock().get(payer).cloned();
         account.is_some_and(|account| account.window.lock().is_spent(rate_limit, Instant::now()))
@@ -89,7 +94,7 @@ impl Ledger {
 }
 
 impl Account {
-    /// Spends `price`, and asks the counter in the nodes when the router's grant does not cover it.
+    /// Charges `price`, and calls the cluster-wide counter if the router's allowance does not cover it.
     async fn spend_asking<F: Future<Output = Option<Told>>>(
         &self,
         rate_limit: RateLimit,
@@ -99,7 +104,7 @@ impl Account {
         let (mut step, mut standing) = self.spend(rate_limit, price);
         if matches!(step, Step::Ask(_)) {
             let _turn = self.asking.lock().await;
-            // Somebody else may have asked meanwhile.
+            // Another request may have fetched an allowance while this one waited for the lock.
             (step, standing) = self.spend(rate_limit, price);
             for _ in 0..ASKS_MAX {
                 let Step::Ask(amount) = step else { break };
@@ -110,7 +115,8 @@ impl Account {
         }
         match step {
             Step::Refuse => Err(standing),
-            // The counter takes longer to respond than its windows last.
+            // `Ask` remains only if the counter takes longer to respond than its window lasts. The request is admitted
+            // then.
             Step::Pass | Step::Ask(_) => Ok(standing),
         }
     }
@@ -121,7 +127,8 @@ impl Account {
         (window.spend(rate_limit, price, now), window.standing(rate_limit, now))
     }
 
-    /// Notes the counter's response and spends under one lock, so that no other worker takes the grant in between.
+    /// Records the counter's response and charges `price` under one lock, so that no other worker uses the new
+    /// allowance in between.
     fn spend_after(
         &self,
         rate_limit: RateLimit,

@@ -1,20 +1,23 @@
-//! What callers and namespaces may spend in a time: cluster-wide, although routers share nothing but the nodes.
+//! Cluster-wide rate limits for callers and namespaces, although routers share nothing but the nodes.
 //!
 //! ```text
-//! request ─▶ payer ─▶ window of this router ── used up ──▶ counter at the node that owns its key
-//!                       ▲                                     │ one increment for a grant of many
-//!                       └────────────── sum, time left ───────┘
+//! request ─▶ payer ─▶ this router's window ── allowance used up ──▶ counter at the node that owns its key
+//!                       ▲                                             │ one increment for many requests
+//!                       └────────────── total, time left ─────────────┘
 //! ```
 //!
-//! A limit is a counter in the nodes that lives as long as its window, which the first request begins: an item of the cluster's own
-//! namespace, copied, moved and expired like any other, so that routers need no protocol of their own. A router adds a whole grant
-//! to it and then lets that many through by itself. So no more than the limit is let through, and less only by what is left of other
-//! routers' grants: at most 2 % of the limit for each of them. While the counter cannot be reached a router goes on by itself, up
-//! to what was left by its last word.
+//! Each limit is a fixed-window counter whose window starts with the first request. The counter is an ordinary item in
+//! the cluster's internal namespace, so it is replicated, moved and expired like any other, and routers need no
+//! protocol of their own.
 //!
-//! What a namespace may *hold* each node keeps by itself, for the ranges that it leads.
+//! A router adds a whole *allowance* to the counter, and then admits that many requests without asking again. So the
+//! limit is never exceeded, and it is undershot only by the unused allowances of other routers, at most 2 % of the
+//! limit each. While the counter is unreachable, a router keeps admitting requests up to the remainder that the counter
+//! last reported.
 //!
-//! Reading order: `payer`, `window` (pure), `ledger`. Knows nothing of HTTP.
+//! Quotas on stored items and bytes are enforced elsewhere: by each node, for the ranges of which it is the primary.
+//!
+//! Reading order: `payer` → `window` (no IO) → `ledger` → `prepaid`.
 
 mod ledger;
 mod payer;

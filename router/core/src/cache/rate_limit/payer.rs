@@ -1,4 +1,4 @@
-//! Whose account a request goes to.
+//! The account that a request is charged to.
 
 use std::{
     fmt,
@@ -8,29 +8,28 @@ use std::{
 
 use ringhold_model::NamespaceId;
 
-/// Bits of an IPv6 address that name a site; the rest is its own to choose.
+/// The length of the IPv6 prefix that identifies a site. A client can choose the remaining bits freely.
 const SITE_BITS: u32 = 64;
 
-/// Who pays. As text it names the counter, and the caller in the audit log.
+/// The owner of a rate limit account. Its text form is the key of the counter, and names the caller in the audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Payer {
-    /// A key or the subject of a token.
+    /// An API key, or the subject of a token.
     Holder(Arc<str>),
-    /// Where a request comes from that brings neither, or none that is known.
+    /// The source address of a request without a valid credential.
     Address(IpAddr),
-    /// All who work in a namespace, together.
+    /// A namespace, whose operations quota all its clients share.
     Namespace(NamespaceId),
 }
 
 impl Payer {
-    /// Who comes from `address`.
+    /// Returns the payer for an unauthenticated client at `address`.
     pub(crate) fn from_address(address: IpAddr) -> Self {
         Self::Address(network_of(address))
     }
 }
 
-/// All addresses of one caller have the same: who has a whole IPv6 network is one, and so is this machine, whichever of its
-/// loopback addresses it took.
+/// Maps the addresses of one client to a single address: an IPv6 address to its /64 prefix, and `::1` to `127.0.0.1`.
 pub(crate) fn network_of(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(Ipv6Addr::LOCALHOST) => IpAddr::V4(Ipv4Addr::LOCALHOST),

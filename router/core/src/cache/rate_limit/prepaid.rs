@@ -14,7 +14,7 @@ impl Prepaid {
         Self(Mutex::new(operations))
     }
 
-    /// Uses up paid operations, and returns how many of `count` they do not cover.
+    /// Consumes prepaid operations, and returns how many of `count` they do not cover.
     pub(in crate::cache) fn spend(&self, namespace: NamespaceId, count: usize) -> usize {
         let mut operations = self.0.lock();
         let Some(left) = operations.get_mut(&namespace) else { return count };

@@ -1,83 +1,85 @@
-//! One payer's account at one router. Pure: the time comes in, and what is to be asked of the nodes goes out.
+//! One payer's rate limit window at one router. This module does no IO: the time is an argument, and calls to the
+//! counter are requested by return value.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A limit is granted in so many parts: what a router can have left over is one of them.
+/// The number of allowances into which a limit is divided. A router leaves at most one of them unused.
 const GRANTS: u64 = 50;
-/// After a failure the nodes are left alone for so long.
+/// The pause before the counter is called again after a failure.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// So much in so much time.
+/// A limit on the number of requests or operations per window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RateLimit {
-    /// The most; at least 1.
+    /// The maximum number per window. At least 1.
     pub limit: u64,
-    /// From the first request on.
+    /// The length of the window, which starts with its first request.
     pub window: Duration,
 }
 
-/// How a payer stands after a request.
+/// The state of a payer's rate limit after a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RateLimitStatus {
-    /// What holds for it.
+    /// The limit that applies to the payer.
     pub rate_limit: RateLimit,
-    /// About how much is left.
+    /// The approximate amount that is left in this window.
     pub remaining: u64,
-    /// Until all of it is there again.
+    /// The time until the window ends and the full limit is available again.
     pub resets_in: Duration,
 }
 
 impl RateLimitStatus {
-    /// Whole seconds until all is there again, rounded up: who comes back then is let in.
+    /// Returns the seconds until the window ends, rounded up, so that a client that waits this long is admitted.
     pub const fn resets_in_s(&self) -> u64 {
         self.resets_in.as_secs() + (self.resets_in.subsec_nanos() > 0) as u64
     }
 }
 
-/// See the module.
+/// This router's view of one payer's current window.
 #[derive(Debug)]
 pub(super) struct Window {
     ends_at: Instant,
-    /// What all routers together have taken, as last told, and what this one let through since without being told.
+    /// The counter's last reported total, plus the amount that this router has admitted since while the counter was
+    /// unreachable.
     spent: u64,
-    /// What this router may still let through.
+    /// The unused part of this router's allowance.
     granted: u64,
-    /// What it let through without being granted; told to the nodes with the next question.
+    /// The amount that was admitted without an allowance. It is added to the counter with the next call.
     owed: u64,
-    /// The nodes are not asked before.
+    /// The earliest time at which the counter may be called again.
     ask_at: Instant,
 }
 
-/// What becomes of a request.
+/// The decision for one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// It goes through.
+    /// The request is admitted.
     Pass,
-    /// It does not.
+    /// The request is rejected.
     Refuse,
-    /// So much is to be added to the counter first.
+    /// This amount must be added to the counter before the request can be decided.
     Ask(u64),
 }
 
 impl Window {
-    /// An account that nobody has used yet.
+    /// Creates an unused window.
     pub(super) fn new(now: Instant) -> Self {
         Self { ends_at: now, spent: 0, granted: 0, owed: 0, ask_at: now }
     }
 
-    /// Whether it can be forgotten without loss.
+    /// Returns whether the window has ended, so that the account can be dropped.
     pub(super) fn is_over(&self, now: Instant) -> bool {
         now >= self.ends_at
     }
 
-    /// Whether nothing is left, as far as this router knows without asking.
+    /// Returns whether the limit is exhausted, as far as this router knows without calling the counter.
     pub(super) fn is_spent(&self, rate_limit: RateLimit, now: Instant) -> bool {
         !self.is_over(now) && self.granted == 0 && self.spent >= rate_limit.limit
     }
 
-    /// A request that costs `price`; one that costs more than the limit costs all of it.
+    /// Decides on a request that costs `price`. A price above the limit is capped at the limit.
     pub(super) fn spend(&mut self, rate_limit: RateLimit, price: u64, now: Instant) -> Step {
         if self.is_over(now) {
             *self = Self { ends_at: now + rate_limit.window, ask_at: self.ask_at, ..Self::new(now) };
@@ -101,10 +103,11 @@ impl Window {
         Step::Pass
     }
 
-    /// After `count` requests were refused as a whole: lets through as many of them as are left.
+    /// Admits as many of `count` requests as the limit still allows, after they were rejected as a batch. Returns that
+    /// number.
     pub(super) fn spend_rest(&mut self, rate_limit: RateLimit, count: u64) -> u64 {
         let granted = self.granted.min(count);
-        // Anything is left beyond the grant only while the counter cannot be reached.
+        // Capacity beyond the allowance is left only while the counter is unreachable.
         let borrowed = rate_limit.limit.saturating_sub(self.spent).min(count - granted);
         self.granted -= granted;
         self.spent += borrowed;
@@ -112,7 +115,8 @@ impl Window {
         granted + borrowed
     }
 
-    /// The counter stands at `sum` after `asked` was added, and ends in `ends_in`, counted from when it was asked.
+    /// Records the counter's response: after `asked` was added, its total is `sum`, and it expires `ends_in` after
+    /// `asked_at`.
     pub(super) fn told(
         &mut self,
         rate_limit: RateLimit,
@@ -127,12 +131,12 @@ impl Window {
         self.ends_at = asked_at + ends_in;
     }
 
-    /// The counter could not be reached.
+    /// Records that the counter was unreachable, and suspends calls to it for [`PAUSE`].
     pub(super) fn left_alone(&mut self, now: Instant) {
         self.ask_at = now + PAUSE;
     }
 
-    /// How the payer stands.
+    /// Returns the payer's current status.
     pub(super) fn standing(&self, rate_limit: RateLimit, now: Instant) -> RateLimitStatus {
         let remaining = rate_limit.limit.saturating_sub(self.spent) + self.granted;
         RateLimitStatus { rate_limit, remaining, resets_in: self.ends_at.saturating_duration_since(now) }
@@ -147,7 +151,7 @@ mod tests {
 
     const MINUTE: RateLimit = RateLimit { limit: 1_000, window: Duration::from_secs(60) };
 
-    /// The counter in the nodes.
+    /// A model of the cluster-wide counter.
     struct Counter {
         sum: u64,
         ends_at: Instant,
@@ -179,7 +183,8 @@ mod tests {
     }
 
     proptest! {
-        /// However the load is spread over routers: never more than the limit, and less only by the grants of others.
+        /// However the load is spread over routers, the limit is never exceeded, and is undershot only by unused
+        /// allowances.
         #[test]
         fn routers_keep_a_limit_together(picks in proptest::collection::vec(0..3_usize, 3_000..4_000)) {
             let now = Instant::now();
@@ -212,7 +217,7 @@ mod tests {
         assert_eq!(counter.sum, 600);
         let later = now + PAUSE;
         assert!(!passes(&mut window, Some(&mut counter), 1, later), "nothing is left");
-        // A new router hears of it as soon as the old one is heard.
+        // Once the counter is reachable again, the next call adds the owed amount, so that other routers see it.
         let mut window = Window { spent: 600, owed: 100, ..Window::new(now) };
         window.ends_at = now + MINUTE.window;
         assert!(passes(&mut window, Some(&mut counter), 1, later));
