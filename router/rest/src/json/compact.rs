@@ -1,4 +1,4 @@
-//! Valid JSON text as it is kept: without insignificant whitespace, and every other byte left alone.
+//! Converts valid JSON into its stored form, which has no insignificant whitespace and is otherwise unchanged.
 
 use std::borrow::Cow;
 
@@ -7,19 +7,19 @@ use thiserror::Error;
 
 use super::reader::Value;
 
-/// Deepest nesting of arrays and objects that a value may have: what common parsers still read.
+/// The maximum nesting depth of a value's arrays and objects. Common JSON parsers reject deeper values.
 pub const DEPTH_MAX: usize = 128;
 
-/// Why valid JSON text is refused as a value.
+/// The reason why syntactically valid JSON is rejected as a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum JsonFault {
     /// Arrays and objects are nested too deeply.
     #[error("the value is nested deeper than {DEPTH_MAX} levels")]
     TooDeep,
-    /// A `\u` escape names half of a surrogate pair, which is no character.
+    /// A `\u` escape is half of a surrogate pair, and the other half is missing.
     #[error("the text holds an unpaired surrogate escape at byte {at}")]
     Surrogate {
-        /// Position of the escape, in bytes from the start.
+        /// The byte offset of the escape within the value.
         at: usize,
     },
 }
@@ -31,7 +31,7 @@ pub fn compact(raw: &str) -> Result<Cow<'_, [u8]>, JsonFault> {
     Value::of(raw).compact()
 }
 
-/// The text of a valid raw JSON string (with its quotes), borrowing when it holds no escape.
+/// Decodes a valid raw JSON string, including its quotes. The result borrows from `raw` if there are no escapes.
 #[inline]
 pub fn unescape(raw: &str) -> Result<Cow<'_, str>, JsonFault> {
     json_text::unescape(raw).ok_or_else(|| escape_fault(raw))
@@ -39,7 +39,7 @@ pub fn unescape(raw: &str) -> Result<Cow<'_, str>, JsonFault> {
 
 #[cold]
 fn escape_fault(raw: &str) -> JsonFault {
-    // The syntax was checked, so that only surrogates are left that could be wrong.
+    // The syntax was already checked, so the only possible error is an unpaired surrogate.
     compact(raw).err().unwrap_or(JsonFault::Surrogate { at: 0 })
 }
 

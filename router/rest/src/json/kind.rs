@@ -1,4 +1,4 @@
-//! What a piece of JSON text is.
+//! Detects the kind of a JSON value.
 
 /// The six kinds of JSON values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub enum JsonKind {
     Object,
 }
 
-/// Kind of a syntactically valid JSON text without leading whitespace: its first byte tells.
+/// Returns the kind of a value from its first byte. `raw` must be valid JSON without leading whitespace.
 pub fn kind(raw: &str) -> JsonKind {
     match raw.as_bytes().first() {
         Some(b'{') => JsonKind::Object,

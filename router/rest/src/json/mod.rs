@@ -1,8 +1,10 @@
-//! JSON as text: what keeps a client's value as it came in.
+//! JSON parsing and writing that preserves a client's values byte for byte, apart from whitespace.
 //!
-//! Values are never parsed into a tree and never re-serialised. A body is read once and cut into raw pieces, without the white space in
-//! them; everything else here works on those pieces: telling kinds apart, reading whole numbers and strings, writing strings and
-//! timestamps. Knows nothing of requests, limits of the API or HTTP.
+//! Values are never parsed into a tree or re-serialised. A body is scanned once and cut into slices of raw JSON. The
+//! other functions work on those slices: they detect a value's kind, parse integers and strings, and write strings and
+//! timestamps. This module knows nothing about requests, API limits or HTTP.
+//!
+//! Reading order: `read` → `reader` → `scanner` → `compact`, `kind`, `number`, `stamp` → `split` (streams).
 
 mod compact;
 mod kind;

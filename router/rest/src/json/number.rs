@@ -1,22 +1,22 @@
-//! Whole numbers, read from JSON text exactly, with no detour over floating point, and written.
+//! Parses and writes JSON integers exactly, without using floating point.
 
-/// A JSON number as a whole number.
+/// The result of interpreting a JSON number as a `u64`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Whole {
-    /// It is this.
+    /// An integer that fits a `u64`.
     Value(u64),
-    /// It is whole and below zero.
+    /// A negative integer.
     Negative,
-    /// It has a fraction.
+    /// A number with a fractional part.
     Fractional,
-    /// It is whole and above `u64::MAX`.
+    /// An integer above `u64::MAX`.
     TooLarge,
 }
 
-/// Reads the text of a valid JSON number. `3600.0` and `36e2` are whole, as JSON Schema has it.
+/// Parses a valid JSON number as an integer. As in JSON Schema, `3600.0` and `36e2` are integers.
 pub fn whole(text: &str) -> Whole {
     let digit = |sum: u64, byte: u8| byte.is_ascii_digit().then(|| sum * 10 + u64::from(byte - b'0'));
-    // So few digits do not overflow.
+    // Up to 19 digits cannot overflow a `u64`.
     let short = if (1..=19).contains(&text.len()) { text.bytes().try_fold(0, digit) } else { None };
     short.map_or_else(|| whole_of_any(text), Whole::Value)
 }
@@ -34,7 +34,7 @@ fn whole_of_any(text: &str) -> Whole {
     if significant == 0 {
         return Whole::Value(0);
     }
-    // An exponent beyond i64 is out of any range; its sign says which way.
+    // An exponent that overflows `i64` is clamped. Its sign decides whether the number is fractional or too large.
     let exponent = exponent.parse().unwrap_or(if exponent.starts_with('-') { i64::MIN / 2 } else { i64::MAX / 2 });
     let zeros = exponent.saturating_sub(fraction.len() as i64).saturating_add((digits.len() - significant) as i64);
     match u32::try_from(zeros) {
@@ -51,13 +51,14 @@ fn scaled(digits: &[u8], zeros: u32) -> Option<u64> {
     mantissa.checked_mul(10_u64.checked_pow(zeros)?)
 }
 
-/// Appends a number.
+/// Appends `value` in decimal.
 #[inline(always)]
 pub fn write_number(out: &mut Vec<u8>, value: u64) {
     if value < 10 { out.push(b'0' + value as u8) } else { write_digits(out, value) }
 }
 
-/// Up to eight digits are made side by side in one word, and stored at once.
+/// Appends `value` in decimal. Up to eight digits are computed in parallel in one `u64` (SWAR), and stored with one
+/// write.
 fn write_digits(out: &mut Vec<u8>, value: u64) {
     if value >= 100_000_000 {
         return out.extend_from_slice(itoa::Buffer::new().format(value).as_bytes());
@@ -71,7 +72,8 @@ fn write_digits(out: &mut Vec<u8>, value: u64) {
     out.truncate(end);
 }
 
-/// Numbers below 100, each with two bytes for itself, as tens and ones. `places` has the low four bits of each.
+/// Splits numbers below 100, each packed into two bytes of `pairs`, into a tens byte and a ones byte. `places` masks
+/// the low four bits of each number's first byte.
 pub(super) const fn digits_of_pairs(pairs: u64, places: u64) -> u64 {
     let tens = ((pairs * 103) >> 10) & places;
     tens | (pairs - 10 * tens) << 8
@@ -84,7 +86,7 @@ mod tests {
     #[test]
     fn numbers_are_written_as_the_standard_library_writes_them() {
         let edges = (1..20).flat_map(|digits| [10_u64.pow(digits) - 1, 10_u64.pow(digits)]);
-        // Every number of four digits in both halves.
+        // This covers every four-digit number in both the upper and the lower half of the eight digits.
         for value in (0..10_000).flat_map(|four| [four, four * 10_001]).chain(edges).chain([u64::MAX]) {
             let mut out = b"n=".to_vec();
             write_number(&mut out, value);

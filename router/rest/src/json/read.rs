@@ -1,5 +1,5 @@
-//! Whole texts as what they are asked to be: an object with its fields, a list with its items. What is none of that is read again by
-//! serde_json, which knows best how to say what is wrong.
+//! Parses a complete JSON text as an object or a list. Invalid text is parsed again with serde_json, which gives better
+//! error messages.
 
 use std::fmt;
 
@@ -12,19 +12,19 @@ use super::{
     reader::{Fields, Member, Reader, Value},
 };
 
-/// Most items for which room is made by the length of the first.
+/// The maximum number of list items to preallocate by extrapolating from the length of the first.
 const RESERVE_MAX: usize = 1_000;
 
-/// Why a body is not what is asked for.
+/// The reason why a text is not the expected JSON object or list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Error {
-    /// Not JSON; says what and where.
+    /// The text is not valid JSON. The message gives the error and its position.
     Malformed(String),
-    /// JSON of another kind.
+    /// The text is valid JSON of this other kind.
     Kind(JsonKind),
 }
 
-/// The body as text, without the byte order mark that Windows' programs put before it (RFC 8259, 8.1).
+/// Returns the body as UTF-8 text, without the byte order mark that some Windows programs add (RFC 8259, section 8.1).
 pub fn utf8(body: &[u8]) -> Result<&str, Error> {
     let (encoding, mark) = Encoding::of(body);
     if encoding != Encoding::Utf8 {
@@ -34,7 +34,7 @@ pub fn utf8(body: &[u8]) -> Result<&str, Error> {
         .map_err(|fault| Error::Malformed(format!("not UTF-8 at byte {}", fault.valid_up_to())))
 }
 
-/// Reads an object: its fields called `names`, and so many others.
+/// Parses an object into the fields listed in `names`, and up to `others_max` unknown members.
 pub fn object<'a, const N: usize>(
     text: &'a str,
     names: &[&'static str; N],
@@ -45,12 +45,12 @@ pub fn object<'a, const N: usize>(
     Ok(fields)
 }
 
-/// Reads a list: its first `items_max` items, and how many there are in all.
+/// Parses a list. Returns its first `items_max` items and the total number of items.
 pub fn list(text: &str, items_max: usize) -> Result<(Vec<Value<'_>>, usize), Error> {
     items(text, items_max, |reader, _| reader.value())
 }
 
-/// The same with items that `read` reads, each by its place.
+/// Parses a list like [`list`], but converts each item with `read`, which also receives the item's index.
 pub fn items<'a, T>(
     text: &'a str,
     items_max: usize,
@@ -62,7 +62,7 @@ pub fn items<'a, T>(
             if total < items_max {
                 items.push(read(reader, total)?);
                 if total == 0 {
-                    // The others will be about as long.
+                    // Assume that the other items are about as long as the first.
                     items.reserve(reader.repeats().min(items_max).min(RESERVE_MAX));
                 }
             } else {
@@ -75,8 +75,8 @@ pub fn items<'a, T>(
     })
 }
 
-/// Reads an object as it stands: its first `members_max` (name, value) pairs in order, and how many there are in all.
-/// Repeated names are kept.
+/// Parses an object. Returns its first `members_max` members in order, including repeated names, and the total number
+/// of members.
 pub fn members(text: &str, members_max: usize) -> Result<(Vec<Member<'_>>, usize), Error> {
     whole(text, JsonKind::Object, |reader| {
         let (mut members, mut total) = (Vec::new(), 0);
@@ -96,7 +96,7 @@ fn whole<'a, T>(text: &'a str, wanted: JsonKind, read: impl FnOnce(&mut Reader<'
     found.filter(|_| reader.is_over()).ok_or_else(|| error(text, wanted))
 }
 
-/// What is wrong with a text that is not what is wanted.
+/// Diagnoses a text that could not be parsed as the `wanted` kind.
 #[cold]
 fn error(text: &str, wanted: JsonKind) -> Error {
     let kind = kind(text.trim_start_matches([' ', '\n', '\r', '\t']));
@@ -112,7 +112,7 @@ fn error(text: &str, wanted: JsonKind) -> Error {
     }
 }
 
-/// Steps over the parts of an object or a list.
+/// A serde visitor that skips the contents of an object or a list.
 struct Parts;
 
 impl<'a> Visitor<'a> for Parts {

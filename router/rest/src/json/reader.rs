@@ -1,5 +1,5 @@
-//! Reads JSON text once, from the first byte to the last: cuts lists and objects into values, which the
-//! [`scanner`](super::scanner) checks. It only says that something is wrong; what that is, [`read`](super::read) has serde_json say.
+//! A single-pass JSON reader that cuts lists and objects into raw values, which the [`scanner`](super::scanner)
+//! validates. It only detects errors; [`read`](super::read) uses serde_json to describe them.
 
 use std::{borrow::Cow, ops::Range};
 
@@ -9,41 +9,43 @@ use super::{
     scanner::{Compact, Scanner, after_space},
 };
 
-/// A value in a text.
+/// A syntactically valid JSON value, borrowed from the text that contains it.
 #[derive(Clone, Debug)]
 pub struct Value<'a> {
-    /// As it stands there.
+    /// The value's original text.
     pub raw: &'a str,
-    /// `None`: it is kept as it stands. Boxed, because every field of every item has the room for it.
+    /// The value without whitespace, or its error. It is `None` if `raw` is already compact, and boxed to keep the many
+    /// `Value`s small.
     compact: Option<Box<Compact>>,
 }
 
 impl<'a> Value<'a> {
-    /// A text that is one valid value.
+    /// Wraps `raw`, which must be one valid JSON value.
     pub fn of(raw: &'a str) -> Self {
         Reader::new(raw).value().unwrap_or(Self { raw, compact: None })
     }
 
-    /// Without insignificant white space.
+    /// Returns the value without insignificant whitespace, or an error if it is nested too deeply or has an unpaired
+    /// surrogate.
     #[inline]
     pub fn compact(self) -> Result<Cow<'a, [u8]>, JsonFault> {
         self.compact.map_or(Ok(Cow::Borrowed(self.raw.as_bytes())), |compact| compact.map(Cow::Owned))
     }
 }
 
-/// Raw name (with its quotes) and value.
+/// An object member: its raw name, including the quotes, and its value.
 pub type Member<'a> = (&'a str, Value<'a>);
 
-/// An object's fields, by their place in a list of names.
+/// The fields of an object, indexed like the list of expected names.
 #[derive(Debug)]
 pub struct Fields<'a, const N: usize> {
-    /// The object as it stands.
+    /// The original text of the whole object.
     pub whole: &'a str,
-    /// The last value of each field.
+    /// The value of each field. If a field is repeated, this is its last value.
     pub values: [Option<Value<'a>>; N],
-    /// Fields that came more than once.
+    /// Whether each field occurred more than once.
     pub repeated: [bool; N],
-    /// The first fields that are not in the list.
+    /// The first few members whose names are not in the list.
     pub others: Vec<Member<'a>>,
 }
 
@@ -54,7 +56,7 @@ impl<const N: usize> Default for Fields<'_, N> {
     }
 }
 
-/// A place in a text. What reads from there gives `None` where the text is no JSON; then nothing more can be read.
+/// A cursor in JSON text. Its methods return `None` on a syntax error, after which the reader must not be used.
 #[derive(Debug)]
 pub struct Reader<'a> {
     text: &'a str,
@@ -63,29 +65,29 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Before the first value of a text.
+    /// Creates a reader that is positioned at the first value of `text`.
     pub(super) fn new(text: &'a str) -> Self {
         let mut reader = Self { text, at: 0, scanner: Scanner::default() };
         reader.peek();
         reader
     }
 
-    /// What kind of value comes next.
+    /// Returns the kind of the next value.
     pub fn kind(&self) -> JsonKind {
         kind(&self.text[self.at..])
     }
 
-    /// How often what was read so far fits into the rest.
+    /// Returns how many times the text read so far fits into the remaining text.
     pub(super) fn repeats(&self) -> usize {
         (self.text.len() - self.at) / self.at.max(1)
     }
 
-    /// Whether nothing is left but white space.
+    /// Returns whether only whitespace remains.
     pub(super) fn is_over(&mut self) -> bool {
         self.peek().is_none()
     }
 
-    /// Reads any value.
+    /// Reads the next value, of any kind.
     #[inline(always)]
     pub fn value(&mut self) -> Option<Value<'a>> {
         let start = self.at;
@@ -94,7 +96,7 @@ impl<'a> Reader<'a> {
         Some(Value { raw, compact: self.scanner.compact(raw) })
     }
 
-    /// Reads the elements of a list.
+    /// Reads a list, and calls `element` to read each of its items.
     pub(super) fn list(&mut self, mut element: impl FnMut(&mut Self) -> Option<()>) -> Option<()> {
         let mut has_more = self.open(b']')?;
         while has_more {
@@ -104,7 +106,8 @@ impl<'a> Reader<'a> {
         Some(())
     }
 
-    /// Reads an object into `fields`, which are empty: those called `names`, and so many others. They are too large to be returned.
+    /// Reads an object into `fields`, which must be empty: the members listed in `names`, and up to `others_max`
+    /// unknown ones. `fields` is an out parameter because it is expensive to move.
     #[inline(always)]
     pub fn object<const N: usize>(
         &mut self,
@@ -127,7 +130,7 @@ impl<'a> Reader<'a> {
         Some(())
     }
 
-    /// Reads the members of an object.
+    /// Reads an object, and calls `member` with each raw name and value.
     pub(super) fn members(&mut self, mut member: impl FnMut(&'a str, Value<'a>)) -> Option<()> {
         let mut has_more = self.open(b'}')?;
         while has_more {
@@ -137,7 +140,7 @@ impl<'a> Reader<'a> {
         Some(())
     }
 
-    /// Where a name is, and its value.
+    /// Reads one member, and returns the byte range of its name and its value.
     #[inline(always)]
     fn member(&mut self) -> Option<(Range<usize>, Value<'a>)> {
         let start = self.at;
@@ -148,7 +151,8 @@ impl<'a> Reader<'a> {
         Some((name, self.value()?))
     }
 
-    /// Steps over an opening bracket. False: and over the closing one, `end`.
+    /// Consumes an opening bracket, and returns whether an element follows. If not, it also consumes the closing
+    /// bracket `end`.
     #[inline(always)]
     fn open(&mut self, end: u8) -> Option<bool> {
         self.at += 1;
@@ -157,7 +161,7 @@ impl<'a> Reader<'a> {
         Some(!is_empty)
     }
 
-    /// Steps to the next element. False: over the closing bracket, `end`.
+    /// Consumes a comma or the closing bracket `end`, and returns whether another element follows.
     #[inline(always)]
     fn go_on(&mut self, end: u8) -> Option<bool> {
         match self.next()? {
@@ -166,7 +170,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Steps over white space; the byte after it.
+    /// Skips whitespace, and returns the next byte without consuming it.
     #[inline(always)]
     fn peek(&mut self) -> Option<u8> {
         let bytes = self.text.as_bytes();
@@ -176,7 +180,7 @@ impl<'a> Reader<'a> {
         bytes.get(self.at).copied()
     }
 
-    /// Takes the next byte that is no white space.
+    /// Skips whitespace, and consumes the next byte.
     #[inline(always)]
     fn next(&mut self) -> Option<u8> {
         let byte = self.peek()?;
@@ -185,7 +189,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// The place of a raw name among others, however it is spelled.
+/// Returns the index of a raw member name in `names`, decoding escapes if necessary.
 #[inline(always)]
 fn place_of(raw: &[u8], names: &[&str]) -> Option<usize> {
     let name = &raw[1..raw.len() - 1];

@@ -1,5 +1,7 @@
-//! Steps over one JSON value: checks its syntax, and keeps it without the white space between its parts. Each step takes a position and
-//! gives the one after what it read, so that it stays in a register; `None`: the text is no JSON.
+//! Scans one JSON value: checks its syntax, and builds a copy without whitespace if the value contains any.
+//!
+//! Each step takes a position and returns the position after the text that it consumed, so that the position stays in a
+//! register. `None` means a syntax error.
 
 use ringhold_model::json_text::{CHUNK, end_of_plain, escapes, specials};
 use serde::Deserialize;
@@ -7,22 +9,22 @@ use serde_json::value::RawValue;
 
 use super::compact::{DEPTH_MAX, JsonFault};
 
-/// A value without white space, or why it cannot be kept.
+/// A value without whitespace, or the reason why the value is rejected.
 pub(super) type Compact = Result<Vec<u8>, JsonFault>;
 
-/// What is known of the last value besides its end.
+/// The scanner's state, which describes the last scanned value.
 #[derive(Debug, Default)]
 pub(super) struct Scanner {
-    /// Where it begins.
+    /// The offset at which the value starts.
     start: usize,
-    /// The value without white space up to `run`; empty while there was none to leave out.
+    /// The value up to the offset `run`, without whitespace. It stays empty until the first whitespace is found.
     compact: Vec<u8>,
     run: usize,
     fault: Option<JsonFault>,
 }
 
 impl Scanner {
-    /// Steps over a value.
+    /// Scans the value at `at`, and returns its end.
     #[inline(always)]
     pub(super) fn value(&mut self, text: &str, at: usize) -> Option<usize> {
         (self.start, self.run, self.fault) = (at, at, None);
@@ -33,7 +35,8 @@ impl Scanner {
         }
     }
 
-    /// The last value, whose text is `raw`, without white space; `None`: it has none, and no fault.
+    /// Returns the compact form or the error of the last value, whose text is `raw`. Returns `None` if `raw` can be
+    /// stored unchanged.
     #[inline(always)]
     pub(super) fn compact(&self, raw: &str) -> Option<Box<Compact>> {
         (self.fault.is_some() || !self.compact.is_empty()).then(|| self.compacted(raw))
@@ -44,7 +47,8 @@ impl Scanner {
         Box::new(self.fault.map_or_else(joined, Err))
     }
 
-    /// Without recursion: `objects` has a bit for each bracket that is open.
+    /// Scans a value of any kind without recursion. `objects` is a stack with one bit per open bracket, which is set
+    /// for an object.
     fn any(&mut self, text: &str, mut at: usize) -> Option<usize> {
         let (bytes, mut objects, mut depth) = (text.as_bytes(), 0_u128, 0);
         loop {
@@ -83,7 +87,7 @@ impl Scanner {
         }
     }
 
-    /// Steps over white space, which is left out; the byte after it.
+    /// Skips whitespace, leaving it out of the compact form, and returns the next byte.
     #[inline(always)]
     fn peek(&mut self, bytes: &[u8], at: &mut usize) -> Option<u8> {
         let byte = *bytes.get(*at)?;
@@ -101,7 +105,7 @@ impl Scanner {
         self.run
     }
 
-    /// Steps over the name of a member and its colon.
+    /// Scans a member's name and the colon after it.
     #[inline(always)]
     fn name(&mut self, bytes: &[u8], mut at: usize) -> Option<usize> {
         self.peek(bytes, &mut at)?;
@@ -109,7 +113,7 @@ impl Scanner {
         (self.peek(bytes, &mut at)? == b':').then_some(at + 1)
     }
 
-    /// Steps over a value that is nested more deeply than any is kept.
+    /// Records that the value is nested too deeply, and uses serde_json to find its end.
     #[cold]
     fn too_deep(&mut self, text: &str) -> Option<usize> {
         self.fault.get_or_insert(JsonFault::TooDeep);
@@ -117,7 +121,7 @@ impl Scanner {
         Some(self.start + <&RawValue>::deserialize(&mut rest).ok()?.get().len())
     }
 
-    /// Steps over a string.
+    /// Scans a string, including its quotes.
     #[inline(always)]
     pub(super) fn string(&mut self, bytes: &[u8], at: usize) -> Option<usize> {
         (*bytes.get(at)? == b'"').then_some(())?;
@@ -125,13 +129,15 @@ impl Scanner {
         if *bytes.get(end)? == b'"' { Some(end + 1) } else { self.escaped(bytes, end) }
     }
 
-    /// Steps over the rest of a string, from its first escape on. Those of a chunk are found together.
+    /// Scans the rest of a string from its first escape. The special characters of each chunk are found together, as a
+    /// bit mask.
     #[inline(never)]
     fn escaped(&mut self, bytes: &[u8], mut at: usize) -> Option<usize> {
         while let Some(rest) = bytes.get(at..).filter(|rest| !rest.is_empty()) {
             let padded = || std::array::from_fn(|place| rest.get(place).copied().unwrap_or(b' '));
             let (mut specials, mut next) = (specials(rest.first_chunk().copied().unwrap_or_else(padded)), CHUNK);
-            // With no other backslash in the chunk none of these is escaped, and what follows each is no end.
+            // If the chunk's only special characters are common two-byte escapes, the string cannot end here, so the
+            // whole chunk is skipped.
             let usual = rest.first_chunk().map_or(0, escapes);
             if specials & !(usual | usual << 1) == 0 {
                 at += CHUNK + (usual >> (CHUNK - 1)) as usize;
@@ -153,14 +159,14 @@ impl Scanner {
         None
     }
 
-    /// Steps over `\u` and what follows it.
+    /// Scans a `\u` escape, or both escapes of a surrogate pair.
     fn unicode_escape(&mut self, bytes: &[u8], at: usize) -> Option<usize> {
         let (first, after) = (unit(bytes, at)?, at + UNIT_BYTES);
         let is_second = |unit: u16| (0xdc00..=0xdfff).contains(&unit);
         if !(0xd800..=0xdfff).contains(&first) {
             return Some(after);
         }
-        // Half a surrogate pair: the other half has to follow.
+        // A high surrogate must be followed by a low surrogate.
         if !is_second(first) && unit(bytes, after).is_some_and(is_second) {
             return Some(after + UNIT_BYTES);
         }
@@ -169,7 +175,7 @@ impl Scanner {
     }
 }
 
-/// The first position from `at` on that is no white space.
+/// Returns the first position at or after `at` that is not whitespace.
 pub(super) fn after_space(bytes: &[u8], mut at: usize) -> usize {
     while matches!(bytes.get(at), Some(b' ' | b'\n' | b'\r' | b'\t')) {
         at += 1;
@@ -177,10 +183,10 @@ pub(super) fn after_space(bytes: &[u8], mut at: usize) -> usize {
     at
 }
 
-/// Length of `\u` and four digits.
+/// The length of `\u` and its four hexadecimal digits.
 const UNIT_BYTES: usize = 6;
 
-/// The UTF-16 unit that an escape names.
+/// Returns the UTF-16 code unit of the `\u` escape at `at`.
 fn unit(bytes: &[u8], at: usize) -> Option<u16> {
     let digits = bytes.get(at..at + UNIT_BYTES)?.strip_prefix(b"\\u")?;
     digits.iter().try_fold(0, |unit, digit| Some(unit << 4 | char::from(*digit).to_digit(16)? as u16))

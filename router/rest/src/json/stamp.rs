@@ -1,4 +1,4 @@
-//! RFC 3339 timestamps in UTC with milliseconds: `2026-01-02T03:04:05.678Z`.
+//! Writes and parses RFC 3339 timestamps in UTC with milliseconds, such as `2026-01-02T03:04:05.678Z`.
 
 use std::cell::Cell;
 
@@ -7,15 +7,16 @@ use time::{OffsetDateTime, PrimitiveDateTime, format_description::well_known::Rf
 use super::number::digits_of_pairs;
 
 const DAY_MS: u64 = 86_400_000;
-/// Last millisecond of the year 9999, the last that RFC 3339 can name.
+/// The last millisecond of the year 9999, which is the latest time that RFC 3339 can express.
 const STAMP_MS_MAX: u64 = 253_402_300_799_999;
 
 thread_local! {
-    /// When the day began that was written last, and its date: most times are of the same day.
+    /// The start and the formatted date of the last day that was written. It is cached because most timestamps are from
+    /// the same day.
     static LAST: Cell<(u64, [u8; 11])> = const { Cell::new((0, *b"1970-01-01T")) };
 }
 
-/// Appends the timestamp of `ms` (milliseconds since 1970), without quotes. Times after the year 9999 read as its end.
+/// Appends the timestamp for `ms`, in Unix milliseconds, without quotes. Times after the year 9999 are clamped.
 pub fn write_stamp(out: &mut Vec<u8>, ms: u64) {
     let ms = ms.min(STAMP_MS_MAX);
     if ms.wrapping_sub(LAST.get().0) >= DAY_MS {
@@ -25,12 +26,14 @@ pub fn write_stamp(out: &mut Vec<u8>, ms: u64) {
     let of_day = (ms - midnight_ms) as u32;
     let (hours, minutes, seconds) = (of_day / 3_600_000, of_day / 60_000, of_day / 1_000);
     let millis = of_day - 1_000 * seconds;
-    // Each part in the bytes that its digits get: answers have three times an item.
+    // All digits are computed in parallel, each part in its own bytes of a `u64`, because every item in a response has
+    // up to three timestamps.
     let clock = u64::from(hours) | u64::from(minutes - 60 * hours) << 24 | u64::from(seconds - 60 * minutes) << 48;
     let clock = digits_of_pairs(clock, 0x000f_0000_0f00_000f) | u64::from_le_bytes(*b"00:00:00");
     let fraction = digits_of_pairs(u64::from(millis / 10), 0x0f) << 8 | u64::from(millis % 10) << 24;
     let fraction = fraction | u64::from_le_bytes(*b".000Z\0\0\0");
-    // Filled in where it stays: to copy what was just written in small pieces stalls the processor.
+    // The text is assembled directly in `out`. Copying a buffer that was just written in small pieces would stall store
+    // forwarding.
     out.extend_from_slice(&[0; 24]);
     let text: &mut [u8; 24] = out.last_chunk_mut().expect("it was just appended");
     text[..11].copy_from_slice(&date);
@@ -38,7 +41,7 @@ pub fn write_stamp(out: &mut Vec<u8>, ms: u64) {
     text[19..].copy_from_slice(&fraction.to_le_bytes()[..5]);
 }
 
-/// Makes a day counted from 1970 the last one.
+/// Caches the date that is `days` days after 1970-01-01.
 #[cold]
 fn turn_to(days: u64) {
     let (year, month, day) = civil(days as u32);
@@ -47,7 +50,8 @@ fn turn_to(days: u64) {
     LAST.set((days * DAY_MS, [a, b, c, d, b'-', e, f, b'-', g, h, b'T']));
 }
 
-/// Milliseconds since 1970 of an RFC 3339 time; one without an offset is read as UTC. `None`: not a time, or before 1970.
+/// Parses an RFC 3339 timestamp into Unix milliseconds, assuming UTC if it has no offset. Returns `None` if it is
+/// invalid or before 1970.
 pub fn parse_stamp(text: &str) -> Option<u64> {
     let time = OffsetDateTime::parse(text, &Rfc3339)
         .or_else(|_| PrimitiveDateTime::parse(&format!("{text}Z"), &Rfc3339).map(PrimitiveDateTime::assume_utc))
@@ -55,7 +59,8 @@ pub fn parse_stamp(text: &str) -> Option<u64> {
     u64::try_from(time.unix_timestamp_nanos() / 1_000_000).ok().filter(|ms| *ms <= STAMP_MS_MAX)
 }
 
-/// Year, month and day of a day counted from 1970 (Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms").
+/// Converts days since 1970-01-01 into year, month and day (Howard Hinnant, "chrono-Compatible Low-Level Date
+/// Algorithms").
 fn civil(days: u32) -> (u32, u32, u32) {
     let shifted = days + 719_468;
     let era = shifted / 146_097;

@@ -6,12 +6,12 @@ use serde_json::value::RawValue;
 use super::*;
 use crate::json::{Error, list, members};
 
-/// Between the parts of a text: as JavaScript, Python and editors write it.
+/// Generates the whitespace that JavaScript, Python and editors put between JSON tokens.
 fn blanks() -> impl Strategy<Value = &'static str> {
     prop::sample::select(vec!["", "", " ", "\n  ", "\t\r"])
 }
 
-/// JSON text with all that it may hold.
+/// Generates JSON text with all kinds of values, escapes and whitespace.
 fn texts() -> impl Strategy<Value = String> {
     let string =
         || r#""([a-z\u{fc}\u{1f600} ]{1,9}|\\["\\/bfnrt]|\\u00[0-9a-fA-F]{2}|\\ud83d\\ude00|\\u[dD][8-f]00){0,4}""#;
@@ -32,7 +32,7 @@ fn texts() -> impl Strategy<Value = String> {
     })
 }
 
-/// The same with a few slips.
+/// Generates JSON text with up to two random corruptions.
 fn damaged() -> impl Strategy<Value = String> {
     let slip = (
         any::<Index>(),

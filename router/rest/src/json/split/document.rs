@@ -1,5 +1,5 @@
-//! The JSON form: one object, whose member `data` holds the items. The other members are stepped over. Or objects of keys and
-//! values, one or several, without anything around them.
+//! Splits an export in the JSON format: one object whose member `data` holds the items, and whose other members are
+//! skipped. It also splits one or more bare objects of keys and values.
 
 use super::{
     SplitFault,
@@ -8,29 +8,29 @@ use super::{
     window::{Cut, Window},
 };
 
-/// Longest name of a member, in bytes of JSON text: six times the longest key, and more than any name of ours.
+/// The maximum length of a member name, in bytes of JSON. It is more than the longest key needs when fully escaped.
 const NAME_BYTES_MAX: usize = 64 * 1024;
 
-/// Where in the document the splitter is.
+/// The splitter's state within an export document, or within objects of keys and values.
 #[derive(Default)]
 pub(super) struct Document {
     state: State,
-    /// The object itself is the data.
+    /// Whether the top-level objects hold keys and values directly, without a `data` member.
     is_plain: bool,
-    /// Within `data`.
+    /// Whether the splitter is inside the object that holds the items.
     is_in_data: bool,
-    /// `data` was there.
+    /// Whether the object that holds the items has been seen.
     has_data: bool,
     scan: ValueScan,
     value: Value,
-    /// Raw name of the current member.
+    /// The raw name of the current member.
     name: Vec<u8>,
-    /// Raw time of the export, where that stands before the data.
+    /// The raw value of `exported_at`, once it has been seen.
     exported_at: Option<Vec<u8>>,
-    /// Raw name of the first member beside `data` that no export has.
+    /// The raw name of the first top-level member that does not belong to an export.
     ignored: Option<Vec<u8>>,
     rows: RowDetector,
-    /// Members of `data` so far.
+    /// The number of items found so far.
     items: u64,
 }
 
@@ -38,9 +38,9 @@ pub(super) struct Document {
 enum State {
     #[default]
     Start,
-    /// After `{`: a name or `}`.
+    /// After `{`, expecting a name or `}`.
     NameOrEnd,
-    /// After `,`: a name.
+    /// After `,`, expecting a name.
     Name,
     /// Inside a name.
     InName,
@@ -48,34 +48,34 @@ enum State {
     Value,
     /// Inside a value.
     InValue,
-    /// After a value: `,` or `}`.
+    /// After a value, expecting `,` or `}`.
     CommaOrEnd,
-    /// After the whole object.
+    /// After the end of the top-level object.
     Done,
 }
 
 impl Document {
-    /// Objects of keys and values.
+    /// Creates the state for splitting objects of keys and values.
     pub(super) fn plain() -> Self {
         Self { is_plain: true, ..Self::default() }
     }
 
-    /// Whether it is one of those.
+    /// Returns whether the stream consists of objects of keys and values.
     pub(super) fn is_plain(&self) -> bool {
         self.is_plain
     }
 
-    /// Raw JSON string that tells when it was exported.
+    /// Returns the export's `exported_at` as a raw JSON string, if it has been seen.
     pub(super) fn exported_at(&self) -> Option<&[u8]> {
         self.exported_at.as_deref()
     }
 
-    /// Raw name of the first member beside `data` that no export has.
+    /// Returns the raw name of the first top-level member that does not belong to an export.
     pub(super) fn ignored(&self) -> Option<&[u8]> {
         self.ignored.as_deref()
     }
 
-    /// Raw JSON string that names the item found last.
+    /// Returns the member name of the last item, as a raw JSON string.
     pub(super) fn name(&self) -> &[u8] {
         &self.name
     }
@@ -105,7 +105,7 @@ impl Document {
         }
     }
 
-    /// No more bytes: is that all?
+    /// Handles running out of buffered bytes. Returns an error if the stream is truncated or had no `data`.
     fn pause(&self, window: &Window) -> Result<Option<(u64, Cut)>, SplitFault> {
         match self.state {
             State::Done if !self.has_data => Err(SplitFault::NoData),
@@ -116,7 +116,7 @@ impl Document {
         }
     }
 
-    /// A byte between tokens.
+    /// Handles one byte outside of names and values.
     fn between(&mut self, byte: u8, window: &mut Window) -> Result<(), SplitFault> {
         match (self.state, byte) {
             (State::Start, b'{') => {
@@ -213,13 +213,13 @@ enum Step {
     Found(Cut),
 }
 
-/// True for the raw names of the members that an export has beside `data`.
+/// Returns whether a raw member name is one that an export has beside `data`.
 pub(super) fn is_of_export(raw: &[u8]) -> bool {
     let names = ["success", "message", "format", "namespace", "exported_at", "total_items", "coverage", "complete"];
     raw.get(1..raw.len().saturating_sub(1)).is_some_and(|name| names.iter().any(|known| known.as_bytes() == name))
 }
 
-/// True for the raw name of the member `data`.
+/// Returns whether a raw member name is `data`, however it is escaped.
 pub(super) fn is_data(raw: &[u8]) -> bool {
     std::str::from_utf8(raw).is_ok_and(|raw| crate::json::unescape(raw).is_ok_and(|name| name == "data"))
 }

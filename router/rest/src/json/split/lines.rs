@@ -1,17 +1,17 @@
-//! The ndjson form: one item a line. Empty lines are skipped.
+//! Splits NDJSON, which has one item per line. Empty lines are skipped.
 
 use memchr::memchr;
 
 use super::window::{Cut, Window};
 
-/// Where in the lines the splitter is.
+/// The splitter's state within NDJSON.
 #[derive(Default)]
 pub(super) struct Lines {
-    /// Lines begun so far.
+    /// The number of the current line, counted from 1.
     line: u64,
-    /// Within a line.
+    /// Whether the splitter is in the middle of a line.
     is_inside: bool,
-    /// Within a line that is too long.
+    /// Whether the current line is too long and is being discarded.
     is_skipping: bool,
 }
 

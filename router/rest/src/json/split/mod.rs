@@ -1,12 +1,17 @@
-//! Cuts a stream into raw items with flat memory: lines of an export in ndjson, the members of `data` in the JSON form, wherever
-//! `data` stands among the other members, the items of a list, or the members of an object of keys and values.
+//! Splits a stream of JSON into raw items, using constant memory.
+//!
+//! The items may be NDJSON lines, the members of an export's `data` object, the elements of a list, or the members of
+//! an object of keys and values.
 //!
 //! ```text
 //! feed(bytes) -> [ window: at most one item and one chunk ] -> next() -> Piece, Piece, ... None: feed more, or end()
 //! ```
 //!
-//! Structure is checked only as far as it must be to find the items; each item's own syntax is for whoever reads it. An
-//! item that is too large is skipped and reported; it does not stop the others.
+//! The splitter checks only as much syntax as it needs to find the items, so the caller must validate each item. An
+//! item that is too large is skipped and reported, and does not affect the others.
+//!
+//! Reading order: this file → `sniff` (detects the layout) → `lines`, `values`, `document` (one per layout) → `rows`,
+//! `scan`, `window`.
 
 mod document;
 mod lines;
@@ -25,87 +30,87 @@ use lines::Lines;
 use values::Values;
 use window::{Cut, Window};
 
-/// How the stream is written.
+/// The declared format of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Whichever it turns out to be.
+    /// The format is detected from the start of the stream.
     Auto,
-    /// `{..., "data": {"key": item, ...}, ...}`.
+    /// An export in the JSON format: `{..., "data": {"key": item, ...}, ...}`.
     Json,
-    /// One item a line, unless the first line is no item.
+    /// One item per line, unless the first line clearly has another layout.
     Ndjson,
 }
 
-/// Why a stream cannot be cut (further).
+/// An error that prevents splitting the rest of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum SplitFault {
-    /// The stream is not JSON.
+    /// The stream is not valid JSON.
     #[error("malformed JSON in line {line}")]
     Malformed {
-        /// Where, from 1.
+        /// The line of the error, counted from 1.
         line: usize,
     },
-    /// The stream ended before its JSON did: items are missing.
+    /// The stream ended in the middle of its JSON, so items may be missing.
     #[error("the stream ended before its JSON did")]
     Truncated,
-    /// The stream is JSON, but no object.
+    /// The stream holds a JSON value that is not an object.
     #[error("an object is needed")]
     NotObject,
     /// The object has no member `data`.
     #[error("the object has no member `data`")]
     NoData,
-    /// The member `data` is no object or came twice.
+    /// The member `data` is not an object, or occurs twice.
     #[error("the member `data` must be one object")]
     BadData,
-    /// Objects that follow each other have a name in common, so they are rows of a table and not keys with values.
+    /// Consecutive objects share a member name, so they are rows of a table rather than keys with values.
     #[error("the object in line {line} repeats a name of the one before it")]
     Rows {
-        /// The line of the repeated name, from 1.
+        /// The line of the repeated name, counted from 1.
         line: usize,
     },
 }
 
-/// What was found.
+/// One item that the splitter has found.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Piece<'a> {
     /// The raw text of an item.
     Item {
-        /// Its place in the stream, from 1: the line, or the place in `data`.
+        /// The item's line number, or its position in `data` or the list, counted from 1.
         at: u64,
-        /// The raw JSON string that names it in `data`; `None` for lines.
+        /// The item's member name in `data`, as a raw JSON string. It is `None` for items in lines and lists.
         name: Option<&'a [u8]>,
-        /// What should be a JSON object.
+        /// The item's text, which should be a JSON object but has not been validated.
         text: &'a [u8],
     },
-    /// A value by its key, without anything else.
+    /// A bare key and value.
     Plain {
-        /// Its place in the stream, from 1.
+        /// The position in the stream, counted from 1.
         at: u64,
-        /// The raw JSON string that is its key.
+        /// The key, as a raw JSON string.
         name: &'a [u8],
-        /// The raw value.
+        /// The value, as raw JSON.
         text: &'a [u8],
     },
-    /// An item that is larger than allowed; it was skipped.
+    /// An item that was skipped because it exceeds the size limit.
     TooLarge {
-        /// Its place in the stream, from 1.
+        /// The position in the stream, counted from 1.
         at: u64,
     },
 }
 
-/// Cuts one stream.
+/// Splits one stream into items.
 pub struct Splitter {
     window: Window,
     mode: Mode,
     item_bytes_max: usize,
-    /// The limit for items proper, as opposed to plain values and to the look at the stream's beginning.
+    /// The size limit of item objects. Bare values and layout detection use `item_bytes_max` instead.
     large_bytes_max: usize,
 }
 
 enum Mode {
     Undecided {
         format: Format,
-        /// Bytes that did not tell the layout.
+        /// The number of bytes that the last, inconclusive attempt to detect the layout examined.
         looked_at: usize,
     },
     Document(Document),
@@ -114,29 +119,30 @@ enum Mode {
 }
 
 impl Splitter {
-    /// A splitter for a stream whose items have at most `item_bytes_max` bytes.
+    /// Creates a splitter for a stream whose items have at most `item_bytes_max` bytes.
     pub fn new(format: Format, item_bytes_max: usize) -> Self {
         let mode = Mode::Undecided { format, looked_at: 0 };
         Self { window: Window::default(), mode, item_bytes_max, large_bytes_max: item_bytes_max }
     }
 
-    /// Lets items, but not the values of an object of keys and values, have up to `bytes_max` bytes.
+    /// Raises the size limit of item objects to `bytes_max`. The values in an object of keys and values keep the
+    /// original limit.
     #[must_use]
     pub fn with_large_items(self, bytes_max: usize) -> Self {
         Self { large_bytes_max: bytes_max, ..self }
     }
 
-    /// The bytes that are buffered of the item whose end has not arrived yet.
+    /// Returns the number of buffered bytes of the item that is still arriving.
     pub fn unfinished_bytes(&self) -> usize {
         self.window.marked()
     }
 
-    /// Frees the memory of the pieces that were returned, if they were large.
+    /// Frees the buffer space of the pieces already returned, if the buffer has grown large.
     pub fn release(&mut self) {
         self.window.shrink(self.item_bytes_max);
     }
 
-    /// The raw name of the first member beside `data` that no export has.
+    /// Returns the raw name of the first top-level member that does not belong to an export and was therefore ignored.
     pub fn ignored(&self) -> Option<&[u8]> {
         match &self.mode {
             Mode::Document(document) => document.ignored(),
@@ -144,17 +150,17 @@ impl Splitter {
         }
     }
 
-    /// Takes the next bytes of the stream. Call `next` until it returns `None` before feeding more.
+    /// Appends the next bytes of the stream. Call `next` until it returns `None` before feeding more.
     pub fn feed(&mut self, bytes: &[u8]) {
         self.window.feed(bytes);
     }
 
-    /// Says that the stream is over. Then `next` returns what is left, or what is wrong.
+    /// Marks the end of the stream. `next` then returns the remaining pieces, or an error if the stream is truncated.
     pub fn end(&mut self) {
         self.window.end();
     }
 
-    /// The raw time at which the items were exported, as a JSON string, where it came before them.
+    /// Returns the export's `exported_at` as a raw JSON string, if it has been seen.
     pub fn exported_at(&self) -> Option<&[u8]> {
         match &self.mode {
             Mode::Document(document) => document.exported_at(),
@@ -162,7 +168,7 @@ impl Splitter {
         }
     }
 
-    /// How the items are laid out; `None`: it is not known yet.
+    /// Returns the layout of the stream, or `None` if it has not been detected yet.
     pub fn layout(&self) -> Option<Layout> {
         match &self.mode {
             Mode::Undecided { .. } => None,
@@ -173,12 +179,13 @@ impl Splitter {
         }
     }
 
-    /// The next piece; `None`: feed more, or, after `end`, that was all.
+    /// Returns the next piece. `None` means that more bytes are needed or, after `end`, that the stream is finished.
     #[expect(clippy::should_implement_trait, reason = "a piece borrows from the splitter, which no iterator can give")]
     pub fn next(&mut self) -> Result<Option<Piece<'_>>, SplitFault> {
         if let Mode::Undecided { format, looked_at } = self.mode {
             let (rest, is_ended) = (self.window.rest(), self.window.is_ended());
-            // Twice as much each time, so that a long first item is not looked through again with each of its parts.
+            // Retry the detection only when the input has doubled, so that a long first item is not rescanned for every
+            // chunk.
             if !is_ended && rest.len() < (2 * looked_at).min(self.item_bytes_max + 1) {
                 return Ok(None);
             }

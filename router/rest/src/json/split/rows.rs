@@ -1,13 +1,13 @@
-//! Tells the rows of a table from objects of keys and values: rows repeat the names of the row before them.
+//! Distinguishes the rows of a table from objects of keys and values: each row repeats the names of the previous row.
 
 use std::collections::HashSet;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Only the first objects of a stream are compared, so that a table is refused before any of it is stored, and a key that is given twice
-/// later on is not.
+/// The number of objects at the start of a stream that are compared. A table is thus rejected before any of it is
+/// stored, while a key that is repeated later is accepted.
 const OBJECTS_MAX: usize = 16;
-/// Names that are remembered of one object.
+/// The maximum number of names that are remembered per object.
 const NAMES_MAX: usize = 1_000;
 
 /// Compares the names of each object with those of its predecessor.
@@ -19,7 +19,7 @@ pub(super) struct RowDetector {
 }
 
 impl RowDetector {
-    /// Notes a raw name of the current object, and returns whether the previous object had it too.
+    /// Records a raw name of the current object, and returns whether the previous object had it too.
     pub(super) fn is_repeated(&mut self, name: &[u8]) -> bool {
         if self.objects >= OBJECTS_MAX || self.current.len() >= NAMES_MAX {
             return false;

@@ -4,7 +4,7 @@ use memchr::memchr2;
 
 use super::window::{Cut, Window};
 
-/// Takes a value whose begin was marked, as it arrives; one that is too large is stepped over.
+/// Collects a value as it arrives, starting at the window's mark. A value that is too large is discarded.
 #[derive(Default)]
 pub(super) struct Value {
     scan: ValueScan,
@@ -12,7 +12,7 @@ pub(super) struct Value {
 }
 
 impl Value {
-    /// The value; `None`: its end is not there yet.
+    /// Consumes the buffered bytes of the value. Returns `None` if its end has not arrived yet.
     pub(super) fn run(&mut self, window: &mut Window, bytes_max: usize) -> Option<Cut> {
         let end = self.scan.run(window.rest());
         window.advance(end.unwrap_or(window.rest().len()));
@@ -26,7 +26,7 @@ impl Value {
     }
 }
 
-/// How far into a value the scan is. Checks nothing but brackets and quotes.
+/// The state of a search for a value's end. It tracks only brackets and strings, and does not validate the value.
 #[derive(Clone, Copy, Default)]
 pub(super) struct ValueScan {
     depth: usize,
@@ -35,7 +35,7 @@ pub(super) struct ValueScan {
 }
 
 impl ValueScan {
-    /// Looks at more bytes of the value; returns how many of them belong to it when its end is among them.
+    /// Scans the next bytes of the value. If the value ends within `bytes`, returns how many of them belong to it.
     pub(super) fn run(&mut self, bytes: &[u8]) -> Option<usize> {
         let mut at = 0;
         while let Some(&byte) = bytes.get(at) {
@@ -64,7 +64,7 @@ impl ValueScan {
         None
     }
 
-    /// Steps to the end of the string; `None`: it is not there yet.
+    /// Returns the offset after the current string's closing quote, or `None` if that quote has not arrived yet.
     fn string(&mut self, bytes: &[u8]) -> Option<usize> {
         let mut at = usize::from(self.is_escaped);
         self.is_escaped = false;

@@ -1,4 +1,4 @@
-//! Tells the forms of an import apart by their first object.
+//! Detects the layout of an import from its first object.
 
 use memchr::memchr;
 
@@ -8,28 +8,31 @@ use super::{
     scan::ValueScan,
 };
 
-/// How items are laid out.
+/// The layout of the items in a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// In the member `data` of an object; also what is nothing of all this, because that says what is wrong.
+    /// The items are in an object's `data` member. Unrecognised input also gets this layout, whose splitter reports the
+    /// error.
     Document,
-    /// One a line.
+    /// Each line holds one item.
     Lines,
-    /// In a list, or one after the other.
+    /// The items are in a list, or are concatenated JSON values.
     Values {
-        /// In a list.
+        /// Whether the items are in a list.
         is_list: bool,
     },
-    /// As keys and values, without anything else.
+    /// The stream holds objects of bare keys and values.
     Plain,
 }
 
-/// The layout of a stream that begins with `bytes`; `None`: more are needed. At most one item is looked at.
+/// Detects the layout of a stream that starts with `bytes`, examining at most one item's length. Returns `None` if more
+/// bytes are needed.
 ///
-/// The first object tells: an export has `data` with items in it, or with nothing foreign beside it. An item has `key` or `value`, and everything else is keys and values, unless it is
-/// an answer of the API, such as the error that somebody saved in the place of an export.
+/// The first object decides. It is an export if its `data` holds items, or if `data` has no unknown members beside it.
+/// It is an item if it has `key` or `value`. Any other object holds keys and values, unless it is an API response, such
+/// as an error that was saved in place of an export.
 pub(super) fn layout(format: Format, bytes: &[u8], is_ended: bool, item_bytes_max: usize) -> Option<Layout> {
-    // Never beyond these bytes, so that the answer does not depend on how many came at once.
+    // Examine a fixed number of bytes, so that the result does not depend on how the stream was split into chunks.
     let seen = &bytes[..bytes.len().min(item_bytes_max + 1)];
     let (text, is_ended) = (seen.trim_ascii_start(), is_ended && seen.len() == bytes.len());
     let is_all = is_ended || seen.len() > item_bytes_max;
@@ -64,7 +67,8 @@ fn of_object(text: &[u8], is_all: bool, is_ended: bool) -> Option<Layout> {
     }
 }
 
-/// Lines are said to be lines: only a whole object that is certainly something else is taken for that.
+/// Detects the layout of a stream that was declared as NDJSON. The declaration holds unless the first line is clearly
+/// something else.
 fn of_line(line: &[u8]) -> Layout {
     let mut names = Names::default();
     match names.read(line) {
@@ -75,29 +79,29 @@ fn of_line(line: &[u8]) -> Layout {
     }
 }
 
-/// What the names of an object's members tell.
+/// The evidence about the layout that the first object's member names provide.
 #[derive(Default)]
 struct Names {
     count: usize,
-    /// `key` or `value`.
+    /// Whether the object has `key` or `value`.
     is_item: bool,
     has_data: bool,
-    /// `data` holds at least one object with a `value`.
+    /// Whether `data` holds at least one object with a `value`.
     has_items: bool,
-    /// There is a member that no export has.
+    /// Whether the object has a member that exports do not have.
     has_foreign: bool,
-    /// What answers of the API have.
+    /// Whether the object has `success` or `request_id`, as API responses do.
     is_answer: bool,
-    /// Those of the last line of an export.
+    /// How many of `coverage` and `total_items` the object has. An export's closing line has both.
     ends: usize,
 }
 
 enum End {
-    /// So many bytes long.
+    /// The object is complete, and has this many bytes.
     At(usize),
-    /// It is not all there.
+    /// The object has not fully arrived yet.
     Later,
-    /// It is no object.
+    /// The text is not a valid object.
     Never,
 }
 
@@ -151,7 +155,7 @@ impl Names {
         }
     }
 
-    /// Whether `data` stands for the items of an export. Otherwise it is a key like any other.
+    /// Returns whether `data` holds the items of an export. Otherwise it is an ordinary key.
     fn is_export(&self) -> bool {
         self.has_data && (self.has_items || self.is_answer || !self.has_foreign)
     }

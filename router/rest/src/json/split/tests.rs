@@ -4,7 +4,7 @@ use super::*;
 
 type Found = Vec<(u64, Option<String>, Option<String>)>;
 
-/// Feeds `bytes` in parts of the given sizes (repeated) and collects what comes out.
+/// Feeds `bytes` to a splitter in chunks, cycling through `sizes`, and returns the pieces and any error.
 fn split(format: Format, max: usize, bytes: &[u8], sizes: &[usize]) -> (Found, Option<SplitFault>) {
     let mut splitter = Splitter::new(format, max);
     let mut found = Found::new();

@@ -1,4 +1,4 @@
-//! Items in a list, or one after the other, however they are laid out.
+//! Splits a JSON list of items, or items that are concatenated with any whitespace.
 
 use super::{
     SplitFault,
@@ -6,33 +6,33 @@ use super::{
     window::{Cut, Window},
 };
 
-/// Where among the items the splitter is.
+/// The splitter's state within a list or sequence of items.
 pub(super) struct Values {
     is_list: bool,
     state: State,
     value: Value,
-    /// Items so far.
+    /// The number of items found so far.
     items: u64,
 }
 
 #[derive(Clone, Copy)]
 enum State {
-    /// Before the list.
+    /// Before the list's `[`.
     Start,
-    /// After `[`: an item or `]`.
+    /// After `[`, or between concatenated items, expecting an item or the end.
     ItemOrEnd,
-    /// After `,`: an item.
+    /// After `,`, expecting an item.
     Item,
     /// Inside an item.
     InItem,
-    /// After an item of a list: `,` or `]`.
+    /// After an item of a list, expecting `,` or `]`.
     CommaOrEnd,
-    /// After the whole list.
+    /// After the list's `]`.
     Done,
 }
 
 impl Values {
-    /// Those of a list, or such that follow each other.
+    /// Creates the state for a list, or for concatenated items if `is_list` is false.
     pub(super) fn new(is_list: bool) -> Self {
         let state = if is_list { State::Start } else { State::ItemOrEnd };
         Self { is_list, state, value: Value::default(), items: 0 }
@@ -72,7 +72,7 @@ impl Values {
         }
     }
 
-    /// No more bytes: is that all?
+    /// Handles running out of buffered bytes. Returns an error if the stream is truncated.
     fn pause(&self, window: &Window) -> Result<Option<(u64, Cut)>, SplitFault> {
         let is_over = matches!(self.state, State::Done) || (!self.is_list && matches!(self.state, State::ItemOrEnd));
         if is_over || !window.is_ended() { Ok(None) } else { Err(SplitFault::Truncated) }

@@ -1,26 +1,26 @@
-//! The part of the stream that is in memory.
+//! The sliding buffer that holds the current part of a stream.
 
 use std::ops::Range;
 
 use memchr::memchr_iter;
 
-/// A token that was found.
+/// A complete item or name that the splitter has found.
 pub(super) enum Cut {
-    /// Where it lies in the window.
+    /// The token's byte range in the window.
     Whole(Range<usize>),
-    /// It is longer than allowed and was thrown away.
+    /// The token exceeded the size limit and was discarded.
     TooLarge,
 }
 
-/// Bytes from the start of the current token on. What was consumed is dropped with the next `feed`.
+/// The buffered bytes, from the start of the current token. Consumed bytes are dropped by the next `feed`.
 #[derive(Default)]
 pub(super) struct Window {
     bytes: Vec<u8>,
-    /// Next byte to look at.
+    /// The offset of the next unread byte.
     at: usize,
-    /// Start of the token that must stay.
+    /// The offset of the current token, whose bytes must stay in the buffer.
     mark: Option<usize>,
-    /// Line ends dropped so far.
+    /// The number of newlines in the bytes that were dropped.
     lines: usize,
     is_ended: bool,
 }
@@ -35,7 +35,7 @@ impl Window {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// Drops what was consumed and returns its memory, if the buffer has grown beyond `bytes_max`.
+    /// Drops the consumed bytes and frees their memory, if the buffer has grown beyond `bytes_max`.
     pub(super) fn shrink(&mut self, bytes_max: usize) {
         if self.bytes.capacity() > bytes_max {
             self.feed(&[]);
@@ -51,7 +51,7 @@ impl Window {
         self.is_ended
     }
 
-    /// What was not looked at yet.
+    /// Returns the unread bytes.
     pub(super) fn rest(&self) -> &[u8] {
         &self.bytes[self.at..]
     }
@@ -60,39 +60,39 @@ impl Window {
         &self.bytes[range]
     }
 
-    /// The line that is looked at, from 1.
+    /// Returns the current line number, counted from 1.
     pub(super) fn line(&self) -> usize {
         1 + self.lines + memchr_iter(b'\n', &self.bytes[..self.at]).count()
     }
 
-    /// Steps over `count` bytes.
+    /// Consumes `count` bytes.
     pub(super) fn advance(&mut self, count: usize) {
         self.at += count;
     }
 
-    /// Steps over JSON whitespace and shows the byte after it, if it is there yet.
+    /// Skips JSON whitespace, and returns the next byte if it has arrived.
     pub(super) fn peek(&mut self) -> Option<u8> {
         let space = self.rest().iter().take_while(|byte| matches!(byte, b' ' | b'\n' | b'\r' | b'\t')).count();
         self.at += space;
         self.bytes.get(self.at).copied()
     }
 
-    /// The token that begins here must stay in memory.
+    /// Marks the start of a token, whose bytes are kept until `take` or `forget`.
     pub(super) fn mark(&mut self) {
         self.mark = Some(self.at);
     }
 
-    /// Length of the marked token so far.
+    /// Returns the length of the marked token so far.
     pub(super) fn marked(&self) -> usize {
         self.mark.map_or(0, |mark| self.at - mark)
     }
 
-    /// The marked token may go.
+    /// Removes the mark, so that the token's bytes can be dropped.
     pub(super) fn forget(&mut self) {
         self.mark = None;
     }
 
-    /// The marked token up to here; it stays in memory until the next `feed`.
+    /// Ends the marked token and returns its range, which stays valid until the next `feed`.
     pub(super) fn take(&mut self) -> Range<usize> {
         let start = self.mark.take().unwrap_or(self.at);
         start..self.at
