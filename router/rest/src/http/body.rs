@@ -1,4 +1,4 @@
-//! Reading request bodies: bounded in bytes and in time.
+//! Reads request bodies, with a size limit and a timeout.
 
 use bytes::{Bytes, BytesMut};
 use futures_util::FutureExt;
@@ -9,10 +9,10 @@ use tokio::time::Instant;
 
 use crate::rest::ApiError;
 
-/// Most bytes taken on trust of the declared length.
+/// The maximum number of bytes to preallocate for a body, because `Content-Length` cannot be trusted.
 const RESERVE_MAX: usize = 256 * 1024;
 
-/// A body that may still be on its way, whoever reads it from the connection.
+/// A request body that may still be arriving, from either the fast path or hyper.
 pub(crate) type RequestBody<'b> = dyn Body<Data = Bytes, Error = axum::Error> + Send + Unpin + 'b;
 
 /// Reads a whole body of at most `bytes_max` bytes. A body that arrives in one piece is not copied.
@@ -42,10 +42,11 @@ pub(crate) async fn read_body(
     Ok(whole.freeze())
 }
 
-/// How long a body is waited for.
+/// The timeout for reading one body.
 struct Wait {
     patience: std::time::Duration,
-    /// Set by the first wait: most bodies are there already, and need no clock.
+    /// The deadline, which is set when the reader first has to wait. Most bodies have already arrived, so they need no
+    /// clock read.
     end: Option<Instant>,
 }
 

@@ -1,4 +1,4 @@
-//! Serving requests on one connection.
+//! Serves one connection, switching between the fast path and hyper as its requests require.
 
 use std::net::SocketAddr;
 
@@ -12,7 +12,8 @@ use super::{
 use crate::api::Api;
 
 impl Front for Api {
-    /// Whoever can answers: most requests are plain.
+    /// Serves requests on the fast path, and hands the connection to hyper for each request that the fast path
+    /// declines.
     async fn serve<S: Stream>(&self, mut io: TimedIo<S>, peer: SocketAddr) {
         let peer = Peer { address: peer.ip(), activity: io.activity.clone() };
         let mut fast_path = FastPath::default();
@@ -25,7 +26,7 @@ impl Front for Api {
                 }
                 Err(error) => return tracing::debug!(%error, "a connection ended early"),
             }
-            // Apart, so that connections without such requests do not carry what it takes.
+            // Boxed, so that hyper's large future does not enlarge connections that never need it.
             match Box::pin(hyper::serve(io, self, &peer)).await {
                 Some(between) => io = between,
                 None => return,

@@ -1,10 +1,10 @@
-//! Where the fields of an answer's head go: the rules name them once, whoever sends the answer.
+//! An abstraction over response headers, so that the same code writes them for hyper and for the fast path.
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-/// Takes the fields of a head, each name once.
+/// A destination for response headers. Each header must be written at most once.
 pub(crate) trait Fields {
-    /// Takes one. A value is visible text.
+    /// Writes one header. `value` must be printable ASCII.
     fn put(&mut self, name: HeaderName, value: &[u8]);
 }
 
@@ -14,9 +14,9 @@ impl Fields for HeaderMap {
     }
 }
 
-/// The lines of a head of HTTP/1.1.
+/// Writes headers as HTTP/1.1 header lines.
 impl Fields for Vec<u8> {
-    // So that names are copied as the constants that they are.
+    // Inlined, so that header names are copied as compile-time constants.
     #[inline(always)]
     fn put(&mut self, name: HeaderName, value: &[u8]) {
         self.extend_from_slice(name.as_str().as_bytes());

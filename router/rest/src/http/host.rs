@@ -1,6 +1,7 @@
 //! The syntax of the `Host` header, which both HTTP parsers enforce.
 
-/// Whether `value` is a host with an optional port (RFC 9110, section 7.2; RFC 3986, section 3.2.2). The host may be empty.
+/// Returns whether `value` is a host with an optional port (RFC 9110, section 7.2; RFC 3986, section 3.2.2). The host
+/// may be empty.
 pub(crate) fn is_valid_host(value: &[u8]) -> bool {
     let is_name = |byte: &u8| byte.is_ascii_alphanumeric() || b"-._~%!$&'()*+,;=".contains(byte);
     let rest = match value {

@@ -27,19 +27,20 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::watched_body::{AnswerBody, WatchedBody};
 use crate::api::Api;
 
-/// Most headers of a request; more are answered 431.
+/// The maximum number of headers in a request. hyper responds with 431 to more.
 const HEADERS_MAX: usize = 100;
-/// Bound of the request line and headers together, in bytes: the longest key, each byte as three, the longest credential, and what
-/// browsers and proxies add.
+/// The maximum size of the request line and headers together, in bytes. It covers the longest key fully
+/// percent-encoded, the longest credential, and the headers that browsers and proxies add.
 const HEAD_BYTES_MAX: usize = 32 * 1024;
 
-/// Serves requests, at least one. Answers the connection when another request may begin on it; `None`: it is over.
+/// Serves one or more requests with hyper. Returns the connection once it is idle between requests, or `None` if it was
+/// closed.
 pub(super) async fn serve<S>(io: TimedIo<S>, api: &Api, peer: &Peer) -> Option<TimedIo<S>>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let (activity, is_scan) = (io.activity.clone(), is_scan(&io.inbox));
-    // Whether hyper surely stands before another request once the answer is out.
+    // This flag is set when the connection is certain to be at a request boundary once the response has been sent.
     let is_between = AtomicBool::new(false);
     let service = service_fn(|request: Request<Incoming>| {
         let (answering, is_plain) = (activity.answer(), is_plain(&request));
@@ -52,10 +53,11 @@ where
     });
     let mut connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        // The socket keeps the deadlines. This one only has it looked at after each answer, and comes after them.
+        // `TimedIo` enforces the real timeouts. This longer one only makes hyper poll the socket again after each
+        // response.
         .header_read_timeout(io.patience())
-        // Like the fast path, answer a client that has shut down its sending side (RFC 9112, section 9.6). That looks just like a
-        // client that has gone, whose scan must be cancelled.
+        // Like the fast path, respond to a client that has shut down its sending side (RFC 9112, section 9.6). Scans
+        // are the exception: a half-close looks just like a disconnect, which must cancel them.
         .half_close(!is_scan)
         .max_headers(HEADERS_MAX)
         .max_header_size(HEAD_BYTES_MAX)
@@ -80,7 +82,7 @@ where
     None
 }
 
-/// Whether the request that begins with these bytes makes the nodes walk their keys, or is an endless stream.
+/// Returns whether the request that starts with `head` makes the nodes scan their keys, or is an endless stream.
 fn is_scan(head: &[u8]) -> bool {
     let target = head.split(|byte| *byte == b' ').nth(1).unwrap_or_default();
     let Some(call) = target.strip_prefix(b"/api/cache/") else { return false };
@@ -89,15 +91,16 @@ fn is_scan(head: &[u8]) -> bool {
         .any(|scan| call.starts_with(scan.as_bytes()))
 }
 
-/// Whether nothing in a request's head speaks of where it or the connection ends but perhaps a length.
+/// Returns whether a request is HTTP/1.1 and has no header that affects framing or the connection, apart from
+/// `Content-Length`.
 fn is_plain(request: &Request<Incoming>) -> bool {
     let headers = request.headers();
     let is_told = [CONNECTION, TRANSFER_ENCODING, UPGRADE].iter().any(|name| headers.contains_key(name));
     request.version() == Version::HTTP_11 && !is_told
 }
 
-/// Answers one request. A client whose body was not read to its end is told that the connection closes: the next request
-/// would be lost on it. So is every client of a router that was told to stop, or needs the place.
+/// Handles one request. Adds `Connection: close` if the body was not fully read, because the next request could not be
+/// found. It also does so if the router is shutting down or needs the connection's slot.
 async fn answer(api: &Api, request: Request<Incoming>, peer: &Peer, activity: &Activity) -> Response<Body> {
     let (mut response, is_read) = if request.body().is_end_stream() {
         (api.handle(request.map(Body::new), peer).await, true)

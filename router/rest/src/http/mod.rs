@@ -1,6 +1,6 @@
-//! The HTTP/1.1 server: it parses requests, gives them ids and passes them to `api`.
+//! The HTTP/1.1 server: it parses requests, assigns request ids and passes the requests to `api`.
 //!
-//! `fast_path` parses and answers plain requests for the busiest endpoints. `hyper` handles all others.
+//! `fast_path` serves plain requests for the busiest endpoints, and `hyper` serves all others.
 
 mod body;
 mod connection;

@@ -1,33 +1,33 @@
-//! The name of a request: the caller's, if it is sane, else a new one.
+//! Request ids: the client's `X-Request-Id` if it is valid, and otherwise a generated one.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use http::{HeaderMap, HeaderName, HeaderValue};
 
-/// The header that carries it, both ways.
+/// The header that carries the id in requests and responses.
 pub(crate) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
-/// Longest name taken from a caller, in bytes.
+/// The maximum length of a client's request id, in bytes.
 const BYTES_MAX: usize = 128;
 
-/// Hands out names: a random prefix of the worker and a count.
+/// Generates request ids from a random prefix per worker and a counter.
 #[derive(Debug)]
 pub(crate) struct RequestIds {
-    /// With room for the count.
+    /// The prefix as 16 hexadecimal digits, followed by 8 placeholder digits for the counter.
     prefix: [u8; 24],
     next: AtomicU64,
 }
 
-/// The name of one request.
+/// The id of one request.
 #[derive(Clone, Debug)]
 pub(crate) enum RequestTag {
-    /// The caller's.
+    /// An id that the client sent.
     Given(HeaderValue),
-    /// One of ours.
+    /// An id that the router generated.
     Made([u8; 24]),
 }
 
 impl RequestTag {
-    /// As it stands in heads.
+    /// Returns the id as the bytes of a header value.
     pub(crate) fn as_bytes(&self) -> &[u8] {
         match self {
             Self::Given(value) => value.as_bytes(),
@@ -35,26 +35,26 @@ impl RequestTag {
         }
     }
 
-    /// As text for bodies and logs.
+    /// Returns the id as text, for error bodies and logs.
     pub(crate) fn as_str(&self) -> &str {
         std::str::from_utf8(self.as_bytes()).unwrap_or_default()
     }
 }
 
 impl RequestIds {
-    /// `prefix` is a random number.
+    /// Creates a generator. `prefix` should be random, so that workers generate different ids.
     pub(crate) fn new(prefix: u64) -> Self {
         let mut text = [b'0'; 24];
         hex(prefix, &mut text[..16]);
         Self { prefix: text, next: AtomicU64::new(0) }
     }
 
-    /// The caller's name, if it is 1 to 128 characters of `[A-Za-z0-9._:/+=-]`.
+    /// Returns the client's request id, if it has 1 to 128 characters from `[A-Za-z0-9._:/+=-]`.
     pub(crate) fn given(headers: &HeaderMap) -> Option<&HeaderValue> {
         headers.get(X_REQUEST_ID).filter(|value| is_sane(value.as_bytes()))
     }
 
-    /// That name, else a new one.
+    /// Returns the `given` id, or generates one if there is none.
     pub(crate) fn choose(&self, given: Option<&HeaderValue>) -> RequestTag {
         given.map_or_else(|| self.fresh(), |value| RequestTag::Given(value.clone()))
     }

@@ -1,4 +1,4 @@
-//! A request's body that remembers whether it was read to its end, and an answer's that ends the answering with it.
+//! Body wrappers that track whether a request body was fully read, and whether a response is still being sent.
 
 use std::{
     pin::Pin,
@@ -13,13 +13,13 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, Incoming, SizeHint};
 use ringhold_router_core::connections::Answering;
 
-/// Passes on what comes.
+/// A request body that records whether it has been read to its end.
 pub(super) struct WatchedBody {
     body: Incoming,
     is_read: Arc<AtomicBool>,
 }
 
-/// Tells whether all of the body was read.
+/// A handle that reports whether a request body has been read to its end.
 pub(super) struct Watch(Arc<AtomicBool>);
 
 impl WatchedBody {
@@ -30,7 +30,7 @@ impl WatchedBody {
 }
 
 impl Watch {
-    /// True when nothing of the body is left on the connection, so that another request may follow.
+    /// Returns whether the whole body was read, so that another request may follow on the connection.
     pub(super) fn is_read(&self) -> bool {
         self.0.load(Relaxed)
     }
@@ -60,7 +60,7 @@ impl Body for WatchedBody {
     }
 }
 
-/// The body of an answer: its request is being answered until this was sent or dropped.
+/// A response body that keeps its connection marked as busy until the body has been sent or dropped.
 pub(super) struct AnswerBody {
     body: axum::body::Body,
     _answering: Answering,

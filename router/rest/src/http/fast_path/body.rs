@@ -11,7 +11,7 @@ use hyper::body::{Body, Frame, SizeHint};
 use ringhold_router_core::connections::{BUFFER_BYTES, TimedIo};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// Longest body that is given in one piece.
+/// The longest body, in bytes, that is returned as a single frame.
 const WHOLE_BYTES_MAX: usize = 4 * BUFFER_BYTES;
 
 /// The unread part of a request body.
@@ -24,7 +24,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Body for Rest<'_, S> {
     type Data = Bytes;
     type Error = axum::Error;
 
-    /// Waits for all that is left, or of a long body for a buffer full.
+    /// Waits for the rest of the body. A long body is returned one buffer at a time.
     fn poll_frame(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -34,7 +34,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Body for Rest<'_, S> {
         }
         let wanted = if self.left <= WHOLE_BYTES_MAX { self.left } else { BUFFER_BYTES };
         while self.io.inbox.len() < wanted {
-            // A head alone gets no more room than a buffer.
+            // Grow beyond one buffer only after the client has filled it, so that a large `Content-Length` alone
+            // allocates little.
             let room = if self.io.inbox.len() < BUFFER_BYTES { wanted.min(BUFFER_BYTES) } else { wanted };
             if ready!(self.io.poll_fill(room, context)).map_err(axum::Error::new)? == 0 {
                 return Poll::Ready(Some(Err(axum::Error::new(io::Error::from(io::ErrorKind::UnexpectedEof)))));

@@ -1,4 +1,4 @@
-//! The header `Date`, written once a second.
+//! The `Date` header, which is formatted once per second and cached.
 
 use std::{cell::RefCell, time::Duration};
 
@@ -9,11 +9,11 @@ use tokio::time::Instant;
 use crate::http::fields::Fields;
 
 thread_local! {
-    /// The text, and until when it holds.
+    /// The formatted date, and the instant at which it becomes outdated.
     static KNOWN: RefCell<Option<(String, Instant)>> = const { RefCell::new(None) };
 }
 
-/// Adds it to the head of an answer that leaves `now`.
+/// Writes the `Date` header of a response that is sent at `now`.
 pub(super) fn put(now: Instant, head: &mut impl Fields) {
     KNOWN.with_borrow_mut(|known| {
         if known.as_ref().is_none_or(|(_, end)| *end <= now) {
@@ -27,7 +27,7 @@ pub(super) fn put(now: Instant, head: &mut impl Fields) {
     });
 }
 
-/// As RFC 9110, section 5.6.7, wants it.
+/// Formats a time as an HTTP date (RFC 9110, section 5.6.7).
 fn text(time: OffsetDateTime) -> String {
     let (weekday, month) = (time.weekday().to_string(), time.month().to_string());
     let (hour, minute, second) = time.to_hms();

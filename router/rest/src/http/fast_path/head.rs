@@ -1,11 +1,12 @@
-//! Heads of requests that can mean only one thing.
+//! Parses request heads (the request line and headers) that are unambiguous.
 //!
-//! The first line names a call about items by a target without any character that somebody could read in another way. Then come fields
-//! as everybody writes them: `name: value`, visible text, each line with its proper end. None of them but one length and one host says
-//! where the request ends or whom it is for. Whatever else a head may hold, or hold twice, is not for here, so that nobody before or behind
-//! this router sees another request than it does.
+//! The request line must name one of the busiest item endpoints, using only characters that all parsers treat alike.
+//! Each header must be exactly `name: value` in printable ASCII, ending in CRLF. There must be one `Host`, at most one
+//! `Content-Length`, and no other header that affects framing. Everything else is left to hyper. This prevents request
+//! smuggling, in which a proxy and the router disagree about where a request ends.
 //!
-//! A client's requests mostly have the same fields, but for the length of the body. They are read once, and then only compared.
+//! A client's requests usually have the same headers, apart from `Content-Length`. The headers are therefore parsed
+//! once, and then only compared.
 
 use std::ops::Range;
 
@@ -19,32 +20,32 @@ use crate::{
     http::is_valid_host,
 };
 
-/// Longest head that is looked at, in bytes. Parts of longer ones are not waited for.
+/// The number of buffered bytes after which an incomplete head is left to hyper.
 const BYTES_MAX: usize = 8 * 1024;
-/// Most fields.
+/// The maximum number of headers on the fast path.
 const FIELDS_MAX: usize = 32;
-/// How plain requests begin.
+/// The prefixes with which every fast-path request starts.
 const STARTS: [&[u8]; 2] = [b"GET /api/cache/get/", b"POST /api/cache/"];
-/// Most digits of a length.
+/// The maximum number of digits in `Content-Length`.
 const DIGITS_MAX: usize = 10;
 
-/// The result of parsing the start of a connection's inbox.
+/// The result of parsing the start of a connection's read buffer.
 #[derive(Debug)]
 pub(super) enum Found {
-    /// The head of a plain request.
+    /// A complete head that the fast path can serve.
     Plain(Plain),
-    /// A part of a head that may become one, or nothing.
+    /// An empty buffer, or an incomplete head that may still qualify for the fast path.
     Part,
-    /// Anything else.
+    /// A request that hyper must parse.
     Other,
 }
 
-/// The head of a plain request, but for its fields.
+/// The request line and sizes of a fast-path request. Its headers are in [`Heads`].
 #[derive(Debug)]
 pub(super) struct Plain {
     pub(super) call: (ItemCall, Permission),
     pub(super) method: Method,
-    /// Where the target ends; and its path, which begins after the method.
+    /// The offsets in the head at which the path ends, and at which the whole target, including the query, ends.
     path_end: usize,
     target_end: usize,
     pub(super) head_bytes: usize,
@@ -52,7 +53,7 @@ pub(super) struct Plain {
 }
 
 impl Plain {
-    /// Path and query, in the head that they came with.
+    /// Returns the path and the query string, as slices of `head`.
     pub(super) fn target<'h>(&self, head: &'h [u8]) -> (&'h str, Option<&'h str>) {
         let text = |part| utf8(part).unwrap_or_default();
         let path = text(&head[self.method.as_str().len() + 1..self.path_end]);
@@ -60,26 +61,26 @@ impl Plain {
     }
 }
 
-/// The fields of the last head.
+/// The head parser of one connection, which caches the headers of the last request.
 #[derive(Default)]
 pub(super) struct Heads {
-    /// As they came, with the empty line after them.
+    /// The raw header lines, including the empty line that ends them.
     text: Bytes,
-    /// Where the digits of the body's length are in it.
+    /// The position of the `Content-Length` digits in `text`.
     digits: Option<Range<usize>>,
     fields: HeaderMap,
     body_bytes: usize,
-    /// Whether they are others than before.
+    /// Whether the headers have changed, apart from `Content-Length`, since this flag was last reset.
     pub(super) are_new: bool,
 }
 
 impl Heads {
-    /// The fields of the head that was found last.
+    /// Returns the headers of the last parsed request.
     pub(super) const fn fields(&self) -> &HeaderMap {
         &self.fields
     }
 
-    /// Looks at what has come.
+    /// Parses the request head at the start of `inbox`.
     pub(super) fn find(&mut self, inbox: &[u8]) -> Found {
         let part = if inbox.len() < BYTES_MAX { Found::Part } else { Found::Other };
         let Some(line_end) = memchr::memchr2(b'\r', b'\n', inbox) else {
@@ -102,14 +103,15 @@ impl Heads {
             },
         };
         let (head_bytes, body_bytes) = (line_end + 2 + fields_bytes, self.body_bytes);
-        // A body that nobody asks for.
+        // The GET handler never reads a body, so hyper has to deal with this one.
         if body_bytes > 0 && plain.method == Method::GET {
             return Found::Other;
         }
         Found::Plain(Plain { head_bytes, body_bytes, ..plain })
     }
 
-    /// How many bytes the fields have, if they are the known ones; their length of the body is taken, whatever it is.
+    /// Returns the length of the headers in `text` if they equal the cached ones, apart from `Content-Length`, which it
+    /// updates.
     fn recognise(&mut self, text: &[u8]) -> Option<usize> {
         if self.text.is_empty() {
             return None;
@@ -127,7 +129,7 @@ impl Heads {
         Some(self.text.len() - known.len() + digits.len())
     }
 
-    /// Takes new fields. False: there are more to come. `None`: they are not plain.
+    /// Parses and caches new headers. Returns `Some(false)` if they are incomplete, and `None` if they need hyper.
     fn read(&mut self, text: &[u8]) -> Option<bool> {
         self.text.clear();
         let mut lines = [httparse::EMPTY_HEADER; FIELDS_MAX];
@@ -139,7 +141,7 @@ impl Heads {
         self.fields.clear();
         (self.digits, self.body_bytes) = (None, 0);
         for line in lines {
-            // As everybody writes it, to the byte.
+            // httparse is lenient, so check that the line is exactly `name: value` and CRLF.
             rest = rest.strip_prefix(line.name.as_bytes())?.strip_prefix(b": ")?;
             let at = text.len() - rest.len();
             rest = rest.strip_prefix(line.value)?.strip_prefix(b"\r\n")?;
@@ -159,14 +161,14 @@ impl Heads {
         Some(true)
     }
 
-    /// `None`: the field, or another one of this name, may mean something that is not for here.
+    /// Returns `None` if this header, or a repetition of it, rules out the fast path.
     fn judge(&self, name: &HeaderName, value: &[u8]) -> Option<()> {
         let is_fit = match *name {
             header::CONTENT_LENGTH => !self.fields.contains_key(name),
             header::HOST => !self.fields.contains_key(name) && is_valid_host(value),
             header::CONNECTION => value.eq_ignore_ascii_case(b"keep-alive"),
             header::TRANSFER_ENCODING | header::EXPECT | header::UPGRADE | header::TE | header::TRAILER => false,
-            // Pages are told what their browsers may do with the answer.
+            // Requests from web pages need CORS headers, which only the axum routes add.
             header::ORIGIN => false,
             _ => true,
         };
@@ -174,13 +176,13 @@ impl Heads {
     }
 }
 
-/// The length of a body, if it is nothing but digits.
+/// Parses a `Content-Length` value that consists only of digits.
 fn length_of(digits: &[u8]) -> Option<usize> {
     let is_number = (1..=DIGITS_MAX).contains(&digits.len()) && digits.iter().all(u8::is_ascii_digit);
     is_number.then(|| digits.iter().fold(0, |length, digit| length * 10 + u64::from(digit - b'0')))?.try_into().ok()
 }
 
-/// Reads a line without its end, if it names a call about items.
+/// Parses a request line without its CRLF. Returns `None` unless it is for one of the busiest item endpoints.
 fn first_line(line: &[u8]) -> Option<Plain> {
     let target = line.strip_suffix(b" HTTP/1.1")?;
     let (method, start) = match target {
@@ -198,7 +200,8 @@ fn first_line(line: &[u8]) -> Option<Plain> {
     Some(Plain { call, method, path_end, target_end, head_bytes: 0, body_bytes: 0 })
 }
 
-/// Characters that stand for themselves in a path and a query (RFC 3986, section 3.3), and percent signs.
+/// A lookup table of the bytes that the fast path accepts in a path or query: the literal characters of RFC 3986,
+/// section 3.3, and `%`.
 static PLAIN: [bool; 256] = {
     let mut plain = [false; 256];
     let mut at = 0;

@@ -1,7 +1,10 @@
-//! The fast path: it parses and answers plain requests for items directly on the connection.
+//! The fast path: it parses plain requests for items and writes their responses directly on the connection.
 //!
-//! These requests are most of the traffic, and a full HTTP implementation costs more than the rest of their handling. Only unambiguous
-//! requests are taken ([`head`]). Any other stays in the inbox, unchanged, for hyper. `api` authorises and answers both kinds.
+//! These requests are most of the traffic, and a full HTTP implementation costs more than the rest of their handling.
+//! The fast path accepts only unambiguous requests (see [`head`]), and leaves any other in the read buffer, unchanged,
+//! for hyper. Both paths use the same admission and handlers.
+//!
+//! Reading order: this file → `head` → `body` → `date`.
 
 mod body;
 mod date;
@@ -29,7 +32,8 @@ use self::{
 use super::fields::Fields;
 use crate::api::{Api, Finished, ItemRequest, ParsedHeaders};
 
-/// Answers up to this size leave in one piece with their heads; larger ones are not copied for that.
+/// The largest response body, in bytes, that is copied behind its headers into one buffer. Larger bodies use a vectored
+/// write.
 const COPIED_BYTES_MAX: usize = 16 * 1024;
 
 /// The state that the fast path keeps between the requests of a connection.
@@ -38,22 +42,23 @@ pub(super) struct FastPath {
     heads: Heads,
     /// The parsed headers of the last request.
     parsed: Option<ParsedHeaders>,
-    /// Bytes of the last request: the next one is mostly as long, and then comes in one piece.
+    /// The size of the last request in bytes. The next one is usually as long, so a buffer of this size receives it in
+    /// one read.
     expected: usize,
     out: Vec<u8>,
 }
 
-/// Why no more is read here.
+/// The reason why the fast path stopped serving a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Left {
-    /// The next request in the inbox needs hyper.
+    /// The next request in the read buffer needs hyper.
     Others,
-    /// The connection is to be closed.
+    /// The connection must be closed.
     Nothing,
 }
 
 impl FastPath {
-    /// Answers requests for as long as they are plain ones.
+    /// Serves requests until one needs hyper or the connection ends.
     pub(super) async fn serve<S>(&mut self, io: &mut TimedIo<S>, api: &Api, peer: &Peer) -> io::Result<Left>
     where
         S: AsyncRead + AsyncWrite + Unpin + Send,
@@ -94,8 +99,10 @@ impl FastPath {
         }
     }
 
-    /// Sends an answer. False: it was the last one, and said so. A client whose body was not read to its end loses the connection, since
-    /// the next request would be lost on it. So does every client of a router that was told to stop, or needs the place.
+    /// Sends a response, and returns whether the connection stays open.
+    ///
+    /// It closes if the request body was not fully read, because the next request could not be found. It also closes if
+    /// the router is shutting down or needs the connection's slot.
     async fn send<S>(&mut self, io: &mut TimedIo<S>, api: &Api, finished: Finished, is_read: bool) -> io::Result<bool>
     where
         S: AsyncRead + AsyncWrite + Unpin,

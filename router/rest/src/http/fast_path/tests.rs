@@ -18,7 +18,7 @@ use super::head::{Found, Heads};
 const GET: &str = "GET /api/cache/get/user:1 HTTP/1.1\r\n";
 const SET: &str = "POST /api/cache/set HTTP/1.1\r\n";
 
-/// What a request comes to.
+/// A request as one of the two parsers has understood it.
 #[derive(Debug, PartialEq)]
 struct Seen {
     method: String,
@@ -28,7 +28,7 @@ struct Seen {
     body_bytes: u64,
 }
 
-/// The first request that hyper finds, if it is one of HTTP/1.1 after which another may follow.
+/// Parses `bytes` with hyper, and returns the first request.
 fn by_hyper(bytes: &[u8]) -> Option<Seen> {
     let seen = RefCell::new(None);
     let service = service_fn(|request: Request<Incoming>| {
@@ -44,7 +44,7 @@ fn by_hyper(bytes: &[u8]) -> Option<Seen> {
     seen.into_inner()
 }
 
-/// The same as it is taken here; `None`: it is left to hyper.
+/// Parses `bytes` with the fast path. Returns `None` if the fast path leaves the request to hyper.
 fn by_hand(heads: &mut Heads, bytes: &[u8]) -> Option<Seen> {
     let Found::Plain(plain) = heads.find(bytes) else { return None };
     let (path, query) = plain.target(&bytes[..plain.head_bytes]);
@@ -150,7 +150,7 @@ fn what_could_be_read_in_two_ways_is_left() {
     }
 }
 
-/// Pieces of heads, of which many do not fit together.
+/// Generates fragments of request heads. Many of their combinations are invalid.
 fn piece() -> impl Strategy<Value = String> {
     const KNOWN: &[&str] = &[
         "Host: cache\r\n",
@@ -194,7 +194,7 @@ proptest! {
         if alone.is_some() {
             prop_assert_eq!(&alone, &by_hyper(&bytes));
         }
-        // Nor does it matter what came before.
+        // The result must not depend on which headers are cached from an earlier request.
         for before in [format!("{GET}Host: cache\r\n\r\n"), whole.replace(": 5", ": 123"), whole] {
             by_hand(&mut heads, before.as_bytes());
             prop_assert_eq!(&alone, &by_hand(&mut heads, &bytes));
