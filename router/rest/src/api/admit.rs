@@ -1,4 +1,4 @@
-//! The way in: who calls is settled before a handler sees the request.
+//! Admission: authenticates and authorises a request, and applies rate limits, before a handler sees it.
 
 use std::sync::Arc;
 
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::rest::{ApiError, CallKind};
 
-/// Lets a request through to the routes, or answers it.
+/// The axum middleware that either rejects a request, or attaches its caller and passes it to the routes.
 pub(super) async fn admit(
     State(api): State<Arc<ApiState>>,
     mut request: Request,
@@ -41,7 +41,8 @@ pub(super) async fn admit(
     Ok(respond::with_standing(response, standing))
 }
 
-/// Runs a handler, and ends its upload, its work and its streamed response when the caller's credential lapses.
+/// Runs a handler, and aborts its upload, its work and its streamed response when the caller's credential is revoked or
+/// expires.
 async fn run_while_valid(
     cache: &Cache,
     (caller, need): (&Caller, Permission),
@@ -51,12 +52,13 @@ async fn run_while_valid(
     let response = tokio::select! {
         biased;
         response = next.run(request.map(|body| RevocableBody::wrap(body, cache, caller))) => response,
-        // Admin calls end within the request deadline, and one that rotates its own key must still deliver the new key.
-        // A transaction, whose route takes any known caller, checks the credential before its commit and must then report the result.
+        // Two kinds of handlers are not aborted. Admin requests end within the request deadline, and one that rotates
+        // its own API key must still deliver the new secret. A transaction, whose route accepts any authenticated
+        // caller, checks the credential before its commit and must then report the result.
         failure = cache.lapsed(caller), if need != ADMIN && need != Permission::Known => return Err(failure),
     };
     if response.status().is_client_error() {
-        // The handler takes an upload that was cut off for a malformed one.
+        // The handler reports an aborted upload as malformed, so check whether the credential is the real cause.
         cache.confirm(caller)?;
     }
     let is_streamed = response.body().size_hint().exact().is_none();
@@ -64,8 +66,8 @@ async fn run_while_valid(
 }
 
 impl ApiState {
-    /// Refuses a request that is not its caller's to make, or not now. Answers who that is, and how the caller's account stands, if
-    /// anything limits it.
+    /// Authenticates the caller, charges its rate limit and checks its permissions. Returns the caller, and its rate
+    /// limit status if it has a limit.
     pub(super) async fn admit(
         &self,
         need: Permission,
@@ -82,9 +84,9 @@ impl ApiState {
         if !peer.activity.is_assigned(caller.tenant()) {
             self.to_api_error(Box::pin(self.await_slot(&caller, peer)).await, CallKind::Read)?;
         }
-        // Who guesses keys pays for that too.
+        // The request is charged before permissions are checked, so that guessing API keys is rate limited too.
         let standing = self.to_api_error(self.cache.charge_request(&caller).await, CallKind::Read)?;
-        // A name that is none is told by the handler.
+        // An invalid namespace name is reported later, by the handler.
         let namespace = parsed.namespace().ok();
         self.to_api_error(caller.check(need, namespace), CallKind::Read)?;
         if let (Permission::Granted(_, Reach::Keys), Some(name)) = (need, namespace) {
@@ -93,10 +95,10 @@ impl ApiState {
         Ok((caller, standing))
     }
 
-    /// Waits until the connection has a slot of the caller's tenant.
+    /// Waits until the connection has been assigned one of the connection slots of the caller's tenant.
     ///
     /// # Errors
-    /// The caller's credential lapsed meanwhile, or the request timeout passed.
+    /// Fails if the caller's credential is revoked or expires during the wait, or if the request times out.
     async fn await_slot(&self, caller: &Caller, peer: &Peer) -> Result<(), Failure> {
         tokio::select! {
             biased;

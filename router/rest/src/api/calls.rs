@@ -16,15 +16,15 @@ use crate::{
     rest::Limits,
 };
 
-/// Calls whose paths begin so are counted together.
+/// The path prefix of the analytics endpoints, which share one metrics label.
 const COUNTED_TOGETHER: &str = "/api/cache/analytics/";
 
-/// Every call, under these limits; first those that are counted by themselves.
+/// Returns the definitions of all endpoints for these limits. The pages come last.
 pub(crate) fn calls(limits: &Limits) -> Vec<Call> {
     endpoints::calls(limits).chain(pages::calls()).collect()
 }
 
-/// What a call is known by before it is routed.
+/// The facts about an endpoint that admission needs before axum has routed a request.
 struct Known {
     method: Method,
     route: &'static str,
@@ -33,7 +33,7 @@ struct Known {
 }
 
 impl Known {
-    /// Paths are compared as they came, percent signs and all, as the router does.
+    /// Returns whether a request is for this endpoint. Like axum, it compares the path without percent-decoding it.
     fn is(&self, method: &Method, path: &str) -> bool {
         self.method == method && open_part(self.route, path).is_some()
     }
@@ -44,26 +44,26 @@ static KNOWN: LazyLock<Vec<Known>> = LazyLock::new(|| {
     calls(&Limits::default()).into_iter().map(known).collect()
 });
 
-/// The frequent call about items that a request is, and what it asks of its caller.
+/// Returns the endpoint and its required permission, if the request is for one of the busiest item endpoints.
 pub(crate) fn frequent_call(method: &Method, path: &str) -> Option<(ItemCall, Permission)> {
-    // They are the first ones.
+    // The busiest endpoints are at the start of the list, so the search stops after them.
     let mut calls = KNOWN.iter().map_while(|known| Some((known, known.item_call.filter(|call| call.is_frequent())?)));
     calls.find(|(known, _)| known.is(method, path)).map(|(known, call)| (call, known.need))
 }
 
-/// What a call asks of its caller.
+/// Returns the permission that a request requires.
 pub(crate) fn need_of(method: &Method, path: &str) -> Permission {
-    // The router answers HEAD wherever it answers GET. Preflights carry no credentials, and no handler ever sees them.
+    // axum serves HEAD on every GET route. CORS preflights carry no credentials and never reach a handler.
     let method = match *method {
         Method::HEAD => &Method::GET,
         Method::OPTIONS => return Permission::Public,
         _ => method,
     };
-    // What is not known is for who may do everything.
+    // Unknown routes require the admin permission, so that a missing entry fails closed.
     KNOWN.iter().find(|known| known.is(method, path)).map_or(ADMIN, |known| known.need)
 }
 
-/// The routes as metrics and traces name them: up to where they are open.
+/// Returns the route labels for metrics and traces: each path up to its path parameter.
 pub fn labels() -> Vec<&'static str> {
     let label = |call: Call| match call.path {
         path if path.starts_with(COUNTED_TOGETHER) => COUNTED_TOGETHER,
@@ -74,7 +74,7 @@ pub fn labels() -> Vec<&'static str> {
     labels
 }
 
-/// The document of all calls. `is_guarded`: with what each asks of its caller.
+/// Builds the OpenAPI document. With `is_guarded`, it includes each endpoint's authentication requirements.
 pub(crate) fn openapi(limits: &Limits, is_guarded: bool) -> OpenApi {
     let documented = calls(limits).into_iter().filter_map(Call::document).collect();
     openapi::openapi(documented, endpoints::schemas(limits), limits, is_guarded)

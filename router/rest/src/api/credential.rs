@@ -1,19 +1,21 @@
-//! Where a request carries its credential: `X-API-Key`, or `Authorization: Bearer`. Either may hold a key or a token.
+//! Extracts a request's credential from `X-API-Key` or `Authorization: Bearer`. Either header may hold an API key or a
+//! JWT.
 
 use http::{HeaderMap, HeaderValue, header::AUTHORIZATION};
 
-/// Longest credential that is looked at, in bytes.
+/// The maximum length of a credential, in bytes.
 const BYTES_MAX: usize = 8 * 1024;
 const SCHEME: &str = "bearer ";
 
-/// The credential. `None`: there is none, several that may differ, or one that cannot be one.
+/// Returns the credential, or `None` if it is missing, malformed or too long, or if the headers are repeated or
+/// disagree.
 pub(super) fn credential(headers: &HeaderMap) -> Option<&str> {
     let mut keys = headers.get_all("x-api-key").iter();
     let mut bearers = headers.get_all(AUTHORIZATION).iter();
     let text = match (keys.next(), bearers.next()) {
         (Some(key), None) => text(key)?,
         (None, Some(value)) => bearer(text(value)?)?,
-        // Programs that send both send the same.
+        // A client may send both headers, but only with the same credential.
         (Some(key), Some(value)) => text(key).filter(|key| text(value).and_then(bearer) == Some(key))?,
         (None, None) => return None,
     };

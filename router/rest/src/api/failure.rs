@@ -1,4 +1,4 @@
-//! What a failure of the cache means to a client.
+//! Converts failures of the cache layer into API errors.
 
 use ringhold_model::wire::Fault;
 use ringhold_router_core::cache::{Applied, Failure, Reason};
@@ -6,20 +6,21 @@ use ringhold_router_core::cache::{Applied, Failure, Reason};
 use super::state::ApiState;
 use crate::rest::{self, ApiError, CallKind};
 
-/// What a caller is told whom nobody knows, whatever is wrong with the credential.
+/// The error message for a missing or invalid credential. It does not reveal what is wrong with the credential.
 pub(crate) const UNKNOWN: &str = "A valid API key or token is needed (X-API-Key, or Authorization: Bearer)";
-/// What a caller is told whose token is for somebody else. Only who was given the token hears it.
+/// The error message for a correctly signed JWT with the wrong audience. Only the token's holder sees it, so it may be
+/// specific.
 const MISDIRECTED: &str =
     "The token is for another audience: its claim `aud` must name one of CACHE_JWT_AUDIENCE, or be left out";
-/// Why keys are not changed on an open router.
+/// The error message for an attempt to change API keys while authentication is off.
 pub(crate) const OFF: &str = "Authentication is off on this router (CACHE_AUTH_ENABLED), so anybody could create and revoke API keys; turn it on first";
-/// Of whom a fan-out could tell nothing.
+/// The error message for a fan-out to which no node responded.
 pub(super) const NOBODY: &str =
     "No node responded in time: the nodes are unreachable, or busy with other scans; try again shortly";
 
 impl ApiState {
-    /// What it means to the client that a change of all ranges failed before any range answered for it: 503 with an account of what
-    /// was removed before, if repeating it helps.
+    /// Converts the failure of a bulk deletion that no range has confirmed. A retryable failure becomes 503
+    /// `incomplete`, with the number of items that earlier steps deleted.
     pub(crate) fn undone(&self, failure: &Failure, deleted_count: u64) -> ApiError {
         match self.error(failure, CallKind::Write) {
             ApiError::Unavailable { detail, .. } => {
@@ -32,7 +33,7 @@ impl ApiState {
         }
     }
 
-    /// What a failed operation means to the client.
+    /// Converts the failure of an operation into the error for the client.
     pub(crate) fn error(&self, failure: &Failure, kind: CallKind) -> ApiError {
         let detail = match &failure.reason {
             Reason::Refused(fault) => return refusal(fault, failure.applied, kind),
@@ -68,7 +69,8 @@ impl ApiState {
     }
 }
 
-/// What the last attempt was refused for says nothing of those before it.
+/// Converts a node's fault. If an earlier attempt may have been applied, the outcome stays `unknown` even though the
+/// last attempt was rejected.
 fn refusal(fault: &Fault, applied: Applied, kind: CallKind) -> ApiError {
     match ApiError::from_fault(fault, kind) {
         ApiError::Unavailable { detail, .. } if applied == Applied::Unknown => ApiError::unknown(detail, kind),

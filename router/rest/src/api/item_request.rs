@@ -15,26 +15,26 @@ use crate::{
     rest::{ApiError, names::Names},
 };
 
-/// A call about items.
+/// An endpoint for single items or batches. These endpoints parse their requests by hand, for speed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum ItemCall {
     /// Reads an item.
     Get,
-    /// Stores one.
+    /// Stores an item.
     Set,
-    /// Reads many.
+    /// Reads a batch of items.
     GetBatch,
-    /// Stores many.
+    /// Stores a batch of items.
     SetBatch,
-    /// Removes one.
+    /// Deletes an item.
     Delete,
-    /// Removes many.
+    /// Deletes a batch of items.
     DeleteBatch,
-    /// Adds to a number.
+    /// Increments an integer.
     Incr,
-    /// Stores an item and reads the one before.
+    /// Stores an item and returns the previous one.
     Getset,
-    /// Gives an item a new time to live.
+    /// Sets an item's TTL.
     Touch,
 }
 
@@ -52,30 +52,31 @@ pub(crate) struct ItemRequest<'r> {
     pub(crate) parsed: &'r ParsedHeaders,
     /// The body, which may still be arriving.
     pub(crate) body: &'r mut RequestBody<'r>,
-    /// The time at which the head was complete.
+    /// The time at which the request line and headers had arrived.
     pub(crate) start: Instant,
 }
 
 impl ItemRequest<'_> {
-    /// When nobody waits for the answer any more.
+    /// Returns the request's deadline, counted from the arrival of its headers.
     pub(crate) fn deadline(&self, api: &ApiState) -> Deadline {
         Deadline::since(self.start, api.options().request_timeout)
     }
 
-    /// Refuses a body where none is taken: what was meant to narrow the call must not be dropped.
+    /// Rejects a body on an endpoint that accepts none, because ignoring a filter or condition in that body could
+    /// delete too much.
     pub(crate) async fn check_no_body(&mut self, api: &ApiState, names: &Names<'_>) -> Result<(), ApiError> {
         names.check_no_body(api.unwanted_body(self.body).await?.as_deref())
     }
 }
 
 impl ItemCall {
-    /// Whether it is one of those that are most of the traffic. Without an `Origin` they are answered beside the routes, and so without
-    /// what these tell browsers.
+    /// Returns whether this is one of the endpoints that carry most of the traffic. Requests to them that have no
+    /// `Origin` header bypass axum, and so get no CORS headers.
     pub(super) const fn is_frequent(self) -> bool {
         matches!(self, Self::Get | Self::Set | Self::GetBatch | Self::SetBatch)
     }
 
-    /// Answers whom admission let through.
+    /// Runs the endpoint's handler for an admitted request.
     pub(crate) async fn answer(
         self,
         api: &ApiState,
@@ -95,7 +96,7 @@ impl ItemCall {
         }
     }
 
-    /// Answers a request that came through axum's routes.
+    /// Runs the endpoint's handler for a request that axum has routed.
     pub(super) async fn answer_routed(self, api: Arc<ApiState>, request: Request<Body>) -> Result<Reply, ApiError> {
         let start = Instant::now();
         let (head, mut body) = request.into_parts();

@@ -1,7 +1,7 @@
 //! The path from an HTTP request to its endpoint: admission, routing, tracing and error responses.
 //!
-//! Each endpoint is defined once, in `endpoints`, and [`calls`] looks it up. Handlers return `Result<Response, ApiError>`. The error becomes
-//! a body in [`respond`], because only there the request's id is known.
+//! Each endpoint is defined once, in `endpoints`, and [`calls`] looks it up. Handlers return `Result<Response,
+//! ApiError>`. An error gets its body in [`respond`], because handlers do not know the request id.
 
 mod admit;
 pub(crate) mod call;
@@ -51,7 +51,7 @@ pub(crate) use self::{
     state::ApiState,
 };
 
-/// The API of one worker.
+/// The REST front end of one router worker.
 #[derive(Debug)]
 pub struct Api {
     state: Arc<ApiState>,
@@ -59,19 +59,19 @@ pub struct Api {
 }
 
 impl Api {
-    /// The API of the worker that has `cache`.
+    /// Creates the front end for the worker that owns `cache`.
     pub fn new(shared: Arc<Shared>, cache: Cache, common: Arc<Common>, router: RouterId) -> Self {
         let state = Arc::new(ApiState::new(shared, cache, common, router));
         let routes = routes::routes(state.clone());
         Self { state, routes }
     }
 
-    /// Whether the router was told to stop.
+    /// Returns whether the router is shutting down.
     pub(crate) fn is_leaving(&self) -> bool {
         self.state.shared.is_leaving()
     }
 
-    /// Answers one request from `peer`, whatever happens.
+    /// Handles one request that hyper has parsed. Errors and panics become error responses.
     pub(crate) async fn handle(&self, request: Request<Body>, peer: &Peer) -> Response<Body> {
         let start = Instant::now();
         let call = frequent_call(request.method(), request.uri().path());
@@ -87,7 +87,7 @@ impl Api {
         }
         match self.span(request.method(), request.uri().path(), request.headers()) {
             None => self.handle_plain(request, peer, start).await,
-            // Apart, so that requests without a span do not pay for what only these hold.
+            // Boxed, so that the traced future does not enlarge the future of untraced requests.
             Some(span) => {
                 Box::pin(self.answer_for(span, self.handle_plain(request, peer, start), Response::status)).await
             }
@@ -116,12 +116,13 @@ impl Api {
         }
     }
 
-    /// Parses the headers of a request for items.
+    /// Parses the headers of a request that arrived on the fast path.
     pub(crate) fn parse_headers(&self, method: &Method, headers: &HeaderMap) -> ParsedHeaders {
         ParsedHeaders::new(&self.state, method, None, headers)
     }
 
-    /// Answers a frequent call about items, however it was read. It says exactly once whom it calls, and has no `Origin`.
+    /// Handles a request to one of the busiest item endpoints, bypassing axum. The request must have exactly one valid
+    /// `Host` header and no `Origin`.
     pub(crate) async fn answer(&self, call: (ItemCall, Permission), request: ItemRequest<'_>, peer: &Peer) -> Finished {
         match self.span(request.method, request.path, request.headers) {
             None => self.answer_plain(call, request, peer).await,
@@ -153,7 +154,7 @@ impl Api {
         self.state.transactions.finish().await;
     }
 
-    /// Tells the cluster which keys were used, for as long as it is polled.
+    /// Periodically reports to the cluster which API keys were used. Runs until it is dropped.
     pub async fn note_uses(&self) {
         self.state.cache.note_uses().await;
     }

@@ -17,9 +17,9 @@ use crate::{
 
 /// The parsed headers of a request.
 pub(crate) struct ParsedHeaders {
-    /// The client's name for the request.
+    /// The client's `X-Request-Id`, if it is valid.
     pub(crate) id: Option<HeaderValue>,
-    /// Whether pages and names of hosts allow the call at all.
+    /// The result of the `Origin` and `Host` checks, which guard against cross-site requests.
     pub(super) welcome: Result<(), ApiError>,
     pub(super) credential: Option<String>,
     pub(crate) body: Declared,
@@ -28,7 +28,7 @@ pub(crate) struct ParsedHeaders {
 }
 
 impl ParsedHeaders {
-    /// Reads the headers. `target`: the host that the request's target names.
+    /// Parses the headers. `target` is the host in the request target, if the target is an absolute URI.
     pub(crate) fn new(api: &ApiState, method: &Method, target: Option<&Authority>, headers: &HeaderMap) -> Self {
         Self {
             id: RequestIds::given(headers).cloned(),
@@ -40,12 +40,12 @@ impl ParsedHeaders {
         }
     }
 
-    /// The name of the namespace.
+    /// Returns the namespace name, or the error for an invalid `X-Cache-Namespace`.
     pub(crate) fn namespace(&self) -> Result<&str, ApiError> {
         self.namespace.as_deref().map_err(ApiError::clone)
     }
 
-    /// On what conditions the call is to be done.
+    /// Returns the conditions from `If-Match` and `If-None-Match`, or the error for an invalid header.
     pub(crate) fn conditions(&self) -> Result<&[Condition], ApiError> {
         self.conditions.as_deref().map_err(ApiError::clone)
     }

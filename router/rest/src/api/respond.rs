@@ -1,4 +1,4 @@
-//! Responses: bodies, headers, and errors in their one shape.
+//! Builds HTTP responses: JSON bodies, cache and rate limit headers, and error responses.
 
 use axum::{
     body::Body,
@@ -19,73 +19,74 @@ use crate::{
     rest::{ApiError, Coverage},
 };
 
-/// The header that says which nodes contributed: `3/3`.
+/// The header that reports how many nodes contributed to a response, such as `3/3`.
 pub(super) const X_CACHE_COVERAGE: HeaderName = HeaderName::from_static("x-cache-coverage");
-/// How a caller's account stands, and what holds for it: draft-ietf-httpapi-ratelimit-headers.
+/// The header with the caller's remaining requests (draft-ietf-httpapi-ratelimit-headers).
 pub(super) const RATE_LIMIT: HeaderName = HeaderName::from_static("ratelimit");
-/// See [`RATE_LIMIT`].
+/// The header with the caller's rate limit and its window (draft-ietf-httpapi-ratelimit-headers).
 pub(super) const RATE_LIMIT_POLICY: HeaderName = HeaderName::from_static("ratelimit-policy");
-/// Whether a read was a hit, and the item's remaining TTL (RFC 9211).
+/// The header that reports whether a read was a hit, and the item's remaining TTL (RFC 9211).
 pub(super) const CACHE_STATUS: HeaderName = HeaderName::from_static("cache-status");
 const JSON: &str = "application/json";
-/// A browser would keep what has an entity tag, and show it under a lifetime and a namespace that are no longer its own.
+/// The default `Cache-Control`. A browser would otherwise cache responses that have an `ETag`, and reuse them with an
+/// outdated TTL or for another namespace.
 const NO_STORE: &str = "no-store";
 
-/// 200 with the JSON that `write` writes; `bytes` is about its length.
+/// Builds a 200 response from the JSON that `write` produces. `bytes` is the expected length.
 pub(crate) fn json(bytes: usize, write: impl FnOnce(&mut Vec<u8>)) -> Response {
     Reply::json(bytes, write).into_response()
 }
 
-/// 200 with a JSON text.
+/// Builds a 200 response from finished JSON text.
 pub(crate) fn json_text(text: impl Into<Body>) -> Response {
     let mut response = Response::new(text.into());
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(JSON));
     response
 }
 
-/// What a call about items answers.
+/// The successful response of an item endpoint, in a form that both the fast path and hyper can send.
 #[derive(Debug)]
 pub(crate) struct Reply {
-    /// `None`: the client has the item in the version of the tag.
+    /// The JSON body, or `None` for 304 Not Modified.
     text: Option<Bytes>,
     tag: Option<Tag>,
     coverage: Option<Coverage>,
     cache: Option<CacheStatus>,
 }
 
-/// What a cache says of what it answers: the fields `Age` (RFC 9111, section 5.1) and `Cache-Status` (RFC 9211).
+/// The content of the headers `Age` (RFC 9111, section 5.1) and `Cache-Status` (RFC 9211).
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum CacheStatus {
-    /// The item was stored so many seconds ago, and so many are left; 0: it is stale, `None`: it does not expire.
+    /// The item was found. `ttl_s` is 0 if the item is stale, and `None` if it never expires.
     Hit { age_s: u64, ttl_s: Option<u64> },
-    /// Who asked has to go elsewhere.
+    /// The item was not found.
     Miss,
 }
 
 impl Reply {
-    /// 200 with the JSON that `write` writes; `bytes` is about its length.
+    /// Builds a 200 response from the JSON that `write` produces. `bytes` is the expected length.
     pub(crate) fn json(bytes: usize, write: impl FnOnce(&mut Vec<u8>)) -> Self {
         let mut text = Vec::with_capacity(bytes);
         write(&mut text);
         Self { text: Some(text.into()), tag: None, coverage: None, cache: None }
     }
 
-    /// 200 with JSON about an item of this version.
+    /// Builds a 200 response like [`Self::json`], with an `ETag`.
     pub(crate) fn tagged(tag: impl Into<Tag>, bytes: usize, write: impl FnOnce(&mut Vec<u8>)) -> Self {
         Self { tag: Some(tag.into()), ..Self::json(bytes, write) }
     }
 
-    /// 200 with the JSON of a batch.
+    /// Builds the 200 response of a batch, with `X-Cache-Coverage`.
     pub(crate) fn covered(coverage: Coverage, text: Bytes) -> Self {
         Self { text: Some(text), tag: None, coverage: Some(coverage), cache: None }
     }
 
-    /// 304: the client has the item in this version.
+    /// Builds a 304 response, for a client that already has this version of the item.
     pub(crate) const fn not_modified(tag: Tag) -> Self {
         Self { text: None, tag: Some(tag), coverage: None, cache: None }
     }
 
-    /// The same about what the cache has of an item.
+    /// Adds the headers `Age` and `Cache-Status`.
     pub(crate) const fn with_status(mut self, status: CacheStatus) -> Self {
         self.cache = Some(status);
         self
@@ -136,23 +137,23 @@ impl IntoResponse for Reply {
     }
 }
 
-/// An answer to which only the protocol has to add something.
+/// The complete result of a request to an item endpoint. Only HTTP framing remains to be added.
 #[derive(Debug)]
 pub(crate) struct Finished {
     pub(crate) reply: Result<Reply, ApiError>,
     pub(super) standing: Option<RateLimitStatus>,
     pub(crate) id: RequestTag,
-    /// When it was finished.
+    /// The time at which the handler finished.
     pub(crate) at: Instant,
 }
 
 impl Finished {
-    /// Its status.
+    /// Returns the HTTP status.
     pub(crate) fn status(&self) -> StatusCode {
         self.reply.as_ref().map_or_else(ApiError::status, Reply::status)
     }
 
-    /// Tells the fields of its head.
+    /// Writes the response headers into `head`.
     pub(crate) fn put_fields(&self, head: &mut impl Fields) {
         let mut standing = self.standing;
         match &self.reply {
@@ -169,7 +170,7 @@ impl Finished {
         head.put(CACHE_CONTROL, NO_STORE.as_bytes());
     }
 
-    /// Its body; `None`: its status has none.
+    /// Returns the body, or `None` for 304 Not Modified.
     pub(crate) fn into_body(self) -> Option<Bytes> {
         self.reply.map_or_else(|error| Some(body_of(&error, &self.id).into()), |reply| reply.text)
     }
@@ -184,11 +185,11 @@ impl IntoResponse for Finished {
     }
 }
 
-/// The entity tag of an answer about an item (RFC 9110, section 8.8): its version in quotes.
+/// An item's entity tag (RFC 9110, section 8.8), which is its version in quotes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tag {
     version: Version,
-    /// Whether the answer shows more than the version tells apart.
+    /// Whether the response has content that can change while the version stays the same.
     is_weak: bool,
 }
 
@@ -199,15 +200,16 @@ impl From<Version> for Tag {
 }
 
 impl Tag {
-    /// Of an answer with the item's remaining time and its counts, which change while its version stays. Routers of the last release
-    /// take no weak tag back in `If-Match`, so there is none while the cluster still works as that one does.
+    /// Returns the tag for a response that shows a whole item. The tag is weak, because the remaining TTL and access
+    /// count change while the version stays the same. Up to feature level 1 it is strong, because routers of that level
+    /// do not accept weak tags in `If-Match`.
     pub(crate) fn of_item(version: Version, level: FeatureLevel) -> Self {
         Self { version, is_weak: level > FeatureLevel::V1 }
     }
 }
 
 fn put_etag(Tag { version, is_weak }: Tag, head: &mut impl Fields) {
-    /// The mark of weak ones, two numbers of 20 digits, a dash and two quotes.
+    /// The longest tag: `W/`, two numbers of 20 digits, a dash and two quotes.
     const BYTES_MAX: usize = 45;
     let mut text = [b'"'; BYTES_MAX];
     let mut end = 0;
@@ -223,18 +225,18 @@ fn put_etag(Tag { version, is_weak }: Tag, head: &mut impl Fields) {
     head.put(ETAG, &text[..end]);
 }
 
-/// 200 with the JSON of a fan-out.
+/// Builds the 200 response of a fan-out, with `X-Cache-Coverage`.
 pub(super) fn json_covered(bytes: usize, coverage: &Coverage, write: impl FnOnce(&mut Vec<u8>)) -> Response {
     covered(json(bytes, write), coverage)
 }
 
-/// Adds the coverage header.
+/// Adds the header `X-Cache-Coverage`.
 pub(crate) fn covered(mut response: Response, coverage: &Coverage) -> Response {
     response.headers_mut().put(X_CACHE_COVERAGE, coverage.header().as_bytes());
     response
 }
 
-/// Adds what a caller's account says after this request.
+/// Adds the rate limit headers, if the caller has a rate limit.
 pub(super) fn with_standing(mut response: Response, standing: Option<RateLimitStatus>) -> Response {
     if let Some(standing) = standing {
         put_standing(standing, response.headers_mut());
@@ -274,7 +276,7 @@ fn body_of(error: &ApiError, id: &RequestTag) -> Vec<u8> {
 }
 
 impl IntoResponse for ApiError {
-    /// Carries the error as an extension; [`finish`] writes the body, since it knows the request's id.
+    /// Stores the error in an extension. [`finish`] writes the body later, because the body includes the request id.
     fn into_response(self) -> Response {
         let mut response = Response::new(Body::empty());
         *response.status_mut() = self.status();
@@ -283,12 +285,12 @@ impl IntoResponse for ApiError {
     }
 }
 
-/// Gives the response its id, and an error its body.
+/// Completes a routed response: adds the request id and `Cache-Control`, and writes the body of an error.
 pub(crate) fn finish(answer: Result<Response, ApiError>, id: &RequestTag) -> Response {
     let mut response = answer.unwrap_or_else(IntoResponse::into_response);
     if let Some(error) = response.extensions_mut().remove::<ApiError>() {
         *response.body_mut() = Body::from(body_of(&error, id));
-        // axum's routes have declared the empty body that carried the error.
+        // axum has set the length of the empty placeholder body.
         response.headers_mut().remove(CONTENT_LENGTH);
         put_error(&error, response.headers_mut());
         response = with_standing(response, error.standing());

@@ -12,12 +12,13 @@ use futures_util::{FutureExt, future::BoxFuture};
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
 use ringhold_router_core::cache::{Cache, Caller};
 
-/// A body that fails instead of yielding another frame once the credential has lapsed.
+/// A body that fails instead of yielding another frame once the credential is revoked or has expired.
 pub(super) struct RevocableBody {
     body: Body,
     cache: Cache,
     caller: Caller,
-    /// Wakes the reader of a body that is waiting for its next frame. `None` after it has completed.
+    /// A future that completes when the credential becomes invalid, which wakes a reader that is waiting for a frame.
+    /// `None` once it has completed.
     lapsed: Option<BoxFuture<'static, ()>>,
 }
 

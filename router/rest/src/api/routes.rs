@@ -1,4 +1,4 @@
-//! The routes of all calls, and who may call them from browsers.
+//! Builds a worker's axum router, with the admission and CORS middleware.
 
 use std::sync::Arc;
 
@@ -9,10 +9,10 @@ use tower_http::cors::{AllowOrigin, CorsLayer};
 use super::{admit, respond, state::ApiState};
 use crate::{http::X_REQUEST_ID, rest::ApiError};
 
-/// How long browsers may remember the answer to a preflight.
+/// How long browsers may cache the response to a CORS preflight, in seconds.
 const PREFLIGHT_SECONDS: u64 = 600;
 
-/// The router for all calls; the hottest ones are matched before it.
+/// Builds the axum router for all endpoints. Most requests to the busiest endpoints bypass it.
 pub(super) fn routes(api: Arc<ApiState>) -> Router {
     let cors = cors(&api.options().allowed_origins);
     let routes = api
@@ -22,7 +22,7 @@ pub(super) fn routes(api: Arc<ApiState>) -> Router {
         .with_state(api.clone())
         .fallback(|| async { ApiError::UnknownRoute })
         .method_not_allowed_fallback(|| async { ApiError::MethodNotAllowed });
-    // Inside of CORS, so that browsers may read why they were refused.
+    // Admission runs inside the CORS layer, so that browsers may read its error responses.
     routes.layer(middleware::from_fn_with_state(api, admit::admit)).layer(cors)
 }
 
@@ -44,7 +44,7 @@ fn cors(origins: &[String]) -> CorsLayer {
             header::IF_NONE_MATCH,
             crate::endpoints::events::LAST_EVENT_ID,
             X_REQUEST_ID,
-            // What pages send whose calls are traced.
+            // Web pages that trace their requests send these headers (W3C Trace Context and Baggage).
             HeaderName::from_static("traceparent"),
             HeaderName::from_static("tracestate"),
             HeaderName::from_static("baggage"),

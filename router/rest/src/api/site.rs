@@ -1,10 +1,11 @@
-//! Calls that a foreign web page makes through its visitor's browser.
+//! Protection against cross-site request forgery (CSRF) and DNS rebinding.
 //!
-//! A browser asks first (CORS) before it sends JSON to another site, but not before it sends a form. So a page could clear a cache
-//! that only its visitor can reach. Browsers name the page's site in `Origin`; programs send none.
+//! A browser sends a CORS preflight before it posts JSON to another site, but not before it posts a form. A malicious
+//! page could therefore clear a cache that only its visitor can reach. Browsers put the page's site in `Origin`, and
+//! other clients omit that header.
 //!
-//! And a page can have its own name lead to the visitor's machine after it was loaded (DNS rebinding): its calls are calls to its
-//! own site then, and the browser lets it read the answers. Only the name in `Host` tells them apart.
+//! With DNS rebinding, a page points its own host name at the visitor's machine after it has loaded. The browser then
+//! treats its requests as same-origin and lets it read the responses. Only the name in `Host` reveals such requests.
 
 use std::net::IpAddr;
 
@@ -14,12 +15,12 @@ use http::{HeaderMap, HeaderName, Method, Version, header, uri::Authority};
 use super::state::ApiState;
 use crate::{http::is_valid_host, rest::ApiError};
 
-/// Longest name of a host that is shown in an error, in characters.
+/// The maximum number of characters of a host name that an error message repeats.
 const SHOWN_MAX: usize = 100;
 const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 const X_REQUESTED_WITH: HeaderName = HeaderName::from_static("x-requested-with");
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
-/// What browsers alone send, and pages cannot take away.
+/// Headers that only browsers send, and that a page's scripts cannot remove.
 const OF_BROWSERS: [HeaderName; 4] = [
     header::ORIGIN,
     SEC_FETCH_SITE,
@@ -27,7 +28,7 @@ const OF_BROWSERS: [HeaderName; 4] = [
     HeaderName::from_static("sec-fetch-dest"),
 ];
 
-/// Refuses HTTP/1.1 that does not say exactly once whom it calls (RFC 9112, section 3.2).
+/// Rejects a request whose `Host` header is invalid or repeated, or is missing in HTTP/1.1 (RFC 9112, section 3.2).
 pub(super) fn check_host_field(request: &Request) -> Result<(), ApiError> {
     let mut fields = request.headers().get_all(header::HOST).iter();
     match (fields.next(), fields.next()) {
@@ -39,15 +40,17 @@ pub(super) fn check_host_field(request: &Request) -> Result<(), ApiError> {
     }
 }
 
-/// Refuses a call by a name that is not this router's, from those who are held to its names: browsers where the network alone
-/// guards the cache or names are listed, and everybody if the settings say so.
+/// Rejects a request for a host name that does not belong to this router.
+///
+/// With `strict_hosts`, the check applies to all clients. Otherwise it applies only to browsers, and only if allowed
+/// hosts are configured or the router listens on loopback without authentication.
 pub(super) fn check_host(api: &ApiState, target: Option<&Authority>, headers: &HeaderMap) -> Result<(), ApiError> {
     let options = api.options();
     let is_open = !api.shared.admission.is_on && options.address.ip().is_loopback();
     if !is_open && !options.strict_hosts && options.allowed_hosts.is_empty() {
         return Ok(());
     }
-    // The target counts where it names a host (RFC 9112, section 3.2.2).
+    // A host in the request target takes precedence over the `Host` header (RFC 9112, section 3.2.2).
     let field = || headers.get(header::HOST).map(|host| String::from_utf8_lossy(host.as_bytes()));
     let Some(host) = target.map(|host| host.as_str().into()).or_else(field) else { return Ok(()) };
     if is_known(&host, &options.allowed_hosts) || !(options.strict_hosts || is_browser(headers)) {
@@ -59,7 +62,7 @@ pub(super) fn check_host(api: &ApiState, target: Option<&Authority>, headers: &H
     )))
 }
 
-/// Without the port.
+/// Returns the host name without its port.
 fn name_in(host: &str) -> &str {
     let name = match host.strip_prefix('[') {
         Some(address) => address.split(']').next(),
@@ -68,7 +71,8 @@ fn name_in(host: &str) -> &str {
     name.unwrap_or_default()
 }
 
-/// Nobody can have an address lead elsewhere, and no resolver asks the network for `localhost`. No name at all names nobody else.
+/// Returns whether `host` is allowed. IP addresses, `localhost` and the empty host always are, because DNS cannot
+/// rebind them.
 fn is_known(host: &str, allowed: &[String]) -> bool {
     let name = name_in(host);
     let name = name.strip_suffix('.').unwrap_or(name);
@@ -84,7 +88,7 @@ fn is_browser(headers: &HeaderMap) -> bool {
         || headers.get(header::USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"Mozilla"))
 }
 
-/// Refuses a call that changes something and comes from a page of a site that is neither this one nor among the allowed.
+/// Rejects a state-changing request from a web page whose origin is neither this router nor in `ALLOWED_ORIGINS`.
 pub(super) fn check_site(api: &ApiState, method: &Method, headers: &HeaderMap) -> Result<(), ApiError> {
     let Some(origin) = headers.get(header::ORIGIN) else { return Ok(()) };
     let is_look = matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS);
@@ -98,8 +102,10 @@ fn is_listed(origin: &[u8], allowed: &[String]) -> bool {
     allowed.iter().any(|site| site == "*" || site.as_bytes() == origin)
 }
 
-/// Whether the page came from here. A proxy may have put another name into `Host`; then the name that it was called by tells, or
-/// the browser itself, or a header for which the browser would have asked first had the page come from elsewhere.
+/// Returns whether the page at `origin` was served by this router.
+///
+/// A proxy may have rewritten `Host`, so three other proofs are accepted: a matching `X-Forwarded-Host`,
+/// `Sec-Fetch-Site: same-origin`, and `X-Requested-With`, which a cross-origin page cannot send without a preflight.
 fn is_own(origin: &[u8], headers: &HeaderMap) -> bool {
     let site = [&b"http://"[..], b"https://"].iter().find_map(|scheme| origin.strip_prefix(*scheme));
     let is_called = |name: &HeaderName| {

@@ -27,15 +27,15 @@ use crate::{
     rest::{self, ApiError, CallKind},
 };
 
-/// Listings deep into the key order that run at the same time; each may hold some 100,000 keys of every node.
+/// The maximum number of concurrent key listings with a large offset. Each may buffer 100,000 keys per node.
 const DEEP_PAGES_MAX: usize = 4;
-/// Longest body that is looked at where none is taken.
+/// The maximum number of bytes that are read from a body sent to an endpoint that accepts none.
 const UNWANTED_BYTES_MAX: usize = 16 * 1024;
 
 /// The REST state that all workers of a router share.
 #[derive(Debug)]
 pub struct Common {
-    /// Listings deep into the key order, for which every node returns many keys; more wait their turn.
+    /// Limits the concurrent key listings with a large offset, for which every node returns many keys.
     pub(crate) deep_pages: Semaphore,
     /// The memory that imports may use for large items.
     pub(crate) large_items: LargeItemBudget,
@@ -43,7 +43,8 @@ pub struct Common {
     pub(crate) document: Bytes,
     /// The routes, without a worker's state. They are built once, because building their definitions leaves megabytes in a thread's heap.
     pub(super) routes: axum::Router<Arc<ApiState>>,
-    /// How fast copies are filled; written by whoever looks at the cluster, and never held across a wait.
+    /// The measured rates of replica fills. Cluster status requests update them, and never hold the lock across an
+    /// `.await`.
     paces: Mutex<Paces>,
 }
 
@@ -56,7 +57,7 @@ impl Common {
         Self {
             deep_pages: Semaphore::new(DEEP_PAGES_MAX),
             large_items: LargeItemBudget::default(),
-            // Our own types cannot fail to be written.
+            // Serialising the document cannot fail.
             document: document.to_json().unwrap_or_default().into(),
             routes,
             paces: Mutex::default(),
@@ -64,7 +65,7 @@ impl Common {
     }
 }
 
-/// The state of one worker that its handlers use.
+/// The state of one worker, which every handler receives.
 pub(crate) struct ApiState {
     pub(crate) shared: Arc<Shared>,
     pub(crate) common: Arc<Common>,
@@ -84,13 +85,14 @@ impl ApiState {
         Self { shared, common, cache, ids: RequestIds::new(router.0), transactions: RunningTransactions::new() }
     }
 
-    /// The rate at which replicas are filled, in bytes a second, given each node's total `sent`; `None` until it is known.
+    /// Returns the cluster's fill rate in bytes per second, given the total bytes that each node has `sent`. Returns
+    /// `None` until two samples exist.
     pub(crate) fn pace(&self, sent: &[(NodeId, u64)]) -> Option<u64> {
         let now_ms = self.shared.uptime().as_millis() as u64;
         self.common.paces.lock().note(now_ms, sent)
     }
 
-    /// Records an answered request in the metrics and the access log.
+    /// Records a completed request in the metrics and the access log.
     pub(crate) fn note(&self, method: &Method, path: &str, status: StatusCode, duration: Duration, tag: &RequestTag) {
         let Shared { metrics, options, access, .. } = &*self.shared;
         metrics.record(path, status.as_u16(), options.tracking.then_some(duration));
@@ -103,22 +105,23 @@ impl ApiState {
         &self.shared.options
     }
 
-    /// The coverage of an answer for which no node had to be asked.
+    /// Returns complete coverage, for a response that needed no node.
     pub(crate) fn whole(&self) -> Coverage {
         self.cache.whole()
     }
 
-    /// The deadline of a request that begins now.
+    /// Returns the deadline of a request that starts now.
     pub(crate) fn deadline(&self) -> Deadline {
         Deadline::after(self.options().request_timeout)
     }
 
-    /// Reads a JSON body; one that is declared as something else is refused, unless it is empty: clients call that a form.
+    /// Reads a JSON body. Another content type is rejected unless the body is empty, because some clients label an
+    /// empty body as a form.
     pub(crate) async fn json_body(&self, headers: &HeaderMap, body: &mut RequestBody<'_>) -> Result<Bytes, ApiError> {
         self.declared_body(&Declared::of(headers), body).await
     }
 
-    /// Reads a JSON body whose content headers were already checked.
+    /// Reads a JSON body like [`Self::json_body`], with content headers that were already parsed.
     pub(crate) async fn declared_body(
         &self,
         declared: &Declared,
@@ -132,7 +135,7 @@ impl ApiState {
         read_body(body, options.limits.body_bytes, &options.patience).await
     }
 
-    /// The body of a call that takes none; `None`: there is more in it than is looked at.
+    /// Reads a body that was sent to an endpoint that accepts none. Returns `None` if it is too long to inspect.
     pub(super) async fn unwanted_body(&self, body: &mut RequestBody<'_>) -> Result<Option<Bytes>, ApiError> {
         match read_body(body, UNWANTED_BYTES_MAX, &self.options().patience).await {
             Ok(bytes) => Ok(Some(bytes)),
@@ -141,7 +144,7 @@ impl ApiState {
         }
     }
 
-    /// The backend of a request that may name none. Which one is meant then, the cluster says.
+    /// Returns the given backend or the cluster's default one, waiting for the router's first view if necessary.
     pub(crate) async fn backend(
         &self,
         given: Option<Backend>,
@@ -154,12 +157,13 @@ impl ApiState {
         Ok(self.backend_now(given))
     }
 
-    /// Returns the given backend or the default one; the router must already have a view.
+    /// Returns the given backend or the default one. The router must already have a view.
     pub(crate) fn backend_now(&self, given: Option<Backend>) -> Backend {
         given.unwrap_or_else(|| self.shared.view.load().default_backend())
     }
 
-    /// The namespace of a call that makes none; `None`: nobody has written to it yet, so it is empty.
+    /// Looks up the request's namespace without creating it. Returns `None` if it does not exist, which readers treat
+    /// as empty.
     pub(crate) async fn namespace(
         &self,
         headers: &HeaderMap,
@@ -169,7 +173,7 @@ impl ApiState {
         self.to_api_error(self.cache.find_namespace(namespace_name(headers)?, deadline).await, kind)
     }
 
-    /// The namespace of a write, made if it is not there yet.
+    /// Looks up the request's namespace, and creates it if necessary.
     pub(crate) async fn namespace_for_write(
         &self,
         headers: &HeaderMap,
@@ -178,17 +182,18 @@ impl ApiState {
         self.to_api_error(self.cache.make_namespace(namespace_name(headers)?, deadline).await, CallKind::Write)
     }
 
-    /// Waits until the view is as new as that of any node that serves, so that what it does not hold is not there.
+    /// Waits until the router's view is as recent as that of every serving node, so that anything missing from it
+    /// really does not exist.
     pub(crate) async fn catch_up(&self, kind: CallKind, deadline: Deadline) -> Result<(), ApiError> {
         self.to_api_error(self.cache.catch_up(deadline).await, kind)
     }
 
-    /// Has a command applied; its log index, and what the rule book said.
+    /// Proposes a command through Raft. Returns its log index and the state machine's response.
     pub(crate) async fn propose(&self, command: Command, deadline: Deadline) -> Result<(u64, Reply), ApiError> {
         self.to_api_error(self.cache.propose(command, deadline).await, CallKind::Write)
     }
 
-    /// Waits for the first view of the cluster.
+    /// Waits until the router has its first view of the cluster.
     pub(crate) async fn await_view(&self, deadline: Deadline, kind: CallKind) -> Result<(), ApiError> {
         self.to_api_error(self.cache.await_view(deadline).await, kind)
     }
@@ -199,12 +204,12 @@ impl ApiState {
     }
 }
 
-/// The coverage of an answer that is nothing without the nodes; refused if none of them contributed.
+/// Returns `coverage`, or a 503 error if no node responded at all.
 pub(crate) fn contributed(coverage: Coverage) -> Result<Coverage, ApiError> {
     if coverage.nodes_done() == 0 { Err(ApiError::unavailable(NOBODY, CallKind::Read)) } else { Ok(coverage) }
 }
 
-/// Whether a body is what is taken, as far as the headers say.
+/// The results of checking a request's `Content-Type` and `Content-Encoding`.
 pub(crate) struct Declared {
     json: Result<(), ApiError>,
     coding: Result<(), ApiError>,
@@ -217,7 +222,7 @@ impl Declared {
     }
 }
 
-/// Refuses a body that is compressed: what it would grow to is not known before it is there.
+/// Rejects a compressed body, because its decompressed size cannot be checked in advance.
 pub(crate) fn check_coding(headers: &HeaderMap) -> Result<(), ApiError> {
     let is_plain =
         headers.get_all(CONTENT_ENCODING).iter().all(|coding| coding.as_bytes().eq_ignore_ascii_case(b"identity"));
@@ -226,12 +231,12 @@ pub(crate) fn check_coding(headers: &HeaderMap) -> Result<(), ApiError> {
     is_plain.then_some(()).ok_or_else(refusal)
 }
 
-/// The name of the request's namespace.
+/// Returns the namespace name from `X-Cache-Namespace`, or `default` if the header is missing.
 pub(crate) fn namespace_name(headers: &HeaderMap) -> Result<&str, ApiError> {
     rest::namespace::from_header(headers.get_all("x-cache-namespace").iter().map(http::HeaderValue::as_bytes))
 }
 
-/// The coverage as clients see it.
+/// Converts the cache layer's coverage into the counts that responses show.
 pub(crate) fn shown(coverage: &Coverage) -> rest::Coverage {
     rest::Coverage {
         nodes: coverage.nodes_done() as u32,

@@ -1,4 +1,5 @@
-//! The span of a request: a part of the trace that the client names in `traceparent`, or the beginning of one.
+//! Creates a tracing span for each request. The span joins the trace in the client's `traceparent` header, or starts a
+//! new trace.
 
 use http::{HeaderMap, Method, StatusCode};
 use ringhold_model::FeatureLevel;
@@ -7,12 +8,12 @@ use ringhold_rpc::trace::{self, Kind, Span, TraceContext, Value};
 use super::Api;
 
 impl Api {
-    /// A span for a request that begins, if it is a call of the API and the span is kept.
+    /// Starts a span for a request under `/api/`. Returns `None` if tracing is off or the request is not sampled.
     pub(super) fn span(&self, method: &Method, path: &str, headers: &HeaderMap) -> Option<Span> {
         if !trace::is_kept() {
             return None;
         }
-        // By its route: what is behind that names keys.
+        // The span is named after the route, because the rest of the path contains cache keys.
         let route = self.state.shared.metrics.route_of(path).filter(|route| route.starts_with("/api/"))?;
         let parent = headers.get("traceparent").and_then(|value| TraceContext::from_header(value.as_bytes()));
         let method = known(method);
@@ -22,14 +23,14 @@ impl Api {
         Some(span)
     }
 
-    /// Answers a request for its span.
+    /// Runs a request's future in `span`, and records the response status.
     pub(super) async fn answer_for<A>(
         &self,
         mut span: Span,
         answering: impl Future<Output = A>,
         status: impl Fn(&A) -> StatusCode,
     ) -> A {
-        // Nodes of the release before could not read what belongs to a trace.
+        // Nodes at feature level 0 cannot parse a trace context, so it is not propagated to them.
         let answer = if self.state.shared.view.load().state.level > FeatureLevel::V0 {
             span.run(answering).await
         } else {
@@ -44,7 +45,8 @@ impl Api {
     }
 }
 
-/// The method as OpenTelemetry wants it: a client may send any word, of any length.
+/// Returns the method name for a span. OpenTelemetry requires `_OTHER` for non-standard methods, because a client may
+/// send any word.
 fn known(method: &Method) -> &'static str {
     let standard = ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE", "CONNECT"];
     standard.into_iter().find(|known| method == known).unwrap_or("_OTHER")

@@ -1,4 +1,4 @@
-//! What handlers answer whose bodies have a type.
+//! Responses whose JSON body and OpenAPI schema are both derived from a Rust type.
 
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
@@ -10,12 +10,12 @@ use crate::{
     rest::Coverage,
 };
 
-/// A body that is written, and shown in the document, as its type says.
+/// A response that is serialised and documented from its `Body` type.
 pub(crate) trait Answer: IntoResponse {
     type Body: Serialize + ToSchema;
     const IS_COVERED: bool = false;
 
-    /// The schema of the whole body, made of that of its type.
+    /// Returns the schema of the complete response, given the schema of `Body`.
     fn whole(told: AnySchema) -> AnySchema {
         derived::answer(told, Self::IS_COVERED)
     }
@@ -23,11 +23,11 @@ pub(crate) trait Answer: IntoResponse {
     fn json(&self) -> Vec<u8>;
 }
 
-/// `"success": true`, and the members of a type.
+/// A response with `"success": true` and the fields of `T`.
 pub(crate) struct Success<T>(pub(crate) T);
-/// A successful response that also says which nodes contributed to it.
+/// A response like [`Success`] that also reports how many nodes and ranges contributed to it.
 pub(crate) struct Covered<T>(pub(crate) T, pub(crate) Coverage);
-/// Only the members of a type.
+/// A response with only the fields of `T`.
 pub(crate) struct Plain<T>(pub(crate) T);
 
 impl<T: Serialize + ToSchema> Answer for Success<T> {
@@ -55,7 +55,7 @@ impl<T: Serialize + ToSchema> Answer for Plain<T> {
     }
 
     fn json(&self) -> Vec<u8> {
-        // Our own types cannot fail to be written.
+        // Serialising these types cannot fail.
         serde_json::to_vec(&self.0).unwrap_or_default()
     }
 }

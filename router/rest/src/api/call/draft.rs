@@ -1,4 +1,4 @@
-//! Tells what a call takes, answers and is for.
+//! The builder for endpoint definitions.
 
 use std::{marker::PhantomData, sync::Arc};
 
@@ -32,14 +32,15 @@ use crate::{
     rest::{ApiError, Limits, shape::Shape},
 };
 
-/// A definition on its way: what takes `B` and answers `A` is still to be told.
+/// Builds the definition of an endpoint whose handler accepts the body `B` and returns `A`.
 pub(crate) struct Draft<A, B> {
     call: Call,
     _types: PhantomData<fn(B) -> A>,
 }
 
 impl<A: IntoResponse, B: Taken> Draft<A, B> {
-    /// A call that `handler` answers. Only who looks may send names that it does not know.
+    /// Starts the definition of an endpoint that `handler` serves. Unless the method is GET, unknown parameters and
+    /// fields are rejected.
     pub(crate) fn new<Q, H, F>(method: Method, path: &'static str, need: Permission, handler: H) -> Self
     where
         Q: DeserializeOwned + Send + 'static,
@@ -71,23 +72,23 @@ impl<A: IntoResponse, B: Taken> Draft<A, B> {
         self
     }
 
-    /// Clients may send names of their own with it.
+    /// Makes the endpoint ignore unknown parameters and fields, unless they look like misspellings.
     pub(crate) fn lenient(mut self) -> Self {
         self.call.takes.is_strict = false;
         self
     }
 
-    /// It is about one namespace, which a header names.
+    /// Documents the header `X-Cache-Namespace`.
     pub(crate) fn in_namespace(self) -> Self {
         self.refers("Namespace")
     }
 
-    /// It is about the item whose key ends the path, on conditions that headers name.
+    /// Documents the `key` path parameter, and the namespace and conditional headers.
     pub(crate) fn keyed(self, limits: &Limits) -> Self {
         self.on_conditions().path("key", schema::key(limits), "The cache key, percent-encoded. It may contain `/`.")
     }
 
-    /// It is about one item, on conditions that headers name.
+    /// Documents the headers `X-Cache-Namespace`, `If-Match` and `If-None-Match`.
     pub(crate) fn on_conditions(self) -> Self {
         self.in_namespace().refers("IfMatch").refers("IfNoneMatch")
     }
@@ -97,19 +98,19 @@ impl<A: IntoResponse, B: Taken> Draft<A, B> {
         self
     }
 
-    /// What stands where the route is open.
+    /// Documents the path parameter.
     pub(crate) fn path(mut self, name: &str, schema: impl Into<AnySchema>, description: &str) -> Self {
         self.call.operation = self.call.operation.parameter(operation::path(name, schema, description));
         self
     }
 
-    /// An optional header, which the handler reads.
+    /// Documents an optional header. The handler must read and validate it.
     pub(crate) fn header(mut self, name: &str, schema: impl Into<AnySchema>, description: &str) -> Self {
         self.call.operation = self.call.operation.parameter(operation::request_header(name, schema, description));
         self
     }
 
-    /// A parameter, which is read as its schema says.
+    /// Adds a query parameter, which is validated against `schema`.
     pub(crate) fn query(mut self, name: &str, schema: impl Into<AnySchema>, description: &str) -> Self {
         let schema = schema.into();
         self.call.takes.query.add(name.to_owned(), schema.clone());
@@ -130,18 +131,19 @@ impl<A: IntoResponse, B: Taken> Draft<A, B> {
         self
     }
 
-    /// The document is silent about it.
+    /// Finishes the definition of an endpoint that the OpenAPI document leaves out.
     pub(crate) fn unlisted(self) -> Call {
         Call { is_unlisted: true, ..self.call }
     }
 
-    /// What it answers, and the errors that it may answer in place of it.
+    /// Finishes the definition with a hand-built success response and the possible error statuses.
     pub(crate) fn sends(mut self, success: ResponseBuilder, errors: &[u16]) -> Call {
         self.call.operation = self.call.operation.responses(operation::responses(success, errors));
         self.call
     }
 
-    /// The same by an example.
+    /// Finishes the definition with a success response that is derived from `example`, whose type may differ from the
+    /// handler's.
     pub(crate) fn tells<E: Answer>(mut self, description: &str, example: E, errors: &[u16]) -> Call {
         let mut schemas = derived::of::<E::Body>();
         if let Some((_, told)) = schemas.last_mut() {
@@ -155,19 +157,19 @@ impl<A: IntoResponse, B: Taken> Draft<A, B> {
 }
 
 impl<A: Answer, B: Taken> Draft<A, B> {
-    /// An example of what it answers, and the errors that it may answer in place of it.
+    /// Finishes the definition with an example of the handler's response and the possible error statuses.
     pub(crate) fn answers(self, description: &str, example: A, errors: &[u16]) -> Call {
         self.tells(description, example, errors)
     }
 }
 
 impl<A: IntoResponse, B: DeserializeOwned + ToSchema + Send + 'static> Draft<A, B> {
-    /// An example of its body, which must be there.
+    /// Declares a required body, with an example.
     pub(crate) fn takes(self, example: Value) -> Self {
         self.described(example, Required::True)
     }
 
-    /// An example of its body, which may be left out.
+    /// Declares an optional body, with an example.
     pub(crate) fn may_take(mut self, example: Value) -> Self {
         self.call.takes.body_may_lack = true;
         self.described(example, Required::False)
@@ -181,7 +183,7 @@ impl<A: IntoResponse, B: DeserializeOwned + ToSchema + Send + 'static> Draft<A, 
         self.body(operation::json_body(&B::name(), example, required))
     }
 
-    /// The greatest value of a field of the body, where a setting bounds it.
+    /// Sets the maximum of a body field whose limit depends on the router's settings.
     pub(crate) fn at_most(mut self, field: &str, max: u64) -> Self {
         if let Some((_, RefOr::T(Schema::Object(body)))) = self.call.schemas.last_mut() {
             if let Some(RefOr::T(Schema::Object(field))) = body.properties.get_mut(field) {
@@ -192,7 +194,8 @@ impl<A: IntoResponse, B: DeserializeOwned + ToSchema + Send + 'static> Draft<A, 
         self
     }
 
-    /// The body must have at least one of its fields; those of `choosing` do not count.
+    /// Documents that the body needs at least one field, not counting those in `choosing`. The handler must enforce
+    /// this.
     pub(crate) fn at_least_one(mut self, description: &str, choosing: &[&str]) -> Self {
         if let Some((_, schema)) = self.call.schemas.last_mut() {
             *schema = derived::at_least_one(std::mem::take(schema), description, choosing);
@@ -202,24 +205,24 @@ impl<A: IntoResponse, B: DeserializeOwned + ToSchema + Send + 'static> Draft<A, 
 }
 
 impl<A: IntoResponse> Draft<A, Raw> {
-    /// An example of its body, whose schema is among those that are written by hand.
+    /// Declares a required body with the hand-written schema `name`, and an example.
     pub(crate) fn takes_named(self, name: &str, example: Value) -> Self {
         self.body(operation::json_body(name, example, Required::True))
     }
 
-    /// The same of one that may be left out.
+    /// Declares an optional body with the hand-written schema `name`, and an example.
     pub(crate) fn may_take_named(self, name: &str, example: Value) -> Self {
         self.body(operation::json_body(name, example, Required::False))
     }
 
-    /// A body in several forms.
+    /// Declares a required body whose documentation is built by hand.
     pub(crate) fn takes_forms(self, body: RequestBodyBuilder) -> Self {
         self.body(body.required(Some(Required::True)).build())
     }
 }
 
 impl Draft<Reply, Raw> {
-    /// A call about items.
+    /// Starts the definition of an item endpoint, whose handler parses the query and the body itself.
     pub(crate) fn of_items(method: Method, path: &'static str, need: Permission, call: ItemCall) -> Self {
         let run = move |api: Arc<ApiState>, request: Request<Body>, _: Arc<Takes>| -> Answered {
             Box::pin(async move { call.answer_routed(api, request).await.map(IntoResponse::into_response) })

@@ -1,5 +1,5 @@
-//! One definition of a call: its route, what it asks of its caller, how what it takes is read and what it answers is written, and its
-//! part of the document all follow from it.
+//! The definition of an endpoint. Its route, its required permission, the validation of its requests and its part of
+//! the OpenAPI document are all derived from this one definition.
 
 mod answer;
 mod draft;
@@ -35,17 +35,18 @@ use crate::{
 
 pub(crate) struct Call {
     pub(crate) method: Method,
-    /// Its path, with at most one part left open: `{id}`, or `{*key}` for all that follows, nothing and slashes included.
+    /// The route, with at most one path parameter: `{id}` matches one segment, and `{*key}` the rest of the path, which
+    /// may be empty or contain slashes.
     pub(crate) path: &'static str,
-    /// What it asks of its caller.
+    /// The permission that the caller needs.
     pub(crate) need: Permission,
     operation: OperationBuilder,
     schemas: Vec<(String, AnySchema)>,
-    /// The document does not show it.
+    /// Whether the endpoint is left out of the OpenAPI document.
     is_unlisted: bool,
     takes: Takes,
     run: Run,
-    /// Set where it is one about items.
+    /// The item endpoint that this definition describes, if it is one.
     pub(crate) item_call: Option<ItemCall>,
 }
 
@@ -58,29 +59,30 @@ pub(crate) struct Ask<B = Nothing, Q = Nothing> {
     pub(crate) body: B,
     pub(crate) deadline: Deadline,
     route: &'static str,
-    /// The JSON text that `body` was read from.
+    /// The JSON text that `body` was parsed from.
     text: Bytes,
 }
 
 impl<B, Q> Ask<B, Q> {
-    /// A validation error about the body as a whole, which echoes the body.
+    /// Returns a validation error for the body as a whole. The error echoes the body.
     pub(crate) fn invalid_body(&self, message: &str) -> ApiError {
         let text = String::from_utf8_lossy(&self.text);
         ApiError::invalid(FieldFault::new("value_error", &["body"], message).with_raw(text.trim()))
     }
 
-    /// What stands where the route is open, still percent-encoded.
+    /// Returns the path parameter, still percent-encoded.
     pub(crate) fn segment(&self) -> &str {
         open_part(self.route, self.head.uri.path()).unwrap_or_default()
     }
 
-    /// A command as the caller gives it, so that it is noted in the audit log.
+    /// Attaches the request's caller to `command`, so that the command is recorded in the audit log.
     pub(crate) fn audited(&self, command: Command) -> Command {
         audited(command, &self.head.extensions)
     }
 }
 
-/// What stands in a path where the route is open; empty if it is nowhere. `None`: the path is of another route.
+/// Matches `path` against `route`. Returns the path parameter, which is empty if the route has none, or `None` if the
+/// path does not match.
 pub(super) fn open_part<'p>(route: &str, path: &'p str) -> Option<&'p str> {
     let Some((before, rest)) = route.split_once('{') else { return (route == path).then_some("") };
     let (name, after) = rest.split_once('}')?;
@@ -89,7 +91,7 @@ pub(super) fn open_part<'p>(route: &str, path: &'p str) -> Option<&'p str> {
 }
 
 impl Call {
-    /// What else it may answer.
+    /// Documents an additional response with this status.
     pub(crate) fn or(mut self, status: &str, answer: ResponseBuilder) -> Self {
         self.operation = self.operation.response(status, answer);
         self
@@ -105,13 +107,13 @@ impl Call {
         }
     }
 
-    /// Reads a query and a body as the call does.
+    /// Validates a query string and a body against the endpoint's schemas, without running its handler.
     pub(crate) fn read(&self, query: Option<&str>, body: &[u8]) -> Result<(), ApiError> {
         self.takes.query::<Value>(query)?;
         self.takes.json::<Value>(body).map(drop)
     }
 
-    /// Its part of the document, if it has one.
+    /// Returns the endpoint's part of the OpenAPI document, or `None` if the endpoint is unlisted.
     pub(crate) fn document(self) -> Option<Documented> {
         if self.is_unlisted {
             return None;

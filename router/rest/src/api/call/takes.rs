@@ -1,4 +1,4 @@
-//! What calls take: parameters and bodies, read as the document describes them.
+//! Parses an endpoint's query parameters and body, and validates them against the schemas in the OpenAPI document.
 
 use std::{fmt::Display, str::FromStr};
 
@@ -21,17 +21,17 @@ use crate::{
 pub(crate) struct Takes {
     pub(super) query: Shape,
     pub(super) body: Shape,
-    /// No body at all is one without fields.
+    /// Whether a missing body is treated as `{}`.
     pub(super) body_may_lack: bool,
-    /// Names that are not known are refused, whatever they are.
+    /// Whether every unknown parameter or field is rejected.
     pub(super) is_strict: bool,
 }
 
-/// A body as a handler gets it.
+/// A request body in the form in which a handler receives it.
 pub(crate) trait Taken: Sized + Send + 'static {
     fn shape() -> Shape;
 
-    /// Returns the body, and the JSON text that it was read from.
+    /// Reads and validates the body. Also returns the JSON text that it was parsed from.
     fn read(
         takes: &Takes,
         api: &ApiState,
@@ -44,17 +44,17 @@ pub(crate) trait Taken: Sized + Send + 'static {
 #[derive(Deserialize, ToSchema)]
 pub(crate) struct Nothing {}
 
-/// A body that the handler reads.
+/// An unread body, which the handler reads and parses itself.
 pub(crate) struct Raw(pub(crate) Body);
 
-/// The parameter `backend`; `None`: the default one is meant.
+/// A query whose only parameter is `backend`.
 #[derive(Deserialize)]
 pub(crate) struct OfBackend {
     #[serde(default, deserialize_with = "word")]
     pub(crate) backend: Option<Backend>,
 }
 
-/// Reads a word, which the schema has checked, as what it stands for.
+/// Deserialises an optional string with `FromStr`. The schema has already checked that it is one of the enum's values.
 pub(crate) fn word<'d, T, D>(deserializer: D) -> Result<Option<T>, D::Error>
 where
     T: FromStr<Err: Display>,
