@@ -1,4 +1,4 @@
-//! What all bodies share: the content type and the way from bytes to raw pieces.
+//! The parsing steps that all bodies share: checking the content type, and cutting the JSON into raw fields.
 
 use super::{
     fault::ApiError,
@@ -8,7 +8,7 @@ use super::{
 };
 use crate::json::{self, Fields, Format, JsonKind};
 
-/// Refuses a body that is declared as something else than JSON. No declaration is taken as JSON.
+/// Rejects a `Content-Type` that is not JSON. A missing header is treated as JSON.
 pub fn check_content_type(content_type: Option<&[u8]>) -> Result<(), ApiError> {
     if content_type == Some(b"application/json") {
         return Ok(());
@@ -20,7 +20,8 @@ pub fn check_content_type(content_type: Option<&[u8]>) -> Result<(), ApiError> {
     }
 }
 
-/// The format of an import's body as its content type declares it. JSON may turn out to be lines.
+/// Returns the format that an import's `Content-Type` declares. A body that is declared as JSON may still turn out to
+/// be NDJSON.
 pub fn import_format(content_type: Option<&[u8]>) -> Result<Format, ApiError> {
     match media_type(content_type).as_deref() {
         Some("application/x-ndjson" | "application/ndjson" | "application/jsonl" | "application/x-jsonlines") => {
@@ -32,7 +33,7 @@ pub fn import_format(content_type: Option<&[u8]>) -> Result<Format, ApiError> {
     }
 }
 
-/// Type and subtype in lower case.
+/// Returns the media type in lower case, without parameters.
 fn media_type(content_type: Option<&[u8]>) -> Option<String> {
     let text = String::from_utf8_lossy(content_type?).to_ascii_lowercase();
     Some(text.split(';').next().unwrap_or_default().trim().to_owned())
@@ -43,12 +44,12 @@ fn not_json(given: &str, wanted: &str) -> ApiError {
     ApiError::NotJson(format!("The body must be {wanted}, not `{given}`"))
 }
 
-/// The body as text.
+/// Returns the body as text, or a 400 error if it is not UTF-8.
 pub(crate) fn text(body: &[u8]) -> Result<&str, ApiError> {
     json::utf8(body).map_err(|error| refusal(error, "", "", ""))
 }
 
-/// The fields of a body that is an object, and the first others.
+/// Parses a body that must be an object into the fields listed in `names`, and the first few unknown members.
 pub(crate) fn members<'a, const N: usize>(
     body: &'a [u8],
     names: &[&'static str; N],
@@ -58,7 +59,8 @@ pub(crate) fn members<'a, const N: usize>(
         .map_err(|error| refusal(error, text, "model_attributes_type", "Input should be a valid object"))
 }
 
-/// The fields of a body that is an object, null for those left out of it, and what is wrong with names: they come twice, or are not known.
+/// Parses a body that must be an object. Returns the raw value of each field in `names`, and the errors for repeated
+/// and unknown names.
 pub(crate) fn object<'a, const N: usize>(
     body: &'a [u8],
     names: &[&'static str; N],
@@ -67,7 +69,7 @@ pub(crate) fn object<'a, const N: usize>(
     object_at(body, names, known, &Location::BODY)
 }
 
-/// Like [`object`], for an object at `location` within a body.
+/// Parses an object like [`object`], for one that is nested at `location` within a body.
 pub(crate) fn object_at<'a, const N: usize>(
     body: &'a [u8],
     names: &[&'static str; N],
@@ -83,12 +85,13 @@ pub(crate) fn object_at<'a, const N: usize>(
     Ok((values, faults))
 }
 
-/// No body at all is an object without fields.
+/// Returns the body, or `{}` if it is empty.
 pub(crate) fn given(bytes: &[u8]) -> &[u8] {
     if bytes.is_empty() { b"{}" } else { bytes }
 }
 
-/// What a body that cannot be cut means to the client.
+/// Converts a JSON error into a 400 for malformed text, or into a 422 with `kind` and `msg` for a value of the wrong
+/// kind.
 pub(crate) fn refusal(error: json::Error, text: &str, kind: &'static str, msg: &str) -> ApiError {
     match error {
         json::Error::Malformed(what) => ApiError::Malformed(format!("The body is not valid JSON: {what}")),
@@ -96,12 +99,12 @@ pub(crate) fn refusal(error: json::Error, text: &str, kind: &'static str, msg: &
     }
 }
 
-/// `Ok` without faults.
+/// Returns a 422 error with `faults`, or `Ok` if there are none.
 pub(super) fn verdict(faults: Vec<FieldFault>) -> Result<(), ApiError> {
     if faults.is_empty() { Ok(()) } else { Err(ApiError::Invalid(faults)) }
 }
 
-/// True for a field that is given and not null.
+/// Returns whether a raw JSON value is not null.
 pub(crate) fn is_given(raw: &str) -> bool {
     json::kind(raw) != JsonKind::Null
 }

@@ -1,11 +1,15 @@
-//! Conditions of a call: `if_absent` and `if_version` in a body, `If-Match` and `If-None-Match` in the headers (RFC 9110,
-//! section 13.1).
+//! Parses a request's conditions: `if_absent` and `if_version` in the body, and `If-Match` and `If-None-Match` in the
+//! headers (RFC 9110, section 13.1).
 //!
-//! An entity tag is a version in quotes. Versions are opaque: a text that is none was never given out, so it matches
-//! nothing, but is no fault. Both headers compare versions and leave `W/` out of account, also `If-Match`, for which the RFC wants
-//! strong tags: what a client must not overwrite is the item, and its version alone tells whether that changed. The answer around it may
-//! have changed (the remaining time, an encoding that a proxy added), and that is all that a weak tag says. A header that is no list of entity tags is refused with 422 like any other parameter that does
-//! not validate: to leave it out of account could overwrite what the client meant to protect.
+//! An entity tag is a version in quotes. Versions are opaque to clients, so a tag that is not a version is no error; it
+//! just never matches.
+//!
+//! Both headers ignore `W/`, although the RFC requires strong tags for `If-Match`. The version alone identifies the
+//! item's content. A weak tag only means that the rest of the response may differ, such as the remaining TTL or a
+//! proxy's compression.
+//!
+//! A malformed header is rejected with 422, because ignoring it could overwrite the item that the client meant to
+//! protect.
 
 use http::{HeaderMap, HeaderName, header};
 use ringhold_model::{Version, wire::Condition};
@@ -17,12 +21,13 @@ use super::{
     word,
 };
 
-/// Most entity tags in one header.
+/// The maximum number of entity tags in one header.
 pub const TAGS_MAX: usize = 64;
-/// What proxies add to the tags of answers that they compress: Jetty (the first) and Apache.
+/// The suffixes that proxies add to the entity tags of responses that they compress. Jetty adds the first, and Apache
+/// the others.
 const CODINGS: [&str; 4] = ["--gzip", "-gzip", "-br", "-zstd"];
 
-/// Reads the conditions in the headers of a call. No allocation without any.
+/// Parses `If-Match` and `If-None-Match`. It does not allocate if both are missing.
 pub fn in_headers(headers: &HeaderMap) -> Result<Vec<Condition>, ApiError> {
     let mut conditions = Vec::new();
     let mut faults = Vec::new();
@@ -44,7 +49,7 @@ pub fn in_headers(headers: &HeaderMap) -> Result<Vec<Condition>, ApiError> {
     body::verdict(faults).map(|()| conditions)
 }
 
-/// Reads the conditions in a set request.
+/// Parses the raw `if_absent` and `if_version` fields, and appends any validation errors to `faults`.
 pub(crate) fn in_body(
     if_absent: Option<&str>,
     if_version: Option<&str>,
@@ -61,7 +66,8 @@ pub(crate) fn in_body(
     }
     if let Some(raw) = if_version.filter(|raw| body::is_given(raw)) {
         match word::string(raw, location, &["if_version"]) {
-            // Programs take it from the field `version`, or from the header `ETag` with more or less of what is around it there.
+            // Clients copy the version from the `version` field or from the `ETag` header, so `W/` and quotes are
+            // tolerated.
             Ok(text) => {
                 let text = text.strip_prefix("W/").unwrap_or(&text).trim_matches('"');
                 conditions.push(Condition::OneOf(version(text.as_bytes()).into_iter().collect()));
@@ -78,7 +84,7 @@ enum Tags {
     These(Vec<Version>),
 }
 
-/// The versions that a header names; `None`: it is not there.
+/// Parses all lines of one conditional header. Returns `None` if the header is missing.
 fn tags(headers: &HeaderMap, name: &HeaderName) -> Option<Result<Tags, String>> {
     if !headers.contains_key(name) {
         return None;
@@ -98,7 +104,7 @@ fn tags(headers: &HeaderMap, name: &HeaderName) -> Option<Result<Tags, String>> 
     Some(if count == 0 { Err("Input should be `*` or entity tags".to_owned()) } else { Ok(Tags::These(versions)) })
 }
 
-/// Reads one line: entity tags, commas between them, empty elements passed over (RFC 9110, section 5.6.1).
+/// Parses one header line of comma-separated entity tags, skipping empty elements (RFC 9110, section 5.6.1).
 fn list(line: &[u8], versions: &mut Vec<Version>, count: &mut usize) -> Result<(), String> {
     let mut rest = line;
     loop {
@@ -122,14 +128,15 @@ fn list(line: &[u8], versions: &mut Vec<Version>, count: &mut usize) -> Result<(
     }
 }
 
-/// The version that a tag names. Some proxies do not make the tag of what they compress weak, but add how they did it.
+/// Parses the version in an entity tag, ignoring a suffix that a compressing proxy has added.
 fn version(opaque: &[u8]) -> Option<Version> {
     let text = std::str::from_utf8(opaque).ok()?;
     let plain = CODINGS.iter().find_map(|coding| text.strip_suffix(coding)).unwrap_or(text);
     plain.parse().ok()
 }
 
-/// The tag that a text begins with, weak or not: what is between the quotes, and what follows.
+/// Parses the weak or strong entity tag at the start of `text`. Returns the bytes between its quotes, and the remaining
+/// text.
 fn entity_tag(text: &[u8]) -> Option<(&[u8], &[u8])> {
     let quoted = text.strip_prefix(b"W/").unwrap_or(text);
     let inner = quoted.strip_prefix(b"\"")?;

@@ -1,30 +1,30 @@
-//! How much of the cluster contributed to an answer.
+//! Reports how much of the cluster contributed to a response.
 
-/// Nodes and ranges that contributed, of those that should have.
+/// The numbers of nodes and ranges that contributed to a response, and that should have.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// Nodes that answered.
+    /// The number of nodes that responded.
     pub nodes: u32,
-    /// Nodes that hold what was asked for.
+    /// The number of nodes that should have responded.
     pub nodes_total: u32,
-    /// Ranges whose answer is in.
+    /// The number of ranges that the response covers.
     pub ranges: u32,
-    /// Ranges that were asked for.
+    /// The number of ranges that the response should cover.
     pub ranges_total: u32,
 }
 
 impl Coverage {
-    /// True when nothing is missing.
+    /// Returns whether all nodes and ranges contributed.
     pub const fn is_complete(&self) -> bool {
         self.nodes >= self.nodes_total && self.ranges >= self.ranges_total
     }
 
-    /// The value of the header `X-Cache-Coverage`: `2/3`, in nodes.
+    /// Returns the value of the header `X-Cache-Coverage`, which counts nodes, such as `2/3`.
     pub fn header(&self) -> String {
         format!("{}/{}", self.nodes, self.nodes_total)
     }
 
-    /// Appends `,"coverage":{...},"complete":bool`: members for an object that has some already.
+    /// Appends `,"coverage":{...},"complete":bool` to a JSON object that already has members.
     pub fn write_members(&self, out: &mut Vec<u8>) {
         let mut number = itoa::Buffer::new();
         for (label, value) in [

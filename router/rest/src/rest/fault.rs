@@ -1,4 +1,4 @@
-//! Everything that can be wrong with a call, and what it looks like to the client: the one place where errors become HTTP.
+//! The errors of the REST API. This is the only place that maps an error to its HTTP status and error code.
 
 mod body;
 
@@ -12,38 +12,38 @@ use ringhold_router_core::cache::RateLimitStatus;
 
 use super::{coverage::Coverage, field::FieldFault, word};
 
-/// Whether a write that failed left a trace.
+/// Whether a failed write may have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Surely not applied; repeating it is safe.
+    /// The write was certainly not applied, so it is safe to retry.
     NotApplied,
-    /// It may have been applied.
+    /// The write may have been applied.
     Unknown,
 }
 
-/// What the failed call was about to do; reads have no outcome.
+/// Whether a request reads or writes. Only the errors of writes report an [`Outcome`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallKind {
-    /// It changes nothing.
+    /// The request changes nothing.
     Read,
-    /// It changes something.
+    /// The request changes items or the cluster's state.
     Write,
 }
 
-/// What does not hold for the item that is there.
+/// The requirement of a request that the existing item does not meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unmet {
-    /// `if_absent` or `if_version`.
+    /// The condition `if_absent` or `if_version` in the body.
     Body,
-    /// `If-Match` or `If-None-Match`.
+    /// The condition `If-Match` or `If-None-Match` in the headers.
     Header,
-    /// It is no whole number.
+    /// The value to increment must be an integer.
     Integer,
-    /// The sum would not fit.
+    /// The result of an increment must fit an `i64`.
     Sum,
 }
 
-/// The reason why a structure does not allow a request.
+/// The reason why a request for the members of a structure failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StructureError {
     /// The key holds another type.
@@ -54,112 +54,112 @@ pub enum StructureError {
     IndexOutOfRange,
 }
 
-/// Why a call failed; one variant per status and code.
+/// The reason why a request failed. The variant determines the HTTP status and the error code.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ApiError {
-    /// 400: the body is not JSON.
+    /// 400: the body is not valid JSON.
     Malformed(String),
-    /// 400: the request is no HTTP/1.1.
+    /// 400: the request violates HTTP/1.1, for example with an invalid `Host`.
     BadRequest(String),
-    /// 401: nobody is known by the credential, if there is one; what the caller is told.
+    /// 401: the credential is missing or invalid. The string is the message for the client.
     Unauthorized(&'static str),
-    /// 403: the caller may not do this.
+    /// 403: the caller lacks the permission for this request.
     Forbidden(String),
-    /// 404: no such route.
+    /// 404: no route matches the path.
     UnknownRoute,
     /// 404: no node with this id is a member of the cluster.
     UnknownNode(String),
-    /// 404: no API key with this id.
+    /// 404: no API key has this id.
     UnknownKey(String),
-    /// 405: the route does not know the method.
+    /// 405: the route does not support the method.
     MethodNotAllowed,
     /// 408: the client sent its request too slowly.
     RequestTimeout,
-    /// 409: what the call builds on has changed.
+    /// 409: the request conflicts with the current state of the cache or the cluster.
     Conflict(String),
-    /// 409 or 412: the item that is there does not allow the call.
+    /// 409 or 412: the existing item does not meet a requirement of the request.
     Unmet {
-        /// What does not hold.
+        /// The requirement that is not met.
         what: Unmet,
-        /// Version of the item; `None`: there is none.
+        /// The item's version, or `None` if the item does not exist.
         version: Option<Version>,
     },
-    /// 413: body, batch, value or item above its limit.
+    /// 413: the body, the batch, a value or an item exceeds its size limit.
     TooLarge(String),
-    /// 415: the body is declared as something else than JSON.
+    /// 415: the body's content type or encoding is not supported.
     NotJson(String),
-    /// 422: all faults of the body or the parameters.
+    /// 422: the body or the parameters have these validation errors.
     Invalid(Vec<FieldFault>),
-    /// 503: owners, majority or backend cannot be reached.
+    /// 503: the key's nodes, a Raft majority or a backend cannot be reached.
     Unavailable {
-        /// What is missing.
+        /// The message for the client.
         detail: String,
-        /// For writes.
+        /// Whether the write may have been applied. It is `None` for reads.
         outcome: Option<Outcome>,
-        /// When to try again.
+        /// The seconds after which the client may retry.
         retry_after_s: u32,
     },
-    /// 503: a clear or an invalidation that did not reach every range. Repeating it is safe.
+    /// 503: a bulk deletion did not reach every range. It is safe to retry.
     Incomplete {
-        /// What is missing.
+        /// The message for the client.
         detail: String,
-        /// Items removed so far.
+        /// The number of items deleted so far.
         deleted_count: u64,
-        /// Who contributed.
+        /// The part of the cluster that was reached.
         coverage: Coverage,
     },
-    /// 504: the deadline passed.
+    /// 504: the request timed out.
     DeadlinePassed {
-        /// For writes.
+        /// Whether the write may have been applied. It is `None` for reads.
         outcome: Option<Outcome>,
     },
-    /// 500: the value is there, but cannot be decrypted, or is damaged.
+    /// 500: the value exists, but is corrupt or cannot be decrypted.
     Unreadable(String),
-    /// 500: a bug of ours.
+    /// 500: a bug in Ringhold.
     Internal(String),
-    /// 429: the caller has made all the requests of this minute.
+    /// 429: the caller has reached its limit of requests per minute.
     RateLimited(RateLimitStatus),
-    /// 429: the namespace has made all the operations of this second, so many.
+    /// 429: the namespace has reached its quota of this many operations per second.
     TooManyOperations(u64),
-    /// 507: the namespace holds all that it may.
+    /// 507: the namespace has reached its quota of items or memory.
     OverQuota(String),
-    /// 409: the item that is there does not allow one operation of a transaction.
+    /// 409: the existing item does not meet a requirement of one operation of a transaction.
     UnmetInTransaction {
-        /// The operation's place in the list, from 0.
+        /// The operation's index in the request, counted from 0.
         index: usize,
         /// The requirement that is not met.
         what: Unmet,
-        /// Version of the item; `None`: there is none.
+        /// The item's version, or `None` if the item does not exist.
         version: Option<Version>,
     },
-    /// 409: the key does not allow a request for its members.
+    /// 409: a request for the members of a structure cannot be applied to the key's value.
     Structure {
-        /// The reason.
+        /// The reason, which determines the error code.
         what: StructureError,
-        /// The reason, for people.
+        /// The message for the client.
         detail: String,
-        /// The place of the change that failed, from 0.
+        /// The index of the change that failed, counted from 0.
         index: Option<usize>,
     },
 }
 
 impl ApiError {
-    /// One fault in one place.
+    /// Returns a 422 error with one validation error.
     pub fn invalid(fault: FieldFault) -> Self {
         Self::Invalid(vec![fault])
     }
 
-    /// 503 that may be repeated in a second; a write was not applied.
+    /// Returns a 503 error that the client may retry after one second. A write is reported as not applied.
     pub fn unavailable(detail: impl Into<String>, call: CallKind) -> Self {
         Self::Unavailable { detail: detail.into(), outcome: outcome(call, Outcome::NotApplied), retry_after_s: 1 }
     }
 
-    /// 503 after which nobody knows whether a write was applied.
+    /// Returns a 503 error that reports a write as possibly applied.
     pub fn unknown(detail: impl Into<String>, call: CallKind) -> Self {
         Self::Unavailable { detail: detail.into(), outcome: outcome(call, Outcome::Unknown), retry_after_s: 1 }
     }
 
-    /// The same with how many items were stored before it.
+    /// Appends the number of items that an import has already `stored` to the message of a 400 or 413 error.
     pub fn after(mut self, stored: u64) -> Self {
         if let Self::Malformed(text) | Self::TooLarge(text) = &mut self {
             *text = format!("{text}; {stored} items were stored before");
@@ -167,7 +167,7 @@ impl ApiError {
         self
     }
 
-    /// Names the operation of a transaction that has caused this error.
+    /// Attributes the error to the operation at `index` in a transaction.
     pub(crate) fn in_operation(self, index: usize) -> Self {
         match self {
             Self::Unmet { what, version } => Self::UnmetInTransaction { index, what, version },
@@ -177,7 +177,8 @@ impl ApiError {
         }
     }
 
-    /// Why an item does not allow a write. The first `header_conditions` of the write's conditions came in headers.
+    /// Converts a write's conflict with the existing item. The write's first `header_conditions` conditions came from
+    /// headers, and fail with 412.
     pub fn from_conflict(conflict: Conflict, header_conditions: usize) -> Self {
         let (what, version) = match conflict {
             Conflict::Unmet { at, version } if usize::from(at) < header_conditions => (Unmet::Header, version),
@@ -188,7 +189,7 @@ impl ApiError {
         Self::Unmet { what, version }
     }
 
-    /// What a node's answer means to the client, once the router has given up on retries.
+    /// Converts a node's fault into the error for the client, once the router has stopped retrying.
     pub fn from_fault(fault: &Fault, call: CallKind) -> Self {
         match fault {
             Fault::WrongEpoch { .. }
@@ -241,7 +242,7 @@ impl ApiError {
         Self::invalid(FieldFault::new("value_error", at, rejection.to_string()))
     }
 
-    /// The status of the response.
+    /// Returns the HTTP status.
     pub const fn status(&self) -> StatusCode {
         match self {
             Self::Malformed(_) | Self::BadRequest(_) => StatusCode::BAD_REQUEST,
@@ -265,7 +266,7 @@ impl ApiError {
         }
     }
 
-    /// The stable word for machines.
+    /// Returns the stable, machine-readable error code.
     pub const fn code(&self) -> &'static str {
         match self {
             Self::Malformed(_) => "malformed_json",
@@ -303,7 +304,7 @@ impl ApiError {
         }
     }
 
-    /// Value of the header `Retry-After` in seconds, where the response carries one.
+    /// Returns the seconds for the header `Retry-After`, if the response has one.
     pub const fn retry_after_s(&self) -> Option<u32> {
         match self {
             Self::Unavailable { retry_after_s, .. } => Some(*retry_after_s),
@@ -313,7 +314,7 @@ impl ApiError {
         }
     }
 
-    /// How the caller's account stands, where that is why the call failed.
+    /// Returns the caller's rate limit status, if the rate limit caused this error.
     pub const fn standing(&self) -> Option<RateLimitStatus> {
         match self {
             Self::RateLimited(standing) => Some(*standing),
@@ -321,7 +322,8 @@ impl ApiError {
         }
     }
 
-    /// Whether the failed write left a trace; `None`: no write, or the status says it all.
+    /// Returns whether the failed write may have been applied. Returns `None` for reads, and for errors whose status
+    /// already implies the outcome.
     pub const fn outcome(&self) -> Option<Outcome> {
         match self {
             Self::Unavailable { outcome, .. } | Self::DeadlinePassed { outcome } => *outcome,
@@ -330,7 +332,7 @@ impl ApiError {
         }
     }
 
-    /// Version of the item that does not allow the call; it becomes the header `ETag`.
+    /// Returns the version of the conflicting item, for the header `ETag`.
     pub const fn version(&self) -> Option<Version> {
         match self {
             Self::Unmet { version, .. } => *version,
@@ -338,7 +340,7 @@ impl ApiError {
         }
     }
 
-    /// The coverage to name in the header `X-Cache-Coverage`, where the response carries one.
+    /// Returns the coverage for the header `X-Cache-Coverage`, if the response has one.
     pub const fn coverage(&self) -> Option<&Coverage> {
         match self {
             Self::Incomplete { coverage, .. } => Some(coverage),

@@ -1,40 +1,40 @@
-//! One fault of a body or a parameter, in the shape that FastAPI users parse.
+//! Validation errors of bodies and parameters, in FastAPI's format.
 
 use crate::json::{compact, unescape, write_string};
 
-/// Longest input that is echoed, in bytes; longer ones are cut and end in `...`.
+/// The maximum number of input bytes that an error echoes. Longer input is truncated and ends in `...`.
 const INPUT_BYTES_MAX: usize = 256;
 
-/// One step of the path to the fault.
+/// One step of the path to an invalid value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// `body`, `query`, a field.
+    /// A part of the request, such as `body` or `query`, or a field name.
     Name(String),
-    /// A place in a list, from 0.
+    /// An index in a list, counted from 0.
     Index(usize),
 }
 
-/// What is wrong where.
+/// One validation error, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FieldFault {
-    /// pydantic's word where there is one.
+    /// The error's type, using pydantic's name where one exists.
     pub kind: &'static str,
-    /// Where.
+    /// The path to the invalid value.
     pub loc: Vec<Step>,
-    /// For people.
+    /// The human-readable message.
     pub msg: String,
-    /// What was given, as JSON text.
+    /// The invalid input, as JSON text.
     input: String,
 }
 
 impl FieldFault {
-    /// A fault at a path of names, whose input is null until given.
+    /// Creates an error at the path `loc`. Its input is null until `with_raw` or `with_text` sets it.
     pub fn new(kind: &'static str, loc: &[&str], msg: impl Into<String>) -> Self {
         let loc = loc.iter().map(|name| Step::Name((*name).into())).collect();
         Self { kind, loc, msg: msg.into(), input: "null".into() }
     }
 
-    /// Echoes a piece of the body. `raw` is syntactically valid JSON.
+    /// Sets the echoed input to `raw`, which must be valid JSON.
     #[cold]
     pub fn with_raw(mut self, raw: &str) -> Self {
         let short = if raw.len() <= INPUT_BYTES_MAX { compact(raw).ok() } else { None };
@@ -42,14 +42,14 @@ impl FieldFault {
         self
     }
 
-    /// Echoes a text.
+    /// Sets the echoed input to the string `text`.
     #[cold]
     pub fn with_text(mut self, text: &str) -> Self {
         self.input = preview(text);
         self
     }
 
-    /// Appends `{"type", "loc", "msg", "input"}`.
+    /// Appends the error as a JSON object with `type`, `loc`, `msg` and `input`.
     pub fn write(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(b"{\"type\":\"");
         out.extend_from_slice(self.kind.as_bytes());
@@ -71,29 +71,29 @@ impl FieldFault {
     }
 }
 
-/// Where in the request something was found; the base of the `loc` of its faults.
+/// A position in a request, which is the prefix of the `loc` of all errors found there.
 #[derive(Clone, Copy, Debug)]
 pub struct Location<'p> {
-    /// `body`, `query`, `path` or `header`.
+    /// The part of the request: `body`, `query`, `path` or `header`.
     pub part: &'static str,
-    /// Place in a list.
+    /// The index of an item in a list.
     pub index: Option<usize>,
-    /// Name in an object of items.
+    /// The name of a header, a path parameter or a member of an object of items.
     pub name: Option<&'p str>,
 }
 
 impl Location<'static> {
-    /// The body itself.
+    /// The top level of the body.
     pub const BODY: Self = Self { part: "body", index: None, name: None };
 
-    /// An item of a list in the body.
+    /// Returns the location of the item at `index` in a body that is a list.
     pub const fn item(index: usize) -> Self {
         Self { part: "body", index: Some(index), name: None }
     }
 }
 
 impl Location<'_> {
-    /// A fault of a field here; an empty path means the whole.
+    /// Creates an error for the field at `path` below this location. An empty path refers to the location itself.
     pub fn fault(&self, kind: &'static str, path: &[&str], msg: impl Into<String>) -> FieldFault {
         let mut fault = FieldFault::new(kind, &[self.part], msg);
         fault.loc.extend(self.index.map(Step::Index));
@@ -115,12 +115,12 @@ fn preview(text: &str) -> String {
     String::from_utf8_lossy(&out).into_owned()
 }
 
-/// The first characters of a text.
+/// Returns the first `chars_max` characters of `text`.
 pub(super) fn shortened(text: &str, chars_max: usize) -> &str {
     text.char_indices().nth(chars_max).map_or(text, |(at, _)| &text[..at])
 }
 
-/// A long JSON string is shown as its text, anything else as it stands.
+/// Decodes `text` if it is a JSON string, and otherwise returns it unchanged.
 fn unescape_whole(text: &str) -> std::borrow::Cow<'_, str> {
     if text.len() > 2 && text.starts_with('"') && text.ends_with('"') {
         return unescape(text).unwrap_or(std::borrow::Cow::Borrowed(text));
@@ -128,7 +128,7 @@ fn unescape_whole(text: &str) -> std::borrow::Cow<'_, str> {
     std::borrow::Cow::Borrowed(text)
 }
 
-/// The last boundary between characters at or before `at`.
+/// Returns the last character boundary at or before `at`.
 fn floor(text: &str, at: usize) -> usize {
     (0..=at.min(text.len())).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0)
 }

@@ -1,4 +1,4 @@
-//! Keys, patterns and tags as they come in: one rule in one place.
+//! Decodes and validates keys, tags and path parameters.
 
 use std::borrow::Cow;
 
@@ -15,7 +15,7 @@ use super::{
     word,
 };
 
-/// The key in a path: what follows the route, still percent-encoded. It may hold `/`.
+/// Percent-decodes and validates the key in a path. The key may contain `/`.
 pub fn path_key<'a>(encoded: &'a str, limits: &Limits) -> Result<Cow<'a, str>, ApiError> {
     let location = Location { part: "path", index: None, name: Some("key") };
     let key = decoded(encoded, &location, &[]).map_err(ApiError::invalid)?;
@@ -23,18 +23,18 @@ pub fn path_key<'a>(encoded: &'a str, limits: &Limits) -> Result<Cow<'a, str>, A
     Ok(key)
 }
 
-/// A part of a path, still percent-encoded, as text.
+/// Percent-decodes the path parameter `name`.
 pub fn path_text<'a>(encoded: &'a str, name: &str) -> Result<Cow<'a, str>, ApiError> {
     decoded(encoded, &Location { part: "path", index: None, name: Some(name) }, &[]).map_err(ApiError::invalid)
 }
 
-/// The backend that a part of a path names.
+/// Parses the path parameter `name` as a backend.
 pub fn path_backend(encoded: &str, name: &str) -> Result<Backend, ApiError> {
     let location = Location { part: "path", index: None, name: None };
     word::backend_at(&path_text(encoded, name)?, &location, &[name]).map_err(ApiError::invalid)
 }
 
-/// Percent-decodes a text that must be UTF-8.
+/// Percent-decodes text. The result must be UTF-8.
 pub(super) fn decoded<'a>(
     encoded: &'a str,
     location: &Location<'_>,
@@ -48,7 +48,7 @@ pub(super) fn decoded<'a>(
     })
 }
 
-/// A key in a body.
+/// Parses and validates a key that is given as a raw JSON string.
 pub(crate) fn body_key<'a>(
     raw: &'a str,
     location: &Location<'_>,

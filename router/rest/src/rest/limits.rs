@@ -1,21 +1,22 @@
-//! The bounds that requests are checked against.
+//! The limits and defaults of request parameters.
 
 pub use ringhold_model::limits::{LEASE_S_MAX, Limits, WAIT_MS_MAX};
 
-/// Longest pattern, in bytes.
+/// The maximum length of a key pattern, in bytes.
 pub const PATTERN_BYTES_MAX: usize = 1_024;
-/// Most keys on one page of a listing.
+/// The maximum number of keys on one page of a listing.
 pub const PAGE_KEYS_MAX: u32 = 1_000;
-/// Keys on a page when the request does not say.
+/// The default number of keys on one page of a listing.
 pub const PAGE_KEYS_DEFAULT: u32 = 100;
-/// Deepest page by `offset`: every node sorts and returns that many keys; a cursor walk has no such bound.
+/// The maximum `offset` of a listing, because every node sorts and returns that many keys. A scan by cursor has no such
+/// limit.
 pub const OFFSET_MAX: u32 = 100_000;
 
-/// Hot keys that are told when the request does not say.
+/// The default number of hot keys in a response.
 pub const HOT_KEYS_DEFAULT: u32 = 20;
-/// Most hot keys that are told.
+/// The maximum number of hot keys in a response.
 pub const HOT_KEYS_MAX: u32 = 500;
-/// Prefixes that are told apart when the request does not say.
+/// The default number of key prefixes in an analytics response.
 pub const PREFIXES_DEFAULT: u32 = 20;
-/// Most prefixes that are told apart; each node tells as many.
+/// The maximum number of key prefixes in an analytics response. Each node reports at most this many.
 pub const PREFIXES_MAX: u32 = 256;

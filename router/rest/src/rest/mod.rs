@@ -1,9 +1,11 @@
 //! The parsers, errors and limits that all endpoints share.
 //!
-//! Nothing here talks to nodes, waits or keeps state. Requests borrow from the body that they were read from, and a parser reports every
-//! fault of a request, not only the first. This module also exports the request and response types of the individual endpoints.
+//! Nothing here talks to nodes, waits or keeps state. Requests borrow from the body that they were parsed from, and a
+//! parser reports all validation errors of a request, not only the first. This module also exports the request and
+//! response types of the individual endpoints.
 //!
-//! Reading order: `limits` -> `fault` (errors become HTTP) -> `names`, `shape`, `query`, `key`, `namespace`, `condition` -> `render`.
+//! Reading order: `limits` → `fault` (errors become HTTP) → `names`, `shape`, `query`, `key`, `namespace`, `condition`
+//! → `render`.
 
 pub(crate) mod body;
 pub mod condition;

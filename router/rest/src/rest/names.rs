@@ -1,8 +1,10 @@
-//! Names that a call does not know.
+//! Handles unknown query parameters and body fields.
 //!
-//! What narrows a call must never be dropped: `clear` with its pattern under another name would remove everything. So calls that
-//! remove, grant, limit or configure refuse every name that is not theirs. Calls that read or store refuse one of theirs in another
-//! spelling or place, and common words for it; all else they step over, as clients send fields of their own.
+//! A filter or condition must never be ignored: `clear` with a misspelled `pattern` would delete everything. Endpoints
+//! that delete, grant, limit or configure are therefore strict, and reject every unknown name.
+//!
+//! Endpoints that read or store are lenient, because clients send extra fields of their own. They reject only a
+//! misspelling of a known name, a known name in the wrong place, or a common synonym.
 
 use strsim::osa_distance;
 
@@ -15,23 +17,23 @@ use super::{
 };
 use crate::json::{self, Member};
 
-/// What a call takes by name, and what becomes of other names.
+/// The parameter and field names that an endpoint accepts, and its policy for other names.
 #[derive(Clone, Copy, Debug)]
 pub struct Names<'n> {
-    /// Its parameters.
+    /// The names of the query parameters.
     pub(crate) query: &'n [&'n str],
     body: &'n [&'n str],
     is_strict: bool,
 }
 
-/// Most names that one answer tells of.
+/// The maximum number of unknown names that one response reports.
 pub(crate) const TOLD_MAX: usize = 20;
-/// Longer names are cut off, in characters.
+/// The length to which names are truncated for matching and in error messages, in characters.
 const CHARS_MAX: usize = 64;
-/// Letters of a name among which one slip is allowed.
+/// The number of letters in a name for each typo that is tolerated when matching it.
 const LETTERS_A_SLIP: usize = 6;
 
-/// Words that APIs have for the same thing, in small letters alone.
+/// Groups of names that different APIs use for the same thing, in lower case and without separators.
 const SYNONYMS: &[&[&str]] = &[
     &["ttl", "expire", "expires", "expirein", "expiresin", "expireat", "expiresat", "expiry", "expiration", "ex"],
     &["ttl", "px", "ttlms", "ttlseconds", "timetolive", "maxage", "lifetime"],
@@ -50,22 +52,23 @@ const SYNONYMS: &[&[&str]] = &[
 ];
 
 impl<'n> Names<'n> {
-    /// Of a call that refuses all others.
+    /// Creates the names of an endpoint that rejects all unknown names.
     pub const fn strict(query: &'n [&'n str], body: &'n [&'n str]) -> Self {
         Self { query, body, is_strict: true }
     }
 
-    /// Of a call that steps over what is none of its own.
+    /// Creates the names of an endpoint that ignores unknown names, unless they resemble a known one.
     pub const fn lenient(query: &'n [&'n str], body: &'n [&'n str]) -> Self {
         Self { query, body, is_strict: false }
     }
 
-    /// Refuses parameters of a call that has none.
+    /// Checks the query string of an endpoint that has no query parameters.
     pub fn check_query(&self, text: Option<&str>) -> Result<(), ApiError> {
         if text.is_none() { Ok(()) } else { query::none(text, self) }
     }
 
-    /// Refuses what is in the body of a call that takes none, `None`: too much to look at. What holds nothing is as good as none.
+    /// Checks the body of an endpoint that accepts none. An empty body, `null`, `[]` and `{}` pass. `None` stands for a
+    /// body that was too long to read.
     pub fn check_no_body(&self, bytes: Option<&[u8]>) -> Result<(), ApiError> {
         let text = bytes.map_or("...".into(), String::from_utf8_lossy);
         match json::members(&text, TOLD_MAX) {
@@ -78,7 +81,7 @@ impl<'n> Names<'n> {
         }
     }
 
-    /// What is wrong with a name that the call does not know at this place; `None`: it is stepped over.
+    /// Returns the error for the unknown name `given` at `location`, or `None` if the name is ignored.
     pub(crate) fn fault(&self, given: &str, location: &Location<'_>) -> Option<FieldFault> {
         let (part, here, there, elsewhere) = match location.part {
             "query" => ("query", self.query, self.body, "body"),
@@ -95,7 +98,7 @@ impl<'n> Names<'n> {
         Some(location.fault("extra_forbidden", &[given], msg))
     }
 
-    /// The faults of fields that came beside those that the call knows.
+    /// Returns the errors for the unknown members of a body.
     pub(crate) fn faults<'a>(
         &self,
         others: impl IntoIterator<Item = Member<'a>>,
@@ -109,7 +112,7 @@ impl<'n> Names<'n> {
     }
 }
 
-/// The name that is meant by one in another spelling, or by a common word for it.
+/// Returns the known name of which `given` is probably a misspelling or a synonym.
 fn meant<'n>(given: &str, names: &[&'n str]) -> Option<&'n str> {
     let given = plain(given);
     let is_spelled = |name: &str| osa_distance(name, &given) <= name.len() / LETTERS_A_SLIP;

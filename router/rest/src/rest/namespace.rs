@@ -1,4 +1,4 @@
-//! The header `X-Cache-Namespace` and namespaces in paths.
+//! Parses namespace names from the header `X-Cache-Namespace` and from paths.
 
 use ringhold_model::key::{DEFAULT_NAMESPACE, is_namespace};
 
@@ -6,7 +6,7 @@ use super::{fault::ApiError, field::Location, key};
 
 const RULE: &str = "A namespace is named by 1 to 64 letters, digits, dots, dashes or underscores";
 
-/// The namespace of a request: the values of its `X-Cache-Namespace` headers, else `default`.
+/// Returns the namespace from the values of a request's `X-Cache-Namespace` headers, or `default` if there are none.
 pub fn from_header<'a>(mut values: impl Iterator<Item = &'a [u8]>) -> Result<&'a str, ApiError> {
     let location = Location { part: "header", index: None, name: Some("X-Cache-Namespace") };
     let Some(first) = values.next() else { return Ok(DEFAULT_NAMESPACE) };
@@ -22,7 +22,8 @@ pub fn from_header<'a>(mut values: impl Iterator<Item = &'a [u8]>) -> Result<&'a
     }
 }
 
-/// The namespace in a path, still percent-encoded. HTTP clients remove the segments `.` and `..`, so `~.` and `~..` stand for them.
+/// Decodes and validates a namespace in a path. HTTP clients remove the segments `.` and `..`, so those names are
+/// written as `~.` and `~..`.
 pub fn from_path(encoded: &str) -> Result<String, ApiError> {
     let location = Location { part: "path", index: None, name: Some("namespace") };
     let name = key::decoded(encoded, &location, &[]).map_err(ApiError::invalid)?;

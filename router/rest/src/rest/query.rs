@@ -1,7 +1,7 @@
-//! Query strings: parameters and their typed forms.
+//! Parses query strings into typed parameters.
 //!
-//! Names and values are percent-decoded and `+` is a space, as in forms. A parameter that is known may come once; what becomes of
-//! others is said in `names`.
+//! Names and values are percent-decoded, and `+` is a space, as in HTML forms. A known parameter may occur only once.
+//! Unknown parameters are handled by [`Names`].
 
 mod params;
 
@@ -12,28 +12,28 @@ use super::{fault::ApiError, field::Location, names::Names, set};
 pub(crate) use self::params::Params;
 pub use crate::endpoints::get::query::{Consistency, ReadQuery, read};
 
-/// What delete takes.
+/// The parameter names that `delete` and `delete-batch` accept.
 pub const DELETE: Names<'static> = Names::strict(&["backend"], &[]);
 pub(crate) const FALSE_OR_TRUE: [&str; 2] = ["false", "true"];
 pub(crate) const QUERY: Location<'static> = Location { part: "query", index: None, name: None };
 
-/// Parameters of set: the properties of an existing item that the write keeps.
+/// The query parameters of `set`, which select the properties of an existing item that the write keeps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Keep {
-    /// Its remaining TTL.
+    /// Whether to keep the item's remaining TTL.
     pub ttl: bool,
-    /// Its raw form, if it holds bytes rather than JSON text.
+    /// Whether to keep the item's raw form, if it holds bytes rather than JSON text.
     pub kind: bool,
 }
 
-/// Parameters of delete.
+/// The query parameters of `delete` and `delete-batch`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BackendQuery {
-    /// `None`: the default backend.
+    /// The backend, or `None` for the default one.
     pub backend: Option<Backend>,
 }
 
-/// Reads the query of set.
+/// Parses the query string of `set`.
 pub fn keep(query: Option<&str>) -> Result<Keep, ApiError> {
     let mut params = Params::read(query, &set::ONE);
     let ttl = params.one_of("keep_ttl", FALSE_OR_TRUE) == Some(1);
@@ -41,20 +41,20 @@ pub fn keep(query: Option<&str>) -> Result<Keep, ApiError> {
     params.done(Keep { ttl, kind })
 }
 
-/// Reads the query of set, and returns whether an existing item keeps its TTL.
+/// Parses the query string of `set`, and returns whether an existing item keeps its TTL.
 #[deprecated(since = "0.2.0", note = "use `keep`")]
 pub fn keeps_ttl(query: Option<&str>) -> Result<bool, ApiError> {
     keep(query).map(|keep| keep.ttl)
 }
 
-/// Reads the query of a call that takes these names, such as delete.
+/// Parses a query string whose only parameter is `backend`. `names` decides how unknown parameters are handled.
 pub fn backend_of(query: Option<&str>, names: &Names<'_>) -> Result<BackendQuery, ApiError> {
     let mut params = Params::read(query, names);
     let backend = params.backend();
     params.done(BackendQuery { backend })
 }
 
-/// Refuses the parameters of a call that takes none.
+/// Checks the query string of an endpoint that has no query parameters.
 pub(crate) fn none(query: Option<&str>, names: &Names<'_>) -> Result<(), ApiError> {
     Params::read(query, names).done(())
 }

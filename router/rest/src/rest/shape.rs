@@ -1,4 +1,5 @@
-//! Reads what a call takes as its schema says: what the document promises is what is checked. Every fault is told, not only the first.
+//! Validates bodies and query strings against their OpenAPI schemas, so that the document and the checks cannot
+//! disagree. All validation errors are reported, not only the first.
 
 use std::borrow::Cow;
 
@@ -26,18 +27,18 @@ use crate::json;
 
 const BODY: Location<'static> = Location::BODY;
 
-/// Form of a text without control characters (Unicode category Cc).
+/// The pattern of a non-empty string without control characters (Unicode category Cc).
 pub const PLAIN: &str = r"^[^\u0000-\u001f\u007f-\u009f]+$";
-/// Form of the name of a namespace.
+/// The pattern of a namespace name.
 pub const NAMESPACE: &str = "^[A-Za-z0-9._-]{1,64}$";
-/// Form of `notify-keyspace-events`.
+/// The pattern of the flags of `notify-keyspace-events`.
 pub(crate) const NOTIFY_FLAGS: &str = "^[Ag$lshzxetdnKEm]*$";
-/// Form of 32 bytes in base64.
+/// The pattern of 32 bytes in base64.
 pub(crate) const BYTES_32: &str = "^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$";
-/// Form of the id of a node where it is a name.
+/// The pattern of a node id that is used as the name of an object member.
 pub const NODE_ID: &str = "^[1-9][0-9]{0,17}$";
 
-/// Fields or parameters with their schemas.
+/// A validator for the fields of a body or the parameters of a query string.
 #[derive(Clone, Default)]
 pub struct Shape {
     fields: Vec<(String, Schema)>,
@@ -45,36 +46,36 @@ pub struct Shape {
 }
 
 impl Shape {
-    /// The fields of a type.
+    /// Creates a validator from the derived schema of `T`.
     pub fn of<T: ToSchema>() -> Self {
         if let RefOr::T(Schema::Object(object)) = T::schema() { Self::new(object) } else { Self::default() }
     }
 
-    /// The fields of an object.
+    /// Creates a validator from an object's schema.
     pub fn new(object: Object) -> Self {
         let mut shape = Self { fields: Vec::new(), required: object.required };
         object.properties.into_iter().for_each(|(name, schema)| shape.add(name, schema));
         shape
     }
 
-    /// Adds a field; one that is only referred to is not looked at.
+    /// Adds a field. A field whose schema is a `$ref` is skipped.
     pub fn add(&mut self, name: String, schema: RefOr<Schema>) {
         if let RefOr::T(schema) = schema {
             self.fields.push((name, schema));
         }
     }
 
-    /// Whether there are none.
+    /// Returns whether there are no fields.
     pub fn is_empty(&self) -> bool {
         self.fields.is_empty()
     }
 
-    /// Their names.
+    /// Returns the names of the fields.
     pub fn names(&self) -> Vec<&str> {
         self.fields.iter().map(|(name, _)| name.as_str()).collect()
     }
 
-    /// Reads the fields of a body.
+    /// Validates a JSON body and deserialises it as `T`.
     pub fn body<T: DeserializeOwned>(&self, bytes: &[u8], names: &Names<'_>) -> Result<T, ApiError> {
         let text = body::text(bytes)?;
         let (members, _) = json::members(text, usize::MAX)
@@ -100,7 +101,7 @@ impl Shape {
         typed(values, faults, &BODY)
     }
 
-    /// Reads the parameters of a query.
+    /// Validates a query string and deserialises it as `T`. Missing parameters get their schema's default.
     pub fn query<T: DeserializeOwned>(&self, query: Option<&str>, names: &Names<'_>) -> Result<T, ApiError> {
         let mut params = Params::read(query, names);
         let mut values = Map::new();
@@ -125,7 +126,7 @@ impl Shape {
     }
 }
 
-/// The values as their type, where nothing is wrong with them.
+/// Deserialises the validated `values` as `T`, or returns `faults` if there are any.
 fn typed<T: DeserializeOwned>(
     values: Map<String, Value>,
     faults: Vec<FieldFault>,
@@ -136,7 +137,7 @@ fn typed<T: DeserializeOwned>(
     typed.map_err(|fault| ApiError::invalid(location.fault("value_error", &[], word::capital(&fault.to_string()))))
 }
 
-/// A value as its schema wants it; what is wrong with it goes to `faults`.
+/// Parses a raw value according to `schema`, and appends any validation errors to `faults`.
 fn value(schema: &Schema, raw: &str, path: &[Step], faults: &mut Vec<FieldFault>) -> Value {
     let read = match schema {
         Schema::Array(array) if body::is_given(raw) || !is(&array.schema_type, &Type::Null) => {
@@ -188,7 +189,7 @@ fn list(array: &Array, raw: &str, path: &[Step], faults: &mut Vec<FieldFault>) -
     values.into()
 }
 
-/// An object whose names are not known beforehand.
+/// Parses an object with arbitrary member names, whose values share one schema.
 fn map(object: &Object, raw: &str, path: &[Step], faults: &mut Vec<FieldFault>) -> Value {
     let max = object.max_properties.unwrap_or(usize::MAX);
     let (members, count) = match json::members(raw, max) {
@@ -222,12 +223,12 @@ fn map(object: &Object, raw: &str, path: &[Step], faults: &mut Vec<FieldFault>) 
     Value::Object(values)
 }
 
-/// Whether a text is one of the words, if there are such, and has the form that the schema asks for.
+/// Checks a string against the enum values of its schema, or otherwise against its length limits and pattern.
 fn fit(object: &Object, text: &str) -> Result<(), FieldFault> {
     if let Some(words) = &object.enum_values {
         return one_of(text, words);
     }
-    // Limits are in bytes everywhere.
+    // All length limits of the API are in bytes, not characters.
     let bytes = text.len();
     let (min, max) = (object.min_length.unwrap_or(0), object.max_length.unwrap_or(usize::MAX));
     let (kind, msg) = match object.pattern.as_deref() {
@@ -242,7 +243,8 @@ fn fit(object: &Object, text: &str) -> Result<(), FieldFault> {
     Err(BODY.fault(kind, &[], msg).with_text(text))
 }
 
-/// Whether a text has one of the forms above; no text has another, so that none is promised and not checked.
+/// Returns whether `text` matches one of the patterns defined in this file. An unknown pattern never matches, so a
+/// schema cannot document a rule that is not enforced.
 fn has_form(text: &str, form: &str) -> bool {
     match form {
         PLAIN => !text.is_empty() && !text.chars().any(char::is_control),
@@ -262,13 +264,13 @@ fn one_of(text: &str, words: &[Value]) -> Result<(), FieldFault> {
     Err(BODY.fault("enum", &[], format!("Input should be {}", word::listed(words))).with_text(text))
 }
 
-/// A fault at its place.
+/// Sets the location of `fault` to `path` within the request part of `location`.
 fn at(mut fault: FieldFault, location: &Location<'_>, path: &[Step]) -> FieldFault {
     fault.loc = [&[Step::Name(location.part.into())][..], path].concat();
     fault
 }
 
-/// Whether a schema allows a type.
+/// Returns whether the schema type `kind` includes `wanted`.
 pub fn is(kind: &SchemaType, wanted: &Type) -> bool {
     match kind {
         SchemaType::Type(one) => one == wanted,

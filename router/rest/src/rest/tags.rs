@@ -1,4 +1,4 @@
-//! Metadata and the tags in it.
+//! Parses an item's metadata and the tags in it.
 
 use std::borrow::Cow;
 
@@ -10,10 +10,10 @@ use super::{
 };
 use crate::json::{self, Fields, JsonKind, kind};
 
-/// What an item without metadata gets.
+/// The metadata of an item whose request has none.
 const EMPTY: &[u8] = b"{}";
 
-/// Metadata of a request: the compact text of an object (`None`: null) and the tags it names.
+/// An item's metadata as a compact JSON object (`None` for null), and the tags in it.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Metadata<'a> {
     pub(crate) text: Option<Cow<'a, [u8]>>,
@@ -26,7 +26,7 @@ impl Default for Metadata<'_> {
     }
 }
 
-/// Reads the field `metadata`; what is wrong with it goes to `faults`.
+/// Parses the field `metadata`, and appends any validation errors to `faults`.
 pub(crate) fn metadata<'a>(
     value: json::Value<'a>,
     location: &Location<'_>,
@@ -58,7 +58,7 @@ pub(crate) fn metadata<'a>(
 }
 
 fn tags_in<'a>(raw: &'a str, location: &Location<'_>, faults: &mut Vec<FieldFault>) -> Vec<Cow<'a, str>> {
-    // The text was read before; it is an object.
+    // `raw` is already known to be a valid object, so this pattern fails only if there is no `tags` field.
     let Ok(Fields { values: [Some(tags)], repeated: [is_repeated], .. }) = json::object(raw, &["tags"], 0) else {
         return Vec::new();
     };
@@ -68,7 +68,7 @@ fn tags_in<'a>(raw: &'a str, location: &Location<'_>, faults: &mut Vec<FieldFaul
     tag_list(tags.raw, location, &["metadata", "tags"], faults)
 }
 
-/// Reads a list of distinct tags.
+/// Parses a list of distinct tags, and appends any validation errors to `faults`.
 pub(super) fn tag_list<'a>(
     raw: &'a str,
     location: &Location<'_>,

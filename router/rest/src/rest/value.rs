@@ -1,4 +1,4 @@
-//! Values, their declared type and their TTL.
+//! Validates an item's value, its declared type and its TTL.
 
 use std::borrow::Cow;
 
@@ -13,7 +13,7 @@ use super::{
 };
 use crate::json::{self, JsonKind, kind, unescape};
 
-/// Checks a value against its declared type.
+/// Checks a value against its declared type, and returns it as compact JSON.
 pub(crate) fn value<'a>(
     value: json::Value<'a>,
     declared: Option<DataType>,
@@ -41,7 +41,7 @@ pub(crate) fn value<'a>(
     Err(fault(word, &format!("Input should be {msg}, because data_type is '{declared}'")))
 }
 
-/// The type of a value that was given none.
+/// Infers the data type of a compact JSON value from its first byte.
 pub(crate) fn inferred(compact: &[u8]) -> DataType {
     match compact.first() {
         Some(b'"') => DataType::String,
@@ -53,7 +53,7 @@ pub(crate) fn inferred(compact: &[u8]) -> DataType {
     }
 }
 
-/// Refuses a value that is too large, with 413.
+/// Returns a 413 error if the value exceeds the size limit.
 pub(crate) fn check_size(value: &[u8], limits: &Limits) -> Result<(), ApiError> {
     if value.len() <= limits.value_bytes {
         return Ok(());
@@ -64,7 +64,7 @@ pub(crate) fn check_size(value: &[u8], limits: &Limits) -> Result<(), ApiError> 
     )))
 }
 
-/// Reads the field `ttl` of a set request: whole seconds, 0 for ever, null for the config's.
+/// Parses the field `ttl`, which is in whole seconds. 0 means no expiry, and null selects the configured default.
 pub(crate) fn ttl(raw: &str, location: &Location<'_>, limits: &Limits) -> Result<Ttl, FieldFault> {
     if !body::is_given(raw) {
         return Ok(Ttl::Default);
@@ -72,8 +72,8 @@ pub(crate) fn ttl(raw: &str, location: &Location<'_>, limits: &Limits) -> Result
     word::number(raw, location, &["ttl"], 0, limits.ttl_seconds).map(lifetime)
 }
 
-/// A time to live with what `stale_ttl` and `ttl_jitter` make of it: how long the item is stale after it, and by how much it may be shorter, so that
-/// what is stored together does not end together.
+/// Applies the raw fields `stale_ttl` and `ttl_jitter` to a TTL. Jitter shortens the TTL by a random amount, so that
+/// items stored together do not expire together.
 pub(crate) fn shaped(
     ttl: Ttl,
     (stale_ttl, jitter): (Option<&str>, Option<&str>),
@@ -86,7 +86,7 @@ pub(crate) fn shaped(
     };
     let (stale_ms, jitter_ms) = (seconds(stale_ttl, "stale_ttl")? * 1_000, seconds(jitter, "ttl_jitter")? * 1_000);
     let ttl_ms = match ttl {
-        // Nearly always; chance costs something.
+        // This is the common case, and it avoids the cost of a random number.
         _ if stale_ms == 0 && jitter_ms == 0 => return Ok(ttl),
         Ttl::Millis(ms) => Some(ms - rand::random_range(0..=jitter_ms.min(ms - 1))),
         _ if jitter_ms > 0 => {
@@ -102,7 +102,7 @@ pub(crate) fn shaped(
     })
 }
 
-/// How long something lives that is given so many seconds; 0: for ever.
+/// Converts seconds into a TTL, where 0 means no expiry.
 pub fn lifetime(seconds: u64) -> Ttl {
     if seconds == 0 { Ttl::Never } else { Ttl::Millis(seconds.saturating_mul(1_000)) }
 }
@@ -111,7 +111,8 @@ fn is_base64_string(raw: &str) -> bool {
     kind(raw) == JsonKind::String && unescape(raw).is_ok_and(|text| is_base64(text.as_bytes()))
 }
 
-/// Padded base64 of the standard alphabet (RFC 4648, section 4), canonical: unused bits are zero.
+/// Returns whether `text` is canonical base64: padded, in the standard alphabet (RFC 4648, section 4), and with unused
+/// bits set to zero.
 fn is_base64(text: &[u8]) -> bool {
     let digits = text.strip_suffix(b"==").or_else(|| text.strip_suffix(b"=")).unwrap_or(text);
     let unused = match text.len() - digits.len() {

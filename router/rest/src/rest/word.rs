@@ -1,4 +1,4 @@
-//! Words that clients choose from, and single values of fields: raw JSON in, typed value or fault out.
+//! Parses scalar fields from raw JSON: strings, booleans, integers and enum values.
 
 use std::{borrow::Cow, str::FromStr};
 
@@ -10,7 +10,7 @@ use ringhold_model::{
 use super::field::{FieldFault, Location};
 use crate::json::{JsonKind, Whole, as_it_stands, kind, unescape, whole};
 
-/// Reads a string field.
+/// Parses a string field.
 #[inline(always)]
 pub(crate) fn string<'a>(raw: &'a str, location: &Location<'_>, path: &[&str]) -> Result<Cow<'a, str>, FieldFault> {
     as_it_stands(raw).map_or_else(|| other_string(raw, location, path), |text| Ok(Cow::Borrowed(text)))
@@ -24,7 +24,7 @@ fn other_string<'a>(raw: &'a str, location: &Location<'_>, path: &[&str]) -> Res
     unescape(raw).map_err(|fault| location.fault("string_unicode", path, capital(&fault.to_string())).with_raw(raw))
 }
 
-/// Reads a boolean field.
+/// Parses a boolean field.
 pub(crate) fn boolean(raw: &str, location: &Location<'_>, path: &[&str]) -> Result<bool, FieldFault> {
     match raw {
         "true" => Ok(true),
@@ -33,7 +33,7 @@ pub(crate) fn boolean(raw: &str, location: &Location<'_>, path: &[&str]) -> Resu
     }
 }
 
-/// Reads a whole number within bounds.
+/// Parses an integer field that must be between `min` and `max`, inclusive.
 pub(crate) fn number(raw: &str, location: &Location<'_>, path: &[&str], min: u64, max: u64) -> Result<u64, FieldFault> {
     if kind(raw) != JsonKind::Number {
         return Err(location.fault("int_type", path, "Input should be a valid integer").with_raw(raw));
@@ -54,7 +54,7 @@ pub(crate) fn number(raw: &str, location: &Location<'_>, path: &[&str], min: u64
     Err(location.fault(kind, path, msg).with_raw(raw))
 }
 
-/// Reads a whole number of 64 bits, which may be negative.
+/// Parses a signed 64-bit integer field.
 pub(crate) fn integer(raw: &str, location: &Location<'_>, path: &[&str]) -> Result<i64, FieldFault> {
     if kind(raw) != JsonKind::Number {
         return Err(location.fault("int_type", path, "Input should be a valid integer").with_raw(raw));
@@ -79,9 +79,9 @@ pub(crate) fn integer(raw: &str, location: &Location<'_>, path: &[&str]) -> Resu
     Err(location.fault(kind, path, msg).with_raw(raw))
 }
 
-/// Reads the name of a data type.
+/// Parses the field `data_type`.
 pub(crate) fn data_type(raw: &str, location: &Location<'_>) -> Result<DataType, FieldFault> {
-    // No word has an escape.
+    // Try the raw text first, because clients almost never put escapes in a type name.
     if let Some(Ok(known)) = raw.strip_prefix('"').and_then(|raw| raw.strip_suffix('"')).map(str::parse) {
         return Ok(known);
     }
@@ -89,22 +89,22 @@ pub(crate) fn data_type(raw: &str, location: &Location<'_>) -> Result<DataType, 
     choice(&text, DataType::ALL.iter().map(|word| word.as_str()), location, &["data_type"])
 }
 
-/// Reads the name of a backend.
+/// Parses the name of a backend, from a field or parameter called `backend`.
 pub(crate) fn backend(text: &str, location: &Location<'_>) -> Result<Backend, FieldFault> {
     backend_at(text, location, &["backend"])
 }
 
-/// Reads the name of a backend in a field of any name.
+/// Parses the name of a backend, and reports an error at `path`.
 pub(super) fn backend_at(text: &str, location: &Location<'_>, path: &[&str]) -> Result<Backend, FieldFault> {
     choice(text, Backend::ALL.iter().map(|word| word.as_str()), location, path)
 }
 
-/// Reads the name of a strategy.
+/// Parses the name of a strategy.
 pub(crate) fn strategy(text: &str, location: &Location<'_>) -> Result<Strategy, FieldFault> {
     choice(text, Strategy::ALL.iter().map(|word| word.as_str()), location, &["strategy"])
 }
 
-/// One of the words, or a fault that lists them.
+/// Parses an enum value. The error lists the valid `words`.
 pub(crate) fn choice<T: FromStr>(
     text: &str,
     words: impl Iterator<Item = &'static str>,
@@ -114,25 +114,25 @@ pub(crate) fn choice<T: FromStr>(
     text.parse().map_err(|_| location.fault("enum", path, format!("Input should be {}", listed(words))).with_text(text))
 }
 
-/// The words to choose from, for people.
+/// Formats the valid values for an error message, such as `'a', 'b' or 'c'`.
 pub(crate) fn listed<'w>(words: impl Iterator<Item = &'w str>) -> String {
     let words: Vec<String> = words.map(|word| format!("'{word}'")).collect();
     let (last, first) = words.split_last().map_or(("", &[][..]), |(last, first)| (last.as_str(), first));
     if first.is_empty() { last.to_owned() } else { format!("{} or {last}", first.join(", ")) }
 }
 
-/// The fault of a field that came twice.
+/// Returns the error for a field that occurs more than once.
 pub(crate) fn repeated(raw: &str, location: &Location<'_>, path: &[&str]) -> FieldFault {
     location.fault("duplicate_field", path, "The field is given more than once").with_raw(raw)
 }
 
-/// Text that begins with a capital letter, as pydantic's messages do.
+/// Capitalises the first letter of `text`, to match the style of pydantic's messages.
 pub fn capital(text: &str) -> String {
     let mut chars = text.chars();
     chars.next().map(|first| first.to_ascii_uppercase()).into_iter().chain(chars).collect()
 }
 
-/// The fault of what names a backend which a node does not have.
+/// Returns the error for a request that names a backend which `node` has not configured.
 pub fn unconfigured(backend: Backend, node: NodeId, loc: &[&str]) -> FieldFault {
     let msg = format!("The backend `{backend}` is not configured on node {node}; set {} there", setting_of(backend));
     FieldFault::new("not_available", loc, msg).with_text(backend.as_str())

@@ -4,7 +4,7 @@ use super::{ApiError, Outcome, Unmet};
 use crate::json::write_string;
 
 impl ApiError {
-    /// The body of the response.
+    /// Returns the JSON body of the error response.
     pub fn body(&self, request_id: &str) -> Vec<u8> {
         let mut out = Vec::with_capacity(256);
         out.push(b'{');
@@ -20,7 +20,8 @@ impl ApiError {
         out
     }
 
-    /// The error of one item of a batch: `{"code", "detail"}` and the outcome.
+    /// Appends the error as the result of one item of a batch: a JSON object like the response body, without the
+    /// request id.
     pub fn write_item(&self, out: &mut Vec<u8>) {
         out.push(b'{');
         self.write_members(out);

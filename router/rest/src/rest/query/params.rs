@@ -1,4 +1,4 @@
-//! The parameters of a query string, one by one.
+//! Splits a query string into parameters, which are then parsed one by one.
 
 use std::{borrow::Cow, num::IntErrorKind};
 
@@ -12,7 +12,7 @@ use crate::rest::{
     word,
 };
 
-/// Known parameters that were given, and what is wrong with them and the others.
+/// The known parameters of a query string, and the validation errors found so far.
 pub(crate) struct Params<'a> {
     given: Vec<(&'a str, Cow<'a, str>)>,
     pub(crate) faults: Vec<FieldFault>,

@@ -1,7 +1,8 @@
-//! Answers, written straight into the buffer that goes to the socket.
+//! The response bodies of the endpoints.
 //!
-//! The answers of single keys and batches are spliced from the bytes of the nodes, without a tree in between. The rare ones
-//! are serialised from their own types. Field names and their order are the contract; see the OpenAPI document.
+//! The responses for single keys and batches are written directly into the output buffer from the nodes' bytes, without
+//! an intermediate tree. Less frequent responses are serialised from their own types. Field names and their order are
+//! part of the API, as the OpenAPI document describes it.
 
 pub(crate) mod splice;
 

@@ -1,4 +1,5 @@
-//! Small writers that all answers share. Inlined, because a label of a known length is copied without a call.
+//! Small JSON writers that all hand-written responses share. Each appends a literal `label`, such as `,"size":`, and
+//! then a value. They are inlined, so that a label of constant length is copied without a function call.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ringhold_model::{
@@ -25,7 +26,7 @@ pub(crate) fn string(out: &mut Vec<u8>, label: &str, text: &str) {
     write_string(out, text);
 }
 
-/// Appends a label and a key, with the bytes of one that is no text.
+/// Appends a label and a key. A binary key is followed by a `key_base64` field.
 #[inline(always)]
 pub(crate) fn key(out: &mut Vec<u8>, label: &str, key: &str) {
     string(out, label, key);
@@ -34,7 +35,7 @@ pub(crate) fn key(out: &mut Vec<u8>, label: &str, key: &str) {
     }
 }
 
-/// The bytes of a key that is no text.
+/// Returns the bytes of a binary key in base64, or `None` for a text key.
 pub(crate) fn key_base64(key: &str) -> Option<String> {
     is_escaped(key).then(|| STANDARD.encode(key_bytes(key)))
 }
@@ -71,12 +72,12 @@ pub(crate) fn version(out: &mut Vec<u8>, label: &str, version: Version) {
     out.push(b'"');
 }
 
-/// The whole seconds that remain, rounded up: only a stale item shows 0.
+/// Converts a remaining TTL to whole seconds. It rounds up, so that only a stale item shows 0.
 pub(crate) fn seconds(ms: u64) -> u64 {
     ms.div_ceil(1_000)
 }
 
-/// Appends a label and the seconds that remain; null: for ever.
+/// Appends a label and a remaining TTL in seconds, or null if the item never expires.
 #[inline(always)]
 pub(crate) fn ttl(out: &mut Vec<u8>, label: &str, ttl_ms: Option<u64>) {
     match ttl_ms {
