@@ -1,4 +1,5 @@
-//! The pages' scripts and styles, embedded and compressed; see `router/rest/assets/README.md` for where they come from.
+//! The embedded, compressed scripts and styles of Swagger UI and Redoc. `router/rest/assets/README.md` lists their
+//! sources.
 
 use std::io::Read;
 
@@ -15,7 +16,7 @@ use http::{
 #[derive(Clone, Copy)]
 pub(crate) struct Asset {
     pub(crate) content_type: &'static str,
-    /// The file, compressed.
+    /// The file's content, compressed with gzip.
     pub(crate) gzip: &'static [u8],
 }
 
@@ -31,7 +32,7 @@ pub(super) const REDOC_JS: Asset = Asset {
 };
 
 impl Asset {
-    /// The file, compressed where the client takes that.
+    /// Returns the file as a response. It is decompressed if the client does not accept gzip.
     pub(crate) fn response(self, headers: &HeaderMap) -> Response {
         let accepted = headers.get_all(ACCEPT_ENCODING).iter().any(takes_gzip);
         let mut response = if accepted {

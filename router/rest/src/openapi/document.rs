@@ -1,4 +1,4 @@
-//! Puts the document together.
+//! Assembles the OpenAPI document.
 
 use utoipa::openapi::{
     Info, OpenApi, OpenApiBuilder, PathItem, Paths,
@@ -20,8 +20,8 @@ const ABOUT: &str = "Ringhold is a distributed cache. Requests and responses are
     have been (`unknown`).\n\nResponses that several nodes contribute to have the field `coverage` and the header \
     `X-Cache-Coverage: 3/3`.";
 
-/// The OpenAPI document of these calls under these limits. `is_guarded`: with what each asks of its caller. The same arguments always give
-/// the same document.
+/// Builds the OpenAPI document of these endpoints. With `is_guarded`, it includes their authentication requirements.
+/// The result is deterministic.
 pub(crate) fn openapi(mut calls: Vec<Documented>, schemas: Named, limits: &Limits, is_guarded: bool) -> OpenApi {
     let components = schema::components(ComponentsBuilder::new(), schemas, limits);
     let components = operation::shared_parameters()
@@ -30,14 +30,15 @@ pub(crate) fn openapi(mut calls: Vec<Documented>, schemas: Named, limits: &Limit
     let components = operation::shared_responses()
         .fold(components, |components, (name, response)| components.response(name, response));
     let components = if is_guarded { guard::schemes(components) } else { components };
-    // The last of a name stays: where a strict call takes what others answer, that takes no other fields.
+    // The last schema with a given name wins. Closed schemas go last, so that a type used in both a strict request and
+    // a response rejects unknown fields.
     let schemas = calls.iter_mut().flat_map(|call| std::mem::take(&mut call.schemas));
     let (closed, open): (Vec<_>, Vec<_>) = schemas.partition(|(_, schema)| schema::derived::is_closed(schema));
     let components = open.into_iter().chain(closed).fold(components, |all, (name, schema)| all.schema(name, schema));
     let tags = operation::TAGS.map(|(name, about)| TagBuilder::new().name(name).description(Some(about)).build());
     let mut document = OpenApiBuilder::new()
         .info(info())
-        // Where the document is, whatever prefix a proxy puts before it.
+        // A relative server URL keeps working behind a proxy that adds a path prefix.
         .servers(Some([Server::new(".")]))
         .tags(Some(tags))
         .paths(paths(calls, is_guarded))

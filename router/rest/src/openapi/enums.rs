@@ -1,7 +1,7 @@
-//! Replaces inline enums by references to the named schemas that have the same values.
+//! Replaces inline enums with references to the named schemas that have the same values.
 //!
-//! The calls define their enums inline, because requests are validated against those very schemas. A client generator makes one type for
-//! each inline enum, so `backend` would become dozens of types that do not fit each other.
+//! Endpoints define their enums inline, because requests are validated against those same schemas. But client
+//! generators create one type per inline enum, so `backend` would become dozens of incompatible types.
 
 use serde_json::Value;
 use utoipa::openapi::{

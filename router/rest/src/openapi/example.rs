@@ -1,4 +1,5 @@
-//! What examples are made of. Their bodies are written by the same functions that write the real ones.
+//! Sample data for the examples in the OpenAPI document. Example bodies are written by the same functions as real
+//! responses.
 
 use ringhold_model::{
     Epoch, Version,
@@ -34,7 +35,7 @@ pub(crate) fn body(write: impl FnOnce(&mut Vec<u8>)) -> Value {
     serde_json::from_slice(&out).unwrap_or_default()
 }
 
-/// What became of a write of the item.
+/// Returns the result of storing the sample item.
 pub(crate) fn stored() -> render::Stored {
     render::Stored {
         size: ITEM.size,

@@ -1,4 +1,4 @@
-//! What calls ask of their callers, where callers are told apart.
+//! Adds authentication and rate limiting to the OpenAPI document.
 
 use ringhold_router_core::cache::{Permission, Reach};
 use utoipa::openapi::{
@@ -11,7 +11,7 @@ use utoipa::openapi::{
 const KEY: &str = "ApiKey";
 const BEARER: &str = "Bearer";
 
-/// The ways in which a credential may be sent.
+/// Adds the two security schemes, `X-API-Key` and `Authorization: Bearer`.
 pub(super) fn schemes(components: ComponentsBuilder) -> ComponentsBuilder {
     let about = "An API key from `POST /api/keys`, the bootstrap API key (CACHE_API_KEY), or a JWT.";
     let key = SecurityScheme::ApiKey(ApiKey::Header(ApiKeyValue::with_description("X-API-Key", about)));
@@ -20,7 +20,7 @@ pub(super) fn schemes(components: ComponentsBuilder) -> ComponentsBuilder {
     components.security_scheme(KEY, key).security_scheme(BEARER, SecurityScheme::Http(bearer))
 }
 
-/// The operation with what it asks for, and what it answers to others.
+/// Adds an operation's required permission, and its 401 and 403 responses. Public operations are unchanged.
 pub(super) fn guarded(need: Permission, mut operation: Operation) -> Operation {
     let asked = match need {
         Permission::Public => return operation,
@@ -50,7 +50,7 @@ pub(super) fn guarded(need: Permission, mut operation: Operation) -> Operation {
     operation
 }
 
-/// The operation with what it answers to callers who have spent what they may.
+/// Adds the 429 response to an operation, unless it is public and therefore not rate limited.
 pub(super) fn limited(need: Permission, mut operation: Operation) -> Operation {
     if need != Permission::Public {
         let response = RefOr::<Response>::Ref(Ref::from_response_name("TooManyRequests"));
@@ -89,7 +89,7 @@ mod tests {
         assert_eq!(document["components"]["securitySchemes"]["ApiKey"]["name"], "X-API-Key");
     }
 
-    /// A call that is only for admins because nobody listed it would be a surprise, not a hole: this shows it.
+    /// Lists the admin-only endpoints, so that an endpoint cannot become admin-only by accident.
     #[test]
     fn calls_for_admins_are_those_that_are_meant() {
         let document = serde_json::to_value(openapi(&Limits::default(), true)).unwrap();

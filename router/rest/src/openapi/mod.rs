@@ -1,6 +1,8 @@
-//! The OpenAPI document and the pages that show it. It knows nothing of the calls but what their definitions say.
+//! The OpenAPI document, which is generated from the endpoint definitions, and the Swagger UI and Redoc pages that show
+//! it.
 //!
-//! Everything the pages load is embedded. Reading order: `document` -> `guard` -> `operation` -> `schema` -> `example` -> `pages` -> `assets`.
+//! Everything that the pages load is embedded. Reading order: `document` → `guard` → `operation` → `schema` → `example`
+//! → `pages` → `assets`.
 
 mod assets;
 mod document;
@@ -23,6 +25,6 @@ pub(crate) struct Documented {
     pub(crate) method: HttpMethod,
     pub(crate) need: Permission,
     pub(crate) operation: Operation,
-    /// The schemas that it refers to, beside those that are written by hand.
+    /// The derived schemas that the operation refers to. Hand-written schemas are registered separately.
     pub(crate) schemas: Vec<(String, AnySchema)>,
 }

@@ -1,4 +1,4 @@
-//! What calls have in common in the document: tags, parameters, errors, and the forms of bodies.
+//! The parts that operations share in the OpenAPI document: tags, parameters, error responses and body builders.
 
 use ringhold_model::{
     NodeId,
@@ -69,7 +69,8 @@ pub(super) fn shared_parameters() -> [(&'static str, Parameter); 4] {
     [("Namespace", namespace), ("RequestId", request_id), ("IfMatch", if_match), ("IfNoneMatch", if_none_match)]
 }
 
-/// Status, name, description and an example. Variants of one status have a digit more.
+/// A shared error response: its status, name, description and example. A fourth digit distinguishes responses with the
+/// same status, so 4091 is a 409.
 type Shared = (u16, &'static str, &'static str, fn() -> ApiError);
 
 const ERRORS: [Shared; 25] = [
@@ -159,7 +160,7 @@ const ERRORS: [Shared; 25] = [
 const UNAVAILABLE: &str = "The key's nodes, a majority of the voters or a backend cannot be reached. For a write, `outcome` says whether it may have \
      been applied.";
 
-/// A write that the item which is there does not allow.
+/// Returns an example of a write that conflicts with the existing item.
 fn unmet(what: Unmet) -> ApiError {
     ApiError::Unmet { what, version: Some(example::VERSION) }
 }
@@ -181,7 +182,7 @@ pub(super) fn shared_responses() -> impl Iterator<Item = (&'static str, Response
     })
 }
 
-/// An operation with what all have in common.
+/// Starts an operation, with the `X-Request-Id` parameter that all operations accept.
 pub(crate) fn operation(id: &str, tag: &str, summary: &str, description: &str) -> OperationBuilder {
     OperationBuilder::new()
         .operation_id(Some(id))
@@ -203,7 +204,7 @@ pub(crate) fn etag() -> Header {
     header(Type::String, "The version of the item in quotes, if there is one.")
 }
 
-/// The responses: success and the errors with these statuses.
+/// Returns an operation's responses: `success` as 200, and references to the shared responses for `errors`.
 pub(crate) fn responses(success: ResponseBuilder, errors: &[u16]) -> Responses {
     let builder = ResponsesBuilder::new().response("200", success.build());
     errors
@@ -220,7 +221,7 @@ pub(crate) fn answer(description: &str, schema: &str, example: Value) -> Respons
     plain(description).content("application/json", json_content(schema, example))
 }
 
-/// The answer about an item that is there.
+/// Builds a JSON response with an `ETag` header.
 pub(crate) fn tagged(description: &str, schema: &str, example: Value) -> ResponseBuilder {
     answer(description, schema, example).header("ETag", etag())
 }
@@ -229,7 +230,7 @@ pub(crate) fn covered(description: &str, schema: &str, example: Value) -> Respon
     answer(description, schema, example).header("X-Cache-Coverage", coverage_header())
 }
 
-/// An answer without content yet.
+/// Builds a response with the `X-Request-Id` header and no content.
 pub(crate) fn plain(description: &str) -> ResponseBuilder {
     let request_id = header(Type::String, "The id of the request.");
     ResponseBuilder::new().description(description).header("X-Request-Id", request_id)
@@ -255,13 +256,13 @@ pub(crate) fn json_content(schema: &str, example: Value) -> Content {
     ContentBuilder::new().schema(Some(named(schema))).example(Some(example)).build()
 }
 
-/// A text that is no JSON, such as lines of it.
+/// Builds the content for a body that is not a single JSON value, such as NDJSON or HTML.
 pub(crate) fn text_content(description: &str, example: Option<Value>) -> Content {
     ContentBuilder::new().schema(Some(schema::text(description))).example(example).build()
 }
 
-/// A response that is text of a media type that client generators do not know. They drop such a response unless it has a form that they
-/// can read.
+/// Builds a response with a media type that client generators do not know. It also lists `text/plain`, because
+/// generators would otherwise drop the response.
 pub(crate) fn text_response(description: &str, media_type: &str, content: Content) -> ResponseBuilder {
     let fallback =
         format!("The same body, for clients that read it as plain text. Its Content-Type is always {media_type}.");

@@ -1,4 +1,4 @@
-//! The two pages. All they load is beside them; their policy forbids anything else.
+//! Serves the Swagger UI and Redoc pages, and the embedded files that they load.
 
 use axum::{body::Body, response::Response};
 use http::{
@@ -8,7 +8,7 @@ use http::{
 
 use super::assets::{REDOC_JS, SWAGGER_CSS, SWAGGER_JS};
 
-/// What the pages may load: their own files, and what their scripts make themselves.
+/// The content security policy, which allows only the pages' own files and the data that their scripts generate.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; \
     font-src 'self' data:; connect-src 'self'; worker-src 'self' blob:; base-uri 'none'; form-action 'none'; \
     frame-ancestors 'self'";
@@ -18,7 +18,7 @@ const DOCS_START: &str = include_str!("../../assets/docs.js");
 const REDOC_HTML: &str = include_str!("../../assets/redoc.html");
 const REDOC_START: &str = include_str!("../../assets/redoc.js");
 
-/// A page or a file that it loads, by its path.
+/// Returns the response for a documentation page or one of its files, or `None` for any other path.
 pub(crate) fn page(path: &str, headers: &HeaderMap) -> Option<Response> {
     Some(match path {
         "/docs" => html(DOCS_HTML),

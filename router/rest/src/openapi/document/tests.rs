@@ -50,7 +50,7 @@ fn every_reference_leads_somewhere() {
     walk(&document, &document);
 }
 
-/// Every content with a schema and an example, in requests, answers and shared answers.
+/// Collects every pair of a schema and an example that is nested in `value`.
 fn contents(value: &Value, found: &mut Vec<(Value, Value)>) {
     match value {
         Value::Object(members) => {
@@ -79,7 +79,8 @@ fn examples_fit_their_schemas_and_hold_no_unknown_field() {
     }
 }
 
-/// Why `value` does not fit; knows the keywords that tell structures apart, and takes fields beyond the schema's as faults.
+/// Returns the reason why `value` does not match `schema`, if any. It checks only structural keywords, and treats
+/// undeclared fields as errors.
 fn fault(schema: &Value, value: &Value, document: &Value) -> Option<String> {
     if let Some(at) = schema["$ref"].as_str() {
         return fault(document.pointer(at.trim_start_matches('#'))?, value, document);
@@ -89,7 +90,7 @@ fn fault(schema: &Value, value: &Value, document: &Value) -> Option<String> {
         return if faults.contains(&None) { None } else { Some(format!("none fits: {faults:?}")) };
     }
     if let Some(parts) = schema["allOf"].as_array() {
-        // The first part holds the fields; the others narrow them.
+        // The first part declares the fields, and the others only add constraints.
         return fault(&parts[0], value, document);
     }
     if schema["enum"].as_array().is_some_and(|words| !words.contains(value)) {

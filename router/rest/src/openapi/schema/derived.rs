@@ -1,4 +1,5 @@
-//! Schemas that types have by themselves, in the form of those that are built by hand.
+//! Normalises the schemas that utoipa derives from Rust types, so that they have the same form as the hand-written
+//! ones.
 
 use utoipa::{
     Number, ToSchema,
@@ -14,7 +15,7 @@ use utoipa::{
 use super::{AnySchema, all_of, any, any_of, coverage, list, object, success};
 use crate::rest::shape::is;
 
-/// The name and schema of a type, after those of the types that it refers to.
+/// Returns the named schemas of all types that `T` refers to, followed by the schema of `T` itself.
 pub(crate) fn of<T: ToSchema>() -> Vec<(String, AnySchema)> {
     let mut all = Vec::new();
     T::schemas(&mut all);
@@ -29,7 +30,7 @@ pub(crate) fn inline<T: ToSchema>() -> AnySchema {
     schema
 }
 
-/// What is answered where a type is told: `success` before it, and after it, for a fan-out, who contributed.
+/// Extends the schema of a response type with `success` and, if `is_covered`, with the coverage fields.
 pub(crate) fn answer(told: AnySchema, is_covered: bool) -> AnySchema {
     let RefOr::T(Schema::Object(told)) = told else { return told };
     let builder = object(told.description.as_deref().unwrap_or_default(), [success()]);
@@ -39,7 +40,8 @@ pub(crate) fn answer(told: AnySchema, is_covered: bool) -> AnySchema {
     covered.fold(builder, |builder, field| builder.property(field.name, field.schema).required(field.name)).into()
 }
 
-/// An object that must have one of its fields, those of `choosing` aside. Null counts as left out, so it is not enough.
+/// Extends an object's schema to require at least one field, not counting those in `choosing`. A field that is null or
+/// an empty list does not count.
 pub(crate) fn at_least_one(schema: AnySchema, description: &str, choosing: &[&str]) -> AnySchema {
     let RefOr::T(Schema::Object(object)) = &schema else { return schema };
     let fields = object.properties.iter().filter(|(name, _)| !choosing.contains(&name.as_str()));
@@ -64,19 +66,19 @@ fn not_null(kind: &SchemaType) -> ObjectBuilder {
     ObjectBuilder::new().schema_type(kind)
 }
 
-/// No other fields than those that it names are taken.
+/// Makes an object's schema reject unknown fields.
 pub(crate) fn close(schema: &mut AnySchema) {
     match schema {
         RefOr::T(Schema::Object(object)) => {
             object.additional_properties.get_or_insert_with(|| Box::new(AdditionalProperties::FreeForm(false)));
         }
-        // The first part names all fields; the others say which must be there.
+        // The first part declares all fields, and the others only state which are required.
         RefOr::T(Schema::AllOf(parts)) => parts.items.first_mut().into_iter().for_each(close),
         _ => {}
     }
 }
 
-/// Whether no other fields are taken.
+/// Returns whether an object's schema rejects unknown fields.
 pub(crate) fn is_closed(schema: &AnySchema) -> bool {
     matches!(schema, RefOr::T(Schema::Object(object))
         if matches!(object.additional_properties.as_deref(), Some(AdditionalProperties::FreeForm(false))))
@@ -98,7 +100,8 @@ fn tidy(schema: &mut AnySchema) {
     }
 }
 
-/// The library tells the fields of a type that is part of another one apart from those of the other, and so a field's own comment.
+/// Merges an `allOf` into one object. utoipa generates `allOf` for flattened fields, and for a field that has its own
+/// doc comment.
 fn merged(parts: &mut AllOf) -> Object {
     let mut whole = Object::with_type(Type::Object);
     for part in parts.items.drain(..) {
@@ -113,7 +116,8 @@ fn merged(parts: &mut AllOf) -> Object {
 
 fn tidy_object(object: &mut Object) {
     one_line(&mut object.description);
-    // Numbers of this API are counts and shares: none is negative, and none promises a width.
+    // The API's numbers are counts and percentages. All integers are therefore documented as 64-bit, and other numbers
+    // as non-negative.
     if is(&object.schema_type, &Type::Integer) {
         object.format = Some(SchemaFormat::KnownFormat(KnownFormat::Int64));
     }
@@ -121,14 +125,14 @@ fn tidy_object(object: &mut Object) {
         object.format = None;
         object.minimum.get_or_insert(Number::UInt(0));
     }
-    // The library writes its own zero as 0.0.
+    // utoipa writes the minimum of unsigned types as 0.0.
     if object.minimum == Some(Number::Float(0.0)) {
         object.minimum = Some(Number::UInt(0));
     }
     object.properties.values_mut().for_each(tidy);
 }
 
-/// The lines of a comment are broken for who reads the source.
+/// Joins the lines of a description, which come from a doc comment that was wrapped for the source code.
 fn one_line(description: &mut Option<String>) {
     if let Some(text) = description {
         *text = text.replace('\n', " ");

@@ -1,4 +1,4 @@
-//! Bodies of errors.
+//! The schemas of error bodies.
 
 use super::{Named, any, any_of, boolean, count, list, may, must, named, object, text, text_or_null, word};
 use utoipa::openapi::schema::{ObjectBuilder, Type};

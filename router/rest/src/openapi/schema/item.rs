@@ -1,4 +1,4 @@
-//! The small parts: keys, words, times to live, values, metadata, and the item that is made of them.
+//! The schemas of an item and its parts: keys, backends, strategies, TTLs, values and metadata.
 
 use ringhold_model::{
     config::{Backend, DataType, Strategy},
@@ -13,7 +13,7 @@ use super::{
 };
 use crate::rest::{Limits, OFFSET_MAX, PAGE_KEYS_DEFAULT, PAGE_KEYS_MAX, PATTERN_BYTES_MAX, shape};
 
-/// `*`, or entity tags with commas between them.
+/// Matches `*` or a comma-separated list of entity tags.
 const ENTITY_TAGS_REGEX: &str = r#"^(\*|(W/)?"[!#-~]*"( *, *(W/)?"[!#-~]*")*)$"#;
 
 pub(crate) fn add(all: &mut Named, limits: &Limits) {
@@ -40,7 +40,7 @@ const TIERS: &str = "With `write_through`, an item is written to a backend first
     was evicted. Items of the backend `memory` are written to CACHE_WRITE_STORE. With `write_behind`, a write is acknowledged once \
     it is in memory and in the journals, and reaches the backend later.";
 
-/// The key of an item.
+/// Returns the schema of a cache key.
 pub(crate) fn key(limits: &Limits) -> ObjectBuilder {
     text("A cache key: 1 to `maxLength` bytes of UTF-8 (CACHE_MAX_KEY_LENGTH), without control characters.")
         .min_length(Some(1))
@@ -56,7 +56,7 @@ pub(crate) fn pattern() -> ObjectBuilder {
         .examples(["user:*"])
 }
 
-/// A backend of this version.
+/// Returns the inline schema of a backend's name.
 pub(crate) fn backend_word() -> ObjectBuilder {
     word(BACKEND, backends())
 }
@@ -79,7 +79,7 @@ pub(crate) fn node_id() -> ObjectBuilder {
         .minimum(Some(1))
 }
 
-/// Any namespace but `default`.
+/// Returns the schema of any namespace name except `default`.
 pub(crate) fn removable_namespace() -> ObjectBuilder {
     namespace().pattern(Some("^(?!default$)[A-Za-z0-9._-]{1,64}$"))
 }
@@ -92,12 +92,13 @@ pub(crate) fn rows(max: u32, default: u32) -> ObjectBuilder {
     page_number().minimum(Some(1)).maximum(Some(max)).default(Some(json!(default)))
 }
 
-/// Keys to leave out.
+/// Returns the schema of a listing's `offset`, the number of keys to skip.
 pub(crate) fn offset() -> ObjectBuilder {
     page_number().minimum(Some(0)).maximum(Some(OFFSET_MAX))
 }
 
-/// Place in a walk. The format is ours: no other text than a `next_cursor` is accepted, and the empty one.
+/// Returns the schema of a cursor. It has a custom format, because only an empty string or an earlier `next_cursor` is
+/// valid.
 pub(crate) fn cursor() -> ObjectBuilder {
     text("The `next_cursor` of the previous page, or empty for the first page.")
         .format(Some(SchemaFormat::Custom("cursor".into())))
@@ -111,7 +112,7 @@ pub(crate) fn consistency() -> ObjectBuilder {
     word("", ["fresh", "strict"]).default(Some(json!("fresh")))
 }
 
-/// A list of entity tags, or `*` (RFC 9110, section 13.1).
+/// Returns the schema of `*` or a list of entity tags (RFC 9110, section 13.1).
 pub(crate) fn entity_tags() -> ObjectBuilder {
     text("Either `*` or a comma-separated list of entity tags, which are item versions in double quotes.")
         .format(Some(SchemaFormat::Custom("entity-tags".into())))
@@ -119,7 +120,7 @@ pub(crate) fn entity_tags() -> ObjectBuilder {
         .examples(["\"12-345\""])
 }
 
-/// A whole number of 64 bits, or null.
+/// Returns the schema of a nullable, signed 64-bit integer.
 pub(crate) fn integer_or_null(description: &str) -> ObjectBuilder {
     ObjectBuilder::new()
         .schema_type(or_null(Type::Integer))
@@ -137,14 +138,14 @@ pub(crate) fn tags(description: &str) -> utoipa::openapi::schema::ArrayBuilder {
     list(description, named("Tag")).max_items(Some(TAGS_MAX)).unique_items(true)
 }
 
-/// A field that chooses a backend; null is the default one.
+/// Returns the schema of a field that selects a backend, where null means the default one.
 pub(crate) fn backend_choice() -> ObjectBuilder {
     text("The backend. If null or omitted, the default backend is used.")
         .schema_type(or_null(Type::String))
         .enum_values(Some(words_and_null(backends())))
 }
 
-/// A field that chooses a strategy; null is the configured one.
+/// Returns the schema of a field that selects a strategy, where null means the configured one.
 pub(crate) fn strategy_choice() -> ObjectBuilder {
     text("The item's strategy. If null or omitted, the configured strategy is used.")
         .schema_type(or_null(Type::String))
@@ -180,7 +181,7 @@ fn metadata() -> AnySchema {
     .into()
 }
 
-/// The key of an item that there is.
+/// Returns the fields with which a response shows an item's key: `key`, and `key_base64` for a binary key.
 pub(crate) fn shown_key() -> [Field; 2] {
     let bytes = "The key in base64; present only for a binary key. `key` is then U+0010 followed by the \
         percent-encoded bytes, a form that every endpoint accepts.";
@@ -252,7 +253,7 @@ pub(crate) fn version() -> ObjectBuilder {
     .examples(["12-345"])
 }
 
-/// An item as import takes it.
+/// Returns the schema of an item in an import.
 pub(crate) fn import_item() -> ObjectBuilder {
     object(
         "An item in the format of an export. It needs at least `value`, and a `ttl` of null means no expiry here. An \
@@ -305,7 +306,7 @@ pub(crate) fn import_item() -> ObjectBuilder {
     )
 }
 
-/// Which answers are whole.
+/// Returns the field `found` with a fixed value, which distinguishes a hit's schema from a miss's.
 pub(crate) fn found(value: bool) -> super::Field {
     must("found", boolean("").enum_values(Some([value])))
 }

@@ -1,6 +1,7 @@
-//! Schemas of bodies and parameters: what is accepted and what is answered, to the letter.
+//! Builders for the JSON schemas of bodies and parameters.
 //!
-//! They are built by hand, so that bounds come from the limits in force and every rule that JSON Schema can say is said.
+//! Many schemas are written by hand, so that their bounds follow the router's limits and they state every rule that
+//! JSON Schema can express.
 
 pub(crate) mod derived;
 mod error;
@@ -32,7 +33,7 @@ pub(super) fn components(builder: ComponentsBuilder, mut all: Named, limits: &Li
     all.into_iter().fold(builder, |builder, (name, schema)| builder.schema(name, schema))
 }
 
-/// Schemas by name.
+/// A list of schemas with their component names.
 pub(crate) type Named = Vec<(&'static str, AnySchema)>;
 
 pub(crate) struct Field {
@@ -41,17 +42,17 @@ pub(crate) struct Field {
     schema: AnySchema,
 }
 
-/// A field that is always there.
+/// Returns a required field.
 pub(crate) fn must(name: &'static str, schema: impl Into<AnySchema>) -> Field {
     Field { name, is_required: true, schema: schema.into() }
 }
 
-/// A field that may be left out.
+/// Returns an optional field.
 pub(crate) fn may(name: &'static str, schema: impl Into<AnySchema>) -> Field {
     Field { name, is_required: false, schema: schema.into() }
 }
 
-/// An object with these fields and perhaps others.
+/// Returns the schema of an object with these fields. It allows additional fields.
 pub(crate) fn object(description: &str, fields: impl IntoIterator<Item = Field>) -> ObjectBuilder {
     let builder = ObjectBuilder::new().schema_type(Type::Object).description(some(description));
     fields.into_iter().fold(builder, |builder, field| {
@@ -60,7 +61,7 @@ pub(crate) fn object(description: &str, fields: impl IntoIterator<Item = Field>)
     })
 }
 
-/// An object whose members all have one schema.
+/// Returns the schema of an object with arbitrary names, whose values all match `values`.
 pub(crate) fn map(description: &str, values: impl Into<AnySchema>) -> ObjectBuilder {
     object(description, []).additional_properties(Some(AdditionalProperties::RefOr(values.into())))
 }
@@ -81,17 +82,17 @@ pub(crate) fn text_or_null(description: &str) -> ObjectBuilder {
     text(description).schema_type(or_null(Type::String))
 }
 
-/// One of these words.
+/// Returns the schema of a string enum with these values.
 pub(crate) fn word(description: &str, words: impl IntoIterator<Item = &'static str>) -> ObjectBuilder {
     text(description).enum_values(Some(words))
 }
 
-/// A time in UTC.
+/// Returns the schema of an RFC 3339 timestamp.
 pub(crate) fn time(description: &str) -> ObjectBuilder {
     text(description).format(Some(SchemaFormat::KnownFormat(KnownFormat::DateTime)))
 }
 
-/// A count: a whole number from 0.
+/// Returns the schema of a non-negative integer.
 pub(crate) fn count(description: &str) -> ObjectBuilder {
     ObjectBuilder::new()
         .schema_type(Type::Integer)
@@ -108,7 +109,7 @@ pub(crate) fn boolean(description: &str) -> ObjectBuilder {
     ObjectBuilder::new().schema_type(Type::Boolean).description(some(description))
 }
 
-/// Always true, or always false.
+/// Returns the schema of a boolean that is always `value`.
 pub(crate) fn fixed(value: bool, description: &str) -> ObjectBuilder {
     boolean(description).enum_values(Some([Value::Bool(value)]))
 }
@@ -121,7 +122,7 @@ pub(crate) fn message() -> Field {
     must("message", text("A human-readable message; its wording may change."))
 }
 
-/// `coverage` and `complete`, which every fan-out carries.
+/// Returns the fields `coverage` and `complete`, which the response of every fan-out has.
 fn coverage() -> [Field; 2] {
     [
         must("coverage", named("Coverage")),
@@ -157,7 +158,7 @@ pub(crate) fn named_or_null(name: &str) -> AnySchema {
     any_of("", [named(name), Object::with_type(Type::Null).into()])
 }
 
-/// What fits at least one of these.
+/// Returns a schema that accepts any value matching at least one of `schemas`.
 pub(crate) fn any_of(description: &str, schemas: impl IntoIterator<Item = AnySchema>) -> AnySchema {
     let builder = AnyOfBuilder::new().description(some(description));
     schemas.into_iter().fold(builder, AnyOfBuilder::item).into()
