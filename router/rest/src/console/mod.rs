@@ -1,9 +1,9 @@
-//! The console: pages for people who look after a cache, in their browser. It only makes the API's calls, with what its visitor signs in
-//! with.
+//! The web console for operators. It uses only the public API, with the credential that its user signs in with.
 //!
-//! The modules beside this file are served as one script. Its path holds the hash of all files, so that browsers may keep it, and so that
-//! a page of another release never gets half of this one; `start.js`, which is in the page, waits while an upgrade is under way. The page's
-//! policy allows nothing from elsewhere, and no text that becomes a script.
+//! The JavaScript modules beside this file are served as one script. The script's path contains a hash of all files, so
+//! browsers may cache it forever and never mix the files of two releases. `start.js` is inlined in the page, and waits
+//! for the right script during a rolling upgrade. The content security policy forbids external resources and turning
+//! strings into code.
 
 use std::{io::Write, sync::LazyLock};
 
@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::openapi::Asset;
 
-/// They are one script in the end, so no name may be there twice outside of functions.
+/// The JavaScript modules. They are concatenated into one script, so their top-level names must be unique.
 const MODULES: [&str; 29] = [
     include_str!("text.js"),
     include_str!("dom.js"),
@@ -51,7 +51,7 @@ const MODULES: [&str; 29] = [
     include_str!("shortcuts.js"),
     include_str!("main.js"),
 ];
-/// The colours and controls, the frame, the shared building blocks, and the screens.
+/// The style sheet: colours and controls, the page frame, shared widgets, and the individual screens.
 const STYLE: &str = concat!(
     include_str!("console.css"),
     include_str!("frame.css"),
@@ -62,20 +62,20 @@ const STYLE: &str = concat!(
 const START: &str = include_str!("start.js");
 const PAGE: &str = include_str!("console.html");
 
-/// `START` stands for the hash of `start.js`.
+/// The content security policy. `START` is replaced by the hash of `start.js`.
 const POLICY: &str = "default-src 'none'; script-src 'self' 'sha256-START'; style-src 'self'; img-src 'self' data:; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
 
-/// What browsers may keep of files whose path changes with them, and of others.
+/// The `Cache-Control` values for files with a hash in their path, and for the page itself.
 const KEPT: &str = "public, max-age=31536000, immutable";
 const ASKED_FOR: &str = "no-cache";
 
 static FILES: LazyLock<Files> = LazyLock::new(Files::new);
 
-/// All files, compressed.
+/// The console's files, compressed with gzip.
 struct Files {
-    /// Where the script and the style are.
+    /// The path segment of the script and the style sheet, which is a hash of all files.
     folder: String,
     policy: HeaderValue,
     page: Vec<u8>,
@@ -95,7 +95,7 @@ impl Files {
     }
 }
 
-/// The page or a file that it loads, by its path.
+/// Returns the response for the console's page, script or style sheet, or `None` for any other path.
 pub(crate) fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
     let files = &*FILES;
     let (script, style) = ("text/javascript; charset=utf-8", "text/css; charset=utf-8");
@@ -121,7 +121,7 @@ pub(crate) fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
     Some(response)
 }
 
-/// The modules as one: what they import from each other is beside them then.
+/// Concatenates the modules into one script, and removes their `import` statements and `export` keywords.
 fn joined() -> String {
     let (mut script, mut is_import) = (String::new(), false);
     for line in MODULES.iter().flat_map(|module| module.lines()) {
@@ -137,7 +137,7 @@ fn joined() -> String {
 
 fn compressed(text: &str) -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
-    // Nothing that is written to memory fails.
+    // Writing to a `Vec` cannot fail.
     let _ = encoder.write_all(text.as_bytes());
     encoder.finish().unwrap_or_default()
 }
@@ -148,7 +148,7 @@ mod tests {
 
     use super::*;
 
-    /// Most bytes that a browser loads to show the console.
+    /// The size budget of the whole console, in compressed bytes.
     const BYTES_MAX: usize = 100 * 1000;
 
     #[test]
