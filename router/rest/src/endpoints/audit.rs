@@ -96,7 +96,7 @@ struct Change {
 }
 
 impl Log {
-    /// A page of at most `limit` entries.
+    /// Builds the response for one page. Only a page with `limit` entries gets a cursor.
     fn new(log: &AuditReply, limit: u32) -> Success<Self> {
         let is_full = log.entries.len() >= limit as usize;
         let next_cursor = log.entries.last().filter(|_| is_full).map(|entry| entry.index.to_string());
@@ -148,7 +148,7 @@ async fn list(api: Arc<ApiState>, ask: Ask<Nothing, Page>) -> Result<Success<Log
             ApiError::invalid(FieldFault::new("value_error", &["query", "cursor"], msg).with_text(text))
         })?,
     };
-    // Another router may have been told something a moment ago.
+    // An action may have been committed through another router a moment ago.
     api.catch_up(CallKind::Read, deadline).await?;
     let log = api.cache.audit(before, limit, deadline).await;
     let log = log.map_err(|failure| api.error(&failure, CallKind::Read))?;

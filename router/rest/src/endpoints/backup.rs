@@ -104,7 +104,7 @@ fn backends() -> ArrayBuilder {
     schema::list("", schema::backend())
 }
 
-/// The schema of 32 bytes in base64.
+/// Returns the schema of 32 bytes in base64.
 pub(super) fn bytes_32() -> ObjectBuilder {
     schema::text("32 bytes in base64.").pattern(Some(BYTES_32))
 }
@@ -134,7 +134,8 @@ async fn unwrap(api: Arc<ApiState>, ask: Ask<Unwrap>) -> Result<Success<Unwrappe
     Ok(Success(Unwrapped { data_key: STANDARD.encode(key) }))
 }
 
-/// The nodes' own messages for a missing encryption key speak of items, so `missing` replaces them.
+/// Converts a failure to wrap or unwrap a key. The nodes' message for a missing encryption key refers to items, so
+/// `missing` replaces it.
 fn key_error(api: &ApiState, failure: &Failure, missing: &str) -> ApiError {
     match failure.reason {
         Reason::Refused(Fault::Unsupported(_) | Fault::Unreadable(_)) => {

@@ -35,10 +35,11 @@ use crate::{
     rest::{ApiError, CallKind, FieldFault, render::splice},
 };
 
-/// The header with which a client resumes.
+/// The header with which a client resumes an event stream.
 pub(crate) const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 const EVENT_STREAM: &str = "text/event-stream";
-/// The longest silence of a stream. It keeps proxies from closing it, and lets clients notice a dead router.
+/// The interval of heartbeats on an idle stream. They keep proxies from closing the stream, and let clients detect a
+/// dead router.
 const HEARTBEAT_PERIOD: Duration = Duration::from_secs(3);
 
 const EXAMPLE: &str = "event: ready\nid: 8cGv2gUJAQEDBA\ndata: {}\n\nevent: set\nid: 8cGv2gUJAQEDBQ\n\
@@ -78,7 +79,7 @@ struct EventsParams {
     backend: Option<Backend>,
 }
 
-/// The events that a client wants and may see.
+/// Selects the events that a client has asked for and is permitted to see.
 struct Filter {
     caller: Caller,
     pattern: Option<Pattern>,
@@ -120,7 +121,7 @@ async fn events(api: Arc<ApiState>, ask: Ask<Nothing, EventsParams>) -> Result<R
     }
     let id = headers.get(LAST_EVENT_ID).filter(|id| !id.is_empty());
     let mut listener = api.cache.changes(namespace, id.map(|id| Position::from_text(id.to_str().unwrap_or_default())));
-    // The first notice is awaited before the head leaves, so that a cluster out of reach is a clear error.
+    // Wait for the first notice before sending the headers, so that an unreachable cluster results in a 503.
     let first = timeout(deadline.remaining(), listener.next()).await;
     let first = first.map_err(|_| {
         ApiError::unavailable("Change events need all primaries, and one cannot be reached", CallKind::Read)
@@ -129,7 +130,7 @@ async fn events(api: Arc<ApiState>, ask: Ask<Nothing, EventsParams>) -> Result<R
     let first = events.render(&first);
     let rest = stream::unfold(events, async |mut events| Some((events.next_chunk().await?, events)));
     let chunks = stream::iter([first]).chain(rest).map(|chunk| Ok::<_, Infallible>(Bytes::from(chunk)));
-    // nginx would otherwise collect events until its buffer is full.
+    // This header keeps nginx from buffering the events.
     let headers = [(CONTENT_TYPE, EVENT_STREAM), (HeaderName::from_static("x-accel-buffering"), "no")];
     Ok((headers, Body::from_stream(chunks)).into_response())
 }
@@ -141,7 +142,8 @@ struct EventStream {
 }
 
 impl EventStream {
-    /// The next events, or a heartbeat. `None` when the router is about to stop, so that the client resumes at another one.
+    /// Waits for the next events or heartbeat. Returns `None` when the router is shutting down, so that the client
+    /// resumes at another router.
     async fn next_chunk(&mut self) -> Option<Vec<u8>> {
         let heartbeat_at = Instant::now() + HEARTBEAT_PERIOD;
         while Instant::now() < heartbeat_at && !self.api.shared.is_leaving() {
@@ -164,7 +166,7 @@ impl EventStream {
             Notice::Ready => self.signal("ready"),
             Notice::Events(batch) => self.changes(batch),
             Notice::Reset(cause) => {
-                // The empty id makes the client forget its position.
+                // The empty id makes the client discard its `Last-Event-ID`.
                 let mut out = Vec::new();
                 splice::string(&mut out, "event: reset\nid:\ndata: {\"reason\":", cause.as_str());
                 splice::raw(&mut out, "}\n\n");
@@ -173,7 +175,7 @@ impl EventStream {
         }
     }
 
-    /// An event that carries nothing but the position.
+    /// Renders an event that has no data, only the current position as its id.
     fn signal(&self, name: &str) -> Vec<u8> {
         let mut out = Vec::new();
         write_head(&mut out, name, self.listener.position());

@@ -28,7 +28,7 @@ use crate::{
     rest::{ApiError, render::time},
 };
 
-/// Longest wait for the nodes: health is asked often and must answer soon.
+/// The timeout for the nodes' statistics. It is short, because `/health` is polled often and must respond quickly.
 const HEALTH_WAIT: Duration = Duration::from_millis(1_000);
 
 pub(super) fn calls() -> [Call; 4] {
@@ -115,13 +115,13 @@ impl Health {
     }
 }
 
-/// The process serves.
+/// Handles `/livez`, which succeeds whenever the process responds.
 async fn live(api: Arc<ApiState>, _: Ask) -> Result<Plain<Health>, ApiError> {
     Ok(Plain(Health::now(&api, State::Healthy)))
 }
 
-/// 200 when requests can be served: the cluster is in sight, with a leader and owners for all ranges, and the router was not
-/// told to stop.
+/// Handles `/readyz`. Returns 200 if the router has a view, a leader is known, all ranges have primaries, and the
+/// router is not shutting down.
 async fn ready(api: Arc<ApiState>, ask: Ask<Nothing, ItemRequest>) -> Result<(StatusCode, Plain<Health>), ApiError> {
     let checks = checks(&api);
     let (status, state) = match checks.iter().all(|check| check.ok) {
@@ -132,7 +132,8 @@ async fn ready(api: Arc<ApiState>, ask: Ask<Nothing, ItemRequest>) -> Result<(St
     Ok((status, Plain(Health { checks, ..Health::now(&api, state) })))
 }
 
-/// The cluster as this router sees it. Always 200: the status is in the body, for people and dashboards.
+/// Handles `/health`, a report for people and dashboards. The status code is always 200, and the verdict is in the
+/// body.
 async fn health(api: Arc<ApiState>, _: Ask) -> Result<Response, ApiError> {
     let mut checks = checks(&api);
     let nodes = api.cache.node_stats(None, Deadline::after(HEALTH_WAIT)).await;
@@ -184,7 +185,7 @@ fn checks(api: &ApiState) -> Vec<Check> {
     ]
 }
 
-/// Explains why the router has no state of a cluster.
+/// Explains why the router has no view of the cluster yet.
 fn without_state(api: &ApiState) -> String {
     match api.shared.view.node_troubles() {
         troubles if troubles.is_empty() => "no node has responded yet; are the nodes running?".to_owned(),
@@ -192,7 +193,7 @@ fn without_state(api: &ApiState) -> String {
     }
 }
 
-/// One check a backend that any node has: what is wrong with it, and where.
+/// Returns one check for each configured backend, listing the nodes that report an error for it.
 fn backends(nodes: &[(NodeId, Option<NodeStats>)]) -> Vec<Check> {
     let states = || {
         let told = nodes.iter().filter_map(|(node, stats)| Some((node, stats.as_ref()?)));

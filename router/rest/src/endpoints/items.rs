@@ -17,17 +17,17 @@ use crate::{
     rest::{self, ApiError, CallKind},
 };
 
-/// Room for a small answer without its key.
+/// The initial buffer capacity for a small response, in bytes, not counting the key.
 pub(super) const ANSWER_BYTES: usize = 256;
-/// Room for an item without key, value and metadata.
+/// The initial buffer capacity for an item's JSON, in bytes, not counting the key, value and metadata.
 pub(super) const ITEM_BYTES: usize = 448;
-/// The error statuses of conditional endpoints without a body, of `set`, and of batches.
+/// The documented error statuses of conditional endpoints without a body, of `set`, and of batches.
 pub(super) const GUARDED: &[u16] = &[412, 422, 500, 503, 504];
 pub(super) const SET: &[u16] = &[400, 408, 4091, 412, 413, 415, 422, 500, 503, 504, 507];
 pub(super) const BATCH: &[u16] = &[400, 408, 413, 415, 422, 500, 503, 504];
 pub(super) const STORED: &str = "Every in-sync replica has the item.";
 
-/// A definition by route, scope and call.
+/// Starts the definition of an item endpoint from its method, route, required scope and variant.
 macro_rules! item_call {
     ($method:ident $path:literal, $scope:ident, $call:ident) => {
         Draft::of_items(Method::$method, $path, Permission::Granted(Scope::$scope, Reach::Keys), ItemCall::$call)
@@ -39,7 +39,7 @@ pub(super) fn switch() -> ObjectBuilder {
     schema::boolean("").default(Some(json!(false)))
 }
 
-/// The key that stands in a path after its route. If it is not the caller's, nothing else of the request is looked at.
+/// Decodes the key that follows `route` in `path`, and checks that the caller may access it.
 pub(super) fn path_key<'p>(
     api: &ApiState,
     caller: &Caller,
@@ -51,7 +51,7 @@ pub(super) fn path_key<'p>(
     Ok(key)
 }
 
-/// Maps the requested consistency to the replicas that may answer.
+/// Maps the requested consistency to the replicas that may serve the read.
 pub(super) fn reads(consistency: Consistency) -> Reads {
     match consistency {
         Consistency::Fresh => Reads::Fresh,
@@ -60,8 +60,8 @@ pub(super) fn reads(consistency: Consistency) -> Reads {
 }
 
 impl ApiState {
-    /// Does one write, under the conditions in the request's headers too. `answer` makes the response of its success, and is told where
-    /// the item is.
+    /// Performs one write, adding the conditions from the request's headers. `answer` builds the response from a
+    /// successful outcome and the item's backend.
     pub(super) async fn write(
         &self,
         (caller, parsed, deadline): (&Caller, &ParsedHeaders, Deadline),
@@ -82,7 +82,7 @@ impl ApiState {
         self.to_api_error(self.cache.one(call, &op, answer).await, CallKind::Write)?
     }
 
-    /// The error for an outcome that is not one of the call's successes.
+    /// Returns the error for an outcome that the endpoint does not treat as a success.
     pub(super) fn unexpected<I>(&self, outcome: Option<wire::Outcome<I, Failure>>, kind: CallKind) -> ApiError {
         match outcome {
             Some(wire::Outcome::Failed(failure)) => self.error(&failure, kind),

@@ -33,10 +33,10 @@ mod write_behind;
 
 use crate::{api::call::Call, openapi::schema::Named, rest::Limits};
 
-/// Every endpoint except the pages. The metrics count each under its own route.
+/// Returns the definitions of all endpoints except the pages. Their routes are the labels of the request metrics.
 pub(crate) fn calls(limits: &Limits) -> impl Iterator<Item = Call> {
     let groups: [Vec<Call>; _] = [
-        // The most frequent ones come first: routes are looked up in this order.
+        // The busiest endpoints come first, because routes are looked up in this order.
         vec![
             get::route::get(limits),
             set::route::set(),
@@ -75,7 +75,7 @@ pub(crate) fn calls(limits: &Limits) -> impl Iterator<Item = Call> {
     groups.into_iter().flatten()
 }
 
-/// The schemas of the bodies that are parsed and written by hand.
+/// Returns the schemas of the bodies that are parsed and written by hand.
 pub(crate) fn schemas(limits: &Limits) -> Named {
     let mut all = Named::new();
     get::schemas::add(&mut all);

@@ -86,7 +86,7 @@ struct Quota {
     reserved_items: Option<u64>,
 }
 
-/// Tells an explicit null, which removes a reservation, from a missing field, which keeps it.
+/// Distinguishes an explicit null, which removes a reservation, from a missing field, which keeps it.
 fn null_as_zero<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<u64>, D::Error> {
     Ok(Some(Option::deserialize(deserializer)?.unwrap_or(0)))
 }
@@ -137,7 +137,7 @@ impl Quota {
         reserved_items: None,
     };
 
-    /// The quota and the reservation of a namespace, as responses show them.
+    /// Returns a namespace's quota and reservation in the form that responses show.
     fn of(state: &ClusterState, id: NamespaceId) -> Self {
         let quota = state.namespaces.get(&id).map(|namespace| namespace.quota).unwrap_or_default();
         Self::new(quota, state.reservations.get(&id).copied().unwrap_or_default())
@@ -155,7 +155,8 @@ impl Quota {
         }
     }
 
-    /// The command that sets this quota. A request that reserves nothing also works while the cluster is being upgraded.
+    /// Returns the command that sets this quota. If nothing is reserved, it picks a command that clusters below feature
+    /// level 3 accept.
     fn command(self, namespace: NamespaceId, level: FeatureLevel) -> Command {
         let Self { reserved_memory, reserved_items, .. } = self;
         let changes = |figure: Option<u64>| figure.is_some_and(|figure| figure != 0 || level >= FeatureLevel::V3);
@@ -209,7 +210,7 @@ impl QuotaSet {
 
 async fn list(api: Arc<ApiState>, ask: Ask) -> Result<Covered<Namespaces>, ApiError> {
     let deadline = ask.deadline;
-    // Another router may have made or removed one a moment ago.
+    // Another router may have created or removed a namespace a moment ago.
     api.catch_up(CallKind::Read, deadline).await?;
     let nodes = api.cache.node_stats(None, deadline).await;
     let coverage = shown(&contributed(api.cache.contributors(&nodes))?);
@@ -230,7 +231,7 @@ async fn list(api: Arc<ApiState>, ask: Ask) -> Result<Covered<Namespaces>, ApiEr
     Ok(Covered(Namespaces::new(rows.collect()), coverage))
 }
 
-/// Removes a namespace with all it holds. 200 only when every range let go of it.
+/// Removes a namespace and all its items. Returns 200 only if every range has confirmed the removal.
 async fn remove(api: Arc<ApiState>, ask: Ask) -> Result<Success<Removed>, ApiError> {
     let deadline = ask.deadline;
     let name = rest::namespace::from_path(ask.segment())?;
@@ -238,7 +239,7 @@ async fn remove(api: Arc<ApiState>, ask: Ask) -> Result<Success<Removed>, ApiErr
         let detail = "The namespace `default` cannot be removed; clear it instead";
         return Err(ApiError::invalid(FieldFault::new("value_error", &["path", "namespace"], detail)));
     }
-    // Another router may have made it a moment ago, or removed one of that name.
+    // Another router may have created or removed a namespace of this name a moment ago.
     api.catch_up(CallKind::Write, deadline).await?;
     let Some(namespace) = api.shared.view.load().namespace(&name) else {
         return Ok(Removed::told(&name, false));
@@ -249,7 +250,8 @@ async fn remove(api: Arc<ApiState>, ask: Ask) -> Result<Success<Removed>, ApiErr
     Ok(Removed::told(&name, true))
 }
 
-/// Sets what a namespace may spend; it is made if it is not there. Answers once every node that serves acts by it.
+/// Sets a namespace's quota, creating the namespace if necessary. Responds once every serving node has applied the
+/// quota.
 async fn set_quota(api: Arc<ApiState>, ask: Ask<Quota>) -> Result<Covered<QuotaSet>, ApiError> {
     let deadline = ask.deadline;
     let name = rest::namespace::from_path(ask.segment())?;

@@ -1,4 +1,5 @@
-//! Sets a namespace's `notify-keyspace-events` without a Redis connection, as `ringhold restore` has to.
+//! The endpoint that sets a namespace's `notify-keyspace-events`. `ringhold restore` needs it, because it has no Redis
+//! connection.
 
 use std::sync::Arc;
 

@@ -25,7 +25,8 @@ use crate::{
 };
 
 const LETTERS: &str = "/api/cache/write-behind/dead-letters";
-/// Not every node did it.
+/// The documented errors of replaying or deleting dead letters. 5030 is the 503 for a change that did not reach every
+/// node.
 const CHANGE_ERRORS: &[u16] = &[422, 500, 5030, 504];
 
 pub(super) fn calls() -> [Call; 4] {

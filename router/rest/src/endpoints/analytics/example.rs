@@ -1,4 +1,4 @@
-//! Examples of the analytics.
+//! Sample data for the analytics examples in the OpenAPI document.
 
 use ringhold_model::{
     NamespaceId,
@@ -45,7 +45,7 @@ pub(super) fn usage() -> Usage {
     }
 }
 
-/// Sixty minutes make no better example than two.
+/// Returns only the last two minutes of the hour, to keep the example short.
 pub(super) fn minutes(usage: &Usage) -> Vec<UseInMinute> {
     let ends = usage.minutes.iter().map(|counted| MinuteEnd {
         minute: counted.minute,

@@ -75,7 +75,9 @@ impl UseInMinute {
     }
 }
 
-/// The last hour, the present minute last; the clock of a node may be a little ahead. `ends` are those of all nodes, in any order.
+/// Returns one entry for each minute of the last hour, oldest first. The hour ends with the latest minute that the
+/// router or any node has seen, because a node's clock may be slightly ahead. `ends` holds the end-of-minute samples of
+/// all nodes, in any order.
 pub(super) fn hour(counted: &[Minute], ends: &[MinuteEnd], ranges_total: u64, now_ms: u64) -> Vec<UseInMinute> {
     let told = counted.iter().map(|known| known.minute).chain(ends.iter().map(|end| end.minute));
     let present = told.max().unwrap_or_default().max(now_ms / 60_000);

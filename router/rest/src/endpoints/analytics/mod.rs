@@ -113,14 +113,14 @@ struct Rows {
     limit: u32,
 }
 
-/// How figures of nodes become one.
+/// A description, for each field of a response, of how the nodes' values were merged.
 type Merging = BTreeMap<&'static str, &'static str>;
 
 fn merging() -> ObjectBuilder {
     schema::map("For each field, how the values of the individual nodes were combined.", schema::text(""))
 }
 
-/// `part` of `whole` in percent; 0 of nothing.
+/// Returns `part` as a percentage of `whole`, or 0 if `whole` is 0.
 fn percent(part: u64, whole: u64) -> f64 {
     if whole == 0 { 0.0 } else { part as f64 * 100.0 / whole as f64 }
 }
@@ -140,7 +140,8 @@ async fn access_patterns(
     let backend = api.backend(ask.query.backend, ask.deadline, CallKind::Read).await?;
     let namespace = api.namespace(&ask.head.headers, ask.deadline, CallKind::Read).await?.unwrap_or(NO_NAMESPACE);
     let request = AnalyticsRequest { namespace, backend, hot_keys_max: 0 };
-    // Read first: a minute that begins after the nodes have responded would have no figures.
+    // Read the clock before asking the nodes, because a minute that starts after they have responded would have no
+    // data.
     let now_ms = wall_ms();
     let history = api.cache.history(&request, ask.deadline);
     let (used, ends) = join(usage_of(&api, &ask, namespace, backend, 0), history).await;

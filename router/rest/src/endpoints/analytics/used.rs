@@ -288,7 +288,7 @@ impl BackendsResponse {
 }
 
 impl BackendUse {
-    /// What a backend holds (`space`) and did, merged.
+    /// Builds a backend's entry from its contents (`space`) and its activity (`usage`), both summed over the nodes.
     pub(super) fn new(is_default: bool, space: &SpaceStats, usage: &Usage) -> Self {
         let executed = usage.operations.iter().map(|operation| operation.count).sum();
         Self {

@@ -1,6 +1,7 @@
 //! The endpoints that create, list, rotate, revoke and restore API keys.
 //!
-//! Keys can be changed only while authentication is on. Otherwise anybody could create a key that stays valid after it is turned on.
+//! Keys can be changed only while authentication is on. Otherwise any client could create a key that stays valid after
+//! authentication is turned on.
 
 mod restore;
 
@@ -91,9 +92,9 @@ const MADE: &str = "The API key was created; its secret is not shown again";
 const ROTATED: &str =
     "The API key has a new secret, which is not shown again; the old one stays valid until the overlap ends";
 const EXAMPLE_ID: KeyId = KeyId(0x5d1f_0c3a_9b7e_4286);
-/// How long the old text of a rotated key stays good when the call does not say, in seconds.
+/// The default number of seconds for which the old secret stays valid after a rotation.
 const OVERLAP_DEFAULT: u64 = 3_600;
-/// Most scopes, namespaces and patterns of a key.
+/// The maximum length of each of an API key's lists: scopes, namespaces and patterns.
 const BOUNDS_MAX: usize = ringhold_model::cluster::ACCESS_BOUNDS_MAX;
 
 /// The name, permissions and limits of a new API key.
@@ -195,7 +196,8 @@ fn wanted_scopes() -> ArrayBuilder {
     scopes().description(Some(about)).min_items(Some(1)).max_items(Some(BOUNDS_MAX))
 }
 
-/// An empty list is refused: it would read as "none" and mean "all".
+/// Returns the schema of a list that restricts an API key. An empty list is rejected, because it looks like "none" but
+/// would mean "all".
 fn bounds(about: &str, item: ObjectBuilder) -> ArrayBuilder {
     schema::list(about, item).schema_type(schema::or_null(Type::Array)).min_items(Some(1)).max_items(Some(BOUNDS_MAX))
 }
@@ -210,7 +212,7 @@ fn wanted_patterns() -> ArrayBuilder {
     bounds(about, schema::pattern().max_length(Some(256)))
 }
 
-/// The names of a key's scopes.
+/// Returns the names of the granted scopes.
 pub(super) fn scope_words(scopes: Scopes) -> Vec<&'static str> {
     let all = [("read", scopes.read), ("write", scopes.write), ("admin", scopes.admin)];
     all.into_iter().filter(|(_, has)| *has).map(|(word, _)| word).collect()
@@ -261,7 +263,7 @@ impl Revoked {
     }
 }
 
-/// Makes a key. Its text is in the answer and nowhere else.
+/// Creates an API key. The secret appears only in the response; the cluster stores its hash.
 async fn create(api: Arc<ApiState>, ask: Ask<NewKey>) -> Result<Success<KeyTold>, ApiError> {
     check_on(&api)?;
     let (now_ms, wanted) = (wall_ms(), &ask.body);
@@ -274,7 +276,7 @@ async fn create(api: Arc<ApiState>, ask: Ask<NewKey>) -> Result<Success<KeyTold>
         expires_at_ms: wanted.expires_in.map(|seconds| now_ms + seconds * 1_000),
         ..AccessKey::default()
     };
-    // What is left is about fields together.
+    // The schema has validated each field, so only errors in their combination remain.
     let together = |fault: String| FieldFault::new("value_error", &["body", "scopes"], rest::capital(&fault));
     key.check().map_err(|fault| ApiError::invalid(together(fault)))?;
     let id = cache::new_id().ok_or_else(no_randomness)?;
@@ -336,10 +338,10 @@ fn is_unknown(failure: &Failure) -> bool {
     matches!(&failure.reason, Reason::Refused(Fault::Rejected(Rejection::Access(AccessRejection::Unknown))))
 }
 
-/// The key as it is now; the view is as new as the change.
+/// Builds the response that reveals a new secret. The router's view already includes the change.
 fn told(api: &ApiState, id: KeyId, api_key: String, message: &'static str) -> Result<Success<KeyTold>, ApiError> {
     let state = &api.shared.view.load_full().state;
-    // Another call may have ended it already.
+    // Another request may already have revoked the key.
     let key = state.keys.get(&id).ok_or_else(|| ApiError::UnknownKey(cache::id_text(id)))?;
     Ok(Success(KeyTold { message, api_key, key: ApiKey::new(id, key, state.key_limits.get(&id).copied()) }))
 }

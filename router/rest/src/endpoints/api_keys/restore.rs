@@ -1,4 +1,4 @@
-//! `PUT /api/keys/{id}`: brings back an API key from a backup, which knows only the hashes of its secrets.
+//! `PUT /api/keys/{id}`: restores an API key from a backup, which contains only the hashes of its secrets.
 
 use std::sync::Arc;
 

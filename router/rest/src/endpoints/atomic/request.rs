@@ -1,4 +1,4 @@
-//! Bodies of incr and touch. Both may be empty: every field has a default.
+//! Parses the bodies of `incr` and `touch`. Both may be empty, because every field has a default.
 
 use std::borrow::Cow;
 
@@ -24,42 +24,42 @@ use crate::{
 
 const INCR_NAMES: [&str; 6] = ["by", "initial", "ttl", "backend", "strategy", "metadata"];
 const TOUCH_NAMES: [&str; 2] = ["ttl", "backend"];
-/// The names that `incr` accepts.
+/// The parameter and field names that `incr` accepts.
 pub const INCR: Names<'static> = Names::lenient(&[], &INCR_NAMES);
-/// The names that `touch` accepts.
+/// The parameter and field names that `touch` accepts.
 pub const TOUCH: Names<'static> = Names::lenient(&[], &TOUCH_NAMES);
 const BODY: Location<'static> = Location::BODY;
 
-/// A valid incr request.
+/// A validated `incr` request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct IncrRequest<'a> {
     /// The amount to add.
     pub by: i64,
     /// The value to start from if the item does not exist.
     pub initial: i64,
-    /// Of an item that is made.
+    /// The TTL, used only if the item is created.
     pub ttl: Ttl,
-    /// `None`: the default backend.
+    /// The backend, or `None` for the default one.
     pub backend: Option<Backend>,
-    /// Of an item that is made; `None`: the config's.
+    /// The strategy, used only if the item is created. `None` selects the configured strategy.
     pub strategy: Option<Strategy>,
-    /// Of an item that is made: compact text of an object; `None`: null.
+    /// The metadata as compact JSON, used only if the item is created. `None` stands for null.
     pub metadata: Option<Cow<'a, [u8]>>,
-    /// The tags in the metadata, distinct.
+    /// The tags in the metadata, without duplicates.
     pub tags: Vec<Cow<'a, str>>,
 }
 
-/// A valid touch request.
+/// A validated `touch` request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TouchRequest {
-    /// How long the item lives from now on.
+    /// The new TTL, counted from now.
     pub ttl: Ttl,
-    /// `None`: the default backend.
+    /// The backend, or `None` for the default one.
     pub backend: Option<Backend>,
 }
 
 impl IncrRequest<'_> {
-    /// The record to make where none is.
+    /// Returns the record to create if the item does not exist.
     pub fn record(&self) -> NewRecord<'_> {
         NewRecord {
             metadata: self.metadata.as_deref(),
@@ -71,13 +71,13 @@ impl IncrRequest<'_> {
     }
 }
 
-/// Reads the body of an incr call.
+/// Parses the body of an `incr` request.
 pub fn incr<'a>(bytes: &'a [u8], limits: &Limits) -> Result<IncrRequest<'a>, ApiError> {
     let (fields, mut faults) = body::object(body::given(bytes), &INCR_NAMES, &INCR)?;
     incr_fields(fields, &BODY, limits, &mut faults).filter(|_| faults.is_empty()).ok_or(ApiError::Invalid(faults))
 }
 
-/// Reads the raw fields of an increment, and appends what is wrong with them to `faults`.
+/// Parses the raw fields of an increment, and appends any validation errors to `faults`.
 pub(crate) fn incr_fields<'a>(
     [by, initial, ttl, backend, strategy, metadata]: [Option<&'a str>; 6],
     location: &Location<'_>,
@@ -94,7 +94,7 @@ pub(crate) fn incr_fields<'a>(
     Some(IncrRequest { by: by?, initial: initial?, ttl: ttl?, backend: backend?, strategy: strategy?, metadata, tags })
 }
 
-/// Reads the body of a touch call.
+/// Parses the body of a `touch` request.
 pub fn touch(bytes: &[u8], limits: &Limits) -> Result<TouchRequest, ApiError> {
     let ([ttl, backend], mut faults) = body::object(body::given(bytes), &TOUCH_NAMES, &TOUCH)?;
     let ttl = kept(ttl.map_or(Ok(Ttl::Default), |raw| value::ttl(raw, &BODY, limits)), &mut faults);

@@ -10,7 +10,7 @@ use crate::{
     rest::render::splice::{number, raw, string, ttl, version},
 };
 
-/// Answer of getset: that of set, and the item that was there.
+/// Writes the response of `getset`: the fields of a `set` response, and the previous item.
 pub fn swapped(out: &mut Vec<u8>, key: &str, stored: &Stored, previous: Option<&ItemRef<'_>>) {
     raw(out, "{\"success\":true,\"found\":");
     raw(out, if previous.is_some() { "true" } else { "false" });
@@ -26,17 +26,17 @@ pub fn swapped(out: &mut Vec<u8>, key: &str, stored: &Stored, previous: Option<&
 /// The result of a successful increment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Counted {
-    /// The sum.
+    /// The value after the increment.
     pub value: i64,
-    /// Its version.
+    /// The item's new version.
     pub version: Version,
-    /// How many copies hold it.
+    /// The number of replicas that hold the write, including the primary.
     pub copies: u8,
-    /// Milliseconds that remain; `None`: it does not expire.
+    /// The remaining TTL in milliseconds, or `None` if the item never expires.
     pub ttl_ms: Option<u64>,
 }
 
-/// Answer of incr.
+/// Writes the response of `incr`.
 pub fn counted(out: &mut Vec<u8>, key: &str, counted: &Counted) {
     string(out, "{\"success\":true,\"key\":", key);
     raw(out, ",\"value\":");
@@ -47,7 +47,7 @@ pub fn counted(out: &mut Vec<u8>, key: &str, counted: &Counted) {
     out.push(b'}');
 }
 
-/// Answer of touch when there is an item: its version and the time that it has.
+/// Writes the response of `touch` for an existing item, with its new TTL and version.
 pub fn touched(out: &mut Vec<u8>, key: &str, item: Version, ttl_ms: Option<u64>) {
     string(out, "{\"success\":true,\"found\":true,\"message\":\"Touched\",\"key\":", key);
     ttl(out, ",\"ttl\":", ttl_ms);

@@ -29,7 +29,7 @@ use crate::{
     rest::{self, ApiError, CallKind},
 };
 
-/// Stores a list of items.
+/// Handles `set-batch`.
 pub(crate) async fn set_batch(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<Reply, ApiError> {
     rest::set::ITEM.check_query(request.query)?;
     let body = api.declared_body(&request.parsed.body, request.body).await?;
@@ -40,7 +40,7 @@ pub(crate) async fn set_batch(api: &ApiState, caller: &Caller, request: ItemRequ
     store(api, caller, request.parsed.namespace()?, &items).await
 }
 
-/// Stores items in the namespace of this name, and tells what became of each.
+/// Stores `items` in `namespace`, and builds a response with the result of each item.
 pub(super) async fn store(
     api: &ApiState,
     caller: &Caller,
@@ -64,7 +64,7 @@ pub(super) async fn store(
     Ok(Reply::covered(coverage, writer.finish().into_writes(&coverage)))
 }
 
-/// Reads a list of keys.
+/// Handles `get-batch`.
 pub(crate) async fn get_batch(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<Reply, ApiError> {
     let deadline = request.deadline(api);
     let query = api.read_query(request.query).await?;
@@ -96,7 +96,7 @@ pub(crate) async fn get_batch(api: &ApiState, caller: &Caller, request: ItemRequ
     Ok(Reply::covered(coverage, writer.finish().into_reads(&coverage)))
 }
 
-/// Removes a list of keys.
+/// Handles `delete-batch`.
 pub(crate) async fn delete_batch(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<Reply, ApiError> {
     let deadline = request.deadline(api);
     let backend = rest::query::backend_of(request.query, &rest::query::DELETE)?.backend;
@@ -116,7 +116,7 @@ pub(crate) async fn delete_batch(api: &ApiState, caller: &Caller, request: ItemR
     Ok(Reply::covered(coverage, writer.finish().into_deletes(&coverage)))
 }
 
-/// The answer to a batch, on its way: in the order of the items, with the faults of those that are none.
+/// Writes the results of a batch in request order, inserting the errors of invalid items at their positions.
 struct BatchWriter<'b, T> {
     items: &'b [Result<T, ItemFault<'b>>],
     next: usize,
@@ -128,10 +128,12 @@ impl<'b, T: AsRef<str>> BatchWriter<'b, T> {
         Self { items, next: 0, results: Results::new(items.len()) }
     }
 
-    /// The item whose result comes next.
+    /// Returns the item at index `at`, whose result is written next. First writes the errors of any invalid items
+    /// before it.
     fn item(&mut self, at: usize) -> Option<&'b T> {
         if self.next == 0 {
-            // The body has left the processor's caches while the nodes worked. In one loop the waits for its keys overlap.
+            // Prefetch the keys, which have left the CPU caches while the nodes worked. In one tight loop, the cache
+            // misses overlap.
             let ends = self.items.iter().flatten().filter_map(|item| item.as_ref().as_bytes().last());
             std::hint::black_box(ends.fold(0, |all, byte| all ^ byte));
         }
@@ -162,7 +164,7 @@ impl Operation for rest::set::SetRequest<'_> {
     }
 }
 
-/// Keys with which the same is to be done.
+/// The keys of a batch, which all get the same action.
 struct Keys<'k> {
     keys: &'k [KeyItem<'k>],
     backend: Option<Backend>,

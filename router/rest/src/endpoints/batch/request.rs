@@ -1,4 +1,4 @@
-//! Bodies with many items. Each item is read alone: one that does not validate never fails its neighbours.
+//! Parses the bodies of batches. Each item is validated separately, so an invalid item never fails the others.
 
 use std::borrow::Cow;
 
@@ -10,17 +10,17 @@ use crate::{
     rest::{body, fault::ApiError, field::Location, key, limits::Limits, set, tags::Metadata, value, word},
 };
 
-/// An item that is to be stored, or why it cannot be.
+/// An item to store, or its validation error.
 pub type SetItem<'a> = Result<SetRequest<'a>, ItemFault<'a>>;
-/// A key that is to be read, or why it cannot be.
+/// A key to read or delete, or its validation error.
 pub type KeyItem<'a> = Result<Cow<'a, str>, ItemFault<'a>>;
 
-/// Reads the body of set-batch: a list of set requests.
+/// Parses the body of `set-batch`, which is a list of `set` requests.
 pub fn parse_set<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<SetItem<'a>>, ApiError> {
     items(bytes, limits, |reader, n| set::read_item(reader, &Location::item(n), limits))
 }
 
-/// Reads the body of get-batch: a list of keys.
+/// Parses the body of `get-batch` or `delete-batch`, which is a list of keys.
 pub fn parse_get<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<KeyItem<'a>>, ApiError> {
     items(bytes, limits, |reader, n| {
         let (location, raw) = (Location::item(n), reader.value()?.raw);
@@ -33,7 +33,7 @@ pub fn parse_get<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<KeyItem<'a>
     })
 }
 
-/// Reads the body of warm: an object of keys and values. Repeated keys are served in order.
+/// Parses the body of `warm`, which is an object of keys and values. Repeated keys are kept, in order.
 pub fn parse_warm<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<SetItem<'a>>, ApiError> {
     let text = body::text(bytes)?;
     let (members, total) = json::members(text, limits.batch_items)
@@ -47,7 +47,7 @@ pub fn parse_warm<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<SetItem<'a
     Ok(members.into_iter().map(|(name, value)| warm_item(name, value, limits)).collect())
 }
 
-/// A value as it is, by its key.
+/// Builds a `set` request with default settings from a raw JSON key and its value.
 pub(crate) fn warm_item<'a>(name: &'a str, value: json::Value<'a>, limits: &Limits) -> SetItem<'a> {
     let key = word::string(name, &Location::BODY, &[])
         .map_err(|fault| ItemFault { key: None, error: ApiError::invalid(fault) })?;

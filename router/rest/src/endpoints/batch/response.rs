@@ -16,32 +16,34 @@ use crate::{
     },
 };
 
-/// Room for what stands before the results: its counts are known only after them.
+/// The bytes reserved at the start of the buffer for the summary, whose counts are known only after all results are
+/// written.
 const HEAD_BYTES: usize = 320;
-/// Room for a result without its key, value and metadata: of one that was stored or has nothing to show, and of an item.
+/// The estimated bytes of a result without an item, and of one with an item. Keys, values and metadata are not
+/// included.
 const RESULT_BYTES: usize = 256;
 const ITEM_BYTES: usize = 416;
-/// Most bytes that are reserved by what the first result takes.
+/// The maximum number of bytes to preallocate by extrapolating from the first result.
 const RESERVE_MAX: usize = 1024 * 1024;
 
-/// The results of a batch, written as they come.
+/// The response of a batch, written one result at a time.
 #[derive(Debug)]
 pub struct Results {
     out: Vec<u8>,
     expected: usize,
-    /// How many there are, and of them those that were stored or found, and those that failed.
+    /// The numbers of results so far: all of them, those that were stored, found or deleted, and those that failed.
     total: usize,
     successful: usize,
     failed: usize,
 }
 
 impl Results {
-    /// None yet, of so many.
+    /// Starts a response for `expected` results.
     pub fn new(expected: usize) -> Self {
         Self { out: vec![b' '; HEAD_BYTES], expected, total: 0, successful: 0, failed: 0 }
     }
 
-    /// An item was stored.
+    /// Appends the result of an item that was stored.
     pub fn stored(&mut self, key: &str, outcome: &Stored) {
         self.begin(Some(key), RESULT_BYTES, ",\"success\":true,\"result\":");
         self.successful += 1;
@@ -49,7 +51,8 @@ impl Results {
         self.out.push(b'}');
     }
 
-    /// An item was found. `at`: where, and what the wall clock says.
+    /// Appends the result of an item that was found. `at` holds its backend and the time of the read, in Unix
+    /// milliseconds.
     pub fn hit(&mut self, key: &str, item: &ItemRef<'_>, at: (Backend, u64), loader: Loader) {
         let bytes = ITEM_BYTES + item.value.len() + item.metadata.map_or(0, <[u8]>::len);
         self.begin(Some(key), bytes, ",\"success\":true,\"result\":");
@@ -58,14 +61,14 @@ impl Results {
         self.out.push(b'}');
     }
 
-    /// There is no such item.
+    /// Appends the result of a key that was not found.
     pub fn miss(&mut self, key: &str, loader: Loader) {
         self.begin(Some(key), RESULT_BYTES, ",\"success\":true,\"result\":");
         miss(&mut self.out, key, loader);
         self.out.push(b'}');
     }
 
-    /// An item was removed, or there was none.
+    /// Appends the result of a delete. `found` is whether the item existed.
     pub fn deleted(&mut self, key: &str, found: bool) {
         self.begin(Some(key), RESULT_BYTES, ",\"success\":true,\"result\":");
         self.successful += usize::from(found);
@@ -73,7 +76,8 @@ impl Results {
         self.out.push(b'}');
     }
 
-    /// Nothing was stored or found, or nobody knows. `key`: `None` where the item had none.
+    /// Appends the error of an item that failed or whose outcome is unknown. `key` is `None` if the item had no usable
+    /// key.
     pub fn failed(&mut self, key: Option<&str>, error: &ApiError) {
         self.begin(key, RESULT_BYTES, ",\"success\":false,\"error\":");
         self.failed += 1;
@@ -81,7 +85,7 @@ impl Results {
         self.out.push(b'}');
     }
 
-    /// The answer of set-batch and of warm.
+    /// Finishes the response of `set-batch` or `warm`.
     pub fn into_writes(self, coverage: &Coverage) -> Bytes {
         let (total, successful) = (self.total as u64, self.successful as u64);
         let mut head = Vec::with_capacity(HEAD_BYTES);
@@ -93,12 +97,12 @@ impl Results {
         self.finish(head, coverage)
     }
 
-    /// The answer of get-batch.
+    /// Finishes the response of `get-batch`.
     pub fn into_reads(self, coverage: &Coverage) -> Bytes {
         self.into_keys(("Found", "found"), coverage)
     }
 
-    /// The answer of delete-batch.
+    /// Finishes the response of `delete-batch`.
     pub fn into_deletes(self, coverage: &Coverage) -> Bytes {
         self.into_keys(("Deleted", "deleted"), coverage)
     }
@@ -117,7 +121,7 @@ impl Results {
 
     fn begin(&mut self, key: Option<&str>, bytes: usize, then: &str) {
         if self.total == 0 {
-            // The others will be about as long.
+            // Assume that the other results are about as long as the first.
             let each = bytes + 2 * key.map_or(0, str::len);
             self.out.reserve((each * self.expected).min(RESERVE_MAX));
         }
@@ -131,7 +135,7 @@ impl Results {
         self.out.push(b']');
         coverage.write_members(&mut self.out);
         self.out.push(b'}');
-        // Six numbers of at most 20 digits fit into the room, and the words between them.
+        // The summary always fits, because `HEAD_BYTES` covers its text and six numbers of 20 digits.
         let start = HEAD_BYTES - head.len();
         self.out[start..HEAD_BYTES].copy_from_slice(&head);
         Bytes::from(self.out).slice(start..)

@@ -43,7 +43,7 @@ fn keys(limits: &Limits, description: &str) -> AnySchema {
     list(description, item).max_items(Some(limits.batch_items)).into()
 }
 
-/// The results of a batch: each succeeded with a result or failed with an error.
+/// Returns the schema of a batch's results, each of which has either a `result` or an `error`.
 fn results(result: &str) -> AnySchema {
     let item_key = || must("key", text_or_null("The item's key. Null if the request gave no usable key for it."));
     let good = object("", [item_key(), must("success", fixed(true, "")), must("result", named(result))]);

@@ -1,4 +1,5 @@
-//! The endpoints that delete items by pattern, by tag or all at once. They return 200 only if every range has done so.
+//! The endpoints that delete items by pattern, by tag or all at once. They return 200 only if every range has confirmed
+//! the deletion.
 
 pub(super) mod preview;
 
@@ -156,7 +157,8 @@ async fn invalidate(api: Arc<ApiState>, ask: Ask<Outdated>) -> Result<Covered<In
     let namespace = api.namespace(&ask.head.headers, deadline, CallKind::Write).await?;
     let mut all = api.cache.nothing_removed();
     let words: Vec<&str> = tags.iter().map(String::as_str).collect();
-    // Without a backend all of the namespace is meant. Each removal waits for a round trip to the slowest replica, so they run together.
+    // Without a `backend` field, all backends are invalidated. The removals run concurrently, because each waits for a
+    // round trip to the slowest replica.
     let backends = Backend::ALL.iter().filter(|backend| named.is_none_or(|named| named == **backend));
     let filters =
         backends.filter_map(|&backend| Some(Filter { namespace: namespace?, backend, pattern: pattern.as_deref() }));
@@ -181,13 +183,13 @@ async fn invalidate(api: Arc<ApiState>, ask: Ask<Outdated>) -> Result<Covered<In
     Ok(Covered(Invalidated { message, deleted_count, tags, pattern }, coverage))
 }
 
-/// Refuses what would remove nothing: something was to be named.
+/// Rejects an invalidation that has neither tags nor a pattern.
 pub(super) fn named_something(ask: &Ask<Outdated>) -> Result<(), ApiError> {
     let is_empty = ask.body.tags.as_ref().is_none_or(Vec::is_empty) && ask.body.pattern.is_none();
     if is_empty { Err(ask.invalid_body("Give `tags`, `pattern` or both")) } else { Ok(()) }
 }
 
-/// Refuses to call done what not every range did.
+/// Returns the coverage of a bulk deletion, or a 503 `incomplete` error unless every range has confirmed it.
 pub(super) fn complete(removed: &Removed) -> Result<rest::Coverage, ApiError> {
     let (coverage, deleted_count) = (shown(&removed.coverage), removed.count);
     if removed.is_done && coverage.is_complete() {

@@ -22,7 +22,7 @@ use crate::{
     rest::{ApiError, CallKind},
 };
 
-/// Keys that are shown.
+/// The maximum number of keys that a preview lists.
 const KEYS_MAX: usize = 20;
 
 pub(in crate::endpoints) fn calls() -> [Call; 2] {
@@ -98,7 +98,8 @@ async fn invalidate(api: Arc<ApiState>, ask: Ask<Outdated>) -> Result<Covered<Pr
     Ok(found.told())
 }
 
-/// Backends that hold something of a namespace: nodes refuse to look into others that they do not have.
+/// Returns `memory` and the backends that hold items of the namespace. Others are skipped, because nodes reject a scan
+/// of a backend that is not configured.
 async fn in_use(api: &ApiState, namespace: NamespaceId, deadline: Deadline) -> BTreeSet<Backend> {
     let nodes = api.cache.node_stats(Some(namespace), deadline).await;
     let spaces = nodes.iter().filter_map(|(_, stats)| stats.as_ref()).flat_map(|stats| &stats.spaces);
@@ -117,7 +118,8 @@ impl Found {
         Self { preview: Preview { count: 0, keys: Vec::new() }, coverage: api.whole() }
     }
 
-    /// Adds what matches the filter's pattern or carries one of `tags`; without either, all there is.
+    /// Adds the items that match the filter's pattern or have one of `tags`. With neither a pattern nor tags, all items
+    /// match.
     async fn add(
         &mut self,
         api: &ApiState,

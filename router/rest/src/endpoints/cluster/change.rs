@@ -17,7 +17,7 @@ use crate::{
     rest::{ApiError, FieldFault, shape::NODE_ID},
 };
 
-/// Most nodes that one change may name in each of its fields.
+/// The maximum number of nodes in each field of a change.
 const NODES_MAX: usize = 1_000;
 
 /// A change to the cluster. All fields are optional. With an empty object, `apply` only resumes paused moves.
@@ -36,7 +36,8 @@ pub(super) struct Change {
 }
 
 impl Change {
-    /// The commands that make it, in the order in which they are to be proposed. A removal is never forced.
+    /// Returns the commands that implement the change, in the order in which to propose them. Node removals are never
+    /// forced.
     pub(super) fn commands(&self) -> Result<Vec<Command>, ApiError> {
         let (drain, remove) = (self.drain.iter().flatten(), self.remove.iter().flatten());
         if let Some(both) = drain.clone().find(|node| remove.clone().any(|other| other == *node)) {
@@ -95,7 +96,7 @@ mod tests {
         Shape::of::<Change>().body::<Change>(body.as_bytes(), &Names::strict(&[], &["drain"]))?.commands()
     }
 
-    /// The faults of a body, as `type at.path`.
+    /// Returns the validation errors of a body, each formatted as `type at.path`.
     fn faults(body: &str) -> Vec<String> {
         let Err(ApiError::Invalid(faults)) = read(body) else { panic!("{body} is not refused with 422") };
         let step = |step: &Step| match step {

@@ -1,4 +1,5 @@
-//! Examples of the operator's bodies: a fourth node has joined a cluster of three and is being filled.
+//! Sample data for the cluster examples in the OpenAPI document: a fourth node has joined a cluster of three and is
+//! being filled.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +37,7 @@ fn node(id: u64) -> Node {
     }
 }
 
-/// Eight ranges; the fourth node is being filled with one, and is to have more.
+/// Returns a cluster with eight ranges. Node 4 is being filled with one of them, and the plan assigns it more.
 fn state() -> ClusterState {
     let member = |id| Member { node: NodeId(id), membership: MembershipId(12) };
     let range = |at: u64| {
@@ -139,7 +140,7 @@ pub(super) fn node_changed() -> Covered<NodeChangeResponse> {
 
 pub(super) fn safe_to_stop() -> Covered<SafeToStopResponse> {
     let mut reports = reports();
-    // Another node is about to stop, so what both hold would be lost.
+    // Node 2 is shutting down too, so the ranges that only nodes 1 and 2 hold would be lost.
     reports.nodes.entry(NodeId(2)).or_default().lease =
         Some(NodeLease { node: NodeId(2), is_held: true, since_ms: 80, is_stopping: true });
     Covered(safety(&state(), &status(), &reports, NodeId(1)), COVERAGE)

@@ -12,7 +12,8 @@ use crate::api::state::ApiState;
 
 const NODES_WAIT: Duration = Duration::from_millis(1_000);
 
-/// Asks every node for its figures and fills, and the leader for the leases; tells who answered.
+/// Asks every node for its statistics, fills and release, and the leader for the leases. Also returns which nodes
+/// responded.
 pub(super) async fn gather(api: &ApiState) -> (NodeReports, Coverage) {
     let deadline = Deadline::after(NODES_WAIT);
     let cache = &api.cache;

@@ -18,9 +18,10 @@ use ringhold_router_core::cache::{Permission, Reach, Scope};
 use self::change::Change;
 use crate::api::call::Call;
 
-/// Of calls that only look.
+/// The permission for the read-only cluster endpoints.
 const LOOK: Permission = Permission::Granted(Scope::Read, Reach::Cluster);
-/// Errors of a change, which may name nodes that are not there, or that cannot be spared.
+/// The documented errors of a cluster change. 4040 is the 404 for an unknown node, and 4093 the 409 for a change that
+/// the cluster's state does not allow.
 const CHANGE_ERRORS: &[u16] = &[400, 4040, 408, 4093, 413, 415, 422, 500, 503, 504];
 
 pub(super) fn calls() -> impl Iterator<Item = Call> {

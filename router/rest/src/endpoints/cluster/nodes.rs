@@ -1,4 +1,4 @@
-//! Changes of one node, and whether it may be stopped.
+//! The endpoints that change a node's weight, drain or remove it, and check whether it is safe to stop.
 
 use std::sync::Arc;
 
@@ -41,7 +41,6 @@ pub(super) fn calls() -> [Call; 4] {
     let safe =
         "It is safe if no range loses its last replica or falls below `min_in_sync`, and the voters keep a majority.";
     let (tag, changed, id) = ("operations", "The node, and the data that has to move.", "The id of the node.");
-    // Such as `example`.
     let node = |example: u64| schema::node_id().examples([example]);
     [
         Draft::new(Method::PATCH, "/api/cluster/nodes/{id}", ADMIN, weigh)
@@ -157,7 +156,7 @@ async fn safe_to_stop(api: Arc<ApiState>, ask: Ask) -> Result<Covered<SafeToStop
     Ok(Covered(safety, shown(&coverage)))
 }
 
-/// Proposes a change of the node that the path names, and tells what has to move for it.
+/// Proposes a change to the node in the path, and responds with the moves that the change causes.
 async fn change<B, Q>(
     api: &ApiState,
     ask: &Ask<B, Q>,
@@ -180,7 +179,7 @@ fn node_in(segment: &str) -> Result<NodeId, ApiError> {
     let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     match text.parse() {
         Ok(id) if is_number => Ok(NodeId(id)),
-        // Digits that do not fit name no node either.
+        // A number that overflows is a well-formed id that no node has.
         _ if is_number => Err(ApiError::UnknownNode(text.into_owned())),
         _ => {
             let msg = "Input should be a valid integer, unable to parse string as an integer";
@@ -189,7 +188,7 @@ fn node_in(segment: &str) -> Result<NodeId, ApiError> {
     }
 }
 
-/// Refuses ids that no member has, those of nodes that are gone among them.
+/// Returns a 404 error unless `node` is a member of the cluster. Removed nodes are not members.
 fn check_member(api: &ApiState, node: NodeId) -> Result<(), ApiError> {
     let is_member = api.shared.view.load().state.nodes.get(&node).is_some_and(|node| node.state != NodeState::Gone);
     if is_member { Ok(()) } else { Err(ApiError::UnknownNode(node.to_string())) }

@@ -66,7 +66,8 @@ pub(super) fn calls() -> [Call; 5] {
 
 const MOVES_ERRORS: &[u16] = &[4093, 422, 500, 503, 504];
 
-/// The effect of commands, computed from the state before them, because the moves may finish before anybody looks.
+/// The predicted effect of some commands. It is computed before they are proposed, because afterwards the moves may
+/// already have finished.
 pub(super) struct Forecast {
     pub(super) plan: Plan,
     /// The state right after the commands.
@@ -74,17 +75,17 @@ pub(super) struct Forecast {
     pub(super) coverage: Coverage,
 }
 
-/// The layout from which it is told what has to move.
+/// The layout that a forecast compares with the new plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Layout {
-    /// As it is, for who only asks.
+    /// The current layout, for previews.
     Present,
-    /// As the commands leave it: without the copies of nodes that they remove.
+    /// The layout right after the commands, without the replicas on the nodes that they remove.
     Changed,
 }
 
 impl Forecast {
-    /// A node's membership after the commands.
+    /// Returns a node's membership state after the commands.
     pub(super) fn membership(&self, node: NodeId) -> &'static str {
         let state = self.then.nodes.get(&node).map_or(NodeState::Gone, |node| node.state);
         response::state_word(state, false)
@@ -97,7 +98,7 @@ impl Forecast {
 
 type Answer = Result<Covered<PlanResponse>, ApiError>;
 
-/// Shows the moves that a change would cause, or without a change those that remain. Changes nothing.
+/// Shows the moves that a change would cause, or the remaining moves if the change is empty. Nothing is applied.
 async fn plan(api: Arc<ApiState>, ask: Ask<Change>) -> Answer {
     let commands = ask.body.commands()?;
     api.catch_up(CallKind::Read, ask.deadline).await?;
@@ -112,7 +113,7 @@ async fn plan(api: Arc<ApiState>, ask: Ask<Change>) -> Answer {
     forecast.answer(message)
 }
 
-/// Makes a change, and tells what has to move for it. Without a change: resumes what was paused.
+/// Applies a change, and responds with the moves that it causes. An empty change resumes paused moves.
 async fn apply(api: Arc<ApiState>, ask: Ask<Change>) -> Answer {
     match ask.body.commands()? {
         commands if commands.is_empty() => make(&api, &ask, vec![paused(false)], RESUMED).await,
@@ -139,8 +140,9 @@ fn paused(moves_paused: bool) -> Command {
     Command::PatchSettings { patch: SettingsPatch { moves_paused: Some(moves_paused), ..SettingsPatch::default() } }
 }
 
-/// Proposes the commands one after the other, when all of them would be taken, and tells what has to move for them. Another
-/// operator's change may still come between them; then those before the refused one stay made.
+/// Checks that all commands would be accepted, proposes them one by one, and responds with the moves that they cause.
+///
+/// This is not atomic. If a concurrent change causes one command to be rejected, the earlier ones stay applied.
 async fn make<B>(api: &ApiState, ask: &Ask<B>, commands: Vec<Command>, message: &str) -> Answer {
     let kind = CallKind::Write;
     api.catch_up(kind, ask.deadline).await?;
@@ -160,7 +162,7 @@ pub(super) async fn forecast(
 ) -> Result<Forecast, ApiError> {
     let (reports, coverage) = gather(api).await;
     let view = api.shared.view.load_full();
-    // Placing the ranges of a large cluster takes long enough to hold up the other requests of this worker.
+    // Placing the ranges of a large cluster is slow enough to block this worker's other requests.
     let computed = tokio::task::spawn_blocking(move || {
         let then = view.state.preview(&commands)?;
         let from = if layout == Layout::Present { &view.state } else { &then };
@@ -173,7 +175,8 @@ pub(super) async fn forecast(
     computed.map_err(refused)
 }
 
-/// Leaves out the silent nodes that are gone in the state `then`. Nobody expects a response from a node that is being removed.
+/// Removes from `coverage` the unresponsive nodes that are gone in the state `then`, because a node that is being
+/// removed is not expected to respond.
 fn without_removed(mut coverage: cache::Coverage, now: &ClusterState, then: &ClusterState) -> cache::Coverage {
     let is_removed = |id: &NodeId| then.nodes.get(id).is_none_or(|node| node.state == NodeState::Gone);
     let (removed, missing): (BTreeSet<_>, _) = coverage.missing.into_iter().partition(is_removed);

@@ -54,7 +54,7 @@ struct ClusterSettingsPatch {
     reset_after_s: Option<u32>,
 }
 
-/// Changes the settings that are given, and answers once every node that serves acts by them.
+/// Changes the given settings, and responds once every serving node has applied them.
 async fn patch(
     api: Arc<ApiState>,
     ask: Ask<ClusterSettingsPatch>,

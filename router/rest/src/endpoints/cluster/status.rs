@@ -49,7 +49,7 @@ async fn cluster(api: Arc<ApiState>, ask: Ask) -> Result<Covered<ClusterResponse
     Ok(Covered(ClusterResponse::new(&view, transfers), shown(&coverage)))
 }
 
-/// The replicated state as it is now, to begin a cluster with.
+/// Returns the current replicated state, from which a new cluster can be restored.
 async fn backup(api: Arc<ApiState>, ask: Ask) -> Result<Success<BackupResponse>, ApiError> {
     api.catch_up(CallKind::Read, ask.deadline).await?;
     let state = &api.shared.view.load_full().state;

@@ -32,7 +32,7 @@ use crate::{
     rest::{self, ApiError, CallKind, FieldFault, Limits, render},
 };
 
-/// Largest `max_memory` and `max_items`: what every JSON reader still takes exactly (2^53 - 1).
+/// The maximum of `max_memory` and `max_items`: 2^53 - 1, the largest integer that every JSON parser reads exactly.
 const LIMIT_MAX: u64 = 9_007_199_254_740_991;
 
 pub(super) fn calls(limits: &Limits) -> [Call; 3] {
@@ -127,7 +127,7 @@ impl ToSchema for Change {
     }
 }
 
-/// The fields that both requests accept. None of them may be null.
+/// Returns the schemas of the fields that both `POST` and `PATCH` accept. None of them may be null.
 fn fields(has_defaults: bool) -> [Field; 9] {
     let base = CacheConfig::default();
     let default = |value: Value| has_defaults.then_some(value);
@@ -188,7 +188,7 @@ impl Fields {
 }
 
 async fn read(api: Arc<ApiState>, ask: Ask<Nothing, OfBackend>) -> Result<Success<ConfigResponse>, ApiError> {
-    // Another router may have changed it a moment ago.
+    // Another router may have changed the configuration a moment ago.
     api.catch_up(CallKind::Read, ask.deadline).await?;
     let namespace = api.namespace(&ask.head.headers, ask.deadline, CallKind::Read).await?;
     let view = api.shared.view.load_full();
@@ -229,7 +229,7 @@ async fn patch(api: Arc<ApiState>, ask: Ask<Change, OfBackend>) -> Result<Covere
     change(&api, ask.audited(command), deadline).await
 }
 
-/// The namespace of the request as it is now, made if it is not there.
+/// Looks up the request's namespace in an up-to-date view, and creates it if necessary.
 async fn namespace_of_now(api: &ApiState, headers: &HeaderMap, deadline: Deadline) -> Result<NamespaceId, ApiError> {
     api.to_api_error(api.cache.present_namespace(namespace_name(headers)?, deadline).await, CallKind::Write)
 }
@@ -246,7 +246,7 @@ pub(super) async fn is_configured(
     }
 }
 
-/// Answers once every node that serves acts by the change.
+/// Proposes a configuration change, and responds once every serving node has applied it.
 async fn change(
     api: &ApiState,
     command: Command,

@@ -54,12 +54,12 @@ pub struct ConfigChangeResponse {
     version: u64,
 }
 
-/// Answer of reading the configuration. `version` counts its changes (0: never changed).
+/// Builds the response to reading the configuration. `version` is 0 if the configuration was never changed.
 pub fn config(config: &CacheConfig, default_backend: Backend, version: u64) -> ConfigResponse {
     ConfigResponse { config: config.into(), default_backend: default_backend.as_str(), version }
 }
 
-/// Answer of changing it, once every serving node applied it.
+/// Builds the response to a configuration change that every serving node has applied.
 pub fn config_changed(config: &CacheConfig, default_backend: Backend, version: u64) -> ConfigChangeResponse {
     let message = "The configuration is in force on every serving node";
     ConfigChangeResponse { message, config: config.into(), default_backend: default_backend.as_str(), version }

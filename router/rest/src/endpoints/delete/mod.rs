@@ -13,10 +13,10 @@ use crate::{
     rest::{self, ApiError, query::DELETE},
 };
 
-/// Path of a removal, before the key.
+/// The part of the path that precedes the key.
 const DELETE_PATH: &str = "/api/cache/delete/";
 
-/// Removes one item.
+/// Handles `delete`.
 pub(crate) async fn delete(api: &ApiState, caller: &Caller, mut request: ItemRequest<'_>) -> Result<Reply, ApiError> {
     let deadline = request.deadline(api);
     request.check_no_body(api, &DELETE).await?;

@@ -2,7 +2,7 @@
 
 use crate::{json::write_string, rest::render::splice::raw};
 
-/// Answer of delete.
+/// Writes the response of `delete`. `found` is whether the item existed.
 pub fn deleted(out: &mut Vec<u8>, key: &str, found: bool) {
     raw(
         out,

@@ -1,7 +1,8 @@
-//! Streams all matching items, page by page in hash order.
+//! `GET /api/cache/export`: streams all matching items, page by page in hash order.
 //!
-//! Memory use is constant, because the next page is fetched only when the client has read the last one. The coverage comes at the end. If
-//! a page cannot be fetched, the connection is broken off, so that a partial export never looks complete.
+//! Memory use is constant, because the next page is fetched only when the client has read the previous one. The
+//! coverage comes at the end. If a page cannot be fetched, the connection is aborted, so that a partial export never
+//! looks complete.
 
 pub(crate) mod response;
 pub(super) mod schemas;
@@ -64,7 +65,7 @@ pub(super) fn calls() -> [Call; 1] {
 const TAIL: Tail = Tail { items: 1, exported_at_ms: NOW_MS, coverage: COVERAGE };
 const SOURCE: Source = Source { backend: Backend::Memory, strategy: ITEM.strategy, now_ms: NOW_MS };
 
-/// An example of an export in its JSON form.
+/// Returns an example of an export in the JSON format.
 pub(super) fn document() -> Value {
     body(|out| {
         response::json_head(out, "default", NOW_MS);
@@ -73,7 +74,7 @@ pub(super) fn document() -> Value {
     })
 }
 
-/// Items one a line, as they are exported and imported.
+/// Returns the OpenAPI content for an export in NDJSON, with an example.
 fn lines(description: &str) -> Content {
     let mut out = Vec::new();
     response::ndjson_entry(&mut out, KEY, &ITEM, SOURCE);
@@ -100,7 +101,7 @@ struct Export {
     api: Arc<ApiState>,
     format: Format,
     namespace_name: String,
-    /// `None`: nobody has written to the namespace yet.
+    /// The namespace, or `None` if it does not exist yet.
     namespace: Option<NamespaceId>,
     backend: Backend,
     pattern: Option<String>,
@@ -135,7 +136,7 @@ async fn export(api: Arc<ApiState>, ask: Ask<Nothing, ExportParams>) -> Result<R
         Format::Json => ("application/json", "attachment; filename=\"cache-export.json\""),
         Format::Ndjson => ("application/x-ndjson", "attachment; filename=\"cache-export.ndjson\""),
     };
-    // The first page is fetched before the head leaves, so that a cluster out of reach is a clear error.
+    // Fetch the first page before sending the headers, so that an unreachable cluster results in an error status.
     let first = export.next().await.map_err(|failure| api.error(&failure, CallKind::Read))?;
     let rest = stream::unfold(export, async |mut export| match export.next().await {
         Ok(chunk) => Some((Ok(chunk?), export)),
@@ -148,14 +149,14 @@ async fn export(api: Arc<ApiState>, ask: Ask<Nothing, ExportParams>) -> Result<R
     Ok(([(CONTENT_TYPE, content_type), (CONTENT_DISPOSITION, file)], Body::from_stream(whole)).into_response())
 }
 
-/// Breaks the connection off.
+/// Logs the failure, and returns the body error that makes hyper abort the connection.
 fn broken(failure: &Failure) -> io::Error {
     tracing::warn!(reason = ?failure.reason, "an export was broken off");
     io::Error::other("the export could not be completed")
 }
 
 impl Export {
-    /// The next piece of the answer; `None` at the end.
+    /// Returns the next chunk of the response, or `None` at the end.
     async fn next(&mut self) -> Result<Option<Bytes>, Failure> {
         let mut out = Vec::new();
         if matches!(self.stage, Stage::Head) {
@@ -186,7 +187,8 @@ impl Export {
         let is_upgraded = self.api.shared.view.load().state.level >= FeatureLevel::V3;
         let content = if is_upgraded { ScanContent::Exported } else { ScanContent::Full };
         let request = PageRequest { filter, from_hash, records_max: PAGE_ITEMS, content };
-        // Taken before the nodes measure the remaining TTLs, so that a slow node cannot make imported items live longer.
+        // Read the clock before the nodes measure the remaining TTLs, so that a slow node cannot extend the lifetime of
+        // imported items.
         let now_ms = wall_ms();
         let page = self.api.cache.page(request, self.api.deadline()).await?;
         let configured = self.api.shared.view.load().state.config_of(namespace, self.backend).0.strategy;

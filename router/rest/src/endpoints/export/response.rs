@@ -1,10 +1,11 @@
-//! The pieces of a streamed export.
+//! Writes the parts of a streamed export.
 //!
 //! ```text
 //! json:    json_head  json_entry (is_first: true)  json_entry ...  json_tail
 //! ndjson:             ndjson_entry ...                             ndjson_tail
 //! ```
-//! The tail says what the export covers. A stream that broke lacks it, and in the JSON form is no valid JSON.
+//! The tail reports the item count and coverage. An aborted export lacks the tail, and in the JSON format it is then
+//! not valid JSON.
 
 use ringhold_model::{
     config::{Backend, Strategy},
@@ -22,54 +23,57 @@ use crate::{
 /// The summary at the end of an export.
 #[derive(Clone, Copy, Debug)]
 pub struct Tail {
-    /// Items written.
+    /// The number of exported items.
     pub items: u64,
-    /// Wall clock at the start, milliseconds since 1970.
+    /// The start of the export, in Unix milliseconds.
     pub exported_at_ms: u64,
     /// The part of the cluster that contributed.
     pub coverage: Coverage,
 }
 
-/// Begins the JSON form.
+/// Writes the start of an export in the JSON format.
 pub fn json_head(out: &mut Vec<u8>, namespace: &str, exported_at_ms: u64) {
     string(out, "{\"success\":true,\"format\":\"json\",\"namespace\":", namespace);
     stamp(out, ",\"exported_at\":", exported_at_ms);
     raw(out, ",\"data\":{");
 }
 
-/// Where items are exported from, and when.
+/// The backend and time from which a page of items was exported.
 #[derive(Clone, Copy, Debug)]
 pub struct Source {
     /// The backend.
     pub backend: Backend,
-    /// The strategy that is configured there.
+    /// The strategy that is configured for this backend.
     pub strategy: Strategy,
-    /// Wall clock when they were read, milliseconds since 1970.
+    /// The time at which the items were read, in Unix milliseconds.
     pub now_ms: u64,
 }
 
-/// One item of the JSON form.
+/// Writes one item of an export in the JSON format.
 pub fn json_entry(out: &mut Vec<u8>, is_first: bool, key: &str, item: &ItemRef<'_>, source: Source) {
     string(out, if is_first { "\n" } else { ",\n" }, key);
     out.push(b':');
     entry(out, key, item, source);
 }
 
-/// Ends the JSON form.
+/// Writes the end of an export in the JSON format.
 pub fn json_tail(out: &mut Vec<u8>, tail: &Tail) {
     number(out, "\n},\"total_items\":", tail.items);
     tail.coverage.write_members(out);
     raw(out, "}\n");
 }
 
-/// One line with one item.
+/// Writes one item as an NDJSON line.
 pub fn ndjson_entry(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, source: Source) {
     entry(out, key, item, source);
     out.push(b'\n');
 }
 
-/// An item says when it was exported, because its time to live counts from then on. One that follows the config says so: where it is
-/// imported it follows the one there. One whose value is no JSON says so, too: what stands there is its text, or base64, or the members of a structure.
+/// Writes an item with the extra fields that an import needs:
+///
+/// - `exported_at`, because the TTL counts from that time.
+/// - `strategy_from`, if the item has the configured strategy. An import then uses the target's configured strategy.
+/// - `raw` or `structure`, if the stored value is not JSON. `value` is then text, base64 or the members of a structure.
 fn entry(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, source: Source) {
     cache_item(out, key, item, source.backend);
     out.pop();
@@ -88,7 +92,7 @@ fn entry(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, source: Source) {
     out.push(b'}');
 }
 
-/// Adds `stale_ttl` to the item that `out` ends with, in either format, unless it is 0.
+/// Adds `stale_ttl` to the last item in `out`, in either format, unless `stale_ms` is 0.
 pub(super) fn add_stale_ttl(out: &mut Vec<u8>, stale_ms: u64) {
     if stale_ms > 0 {
         let end = out.split_off(out.len() - if out.ends_with(b"\n") { 2 } else { 1 });
@@ -97,7 +101,7 @@ pub(super) fn add_stale_ttl(out: &mut Vec<u8>, stale_ms: u64) {
     }
 }
 
-/// The last line.
+/// Writes the closing line of an NDJSON export.
 pub fn ndjson_tail(out: &mut Vec<u8>, namespace: &str, tail: &Tail) {
     string(out, "{\"success\":true,\"format\":\"ndjson\",\"namespace\":", namespace);
     stamp(out, ",\"exported_at\":", tail.exported_at_ms);

@@ -1,4 +1,5 @@
-//! Stampede protection and stale reads: the `lease` and `stale` parameters of `get` and `get-batch`.
+//! Stampede protection and stale reads: the `lease` and `stale` parameters of `get` and `get-batch`. The API's "lease"
+//! is a claim in the code.
 
 use std::time::Duration;
 
@@ -13,14 +14,14 @@ use crate::{
 };
 
 impl ApiState {
-    /// The parameters of a read. While some nodes know no stale items, there are none.
+    /// Parses the query of a read. `stale` is ignored below feature level 2, where stale items do not exist.
     pub(crate) async fn read_query(&self, query: Option<&str>) -> Result<ReadQuery, ApiError> {
         let query = rest::query::read(query)?;
         let takes_stale = query.takes_stale && self.has_stale_items(CallKind::Read).await?;
         Ok(ReadQuery { takes_stale, ..query })
     }
 
-    /// While some nodes know no stale items, an item ends with its time.
+    /// Drops a write's `stale_ttl` below feature level 2, where some nodes cannot keep stale items.
     pub(crate) async fn settle_ttl(&self, set: &mut SetRequest<'_>) -> Result<(), ApiError> {
         if let Ttl::ThenStale { ttl_ms, .. } = set.ttl
             && !self.has_stale_items(CallKind::Write).await?
@@ -34,7 +35,8 @@ impl ApiState {
         self.to_api_error(self.cache.supports(FeatureLevel::V2, self.deadline()).await, kind)
     }
 
-    /// How the items of a request are to be loaded; `None`: by whoever misses them.
+    /// Returns the claim settings of a read with `lease`, which also needs the scope `write`. Returns `None` for a read
+    /// without `lease`.
     pub(crate) fn loading(&self, call: Call<'_>, query: &ReadQuery) -> Result<Option<Loading<'_>>, ApiError> {
         let Some(lease_s) = query.lease_s else { return Ok(None) };
         let need = Permission::Granted(Scope::Write, Reach::Keys);
@@ -44,7 +46,7 @@ impl ApiState {
     }
 }
 
-/// Reads one item; `answer` makes the response.
+/// Reads one item, or claims it if it needs loading. `answer` builds the response.
 pub(crate) async fn get(
     api: &ApiState,
     call: Call<'_>,
@@ -61,7 +63,7 @@ pub(crate) async fn get(
     told.expect("each operation has an outcome")
 }
 
-/// The loader of a missing item: the caller if it has a token, otherwise another client.
+/// Returns the loader of a missing item: the caller if it was given a token, and otherwise another client.
 pub(crate) fn loader(token: Option<Version>) -> Loader {
     token.map_or(Loader::Another, Loader::Caller)
 }

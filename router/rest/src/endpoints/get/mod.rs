@@ -23,10 +23,10 @@ use crate::{
     rest::{ApiError, CallKind, render},
 };
 
-/// Path of a read, before the key.
+/// The part of the path that precedes the key.
 const GET_PATH: &str = "/api/cache/get/";
 
-/// Reads one item.
+/// Handles `get`.
 pub(crate) async fn get(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<Reply, ApiError> {
     let key = path_key(api, caller, request.path, GET_PATH)?;
     let query = api.read_query(request.query).await?;
@@ -68,7 +68,8 @@ pub(crate) async fn get(api: &ApiState, caller: &Caller, request: ItemRequest<'_
     }
 }
 
-/// The answer of a read whose item does not meet a condition in the headers.
+/// Returns the response for an item that fails the header condition at index `at`: 304 for `If-None-Match`, and 412 for
+/// `If-Match`.
 fn unmet(when: &[Condition], at: u8, (version, tag): (Version, Tag)) -> Result<Reply, ApiError> {
     match when[usize::from(at)] {
         Condition::Absent | Condition::NoneOf(_) => Ok(Reply::not_modified(tag)),

@@ -9,31 +9,31 @@ use crate::rest::{
     query::{FALSE_OR_TRUE, Params, QUERY},
 };
 
-/// What get and get-batch take.
+/// The parameter names that `get` and `get-batch` accept.
 const READ: Names<'static> =
     Names::lenient(&["backend", "consistency", "peek", "lease", "wait", "early", "stale"], &[]);
 
-/// Parameters of get and get-batch.
+/// The parsed query parameters of `get` and `get-batch`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadQuery {
-    /// `None`: the default backend.
+    /// The backend, or `None` for the default one.
     pub backend: Option<Backend>,
-    /// The replicas that may answer.
+    /// The replicas that may serve the read.
     pub consistency: Consistency,
-    /// Whether it is only a look, which changes no counts and no order of eviction.
+    /// Whether the read leaves the item's access count and eviction order unchanged.
     pub is_peek: bool,
-    /// For how many seconds one caller may load what is missing; `None`: everybody loads it.
+    /// The duration of the claim on a missing item, in seconds. `None` turns stampede protection off.
     pub lease_s: Option<u64>,
-    /// For how many milliseconds the others wait.
+    /// The milliseconds to wait for an item that another client has claimed.
     pub wait_ms: u64,
-    /// One caller may load an item anew that has fewer seconds left.
+    /// The remaining TTL, in seconds, below which one client is given a claim to refresh the item early.
     pub early_s: u64,
-    /// Whether a stale item is better than none.
+    /// Whether an expired item may be returned during its `stale_ttl`.
     pub takes_stale: bool,
 }
 
 impl ReadQuery {
-    /// The action to send to the node.
+    /// Returns the action to send to the node.
     pub const fn action(&self) -> Action<'static> {
         match self {
             Self { takes_stale: true, .. } => Action::Latest,
@@ -43,18 +43,18 @@ impl ReadQuery {
     }
 }
 
-/// Who may answer a read. No read is ever older than an acknowledged write or an earlier read. While ranges have one copy,
-/// their primary answers both.
+/// The replicas that may serve a read. With either choice, a read is never older than an acknowledged write or an
+/// earlier read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Consistency {
-    /// The primary, or another copy in step when it does not answer.
+    /// The primary, or another in-sync replica if the primary does not respond.
     #[default]
     Fresh,
     /// The primary only.
     Strict,
 }
 
-/// Reads the query of get and get-batch.
+/// Parses the query string of `get` and `get-batch`.
 pub fn read(query: Option<&str>) -> Result<ReadQuery, ApiError> {
     if query.is_none() {
         return Ok(ReadQuery::default());
@@ -71,7 +71,7 @@ pub fn read(query: Option<&str>) -> Result<ReadQuery, ApiError> {
     let lease_s = params.number("lease", 1, LEASE_S_MAX);
     let [wait_ms, early_s] = [("wait", WAIT_MS_MAX), ("early", LEASE_S_MAX)].map(|(name, max)| {
         let value = params.number(name, 0, max).unwrap_or_default();
-        // Generated clients send the default, 0, with every read.
+        // 0 is allowed without `lease`, because generated clients send this default with every read.
         if !has_lease && value > 0 {
             let msg = "This parameter needs `lease`, which lets one caller load the item while the others wait";
             params.faults.push(QUERY.fault("value_error", &[name], msg));

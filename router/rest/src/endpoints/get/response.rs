@@ -12,10 +12,11 @@ use crate::rest::render::splice::{self, number, raw, stamp, string, ttl, version
 /// The milliseconds by which a node's wall clock may lag behind the system's clock, because the node rounds it.
 const ROUNDING_MS: u64 = 3;
 
-/// The time at which a node measured an item's remaining TTL, for a read that the router began at `sent_ms`.
+/// Estimates when the node measured an item's remaining TTL, in Unix milliseconds, for a read that the router sent at
+/// `sent_ms`.
 ///
-/// A read that counts as an access has left that time in the item. For any other read the result is early rather than late, so that a client
-/// never keeps a value beyond its TTL.
+/// A read that counts as an access has stored that time in the item. For other reads the estimate errs early, so that a
+/// client never keeps a value beyond its TTL.
 pub fn read_at_ms<B>(item: &Item<B>, sent_ms: u64) -> u64 {
     match item.accessed_at_ms {
         // An import can put the last access into the future.
@@ -36,7 +37,7 @@ pub fn hit(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, (backend, read_ms):
     raw(out, ",\"cache_item\":");
     cache_item(out, key, item, backend);
     out.pop();
-    // Whoever writes it back as it is shown would make JSON of it.
+    // `structure` warns the client that writing this value back with `set` would turn the structure into plain JSON.
     if let Some(name) = item.data_type.structure() {
         string(out, ",\"structure\":", name);
     }
@@ -47,7 +48,7 @@ pub fn hit(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, (backend, read_ms):
     raw(out, "}}");
 }
 
-/// Whether an item is past its time, and shown to those who take it all the same.
+/// Returns whether an item has expired. Only reads with `stale=true` return such items.
 pub fn is_stale<B>(item: &Item<B>) -> bool {
     item.ttl_ms == Some(0)
 }
@@ -55,15 +56,15 @@ pub fn is_stale<B>(item: &Item<B>) -> bool {
 /// The client that loads an item that is missing or about to expire.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loader {
-    /// Any client; no lease was requested.
+    /// Any client may load the item, because the read did not ask for a claim.
     Anybody,
-    /// The caller, by this token.
+    /// The caller holds the claim, with this token.
     Caller(Version),
-    /// Somebody else.
+    /// Another client holds the claim.
     Another,
 }
 
-/// Answer of get when there is none.
+/// Writes the response for a key that was not found.
 pub fn miss(out: &mut Vec<u8>, key: &str, loader: Loader) {
     let message = match loader {
         Loader::Anybody => "No such key",
@@ -80,7 +81,7 @@ pub fn miss(out: &mut Vec<u8>, key: &str, loader: Loader) {
     out.push(b'}');
 }
 
-/// The item with everything that is known of it.
+/// Writes an item as a JSON object, with its value and all its attributes.
 pub(crate) fn cache_item(out: &mut Vec<u8>, key: &str, item: &ItemRef<'_>, backend: Backend) {
     splice::key(out, "{\"key\":", key);
     raw(out, ",\"value\":");

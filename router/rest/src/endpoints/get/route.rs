@@ -21,7 +21,7 @@ use crate::{
     rest::{LEASE_S_MAX, Limits, WAIT_MS_MAX},
 };
 
-/// Of a lease.
+/// An example of a claim's token.
 const TOKEN: Version = Version { epoch: VERSION.epoch, seq: 1 << 63 | VERSION.seq };
 pub(in crate::endpoints) const CONSISTENCY: &str = "`fresh` reads from the primary, or from an in-sync replica if the primary does not \
     respond; `strict` reads only from the primary. Neither returns anything older than an acknowledged write or an earlier read.";

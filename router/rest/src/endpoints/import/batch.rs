@@ -14,13 +14,13 @@ use crate::{
     rest::{self, ApiError, CallKind},
 };
 
-/// An item that waits for its batch.
+/// An unparsed item that is buffered until its batch is full.
 pub(super) struct Held {
     at: u64,
     name: Option<Vec<u8>>,
-    /// A value by its key.
+    /// Whether this is a bare key and value rather than an item object.
     is_plain: bool,
-    /// `None`: it was too large to be held.
+    /// The item's JSON, or `None` if it was too large to buffer.
     text: Option<Vec<u8>>,
 }
 
@@ -37,7 +37,7 @@ impl Held {
         }
     }
 
-    /// The length of its JSON.
+    /// Returns the length of the item's JSON.
     pub(super) fn bytes(&self) -> usize {
         self.text.as_ref().map_or(0, Vec::len)
     }
@@ -53,7 +53,7 @@ impl Held {
 }
 
 impl Import<'_> {
-    /// Stores the items that are held, or predicts their outcomes.
+    /// Parses and stores the buffered items. In a preview, it only predicts their outcomes.
     pub(super) async fn flush(&mut self) -> Result<(), ApiError> {
         let held = std::mem::take(&mut self.held);
         self.held_bytes = 0;
@@ -86,11 +86,12 @@ impl Import<'_> {
         self.store(&places, &items).await
     }
 
-    /// Reads a piece. A closing line that comes first, which `ringhold import` sends so, tells when the others were exported.
+    /// Parses one buffered item. `ringhold import` sends an export's closing line first, so that the export time is
+    /// known before the items arrive.
     fn parse<'h>(&mut self, held: &'h Held) -> Result<ImportPiece<'h>, ItemFault<'h>> {
         let limits = &self.api.options().limits;
         let mut piece = request::parse(&held.piece(), limits, self.terms)?;
-        // Until all nodes can hold a list, it is stored as the JSON array that stands for it.
+        // Until all nodes support this data type, such as a list, the value is stored as plain JSON.
         if let ImportPiece::Item(item) = &mut piece
             && item.set.data_type.level() > self.api.shared.view.load().state.level
         {

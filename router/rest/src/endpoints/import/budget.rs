@@ -1,19 +1,19 @@
-//! Bounds the memory that all imports of a router use for large items together.
+//! Limits the total memory that a router's imports use for large items.
 //!
-//! The JSON of one structure can be many times longer than any other item. An import pays for the excess as its bytes arrive, so a client
-//! cannot reserve memory that it does not fill.
+//! The JSON of one structure can be many times longer than any other item. An import is charged for the excess only as
+//! its bytes arrive, so a client cannot reserve memory that it does not fill.
 
 use ringhold_rpc::Deadline;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::rest::{ApiError, CallKind};
 
-/// The bytes that one permit stands for.
+/// The number of bytes per semaphore permit.
 const UNIT_BYTES: usize = 1 << 20;
-/// The size of the budget, which is enough for the JSON of the largest structure.
+/// The number of permits, which is enough for the JSON of the largest structure.
 const UNITS: usize = 256;
 
-/// The budget of one router.
+/// A router's memory budget for large imported items.
 #[derive(Debug)]
 pub(crate) struct LargeItemBudget(Semaphore);
 
@@ -34,7 +34,8 @@ impl<'a> Share<'a> {
         Self { budget, permits: Vec::new() }
     }
 
-    /// Grows or shrinks the share to `bytes`. An item that is larger than the budget takes all of it.
+    /// Grows or shrinks the share to `bytes`, waiting until `deadline` for other imports to release memory. An item
+    /// larger than the budget uses all of it.
     pub(super) async fn resize(&mut self, bytes: usize, deadline: Deadline) -> Result<(), ApiError> {
         let units = bytes.div_ceil(UNIT_BYTES).min(UNITS);
         self.permits.truncate(units);

@@ -1,7 +1,10 @@
-//! Stores a stream of items: an export in either format, a list of items, or an object of keys and values.
+//! `POST /api/cache/import`: stores a stream of items, which may be an export in either format, a list of items, or an
+//! object of keys and values.
 //!
-//! Memory use is constant, because a bounded batch is stored before more is read. An invalid item fails alone and is reported. A concurrent
-//! clear stops the import, which would otherwise bring back cleared items.
+//! Memory use is constant, because each bounded batch is stored before more is read. An invalid item is reported and
+//! does not affect the others. A concurrent clear stops the import, which would otherwise bring back cleared items.
+//!
+//! Reading order: this file → `batch` → `request` → `room`, `preview` → `response`.
 
 mod batch;
 pub(crate) mod budget;
@@ -48,12 +51,14 @@ use crate::{
 };
 
 const BATCH_ITEMS: usize = 500;
-/// Bytes of JSON stored in one go; a batch may pass it by one item.
+/// The bytes of JSON at which a batch is stored. A batch may exceed this size by one item.
 const BATCH_BYTES: usize = 1024 * 1024;
-/// Times the usual patience: an import is often fed by a program that has its own work to do.
+/// The factor by which an import's body timeout exceeds the usual one, because the client often produces the items
+/// while it sends them.
 const PATIENCE_TIMES: u32 = 3;
 
-/// NDJSON is described in words only: client generators refuse request bodies of media types that they do not know.
+/// The description of the request body. It mentions NDJSON only in prose, because client generators reject unknown
+/// media types in request bodies.
 const BODY: &str = "An export, a list of items, or an object of keys and values. The endpoint also accepts \
     `application/x-ndjson`, with one item, or one object of keys and values, per line; that is the format of \
     `export?format=ndjson`.";
@@ -110,11 +115,11 @@ enum OnConflict {
 #[derive(Clone, Copy, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 enum Mode {
-    /// It stores all items, and the nodes evict others.
+    /// Stores all items, even if the nodes must evict others.
     Evict,
-    /// It stores the items that fit.
+    /// Stores only the items that fit without evictions.
     Refuse,
-    /// It stores nothing, and adds up the room that the items need.
+    /// Stores nothing, and adds up the capacity that the items would need.
     #[serde(skip)]
     Preview,
 }
@@ -127,11 +132,12 @@ struct Import<'c> {
     mode: Mode,
     room: Room<'c>,
     terms: Terms,
-    /// Lines of an export came, and not yet the one that closes it.
+    /// Whether exported items have arrived, but not yet the export's closing line.
     is_open: bool,
-    /// Lines that were sent ahead of the file.
+    /// The number of lines that `ringhold import` sent before the file. They are subtracted from the line numbers in
+    /// errors.
     ahead: u64,
-    /// How the items are laid out, once that is known.
+    /// The layout of the body, once it has been detected.
     layout: Option<Layout>,
     evictions: Evictions,
     held: Vec<Held>,
@@ -200,7 +206,7 @@ impl<'c> Import<'c> {
         let mut splitter = Splitter::new(format, limits.item_bytes()).with_large_items(exported_bytes_max(limits));
         let mut share = Share::of(&self.api.common.large_items);
         let mut decoder = Decoder::default();
-        // Only the client's share of the time counts, however long the nodes take.
+        // Only the time spent waiting for the client counts against the timeout, not the time spent storing items.
         let (mut received, mut waited) = (0_u64, Duration::ZERO);
         loop {
             let asked = Instant::now();
@@ -232,7 +238,7 @@ impl<'c> Import<'c> {
         }
     }
 
-    /// Takes the items that are complete.
+    /// Moves all complete items from the splitter into the current batch, and stores the batch whenever it is full.
     async fn take(&mut self, splitter: &mut Splitter) -> Result<(), ApiError> {
         while let Some(piece) = splitter.next().map_err(refusal)? {
             let held = Held::of(piece);
@@ -248,7 +254,7 @@ impl<'c> Import<'c> {
         Ok(())
     }
 
-    /// Takes from the splitter what it knows by now, such as when the items of a document were exported.
+    /// Copies what the splitter has detected so far: the layout, any ignored member and the time of the export.
     fn know(&mut self, splitter: &Splitter) {
         self.layout = splitter.layout();
         self.told.ignored = splitter.ignored().map(|name| String::from_utf8_lossy(name).into_owned());

@@ -1,6 +1,6 @@
-//! `POST /api/cache/import/preview` tells what an import would do, and how much room it would need.
+//! `POST /api/cache/import/preview`: predicts the outcome of an import and the capacity that it needs.
 //!
-//! It is a separate endpoint, because an older router might ignore a parameter and store the items.
+//! It is a separate endpoint, because an older router might ignore a `preview` parameter and store the items.
 
 use std::sync::Arc;
 
@@ -102,7 +102,7 @@ impl LimitBody {
     }
 }
 
-/// The name of the setting that a limit comes from.
+/// Returns the name of the setting that a limit comes from.
 pub(super) const fn name_of(limit: &Limit) -> &'static str {
     if limit.counts_items { "max_items" } else { "max_memory" }
 }

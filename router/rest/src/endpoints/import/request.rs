@@ -49,30 +49,30 @@ const NAMES: [&str; NAMES_LENGTH] = [
 ];
 const NAMES_LENGTH: usize = 19;
 
-/// An item with its past.
+/// A validated item of an import.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ImportItem<'a> {
     /// The item to store. Its TTL is the remaining one, and null means no expiry.
     pub set: SetRequest<'a>,
-    /// Its past, where the import names it.
+    /// The item's creation time, last access and access count, if the import gives any of them.
     pub history: Option<History>,
-    /// It has what only an export writes.
+    /// Whether the item has a field that only exports contain.
     pub is_exported: bool,
 }
 
-/// By what an import acts; times in milliseconds since 1970.
+/// The context for parsing the items of an import. Times are in Unix milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Terms {
-    /// The past of items that name only part of it.
+    /// The current time. TTLs are aged up to it, and it is the default for a missing creation time.
     pub now_ms: u64,
-    /// When items were exported that do not say it themselves: their times to live count from then on.
+    /// The export time of items that have no `exported_at` of their own. Their TTLs count from it.
     pub exported_at_ms: Option<u64>,
-    /// Whether all nodes can hold bytes that are no JSON; until then the JSON that stands for them is stored.
+    /// Whether all nodes can store raw bytes and structures. If not, such values are stored in their JSON form.
     pub takes_bytes: bool,
 }
 
 impl ImportItem<'_> {
-    /// The record to store.
+    /// Returns the record to store. With `if_absent`, it does not replace an existing item.
     pub fn record(&self, if_absent: bool) -> NewRecord<'_> {
         let when = if if_absent { vec![Condition::Absent] } else { Vec::new() };
         NewRecord { history: self.history, when, ..self.set.record() }
@@ -82,18 +82,18 @@ impl ImportItem<'_> {
 /// A parsed piece of an import.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ImportPiece<'a> {
-    /// An item.
+    /// An item to store.
     Item(Box<ImportItem<'a>>),
-    /// An item whose time was over before it came here.
+    /// An item that has expired since it was exported.
     Expired,
-    /// The last line of an ndjson export, which holds no item.
+    /// The closing line of an NDJSON export, which holds no item.
     Tail {
-        /// When the export began.
+        /// The start of the export, in Unix milliseconds.
         exported_at_ms: Option<u64>,
     },
 }
 
-/// Reads a piece of an import. A piece that is wrong fails alone.
+/// Parses one piece of an import. An error affects only this piece.
 pub fn parse<'a>(piece: &Piece<'a>, limits: &Limits, terms: Terms) -> Result<ImportPiece<'a>, ItemFault<'a>> {
     let without_key = |error| ItemFault { key: None, error };
     let (at, name, text) = match *piece {
@@ -122,12 +122,12 @@ pub fn parse<'a>(piece: &Piece<'a>, limits: &Limits, terms: Terms) -> Result<Imp
     build(fields, name, &location, limits, terms)
 }
 
-/// When an export says that it was made, from a raw JSON string.
+/// Parses an export's `exported_at` from a raw JSON string into Unix milliseconds.
 pub fn exported(raw: &[u8]) -> Option<u64> {
     parse_stamp(&serde_json::from_slice::<Cow<'_, str>>(raw).ok()?)
 }
 
-/// A key and its value, without anything else.
+/// Parses a bare key and value into an item with default settings.
 fn plain<'a>(name: &'a [u8], text: &'a [u8], limits: &Limits) -> Result<ImportPiece<'a>, ItemFault<'a>> {
     let raw = |bytes: &'a [u8]| {
         let read = serde_json::from_slice::<&RawValue>(bytes);
@@ -144,7 +144,7 @@ fn plain<'a>(name: &'a [u8], text: &'a [u8], limits: &Limits) -> Result<ImportPi
     Ok(ImportPiece::Item(Box::new(ImportItem { set, history: None, is_exported: false })))
 }
 
-/// The error for a stream that cannot be split any further.
+/// Converts a splitter's error, which ends the import, into the error for the client.
 pub fn refusal(fault: SplitFault) -> ApiError {
     let at = Location::BODY;
     match fault {
@@ -166,7 +166,7 @@ pub fn refusal(fault: SplitFault) -> ApiError {
     }
 }
 
-/// The longest JSON text of an item that an export writes. JSON needs up to six bytes for one byte of a string or structure.
+/// Returns the maximum length of an exported item's JSON. Escaping can turn one byte of a string or structure into six.
 pub(super) fn exported_bytes_max(limits: &Limits) -> usize {
     let value_bytes = limits.value_bytes.max(STRUCTURE_BYTES_MAX as usize);
     6 * value_bytes + Limits { key_bytes: KEY_BYTES_LIMIT, value_bytes: 0, ..*limits }.item_bytes()
@@ -198,7 +198,7 @@ fn build<'a>(
     let exported_at = time(exported_at, "exported_at", location, &mut faults);
     let is_exported = exported_at.is_some() || strategy_from.is_some();
     let form = Form::of(is_raw, structure);
-    // What was stored through the Redis port need not be within the REST API's limits for keys and TTLs.
+    // Items that were stored through the Redis port may exceed the REST API's limits for keys and TTLs.
     let wide = Limits { key_bytes: KEY_BYTES_LIMIT, ttl_seconds: limits.ttl_seconds.max(ttl::SECONDS_MAX), ..*limits };
     let limits = if is_exported || form != Form::Json { &wide } else { limits };
     let ttl_ms = ttl_ms.filter(|raw| body::is_given(raw)).and_then(|raw| {
@@ -216,14 +216,15 @@ fn build<'a>(
     let set = set::build(&mut Fields { whole, values, repeated, others }, location, &any_size, None);
     match set.and_then(|set| if terms.takes_bytes { form } else { Form::Json }.decode(set, location, limits)) {
         Ok(mut set) if faults.is_empty() => {
-            // A clock that is ahead has exported it just now.
+            // An export time in the future, from a clock that is ahead, gives an age of 0.
             let age_ms = exported_at.or(terms.exported_at_ms).map_or(0, |since| terms.now_ms.saturating_sub(since));
             let Some(ttl) = ttl::aged(ttl::exact(set.ttl, ttl_s, ttl_ms), age_ms) else {
                 return Ok(ImportPiece::Expired);
             };
             set.ttl = ttl;
             if strategy_from == Some("\"config\"") {
-                // Such an item was stored before the configuration changed to this strategy, which would reject it now.
+                // Write-through and write-behind reject structures and stale windows. Such an item was stored before
+                // that strategy was configured, so it is imported with `lru`.
                 let is_memory_only = set.data_type.is_structure() || ttl.stale_ms() > 0;
                 let predates_config = is_memory_only && set.strategy.is_some_and(Strategy::is_in_tiers);
                 set.strategy = predates_config.then_some(Strategy::Lru);
@@ -265,7 +266,7 @@ fn history(
     Some(History { created_at_ms, accessed_at_ms: accessed.unwrap_or(created_at_ms), access_count })
 }
 
-/// The time in a field, if it is given.
+/// Parses an optional timestamp field into Unix milliseconds, and appends any validation error to `faults`.
 fn time(raw: Option<&str>, name: &'static str, location: &Location<'_>, faults: &mut Vec<FieldFault>) -> Option<u64> {
     let raw = raw.filter(|raw| body::is_given(raw))?;
     stamp(raw, location, name).map_err(|fault| faults.push(fault)).ok()

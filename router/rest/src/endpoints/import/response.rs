@@ -12,7 +12,7 @@ use crate::{
     rest::{ApiError, CallKind},
 };
 
-/// Faults that are told one by one; the others are counted.
+/// The maximum number of failed items that a response lists. The rest are only counted.
 const FAULTS_MAX: usize = 100;
 
 /// What became of them so far.
@@ -75,7 +75,7 @@ struct Failed {
     error: ApiError,
 }
 
-/// Writes an error as that of one item among others.
+/// Serialises an error in the short form that batches use for one failed item.
 pub(crate) fn of_item<S: Serializer>(error: &ApiError, serializer: S) -> Result<S::Ok, S::Error> {
     let mut text = Vec::new();
     error.write_item(&mut text);
@@ -83,19 +83,19 @@ pub(crate) fn of_item<S: Serializer>(error: &ApiError, serializer: S) -> Result<
 }
 
 impl Counts {
-    /// All that there is an outcome of.
+    /// Returns the number of items that were stored, were skipped or failed.
     pub(crate) const fn total(&self) -> u64 {
         self.stored + self.skipped + self.failed
     }
 }
 
 impl Imported {
-    /// An account without faults yet.
+    /// Creates a summary with these counts and no listed errors.
     pub(crate) fn new(counts: Counts, expired: u64) -> Self {
         Self { counts, expired, ..Self::default() }
     }
 
-    /// Notes what became of an item that was sent to be stored, by its place and key.
+    /// Records the outcome of a write. `item` is the item's position in the input.
     pub(crate) fn settle(&mut self, api: &ApiState, (item, key): (u64, &str), outcome: Outcome<'_>) {
         match outcome {
             Outcome::Stored { .. } => self.counts.stored += 1,
@@ -104,10 +104,10 @@ impl Imported {
         }
     }
 
-    /// Notes an item that was not stored, by its place.
+    /// Records a failed item. `item` is its position in the input.
     pub(crate) fn fail(&mut self, item: u64, key: Option<&str>, error: ApiError) {
         self.counts.failed += 1;
-        // The failures of a batch are not noted in the order of their places.
+        // Within a batch, failures are not recorded in input order, so each one is inserted at its sorted position.
         let at = self.errors.partition_point(|failed| failed.item <= item);
         if at < FAULTS_MAX {
             self.errors.insert(at, Failed { item, key: key.map(str::to_owned), error });
@@ -115,7 +115,7 @@ impl Imported {
         }
     }
 
-    /// Notes an item that was not stored because it would have exceeded a limit.
+    /// Records an item that was not stored because it would have exceeded `limit`.
     pub(super) fn refuse(&mut self, item: u64, key: &str, limit: &Limit) {
         let (name, Limit { setting, node, .. }) = (name_of(limit), limit);
         let reason = match limit.scope {
@@ -127,7 +127,7 @@ impl Imported {
         self.refused_by.get_or_insert(reason);
     }
 
-    /// Completes the outcome of a preview.
+    /// Finishes the summary of a preview.
     pub(super) fn predicted(self) -> Self {
         let mut outcome = self.told(None);
         outcome.message = outcome.message.replacen("Imported", "Would import", 1);

@@ -1,4 +1,4 @@
-//! Checks the items of an import against the room that the nodes have, for `on_full=refuse` and for previews.
+//! Checks the items of an import against the nodes' free capacity, for `on_full=refuse` and for previews.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
@@ -16,7 +16,7 @@ use crate::{
     rest::{ApiError, CallKind},
 };
 
-/// The capacity of each backend that the items name.
+/// The capacity estimates of the backends that an import writes to.
 pub(super) struct Room<'c> {
     api: &'c ApiState,
     namespace: NamespaceId,
@@ -36,12 +36,13 @@ impl<'c> Room<'c> {
         Self { api, namespace, if_absent, capacities: BTreeMap::new() }
     }
 
-    /// All limits, with what the predicted items need of them.
+    /// Returns all limits, each with the amount that the items predicted so far would need.
     pub(super) fn limits(&self) -> impl Iterator<Item = (Backend, &Limit)> {
         self.capacities.iter().flat_map(|(backend, capacity)| capacity.limits().iter().map(|limit| (*backend, limit)))
     }
 
-    /// Returns for each item of a batch the limit that it would exceed, if any, by the nodes' present statistics.
+    /// Returns, for each item of a batch, the limit that it would exceed, if any. It fetches fresh statistics from the
+    /// nodes.
     pub(super) async fn admit(&mut self, items: &[&ImportItem<'_>]) -> Result<Vec<Option<Limit>>, ApiError> {
         self.capacities.clear();
         self.fetch_capacities(items).await?;
@@ -49,11 +50,12 @@ impl<'c> Room<'c> {
         if exceeded.iter().all(Option::is_none) {
             return Ok(exceeded);
         }
-        // Keys that exist need less room, which is worth looking up only now.
+        // Overwriting an existing item needs less space. That lookup is worth its cost only when some item does not
+        // fit.
         Ok(self.fit(items, &self.existing_sizes(items).await?))
     }
 
-    /// Predicts the outcome of each item of a batch, and adds it to what the earlier batches need.
+    /// Predicts the outcome of each item of a batch, and adds the batch's size to that of the earlier batches.
     pub(super) async fn predict(&mut self, items: &[&ImportItem<'_>]) -> Result<Vec<Prediction>, ApiError> {
         self.fetch_capacities(items).await?;
         let sizes = self.existing_sizes(items).await?;
@@ -94,7 +96,7 @@ impl<'c> Room<'c> {
         Ok(())
     }
 
-    /// The size of the value that each key has now. A key that cannot be read counts as absent.
+    /// Returns the size of each key's current value. A key that cannot be read is treated as absent.
     async fn existing_sizes(&self, items: &[&ImportItem<'_>]) -> Result<Vec<Option<u64>>, ApiError> {
         let mut sizes = vec![None; items.len()];
         if self.namespace == NO_NAMESPACE {

@@ -1,7 +1,7 @@
-//! The opaque text that continues a walk through the keys.
+//! The opaque cursor that continues a key scan.
 //!
-//! It names a position in hash order, which means the same whatever the layout of the cluster, and the walk that it belongs
-//! to. Anything else than a cursor that this cluster gave out for the same walk is refused.
+//! A cursor holds a position in hash order, which stays valid when ranges move, and a digest of the scan's parameters.
+//! A checksum rejects any cursor that this cluster did not issue for the same scan.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use ringhold_model::{Generation, NamespaceId, config::Backend};
@@ -10,30 +10,30 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 const FORMAT: u8 = 1;
 const BYTES: usize = 1 + 8 + 8 + 8 + 8;
 
-/// Which walk: a cursor fits no other.
+/// The parameters that identify a scan. A cursor is valid only for the scan that issued it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Walk<'a> {
-    /// The cluster's hash seed: cursors of other clusters are refused.
+    /// The cluster's hash seed, which invalidates the cursors of other clusters.
     pub cluster_seed: u64,
     /// The namespace.
     pub namespace: NamespaceId,
     /// The backend.
     pub backend: Backend,
-    /// The pattern, if any.
+    /// The key pattern, if any.
     pub pattern: Option<&'a str>,
 }
 
-/// A place in a walk.
+/// A position in a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Cursor {
-    /// The generation of the records when the walk began.
+    /// The generation of the scanned space when the scan began.
     pub generation: Generation,
-    /// Lowest hash that was not returned yet.
+    /// The lowest key hash that has not been returned yet.
     pub from_hash: u64,
 }
 
 impl Cursor {
-    /// The text for the client.
+    /// Encodes the cursor as URL-safe text.
     pub fn encode(&self, walk: &Walk<'_>) -> String {
         let mut bytes = Vec::with_capacity(BYTES);
         bytes.push(FORMAT);
@@ -45,7 +45,7 @@ impl Cursor {
         URL_SAFE_NO_PAD.encode(bytes)
     }
 
-    /// Reads a client's text; `None`: it is not a cursor of this walk.
+    /// Decodes a client's cursor. Returns `None` if it is malformed or belongs to another scan.
     pub fn decode(text: &str, walk: &Walk<'_>) -> Option<Self> {
         let mut bytes = [0; BYTES + 2];
         let length = URL_SAFE_NO_PAD.decode_slice(text, &mut bytes).ok()?;

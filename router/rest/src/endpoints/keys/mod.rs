@@ -1,4 +1,4 @@
-//! Lists keys: pages in key order by `offset`, or a walk in hash order by `cursor`.
+//! `GET /api/cache/keys`: lists keys, either in key order by `offset`, or as a scan in hash order by `cursor`.
 
 pub mod cursor;
 
@@ -31,7 +31,7 @@ use crate::{
     },
 };
 
-/// Listings beyond this many keys take turns.
+/// The offset above which a listing needs a permit, because every node must return that many keys.
 const DEEP_OFFSET: u32 = 5_000;
 
 pub(super) fn calls() -> [Call; 1] {
@@ -144,7 +144,7 @@ async fn list(api: Arc<ApiState>, ask: Ask<Nothing, KeysParams>) -> Result<Cover
     let (deadline, params) = (ask.deadline, &ask.query);
     let backend = api.backend(params.backend, deadline, CallKind::Read).await?;
     let namespace = api.namespace(&ask.head.headers, deadline, CallKind::Read).await?;
-    // A cursor goes before an offset.
+    // A cursor takes precedence over an offset.
     let offset = if params.cursor.is_some() { 0 } else { params.offset.unwrap_or(0) };
     let Some(namespace) = namespace else {
         let page = Page { total_keys: Some(0), offset, ..Page::of(params.limit) };
@@ -159,7 +159,7 @@ async fn list(api: Arc<ApiState>, ask: Ask<Nothing, KeysParams>) -> Result<Cover
     Ok(Covered(page, shown(&coverage)))
 }
 
-/// A page in key order.
+/// Returns one page in key order.
 async fn sorted(
     api: &ApiState,
     (filter, tag): (Filter<'_>, Option<&str>),
@@ -184,7 +184,7 @@ async fn sorted(
     Ok((Page { total_keys: Some(listing.total), offset, next_offset, keys, ..Page::of(limit) }, listing.coverage))
 }
 
-/// A page of the walk in hash order; only its first page tells the total.
+/// Returns one page of a scan in hash order. Only the first page includes the total number of keys.
 async fn walk(
     api: &ApiState,
     (filter, tag): (Filter<'_>, Option<&str>),
@@ -204,7 +204,7 @@ async fn walk(
         text => Cursor::decode(text, &walk).ok_or_else(|| unknown(text))?,
     };
     let records_max = limit as usize;
-    // Nodes of the last release tell tags only together with values.
+    // Below feature level 2, nodes return tags only together with values.
     let content = if view.state.level < FeatureLevel::V2 { ScanContent::Full } else { ScanContent::Described };
     let request = PageRequest { filter, from_hash: start.from_hash, records_max, content };
     let failed = |failure| api.error(&failure, CallKind::Read);

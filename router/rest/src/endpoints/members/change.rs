@@ -1,4 +1,4 @@
-//! Applies the changes of a request, all or none.
+//! Applies the changes of a request to one structure, atomically.
 
 use std::sync::Arc;
 
@@ -42,7 +42,7 @@ async fn apply(api: &ApiState, target: &Target, body: &[u8], deadline: Deadline)
         let permission = Permission::Granted(Scope::ReadWrite, Reach::Keys);
         api.to_api_error(target.caller.check(permission, Some(&target.namespace)), CallKind::Read)?;
     }
-    // On a key of another type every change fails, but a new TTL would not.
+    // On a key of the wrong type every change fails, but `EXPIRE` would succeed, so a new TTL needs a rollback.
     let may_fail_in_part = ttl.is_some() || (commands.len() > 1 && forms.iter().any(|form| form.may_fail()));
     let rollback = if may_fail_in_part { Rollback::Needed } else { Rollback::NotNeeded };
     commands.extend(ttl.map(|seconds| match seconds {
@@ -83,7 +83,7 @@ fn response(key: &str, structure: Structure, forms: &[&Form], replies: &[Value<'
     Ok(out)
 }
 
-/// The error for the change at `index`, whose command has failed with `text`.
+/// Returns the error for the change at `index`, whose Redis command failed with the message `text`.
 fn refusal(form: &Form, index: usize, text: &[u8]) -> ApiError {
     let (what, reason) = match form.op {
         "increment" => (StructureError::NotANumber, "the value is not a number, or the sum is not finite"),

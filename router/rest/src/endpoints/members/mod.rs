@@ -1,6 +1,9 @@
 //! `GET` and `POST /api/cache/members/{key}`: the members of hashes, sets, sorted sets and lists.
 //!
-//! Each request is translated into commands of the table that the Redis port uses, and their replies are translated back into JSON.
+//! Each request is translated into the Redis commands that the Redis port also runs, and their replies are translated
+//! back into JSON.
+//!
+//! Reading order: `route` → `page` (reads) → `change`, `request` (writes) → `run` → `replies`.
 
 mod change;
 mod page;
@@ -31,7 +34,7 @@ enum Structure {
 impl Structure {
     const ALL: [Self; 4] = [Self::Hash, Self::Set, Self::SortedSet, Self::List];
 
-    /// Its name in requests and responses.
+    /// Returns the type's name in requests and responses.
     const fn as_str(self) -> &'static str {
         match self {
             Self::Hash => "hash",
@@ -41,12 +44,12 @@ impl Structure {
         }
     }
 
-    /// The reply of `TYPE` for it.
+    /// Returns the name that Redis' `TYPE` reports for this type.
     const fn redis_type(self) -> &'static str {
         if matches!(self, Self::SortedSet) { "zset" } else { self.as_str() }
     }
 
-    /// The command that counts its members.
+    /// Returns the Redis command that counts the members of this type.
     const fn size_command(self) -> &'static str {
         match self {
             Self::Hash => "hlen",
@@ -65,7 +68,7 @@ impl std::str::FromStr for Structure {
     }
 }
 
-/// The error for a key whose `TYPE` is `found`.
+/// Returns the error for a key whose `TYPE` is `found` instead of `wanted`.
 fn wrong_type(found: &[u8], wanted: &str) -> ApiError {
     let found = match found {
         b"string" => "a plain value".into(),
@@ -76,13 +79,13 @@ fn wrong_type(found: &[u8], wanted: &str) -> ApiError {
     ApiError::Structure { what: StructureError::WrongType, detail, index: None }
 }
 
-/// Appends a field, member or value as `get` shows it: UTF-8 as it is, and other bytes escaped like a binary key.
+/// Appends a field, member or value as a JSON string. Bytes that are not UTF-8 are escaped like a binary key.
 fn write_member(out: &mut Vec<u8>, bytes: &[u8]) {
     let text = std::str::from_utf8(bytes).ok().filter(|text| !is_escaped(text));
     write_string(out, &text.map_or_else(|| key_text(bytes), Cow::Borrowed));
 }
 
-/// Appends a number that a command has printed. JSON has no infinite numbers, so those are strings.
+/// Appends a number from a Redis reply. Infinite values are written as strings, because JSON cannot represent them.
 fn write_score(out: &mut Vec<u8>, text: &[u8]) {
     if text.ends_with(b"inf") { write_member(out, text) } else { out.extend_from_slice(text) }
 }

@@ -1,7 +1,7 @@
 //! Reads one page of a structure.
 //!
-//! The type of the key is not known beforehand. So the commands for all four types run in one step, and the replies for three of them are
-//! errors that nobody looks at.
+//! The key's type is not known in advance, so the commands for all four types run in one step. Three of them fail with
+//! a type error, which is ignored.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use crate::{
     },
 };
 
-/// The parameters of a read.
+/// The query parameters of a read.
 #[derive(Debug, Deserialize)]
 pub(super) struct PageQuery {
     cursor: Option<String>,
@@ -53,7 +53,7 @@ pub(super) async fn get(api: Arc<ApiState>, ask: Ask<Nothing, PageQuery>) -> Res
     };
     let (selection, own_api) = (Selection { query: ask.query, position }, api.clone());
     let task = async move {
-        // Where lists are refused, so is every list command.
+        // Without list support (an older node, or an external default backend), any list command would fail the request.
         let has_lists = own_api.cache.list_refusal().is_none();
         let structures = Structure::ALL.into_iter().filter(|structure| has_lists || *structure != Structure::List);
         let mut commands = vec![KeyCommand::new("type", &[])];
@@ -70,7 +70,7 @@ pub(super) async fn get(api: Arc<ApiState>, ask: Ask<Nothing, PageQuery>) -> Res
 impl Selection {
     fn command(&self, structure: Structure) -> KeyCommand<'static> {
         let text = |number: i64| number.to_string().into_bytes();
-        // No structure has this many members, and the sum below cannot overflow.
+        // No structure has 2^32 members, so the position can be clamped, which keeps the sums below from overflowing.
         let first = i64::from(u32::try_from(self.position).unwrap_or(u32::MAX));
         let (limit, reverse) = (i64::from(self.query.limit), self.query.reverse);
         let (start, stop) = (text(first), text(first + limit - 1));
@@ -156,7 +156,7 @@ impl Selection {
     }
 }
 
-/// Appends the member with this name, if the reply says that it exists.
+/// Appends the member called `name`, if `reply` shows that it exists.
 fn write_named(out: &mut Vec<u8>, structure: Structure, name: &[u8], reply: &Value<'_>) -> Result<(), ApiError> {
     match (structure, reply) {
         (Structure::List, _) => return Err(wrong_type(b"list", "a structure whose members have names")),
@@ -167,7 +167,7 @@ fn write_named(out: &mut Vec<u8>, structure: Structure, name: &[u8], reply: &Val
     Ok(())
 }
 
-/// Appends one member and a comma. The name of a list's element is its index.
+/// Appends one member and a comma. For a list element, `name` is its index.
 fn write_entry(out: &mut Vec<u8>, structure: Structure, name: &[u8], value: &[u8]) {
     type Write = fn(&mut Vec<u8>, &[u8]);
     let fields: &[(&str, Write)] = match structure {

@@ -2,7 +2,7 @@
 
 use crate::rest::ApiError;
 
-/// One reply.
+/// One decoded RESP2 reply.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Value<'a> {
     Error(&'a [u8]),

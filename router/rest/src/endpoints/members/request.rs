@@ -1,4 +1,4 @@
-//! Parses the changes of a request into commands. One invalid change fails the whole request.
+//! Parses the changes of a request into Redis commands. One invalid change fails the whole request.
 
 use std::borrow::Cow;
 
@@ -17,7 +17,7 @@ use crate::{
 const BODY: Location<'static> = Location::BODY;
 const BODY_FIELDS: [&str; 3] = ["type", "changes", "ttl"];
 const CHANGE_FIELDS: [&str; 8] = ["op", "field", "member", "value", "score", "by", "index", "side"];
-/// The most validation faults that one response lists.
+/// The maximum number of validation errors in one response.
 const FAULTS_MAX: usize = 100;
 
 /// One kind of change. The parser and the OpenAPI document are both derived from [`FORMS`].
@@ -25,11 +25,11 @@ const FAULTS_MAX: usize = 100;
 pub(super) struct Form {
     pub(super) structure: Structure,
     pub(super) op: &'static str,
-    /// Its required fields, in the order of the command's arguments.
+    /// The required fields, in the order of the Redis command's arguments.
     pub(super) fields: &'static [&'static str],
-    /// Its command. For `side`, the commands for the left and the right side.
+    /// The Redis command. A change with a `side` field has two: one for the left end and one for the right.
     commands: &'static [&'static str],
-    /// The name of its schema.
+    /// The name of the change's OpenAPI schema.
     pub(super) name: &'static str,
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Form {
 pub(super) static FORMS: [Form; 12] = [
     Form { structure: Hash, op: "set", fields: &["field", "value"], commands: &["hset"], name: "HashSetChange" },
     Form { structure: Hash, op: "remove", fields: &["field"], commands: &["hdel"], name: "HashRemoveChange" },
-    // Its sums are decimal, so they are exact for integers too.
+    // `HINCRBYFLOAT` uses decimal arithmetic here, so it is exact for integers too.
     Form { structure: Hash, op: "increment", fields: &["field", "by"], commands: &["hincrbyfloat"], name: "HashIncrementChange" },
     Form { structure: Set, op: "set", fields: &["member"], commands: &["sadd"], name: "SetAddChange" },
     Form { structure: Set, op: "remove", fields: &["member"], commands: &["srem"], name: "SetRemoveChange" },
@@ -54,28 +54,28 @@ pub(super) const SIDES: [&str; 2] = ["left", "right"];
 pub(super) const INFINITE_SCORES: [&str; 2] = ["inf", "-inf"];
 
 impl Form {
-    /// Whether its result holds stored content, so that it needs the scope `read` too.
+    /// Returns whether the result reveals stored content, in which case the caller also needs the scope `read`.
     pub(super) fn returns_content(&self) -> bool {
         matches!(self.op, "increment" | "pop")
     }
 
-    /// Whether it may fail on a structure of the right type.
+    /// Returns whether the change can fail on a structure of the right type.
     pub(super) fn may_fail(&self) -> bool {
         self.op == "increment" || self.fields.contains(&"index")
     }
 
-    /// The number of commands that it takes.
+    /// Returns the number of Redis commands that implement the change.
     pub(super) fn command_count(&self) -> usize {
         if self.structure == List && self.op == "remove" { 2 } else { 1 }
     }
 }
 
-/// A valid request.
+/// A validated request to change members.
 pub(super) struct Changes<'a> {
     pub(super) structure: Structure,
-    /// The form of each change.
+    /// The kind of each change, in request order.
     pub(super) forms: Vec<&'static Form>,
-    /// The commands of all changes.
+    /// The Redis commands of all changes.
     pub(super) commands: Vec<KeyCommand<'a>>,
     /// The new TTL in seconds, where 0 means no expiry.
     pub(super) ttl: Option<u64>,
@@ -141,7 +141,8 @@ impl<'a> Changes<'a> {
         }
         self.forms.push(form);
         if form.command_count() == 2 {
-            // No command removes by index. So the element is overwritten with a unique marker, which is then removed by value.
+            // Redis has no command that removes by index. The element is therefore overwritten with a unique marker,
+            // which is then removed by value.
             let marker = rand::random::<[u8; 16]>();
             command.args.push(marker.to_vec().into());
             self.commands.extend([command, KeyCommand::new("lrem", &[b"1", &marker])]);
@@ -179,7 +180,7 @@ fn argument<'a>(name: &str, raw: &'a str, location: &Location<'_>) -> Result<Cow
         "index" => word::integer(raw, location, &[name])?.to_string().into(),
         "score" | "by" if json::kind(raw) == JsonKind::Number => {
             let is_in_range = ringhold_commands::number::float(raw.as_bytes()).is_some();
-            // The number is echoed as a string, because many JSON parsers would reject it too.
+            // The error echoes the number as a string, because many JSON parsers would reject it too.
             let fault = || fault("finite_number", "Input should fit a 64-bit float").with_text(raw);
             is_in_range.then_some(raw.into()).ok_or_else(fault)?
         }

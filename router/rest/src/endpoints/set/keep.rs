@@ -1,7 +1,8 @@
-//! `set?keep_ttl=true` and `set?keep_kind=true`: overwrites an item, and keeps its TTL or the raw form of its value.
+//! `set?keep_ttl=true` and `set?keep_kind=true`: overwrites an item, but keeps its TTL or the raw form of its value.
 //!
-//! From feature level 3 on, the key's owner keeps the TTL in the write itself. For the kind, and for the TTL on older clusters, the router
-//! looks at the item and stores the new one on the condition that the version is unchanged. If another writer was faster, it retries.
+//! From feature level 3 on, the key's primary keeps the TTL as part of the write. For `keep_kind`, and for `keep_ttl`
+//! on older clusters, the router reads the item and then writes on the condition that its version is unchanged. It
+//! retries if another write came in between.
 
 use ringhold_model::{
     FeatureLevel, Version,
@@ -18,18 +19,19 @@ use crate::{
     rest::{ApiError, CallKind, Unmet, query::Keep},
 };
 
-/// How often other writers may be faster before the request fails.
+/// The maximum number of read-and-write attempts before the request fails with 409.
 const ATTEMPTS_MAX: usize = 10;
 
-/// The item that is to be overwritten.
+/// The properties of the item that is about to be overwritten.
 struct Existing {
     version: Version,
     kind: Kind,
-    /// The TTL that ends when the item does.
+    /// A TTL that expires at the same time as the existing item.
     ttl: Ttl,
 }
 
-/// Stores one item. Where the key is missing, there is nothing to keep, and the request applies as it is.
+/// Stores one item, keeping the properties selected by `keep`. If the key does not exist, the request is applied
+/// unchanged.
 pub(super) async fn set(
     api: &ApiState,
     (caller, parsed, deadline): (&Caller, &ParsedHeaders, Deadline),
@@ -43,7 +45,8 @@ pub(super) async fn set(
     if !(keep.ttl || keep.kind) || conditions.contains(&Condition::Absent) {
         return store(api, (caller, parsed, deadline), &request).await;
     }
-    // Only the primary's clock gives a moment that the primary can keep.
+    // Read from the primary, because the kept expiry time must be measured on the clock of the node that applies the
+    // write.
     let call = Call { caller, namespace: parsed.namespace()?, reads: Reads::Strict, deadline };
     for _ in 0..ATTEMPTS_MAX {
         let mut set = request.clone();
@@ -60,7 +63,7 @@ pub(super) async fn set(
             None => set.when.push(Condition::Absent),
         }
         match store(api, (caller, parsed, deadline), &set).await {
-            // The client's own conditions hold, so it was the one that was added.
+            // The client's own conditions hold, so the added version check failed: another write came first. Retry.
             Err(ApiError::Unmet { what: Unmet::Body, version })
                 if Condition::first_unmet(conditions, version).is_none() => {}
             told => return told,

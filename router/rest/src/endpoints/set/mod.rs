@@ -16,7 +16,7 @@ use crate::{
     rest::{self, ApiError},
 };
 
-/// Stores one item.
+/// Handles `set`.
 pub(crate) async fn set(api: &ApiState, caller: &Caller, request: ItemRequest<'_>) -> Result<Reply, ApiError> {
     let deadline = request.deadline(api);
     let keep = rest::query::keep(request.query)?;
@@ -30,7 +30,7 @@ pub(crate) async fn set(api: &ApiState, caller: &Caller, request: ItemRequest<'_
     }
 }
 
-/// Stores what a request says.
+/// Writes the item and builds the response.
 async fn store(
     api: &ApiState,
     by: (&Caller, &ParsedHeaders, Deadline),

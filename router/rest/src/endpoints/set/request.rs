@@ -37,35 +37,35 @@ pub(crate) const NAMES: [&str; FIELDS] = [
 ];
 pub(crate) const FIELDS: usize = 11;
 
-/// The names that `set-batch` and `getset` accept.
+/// The parameter and field names that `set-batch` and `getset` accept.
 pub const ITEM: Names<'static> = Names::lenient(&[], &NAMES);
-/// The names that `set` accepts.
+/// The parameter and field names that `set` accepts.
 pub const ONE: Names<'static> = Names::lenient(&["keep_ttl", "keep_kind"], &NAMES);
 
-/// A valid set request. Borrows from the body whatever came without whitespace and escapes.
+/// A validated `set` request. It borrows from the body wherever no whitespace or escapes had to be removed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SetRequest<'a> {
     /// The key.
     pub key: Cow<'a, str>,
-    /// The value: JSON text without insignificant whitespace, but for what an import says is none.
+    /// The value as compact JSON. An import may replace it with raw bytes or an encoded structure.
     pub value: Cow<'a, [u8]>,
-    /// Given and checked, or inferred.
+    /// The value's type, either declared and checked, or inferred.
     pub data_type: Kind,
-    /// How long to keep it.
+    /// The item's TTL.
     pub ttl: Ttl,
-    /// `None`: the default backend.
+    /// The backend, or `None` for the default one.
     pub backend: Option<Backend>,
-    /// `None`: the config's.
+    /// The strategy, or `None` for the configured one.
     pub strategy: Option<Strategy>,
-    /// Compact text of an object; `None`: null. Left out reads as `{}`.
+    /// The metadata as a compact JSON object, or `None` for null. It is `{}` if the request omits it.
     pub metadata: Option<Cow<'a, [u8]>>,
-    /// The tags in the metadata, distinct.
+    /// The tags in the metadata, without duplicates.
     pub tags: Vec<Cow<'a, str>>,
-    /// `if_absent` and `if_version`: all must hold.
+    /// The conditions from `if_absent` and `if_version`, all of which must hold.
     pub when: Vec<Condition>,
 }
 
-/// Its key.
+/// Returns the key.
 impl AsRef<str> for SetRequest<'_> {
     fn as_ref(&self) -> &str {
         &self.key
@@ -73,7 +73,7 @@ impl AsRef<str> for SetRequest<'_> {
 }
 
 impl SetRequest<'_> {
-    /// The record to store.
+    /// Returns the record to store.
     pub fn record(&self) -> NewRecord<'_> {
         NewRecord {
             metadata: self.metadata.as_deref(),
@@ -86,12 +86,12 @@ impl SetRequest<'_> {
     }
 }
 
-/// Reads the body of a set call.
+/// Parses the body of a `set` request.
 pub fn parse<'a>(bytes: &'a [u8], limits: &Limits) -> Result<SetRequest<'a>, ApiError> {
     parse_body(bytes, None, limits)
 }
 
-/// Reads the body of a getset call, whose key stands in the path; one in the body does not count.
+/// Parses the body of a `getset` request. `key` comes from the path, and a key in the body is ignored.
 pub fn parse_keyed<'a>(bytes: &'a [u8], key: Cow<'a, str>, limits: &Limits) -> Result<SetRequest<'a>, ApiError> {
     parse_body(bytes, Some(key), limits)
 }
@@ -100,7 +100,7 @@ fn parse_body<'a>(bytes: &'a [u8], key: Option<Cow<'a, str>>, limits: &Limits) -
     build(&mut body::members(bytes, &NAMES)?, &Location::BODY, limits, key)
 }
 
-/// Reads one item of a set-batch; `None`: it is no JSON.
+/// Parses one item of a `set-batch`. Returns `None` if the JSON is malformed.
 pub(crate) fn read_item<'a>(
     reader: &mut Reader<'a>,
     location: &Location<'_>,
@@ -117,16 +117,16 @@ pub(crate) fn read_item<'a>(
     Some(build(&mut fields, location, limits, None).map_err(|error| ItemFault { key: key.and_then(key_text), error }))
 }
 
-/// An item of a batch that does not validate. Its neighbours are not affected.
+/// The validation error of one item of a batch. It does not affect the other items.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ItemFault<'a> {
-    /// The key, where it had one.
+    /// The item's key, if it had a usable one.
     pub key: Option<Cow<'a, str>>,
     /// The reason why the item is invalid.
     pub error: ApiError,
 }
 
-/// The key that a raw value is, if it is a text.
+/// Decodes a raw JSON value as a key. Returns `None` if it is not a string.
 pub(crate) fn key_text(raw: &str) -> Option<Cow<'_, str>> {
     word::string(raw, &Location::BODY, &[]).ok()
 }
@@ -171,7 +171,7 @@ pub(crate) fn build<'a>(
     let backend = kept(backend, &mut faults);
     let strategy = kept(strategy, &mut faults);
     let value = kept(value, &mut faults);
-    // An item may come back as get gave it: `expires_at` says there what `ttl` says.
+    // Clients may send back an item that `get` returned, so `expires_at` is tolerated beside the equivalent `ttl`.
     let is_told = |(name, _): &Member<'_>| has_ttl && *name == "\"expires_at\"";
     if !others.is_empty() {
         faults.append(&mut ONE.faults(others.drain(..).filter(|other| !is_told(other)), location));
@@ -186,7 +186,7 @@ pub(crate) fn build<'a>(
     Ok(SetRequest { key, value, data_type, ttl, backend, strategy, metadata, tags, when })
 }
 
-/// An optional word: left out and null both mean the default.
+/// Parses an optional enum field with `read`. Returns `None` if the field is missing or null.
 #[inline(always)]
 pub(crate) fn chosen<T>(
     raw: Option<&str>,

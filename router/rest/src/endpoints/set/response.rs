@@ -10,21 +10,21 @@ use crate::rest::render::splice::{number, raw, string, ttl, version};
 /// The result of a successful write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// Bytes of the value as kept.
+    /// The size of the stored value in bytes.
     pub size: u64,
-    /// Milliseconds it will live; `None`: it does not expire.
+    /// The TTL in milliseconds, or `None` if the item never expires.
     pub ttl_ms: Option<u64>,
-    /// Where it is.
+    /// The backend that holds the item.
     pub backend: Backend,
-    /// The strategy that governs it.
+    /// The item's strategy.
     pub strategy: Strategy,
-    /// Its version.
+    /// The item's new version.
     pub version: Version,
-    /// How many copies hold it.
+    /// The number of replicas that hold the write, including the primary.
     pub copies: u8,
 }
 
-/// Answer of set.
+/// Writes the response of `set`.
 pub fn stored(out: &mut Vec<u8>, key: &str, stored: &Stored) {
     string(out, "{\"success\":true,\"message\":\"Stored\",\"key\":", key);
     outcome(out, stored);

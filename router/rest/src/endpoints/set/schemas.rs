@@ -10,7 +10,7 @@ use crate::{
     rest::Limits,
 };
 
-/// Padded base64 in its one canonical spelling.
+/// Matches padded base64 in its canonical form, in which the unused bits are zero.
 const BASE64_REGEX: &str = r"^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)?$";
 
 pub(in crate::endpoints) fn add(all: &mut Named, limits: &Limits) {
@@ -70,7 +70,7 @@ fn set() -> ObjectBuilder {
     object("", [success(), message(), key_field()].into_iter().chain(stored()))
 }
 
-/// What is said of an item that was stored.
+/// Returns the response fields that describe a stored item.
 pub(in crate::endpoints) fn stored() -> [Field; 6] {
     [
         must("size", count("The size of the stored value in bytes.")),

@@ -1,5 +1,5 @@
-//! Figures of one (namespace, backend), of one node or of many. Merging is the model's and exact: counters add, histograms
-//! add count by count, rates are computed from sums.
+//! The statistics of one backend in one namespace, for one node or summed over several. The sum is exact: counters and
+//! histogram buckets are added, and rates are computed from the totals.
 
 use ringhold_model::{
     NamespaceId,
@@ -10,14 +10,16 @@ use ringhold_model::{
 /// The statistics of one backend in one namespace.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Figures {
-    /// Counters and limits.
+    /// The counters and limits.
     pub space: SpaceStats,
-    /// Time to serve a frame of point operations, in microseconds; empty: not tracked.
+    /// The histogram of the time to serve one frame of single-key operations, in microseconds. It is empty if latency
+    /// is not tracked.
     pub latency_us: HistogramParts,
 }
 
 impl Figures {
-    /// The figures of a (namespace, backend) on one node. A node that never held any of it counts zero.
+    /// Extracts the statistics of one namespace and backend from a node's report. The counters are zero if the node has
+    /// no entry for them.
     pub fn of_node(stats: &NodeStats, namespace: NamespaceId, backend: Backend) -> Self {
         let space = stats.spaces.iter().find(|space| space.namespace == namespace && space.backend == backend);
         Self {
@@ -26,7 +28,7 @@ impl Figures {
         }
     }
 
-    /// The sum over nodes; `None` of none.
+    /// Returns the sum of `figures`, or `None` if the iterator is empty.
     pub fn sum<'a>(figures: impl Iterator<Item = &'a Self>) -> Option<Self> {
         figures.cloned().reduce(|mut sum, other| {
             sum.space.add(&other.space);

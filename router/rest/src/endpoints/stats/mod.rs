@@ -1,4 +1,4 @@
-//! The statistics endpoint: the figures of every node and their exact sum.
+//! `GET /api/cache/stats`: the statistics of every node, and their exact sum.
 
 mod capacity;
 pub mod figures;
@@ -199,12 +199,12 @@ impl From<&SpaceStats> for RawStats {
     }
 }
 
-/// The statistics of one node.
+/// One node's identity and statistics, before they are converted into the response.
 struct Row {
     node: NodeId,
     state: &'static str,
     address: String,
-    /// `None`: it did not answer.
+    /// The node's statistics, or `None` if it did not respond.
     told: Option<Figured>,
 }
 
@@ -285,14 +285,15 @@ async fn stats(api: Arc<ApiState>, ask: Ask<Nothing, OfBackend>) -> Result<Cover
     let view = api.shared.view.load_full();
     let config_namespace = namespace.or_else(|| view.namespace(DEFAULT_NAMESPACE)).unwrap_or_default();
     let (config, _) = view.state.config_of(config_namespace, backend);
-    // A namespace that nobody has written to has no figures, above all not those of another one.
+    // A namespace that does not exist yet must show zeros, not the statistics of another namespace.
     let wanted = namespace.unwrap_or(NO_NAMESPACE);
     let nodes = api.cache.node_stats(Some(wanted), deadline).await;
     let coverage = shown(&contributed(api.cache.contributors(&nodes))?);
     let warnings = api.cache.warnings(&nodes, namespace);
     let figured = |stats: wire::NodeStats| {
         let mut figures = Figures::of_node(&stats, wanted, backend);
-        // The node has not heard of the namespace yet. Zero would say that there is no limit.
+        // A node that has no entry for this space would report limits of 0, which means unlimited. Show the configured
+        // limits instead.
         if !stats.spaces.iter().any(|space| space.namespace == wanted && space.backend == backend) {
             (figures.space.max_memory, figures.space.max_items) = (config.max_memory, config.max_items);
         }

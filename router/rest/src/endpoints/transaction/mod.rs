@@ -1,6 +1,8 @@
 //! `POST /api/cache/transaction`: gets, sets, deletes and increments that are applied together or not at all.
 //!
-//! A transaction runs in a task of its own. If its request is dropped, the task still commits or releases every key.
+//! A transaction runs in its own task. If its request is dropped, the task still commits or releases every key.
+//!
+//! Reading order: `route` → this file → `request` → `run` → `response`.
 
 mod request;
 mod response;
@@ -28,9 +30,9 @@ use crate::{
     rest::{ApiError, CallKind, FieldFault, condition},
 };
 
-/// The most bytes of requests that the running transactions of one worker may have. Further transactions wait.
+/// The limit on the total request size of one worker's running transactions, in bytes. Further transactions wait.
 const RUNNING_BYTES_MAX: usize = 256 * 1024 * 1024;
-/// The least that a transaction counts against that limit, so that their number is bounded too.
+/// The minimum number of bytes that a transaction is charged, which also limits the number of running transactions.
 const TRANSACTION_BYTES_MIN: usize = 32 * 1024;
 
 /// The running transactions of one worker. Connection limits do not bound them, because they outlive their connections.
@@ -45,7 +47,7 @@ impl RunningTransactions {
         Self { tasks: TaskTracker::new(), bytes: Arc::new(Semaphore::new(RUNNING_BYTES_MAX)) }
     }
 
-    /// Runs a transaction whose request has this many bytes in a task of its own, as soon as there is room.
+    /// Waits until `bytes`, the size of the request, fit within the limit, and then runs `transaction` in its own task.
     pub(super) async fn run(
         &self,
         bytes: usize,
@@ -67,7 +69,7 @@ impl RunningTransactions {
             .unwrap_or_else(|_| Err(ApiError::unknown("The router failed on this transaction; please report it", kind)))
     }
 
-    /// Waits until all have ended. Each has a deadline.
+    /// Waits until all transactions have ended. Their deadlines bound the wait.
     pub(crate) async fn finish(&self) {
         self.tasks.close();
         self.tasks.wait().await;
@@ -111,7 +113,7 @@ async fn answer(api: &ApiState, received: &Received) -> Result<Reply, ApiError> 
     Ok(Reply::json(0, |out| response::committed(out, &operations, &results, sent_ms)))
 }
 
-/// Each operation needs what its own endpoint needs.
+/// Checks that the caller has the permission that each operation's own endpoint would require.
 fn authorize(api: &ApiState, received: &Received, operations: &[Operation<'_>]) -> Result<(), ApiError> {
     let Received { caller, namespace, .. } = received;
     for (index, operation) in operations.iter().enumerate() {

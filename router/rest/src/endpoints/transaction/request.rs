@@ -26,10 +26,10 @@ use crate::{
 const KEYED_FIELDS: [&str; 5] = ["op", "key", "if_absent", "if_version", "backend"];
 const INCR_FIELDS: [&str; 10] =
     ["op", "key", "if_absent", "if_version", "by", "initial", "ttl", "backend", "strategy", "metadata"];
-/// The most validation faults that one response lists.
+/// The maximum number of validation errors in one response.
 const FAULTS_MAX: usize = 100;
 
-/// One valid operation.
+/// One validated operation of a transaction.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Operation<'a> {
     Get(Target<'a>),
@@ -72,7 +72,7 @@ impl Operation<'_> {
         !matches!(self, Self::Get(_))
     }
 
-    /// The step for the key's owner. A read carries no conditions; the router checks those.
+    /// Returns the step to send to the key's primary. A read's conditions are left out, because the router checks them.
     pub(super) fn step(&self) -> Step<'_> {
         match self {
             Self::Get(_) => Step::Read { pick: None, is_access: true },
@@ -85,7 +85,8 @@ impl Operation<'_> {
         }
     }
 
-    /// Removes the placeholder version of staged writes from the conditions, so that `if_version` never matches one.
+    /// Removes the placeholder version of staged writes from the conditions, so that `if_version` never matches an
+    /// uncommitted write.
     fn without_staged_version(mut self) -> Self {
         let when = match &mut self {
             Self::Set(set) => &mut set.when,
@@ -100,7 +101,7 @@ impl Operation<'_> {
     }
 }
 
-/// Reads a list of operations.
+/// Parses the body, which is a list of operations.
 pub(super) fn parse<'a>(bytes: &'a [u8], limits: &Limits) -> Result<Vec<Operation<'a>>, ApiError> {
     let (text, max) = (body::text(bytes)?, limits.batch_items);
     let (items, total) = json::list(text, max)
@@ -137,7 +138,8 @@ fn operation<'a>(raw: &'a str, location: &Location<'_>, limits: &Limits) -> Resu
     match &*op {
         "get" => fields.keyed(&Names::lenient(&[], &KEYED_FIELDS)).map(Operation::Get),
         "set" => fields.set(keep_ttl).map(Operation::Set),
-        // A condition under a name that is not known must not be dropped from a removal.
+        // A delete rejects unknown fields, because ignoring a misspelled condition would delete the item
+        // unconditionally.
         "delete" => fields.keyed(&Names::strict(&[], &KEYED_FIELDS)).map(Operation::Delete),
         "incr" => fields.incr(),
         _ => {

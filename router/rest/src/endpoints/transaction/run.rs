@@ -16,9 +16,9 @@ use crate::{
     rest::{ApiError, CallKind, Outcome},
 };
 
-/// Returns the outcome of each operation after the commit.
+/// Runs and commits the operations, and returns the outcome of each.
 ///
-/// The future must be polled to its end: dropping it may leave holds behind, or a part of the commit.
+/// The future must be polled to completion. Dropping it may leave keys held, or the commit partly applied.
 pub(super) async fn run(
     api: &ApiState,
     terms: Terms<'_>,
@@ -27,7 +27,7 @@ pub(super) async fn run(
 ) -> Result<Vec<OwnedOutcome>, ApiError> {
     let is_write = operations.iter().any(Operation::is_write);
     let error = |failure: Failure| error_of(api, &failure, if is_write { CallKind::Write } else { CallKind::Read });
-    // Holds need a namespace, but only a write may create one.
+    // Holds require an existing namespace, but only a `set` or `incr` may create one.
     let stores = operations.iter().any(|operation| matches!(operation, Operation::Set(_) | Operation::Incr(..)));
     if operations.is_empty()
         || (!stores && api.cache.find_namespace(namespace, terms.deadline).await.map_err(error)?.is_none())
@@ -65,8 +65,9 @@ struct Plan<'a> {
     operations: &'a [Operation<'a>],
     /// The key of each operation.
     keys: Vec<KeyIndex>,
-    /// A look at each key that has several operations, and then the operations. A conflict with a staged write reports the version
-    /// that the look has found, because the item still has it.
+    /// The steps to stage: a read of each key that has several operations, followed by the operations. If an operation
+    /// conflicts with an earlier staged write, the error reports the version from that read, which is still the item's
+    /// committed version.
     steps: Vec<(KeyIndex, Step<'a>)>,
 }
 
@@ -80,7 +81,8 @@ impl<'a> Plan<'a> {
         Self { operations, keys, steps }
     }
 
-    /// Stages all steps, and returns the outcomes of the operations. The inner error is a refusal, after which the keys are still held.
+    /// Stages all steps, and returns the outcomes of the operations. The inner error rejects the request, and leaves
+    /// the keys held.
     async fn stage(&self, transaction: &mut Transaction<'_>) -> Result<Result<Vec<OwnedOutcome>, ApiError>, Abort> {
         let mut looks = transaction.stage(&self.steps).await?;
         if looks.iter().any(|outcome| matches!(outcome, OwnedOutcome::Failed(_))) {
@@ -136,7 +138,7 @@ const fn version_of(read: &OwnedOutcome) -> Option<Version> {
     if let OwnedOutcome::Hit(item) = read { Some(item.version) } else { None }
 }
 
-/// The outcomes of gets and deletes where there are no items.
+/// Returns the outcomes of gets and deletes in a namespace that does not exist.
 fn in_empty_namespace(operations: &[Operation<'_>]) -> Result<Vec<OwnedOutcome>, ApiError> {
     let outcome = |(index, operation): (usize, &Operation<'_>)| match unmet(operation, None) {
         Some(conflict) => Err(ApiError::from_conflict(conflict, 0).in_operation(index)),
@@ -146,14 +148,15 @@ fn in_empty_namespace(operations: &[Operation<'_>]) -> Result<Vec<OwnedOutcome>,
     operations.iter().enumerate().map(outcome).collect()
 }
 
-/// The number of in-sync replicas of a key, its primary included. Each of them has a committed write.
+/// Returns the number of in-sync replicas of a key, including its primary. A committed write is on all of them.
 fn copies(api: &ApiState, namespace: &str, key: &str) -> u8 {
     let view = api.shared.view.load();
     let hash = view.hash(view.namespace(namespace).unwrap_or_default(), key);
     view.route(hash).copies().len() as u8 + 1
 }
 
-/// Only 503 with the outcome `unknown` may mean that something was applied. Every other error says that nothing was.
+/// Converts a transaction's failure. Only a 503 with the outcome `unknown` means that writes may have been applied;
+/// every other error guarantees that none was.
 fn error_of(api: &ApiState, failure: &Failure, kind: CallKind) -> ApiError {
     if failure.applied == Applied::Unknown && kind == CallKind::Write {
         let detail = "A node did not confirm its part of the commit; any of the writes may have been applied";

@@ -1,8 +1,8 @@
 //! Copies items from one backend to another, for example from a database into memory.
 //!
-//! The response streams a line of counts after each page and ends with the response of an import. The job stops when the client stops
-//! reading. Items that the target already has are kept, so nothing newer is overwritten. A clear of either backend ends the job, which would
-//! otherwise bring back cleared items.
+//! The response streams one line of counts after each page, and ends with a summary like an import's. The job stops
+//! when the client stops reading. Items that the target already has are kept, so nothing newer is overwritten. Clearing
+//! either backend ends the job, which would otherwise bring back cleared items.
 
 use std::{sync::Arc, time::Duration};
 
@@ -40,9 +40,9 @@ use crate::{
 };
 
 const PAGE_ITEMS: u32 = 500;
-/// Bytes of values stored in one go; one item may pass it.
+/// The maximum bytes of values in one batch of writes. A larger item is stored in a batch of its own.
 const BATCH_BYTES: usize = 1024 * 1024;
-/// Above this a pace is none.
+/// The maximum of the `items_per_second` parameter.
 const PACE_MAX: u32 = 1_000_000;
 
 pub(in crate::endpoints) fn calls() -> [Call; 1] {
@@ -94,7 +94,7 @@ struct Progress {
     counts: Counts,
 }
 
-/// Why it ended early.
+/// The last line of a job that ended with an error.
 #[derive(Serialize)]
 struct Ended {
     success: bool,
@@ -105,7 +105,7 @@ struct Ended {
 }
 
 fn line(told: &impl Serialize) -> Vec<u8> {
-    // Our own types cannot fail to be written.
+    // Serialising these types cannot fail.
     let mut out = serde_json::to_vec(told).unwrap_or_default();
     out.push(b'\n');
     out
@@ -113,24 +113,24 @@ fn line(told: &impl Serialize) -> Vec<u8> {
 
 struct Warming {
     api: Arc<ApiState>,
-    /// `None`: nobody has written to the namespace yet.
+    /// The namespace, or `None` if it does not exist yet.
     namespace: Option<NamespaceId>,
     source: Backend,
     target: Backend,
-    /// Of source and target, as they were at the start.
+    /// The generations of the source and the target at the start. A change means that one of them was cleared.
     generations: [Generation; 2],
     pattern: Option<String>,
-    /// Most items a second.
+    /// The limit in items per second, if any.
     pace: Option<u32>,
     began: Instant,
-    /// Items that matched at the start.
+    /// The number of matching items in the source at the start.
     total: u64,
     told: Imported,
     evictions: Evictions,
     coverage: Coverage,
-    /// Where the walk goes on; `None`: it is over.
+    /// The key hash at which the scan continues, or `None` once it has finished.
     from_hash: Option<u64>,
-    /// Whether the last line was written.
+    /// Whether the last line of the response has been written.
     is_told: bool,
 }
 
@@ -158,7 +158,7 @@ async fn warm_from(api: Arc<ApiState>, ask: Ask<Nothing, WarmFromParams>) -> Res
         is_told: false,
         api,
     };
-    // Before the head leaves, so that a backend that is not there is a clear error.
+    // Count before sending the headers, so that an unavailable backend results in an error status.
     warming.count_all().await?;
     let lines = stream::unfold(warming, async |mut warming| Some((warming.next().await?, warming)));
     let body = Body::from_stream(lines.map(Ok::<Bytes, std::io::Error>));
@@ -183,7 +183,7 @@ impl Warming {
         Ok(())
     }
 
-    /// The next line; `None`: the last one was given.
+    /// Copies the next page and returns its line of the response. Returns `None` after the last line.
     async fn next(&mut self) -> Option<Bytes> {
         if self.is_told {
             return None;
@@ -255,7 +255,7 @@ impl Warming {
     }
 }
 
-/// How many of the items are stored in one go; at least one.
+/// Returns how many of the leading items fit into one batch, which is at least one.
 fn batch_of(items: &[(&str, ItemRef<'_>)]) -> usize {
     let mut bytes = 0;
     let fits = items.iter().take_while(|(_, item)| {
@@ -265,7 +265,8 @@ fn batch_of(items: &[(&str, ItemRef<'_>)]) -> usize {
     fits.count().max(1)
 }
 
-/// The item with its past, under the strategy of the target, if that has none of the key.
+/// Returns the record that copies `item` with its access history. It uses the target's strategy, and is stored only if
+/// the key is absent there.
 fn record<'a>(item: &ItemRef<'a>, tags: Vec<&'a str>) -> NewRecord<'a> {
     NewRecord {
         metadata: item.metadata,

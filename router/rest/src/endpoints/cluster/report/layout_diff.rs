@@ -13,8 +13,8 @@ use super::{
 };
 use crate::endpoints::cluster::response::{DroppedCopies, NodeShare, Plan, PlannedCopies, PlannedHandovers};
 
-/// What it takes to bring the layout of `state` to `goal`, which has owners per range, the wanted primary first. Ranges that
-/// were never assigned take nothing.
+/// Computes the moves from the layout in `state` to `goal`, which lists each range's nodes with the primary first.
+/// Ranges that were never assigned need no moves.
 pub fn layout_diff(state: &ClusterState, goal: &[Vec<NodeId>], reports: &NodeReports) -> Plan {
     let mut tally = Tally { running: transfer::running(reports), ..Tally::default() };
     state.moves_towards(goal).iter().for_each(|planned| tally.add(planned, reports));
@@ -43,8 +43,8 @@ pub fn layout_diff(state: &ClusterState, goal: &[Vec<NodeId>], reports: &NodeRep
     }
 }
 
-/// Where the ranges of `state` should live: as its plan says, or, when what plans are computed from has changed since, as the
-/// leader will say. May take long in a large cluster.
+/// Returns the planned nodes of each range. If the stored plan is outdated, it computes the plan that the leader will
+/// propose, which can be slow in a large cluster.
 pub fn goal(state: &ClusterState) -> Vec<Vec<NodeId>> {
     match &state.plan {
         Some(plan) if plan.id >= state.nodes_changed_at => plan.owners.clone(),
@@ -53,7 +53,7 @@ pub fn goal(state: &ClusterState) -> Vec<Vec<NodeId>> {
     }
 }
 
-/// Every node that holds ranges or would.
+/// Returns the current and planned range counts of every node that holds ranges or will hold some.
 fn shares(state: &ClusterState, goal: &[Vec<NodeId>]) -> Vec<NodeShare> {
     let mut shares: BTreeMap<NodeId, NodeShare> = BTreeMap::new();
     let mut count = |node: &NodeId, count: fn(&mut NodeShare) -> &mut u32| {
@@ -68,7 +68,7 @@ fn shares(state: &ClusterState, goal: &[Vec<NodeId>]) -> Vec<NodeShare> {
     shares.into_values().collect()
 }
 
-/// Whether some range has its copies in fewer zones than it could.
+/// Returns whether `goal` spreads the replicas of some range over fewer zones than are available.
 fn shares_zones(state: &ClusterState, goal: &[Vec<NodeId>]) -> bool {
     let zone = |node: &NodeId| state.nodes.get(node).map_or("", |node| node.zone.as_str());
     let all: BTreeSet<&str> = goal.iter().flatten().map(zone).collect();
@@ -82,13 +82,14 @@ fn shares_zones(state: &ClusterState, goal: &[Vec<NodeId>]) -> bool {
 #[derive(Default)]
 struct Tally {
     running: Vec<Transfer>,
-    /// Copies to be made, by giver (`None`: nobody, there is one copy more) and taker.
+    /// The ranges and data of new replicas, by the node that is replaced (`None` for an additional replica) and the
+    /// receiving node.
     moves: BTreeMap<(Option<NodeId>, NodeId), (u32, Amount)>,
-    /// Ranges that get another primary, by the former and the new one.
+    /// The number of ranges that change their primary, by old and new primary.
     handovers: BTreeMap<(NodeId, NodeId), u32>,
-    /// Copies that are given up without a successor.
+    /// The number of replicas that each node drops without a replacement.
     dropped: BTreeMap<NodeId, u32>,
-    /// Ranges and bytes that each primary has to send.
+    /// The number of ranges and bytes that each primary has to send.
     sent: BTreeMap<NodeId, (u64, u64)>,
 }
 

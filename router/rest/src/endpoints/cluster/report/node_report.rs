@@ -7,17 +7,17 @@ use ringhold_model::{
     wire::{NodeLease, NodeStats, ProgressReply},
 };
 
-/// Records and their bytes.
+/// An amount of data, in records and bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Amount {
-    /// How many records.
+    /// The number of records.
     pub keys: u64,
-    /// Bytes charged to them.
+    /// The bytes that these records count against the memory limit.
     pub bytes: u64,
 }
 
 impl Amount {
-    /// Both together.
+    /// Returns the saturating sum of both amounts.
     pub fn plus(self, other: Self) -> Self {
         Self { keys: self.keys.saturating_add(other.keys), bytes: self.bytes.saturating_add(other.bytes) }
     }
@@ -26,15 +26,15 @@ impl Amount {
 /// The data that a node holds, its load and its uptime.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Holdings {
-    /// Ranges whose primary it is.
+    /// The number of ranges whose primary is this node.
     pub ranges: u32,
-    /// The amount of data in those ranges.
+    /// The amount of data in the ranges whose primary is this node.
     pub amount: Amount,
-    /// The amount of data in all its ranges, including those of which it is a replica.
+    /// The amount of data in all the node's ranges, as primary or replica.
     pub total: Amount,
-    /// Reads and writes in the last full 10 seconds.
+    /// The number of reads and writes in the last full 10 seconds.
     pub ops_10s: u64,
-    /// Milliseconds since its process began.
+    /// The milliseconds since the node's process started.
     pub uptime_ms: u64,
 }
 
@@ -48,58 +48,60 @@ impl From<&NodeStats> for Holdings {
     }
 }
 
-/// One node's report and the leader's view of it.
+/// One node's own report, and the leader's record of its lease.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeReport {
-    /// `None`: it did not answer.
+    /// The node's data and load, or `None` if it did not respond.
     pub holdings: Option<Holdings>,
-    /// `None`: it did not answer.
+    /// The node's fills, takeovers and lease status, or `None` if it did not respond.
     pub progress: Option<ProgressReply>,
-    /// `None`: it did not answer, or is of a release that does not tell.
+    /// The node's release, or `None` if it did not respond or is too old to report one.
     pub release: Option<String>,
-    /// `None`: the leader did not answer, or does not know the node yet.
+    /// The leader's record of the node's lease, or `None` if the leader did not respond or does not know the node yet.
     pub lease: Option<NodeLease>,
 }
 
-/// All nodes.
+/// The reports of all nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeReports {
-    /// By node.
+    /// The report of each node.
     pub nodes: BTreeMap<NodeId, NodeReport>,
-    /// Whether the leader said who holds a lease.
+    /// Whether the leader responded with its list of leases.
     pub has_leader_answered: bool,
 }
 
 impl NodeReports {
-    /// Whether a node answered just now.
+    /// Returns whether `node` responded when these reports were collected.
     pub fn has_answered(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(|report| report.holdings.is_some() || report.progress.is_some())
     }
 
-    /// Whether a node holds a lease, by the leader's count and, where it answered, by its own; `None`: the leader did not answer.
+    /// Returns whether `node` holds a lease according to the leader and, if it responded, the node itself. Returns
+    /// `None` if the leader did not respond.
     pub fn holds_lease(&self, node: NodeId) -> Option<bool> {
         let is_refused = self.progress(node).is_some_and(|progress| !progress.has_lease);
         self.has_leader_answered.then(|| !is_refused && self.lease(node).is_some_and(|lease| lease.is_held))
     }
 
-    /// Whether a node serves what it leads: it answered and says that it holds a lease.
+    /// Returns whether `node` responded and reports that it holds a lease, so that it serves its primary ranges.
     pub fn serves(&self, node: NodeId) -> bool {
         self.progress(node).is_some_and(|progress| progress.has_lease)
     }
 
-    /// Whether a node serves and will go on: it holds a lease and is not about to stop. Without the leader's word: whether
-    /// it answered.
+    /// Returns whether `node` holds a lease and is not shutting down. If the leader did not respond, any node that
+    /// responded is assumed to hold a lease.
     pub fn stays(&self, node: NodeId) -> bool {
         let serves = self.holds_lease(node).unwrap_or_else(|| self.has_answered(node));
         serves && !self.is_stopping(node)
     }
 
-    /// Whether a node said that it is about to stop.
+    /// Returns whether `node` has told the leader that it is shutting down.
     pub fn is_stopping(&self, node: NodeId) -> bool {
         self.lease(node).is_some_and(|lease| lease.is_stopping)
     }
 
-    /// About what the `nth` range of this primary holds, rounded so that sums are right; nothing when it did not answer.
+    /// Estimates the data in the `nth` range of `primary` by dividing its total evenly, rounded so that the parts add
+    /// up. Returns zero if the node did not respond.
     pub fn amount_per_range(&self, primary: NodeId, nth: u64) -> Amount {
         let holdings = self.nodes.get(&primary).and_then(|report| report.holdings).unwrap_or_default();
         let ranges = u64::from(holdings.ranges.max(1));

@@ -1,21 +1,21 @@
-//! Estimates the transfer rate between status requests, because a single transfer ends too soon to measure.
+//! Estimates the transfer rate from successive status requests, because a single fill ends too quickly to measure.
 
 use std::collections::BTreeMap;
 
 use ringhold_model::NodeId;
 
-/// Looks that are closer together give no new rate, in milliseconds.
+/// The minimum interval between two samples for computing a new rate, in milliseconds.
 const APART_MIN_MS: u64 = 1_000;
-/// Looks that are further apart say nothing about the present, in milliseconds.
+/// The maximum age of the previous sample, in milliseconds. An older one would not reflect the current rate.
 const APART_MAX_MS: u64 = 30_000;
 
-/// Recent progress samples, kept per node so that one missing report does not spoil the others.
+/// The latest progress samples, kept per node so that one missing report does not affect the other nodes' rates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Paces(BTreeMap<NodeId, Pace>);
 
 impl Paces {
-    /// Takes note of a look at `now_ms` of a monotonic clock: the bytes that each node that answered has sent so far. Gives the
-    /// bytes a second of all of them; `None`: no node was looked at lately.
+    /// Records the total bytes that each responding node has `sent`, at the monotonic time `now_ms`. Returns their
+    /// combined rate in bytes per second, or `None` if no node has a rate yet.
     pub fn note(&mut self, now_ms: u64, sent: &[(NodeId, u64)]) -> Option<u64> {
         self.0.retain(|node, _| sent.iter().any(|(other, _)| other == node));
         let rates = sent.iter().map(|(node, bytes)| self.0.entry(*node).or_default().note(now_ms, *bytes));
@@ -23,7 +23,7 @@ impl Paces {
     }
 }
 
-/// Recent progress samples of one node.
+/// The latest progress sample and rate of one node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Pace {
     last: Option<Look>,
@@ -37,7 +37,8 @@ struct Look {
 }
 
 impl Pace {
-    /// `None`: there was no look lately, or the node began to count anew.
+    /// Records a sample and returns the node's rate. Returns `None` if there is no recent sample, or if the counter was
+    /// reset.
     fn note(&mut self, now_ms: u64, bytes: u64) -> Option<u64> {
         let look = Look { at_ms: now_ms, bytes };
         let Some(last) = self.last.filter(|last| bytes >= last.bytes && now_ms <= last.at_ms + APART_MAX_MS) else {

@@ -1,4 +1,4 @@
-//! Whether a node may be stopped now.
+//! Decides whether a node can be stopped safely.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,8 @@ use ringhold_model::{NodeId, cluster::ClusterState, wire::NodeStatus};
 use super::node_report::NodeReports;
 use crate::endpoints::cluster::response::SafeToStopResponse;
 
-/// What stopping `node` would mean for the ranges and the cluster, as far as the leader's word on leases and the nodes'
-/// answers tell.
+/// Computes how stopping `node` would affect the ranges and the Raft majority, based on the leader's leases and the
+/// nodes' reports.
 pub fn safety(state: &ClusterState, status: &NodeStatus, reports: &NodeReports, node: NodeId) -> SafeToStopResponse {
     let progress = reports.nodes.get(&node).and_then(|report| report.progress.as_ref());
     let single_copy_writes = progress.map(|progress| progress.single_copy_writes);

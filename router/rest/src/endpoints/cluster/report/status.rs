@@ -20,7 +20,7 @@ use crate::endpoints::cluster::response::{
 pub struct ClusterView<'a> {
     /// The replicated state.
     pub state: &'a ClusterState,
-    /// How the node that was asked sees the cluster.
+    /// The Raft status that a node last reported to the router: leader, term, voters and learners.
     pub status: &'a NodeStatus,
     /// The reports of the nodes and the leader.
     pub reports: &'a NodeReports,
@@ -29,13 +29,14 @@ pub struct ClusterView<'a> {
 }
 
 impl ClusterView<'_> {
-    /// Copies that a range is to have: as the settings say, as far as there are nodes to hold them.
+    /// Returns the number of replicas that each range should have: the replication factor, limited by the number of
+    /// eligible nodes.
     fn copies_wanted(&self) -> usize {
         let able = self.state.candidates().iter().filter(|node| node.weight > 0).count();
         usize::from(self.state.settings.replication_factor).min(able).max(1)
     }
 
-    /// Whether a node can serve: it holds a lease, or, without the leader's word, it answered.
+    /// Returns whether `node` holds a lease. If the leader did not respond, returns whether the node did.
     fn is_living(&self, node: NodeId) -> bool {
         self.reports.holds_lease(node).unwrap_or_else(|| self.reports.has_answered(node))
     }
@@ -46,7 +47,7 @@ impl ClusterView<'_> {
 }
 
 impl ClusterResponse {
-    /// Builds the status. Nodes that are gone for good are listed by id only.
+    /// Builds the status. Permanently removed nodes are listed by id only.
     pub fn new(view: &ClusterView<'_>, transfers: ClusterTransfers) -> Self {
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
         let gone = view.state.nodes.iter().filter(|(_, node)| node.state == NodeState::Gone);
@@ -174,7 +175,8 @@ impl ClusterRanges {
     }
 }
 
-/// Counts a range's live replicas. Members that are down stay on its list for a while; if all are down, one of them is still waited for.
+/// Counts a range's in-sync replicas on live nodes. The result is at least 1, because a range keeps its last replica
+/// even while that node is down.
 fn live_copies(record: &RangeRecord, living: &BTreeSet<NodeId>) -> usize {
     record.in_sync.iter().filter(|member| living.contains(&member.node)).count().max(1)
 }

@@ -39,7 +39,8 @@ fn record(members: &[u64], pending: Option<u64>, resets: u32) -> RangeRecord {
     }
 }
 
-/// Nodes 1 (leaving), 2 (active) and 3 (active, silent); node 4 is gone.
+/// Returns a cluster in which node 1 is leaving, node 2 is active, node 3 is active but does not respond, and node 4 is
+/// gone.
 fn state() -> ClusterState {
     use NodeState::{Active, Gone, Leaving};
     let mut state = ClusterState::default();

@@ -22,7 +22,7 @@ fn node(weight: u32) -> Node {
     }
 }
 
-/// Ranges of which the first of each list is the primary, at nodes 1 to 4.
+/// Returns a cluster of nodes 1 to 4. Each entry of `ranges` lists one range's replicas, with the primary first.
 fn state(ranges: &[&[u64]]) -> ClusterState {
     let record = |members: &&[u64]| RangeRecord {
         epoch: Epoch(5),
@@ -40,7 +40,7 @@ fn owners(lists: &[&[u64]]) -> Vec<Vec<NodeId>> {
     lists.iter().map(|owners| owners.iter().map(|id| NodeId(*id)).collect()).collect()
 }
 
-/// Nodes 1 to 4 answer, hold two ranges of 10 records and 1,000 bytes each, and have a lease.
+/// Returns reports in which nodes 1 to 4 each hold a lease, and two ranges of 10 records and 1,000 bytes.
 fn reports() -> NodeReports {
     let report = |id| {
         let amount = Amount { keys: 20, bytes: 2_000 };
@@ -141,7 +141,8 @@ fn the_time_that_a_fill_takes_is_told_from_its_rate() {
     assert_eq!((idle(1), idle(0)), (None, Some(0)));
 }
 
-/// Ranges that would lose their last copy, that would have too few, and that it serves.
+/// Returns the numbers of ranges that would lose their last replica, that would fall below `min_in_sync`, and whose
+/// primary is the node.
 fn counts(safety: &SafeToStopResponse) -> (u32, u32, u32) {
     (safety.ranges_that_would_lose_last_copy, safety.ranges_below_min_in_sync, safety.primary_ranges)
 }
@@ -167,7 +168,7 @@ fn a_node_with_a_last_copy_may_not_be_stopped() {
     let state = state(&[&[1, 2], &[1], &[3, 1]]);
     let mut reports = reports();
     assert_eq!(counts(&safety(&state, &status, &reports, NodeId(1))).0, 1);
-    // Another member counts only as long as it serves and stays.
+    // Another replica counts only while its node holds a lease and is not shutting down.
     report(&mut reports, 2).lease.as_mut().unwrap().is_held = false;
     assert_eq!(counts(&safety(&state, &status, &reports, NodeId(1))).0, 2);
     report(&mut reports, 3).lease.as_mut().unwrap().is_stopping = true;

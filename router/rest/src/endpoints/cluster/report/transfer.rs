@@ -5,23 +5,23 @@ use ringhold_model::{NodeId, RangeId, wire::Fill};
 use super::node_report::{Amount, NodeReport, NodeReports};
 use crate::endpoints::cluster::response::{ClusterTransfers, Plan, RunningTransfer, TransfersDone};
 
-/// A copy being filled.
+/// A running fill of a new replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Transfer {
-    /// The primary that fills it.
+    /// The primary that sends the data.
     pub(super) from: NodeId,
-    /// What it reports.
+    /// The progress that the primary reports.
     pub(super) fill: Fill,
 }
 
 impl Transfer {
-    /// Bytes a second since it began; 0 before the first is through.
+    /// Returns the average rate since the fill began, in bytes per second.
     pub(super) fn bytes_per_s(&self) -> u64 {
         per_second(self.fill.bytes, self.fill.elapsed_ms)
     }
 
-    /// About what is still to be sent. `per_range` is what a range of its primary holds on the average: it counts until the
-    /// fill itself shows how large its records are.
+    /// Estimates the data that remains to be sent. Until the fill has sent a record, the record size is taken from
+    /// `per_range`, the primary's average range.
     pub(super) fn left(&self, per_range: Amount) -> Amount {
         let keys = self.fill.records_total.saturating_sub(self.fill.records);
         let bytes = match (self.fill.records, per_range.keys) {
@@ -46,7 +46,7 @@ impl Transfer {
         }
     }
 
-    /// Seconds that it will take, rounded up; `None` until it can be told.
+    /// Estimates the remaining seconds, rounded up. Returns `None` until the first record has been sent.
     pub(super) fn eta_seconds(&self) -> Option<u64> {
         let left = self.fill.records_total.saturating_sub(self.fill.records);
         match (left, self.fill.records) {
@@ -57,8 +57,8 @@ impl Transfer {
     }
 }
 
-/// What is on the way to the plan that `diff` leads to, as the nodes tell. `seen`: bytes a second over the last looks, where
-/// there were any.
+/// Summarises the running fills and the work that remains of `diff`. `seen` is the rate in bytes per second between
+/// recent status requests, if it is known.
 pub fn transfers(diff: &Plan, reports: &NodeReports, seen: Option<u64>) -> ClusterTransfers {
     let running = running(reports);
     let bytes_per_s = seen.unwrap_or_else(|| running.iter().map(Transfer::bytes_per_s).sum());
@@ -83,7 +83,7 @@ pub fn transfers(diff: &Plan, reports: &NodeReports, seen: Option<u64>) -> Clust
     }
 }
 
-/// Bytes that each node that answered has sent so far, by fills that are done and by those that run.
+/// Returns the total bytes that each responding node has sent in completed and running fills.
 pub fn bytes_sent(reports: &NodeReports) -> Vec<(NodeId, u64)> {
     let sent = |(node, report): (&NodeId, &NodeReport)| {
         let progress = report.progress.as_ref()?;
@@ -93,7 +93,7 @@ pub fn bytes_sent(reports: &NodeReports) -> Vec<(NodeId, u64)> {
     reports.nodes.iter().filter_map(sent).collect()
 }
 
-/// Copies being filled, by range.
+/// Returns the running fills, sorted by range and receiving node.
 pub(super) fn running(reports: &NodeReports) -> Vec<Transfer> {
     let mut running: Vec<Transfer> = Vec::new();
     for (node, report) in &reports.nodes {
@@ -104,7 +104,7 @@ pub(super) fn running(reports: &NodeReports) -> Vec<Transfer> {
     running
 }
 
-/// The fill of a range to a node, if it runs.
+/// Finds the running fill of `range` to the node `to`.
 pub(super) fn of(running: &[Transfer], range: RangeId, to: NodeId) -> Option<&Transfer> {
     let at = running.binary_search_by_key(&(range, to), |transfer| (transfer.fill.range, transfer.fill.to)).ok()?;
     running.get(at)
@@ -114,7 +114,7 @@ fn per_second(count: u64, elapsed_ms: u64) -> u64 {
     if elapsed_ms == 0 { 0 } else { share(count, 1_000, elapsed_ms) }
 }
 
-/// `whole * part / of`, without overflow on the way.
+/// Computes `whole * part / of` without intermediate overflow.
 fn share(whole: u64, part: u64, of: u64) -> u64 {
     u64::try_from(u128::from(whole) * u128::from(part) / u128::from(of.max(1))).unwrap_or(u64::MAX)
 }

@@ -18,7 +18,7 @@ pub struct BackupResponse {
 }
 
 impl BackupResponse {
-    /// `saved` is the state as a backup.
+    /// Builds the response. `saved` is `state` in the backup format.
     pub fn new(state: &ClusterState, saved: &[u8]) -> Self {
         Self {
             message: "Configuration, namespaces and API keys; no cached values. `ringhold cluster restore` begins a cluster with it",

@@ -45,7 +45,7 @@ pub struct SettingsChangeResponse {
 }
 
 impl SettingsChangeResponse {
-    /// Told once every serving node acts by them.
+    /// Builds the response for settings that every serving node has applied.
     pub fn new(settings: &cluster::Settings, version: u64) -> Self {
         Self { message: "The settings are in force on every serving node", settings: settings.into(), version }
     }

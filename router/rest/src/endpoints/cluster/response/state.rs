@@ -18,7 +18,7 @@ pub(super) fn membership_schema() -> ObjectBuilder {
     word(about, &["joining", "active", "leaving", "gone"])
 }
 
-/// The word for a node's state; a member that does not answer is `down`.
+/// Returns the API's name for a node's state. A member that does not respond is `down`.
 pub const fn state_word(state: NodeState, is_down: bool) -> &'static str {
     match state {
         NodeState::Gone => "gone",

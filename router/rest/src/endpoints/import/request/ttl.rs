@@ -1,15 +1,16 @@
-//! The TTL of an imported item.
+//! Computes the TTL of an imported item.
 
 use ringhold_model::wire::Ttl;
 
 use crate::rest::{body, render::seconds};
 
-/// The longest TTL that a node keeps, which Redis clients can set: 34 years.
+/// The longest TTL that a node can store, in seconds (about 34 years). Redis clients can set TTLs up to this limit.
 pub(super) const SECONDS_MAX: u64 = (1_u64 << 40).div_ceil(1_000);
 
-/// Refines the TTL that `set` would give an item. Here a `ttl` of null means no expiry.
+/// Refines `ttl` with the item's `ttl_ms`. Unlike in `set`, a `ttl` of null means no expiry.
 ///
-/// `ttl_ms` counts unless `ttl` differs from it by more than rounding, so that changing `ttl` in an export has the expected effect.
+/// `ttl_ms` is ignored if `ttl` differs from it by more than rounding, so that editing `ttl` in an export has the
+/// expected effect.
 pub(super) fn exact(ttl: Ttl, raw_ttl: Option<&str>, ttl_ms: Option<u64>) -> Ttl {
     if raw_ttl.is_some_and(|raw| !body::is_given(raw)) {
         return Ttl::Never;
@@ -21,7 +22,7 @@ pub(super) fn exact(ttl: Ttl, raw_ttl: Option<&str>, ttl_ms: Option<u64>) -> Ttl
     }
 }
 
-/// The TTL that remains after `age_ms`; `None` if the item has expired.
+/// Returns the TTL that remains after `age_ms`, or `None` if the item has expired.
 pub(super) fn aged(ttl: Ttl, age_ms: u64) -> Option<Ttl> {
     let left = |ms: u64| ms.checked_sub(age_ms).filter(|left| *left > 0);
     Some(match ttl {

@@ -1,4 +1,4 @@
-//! Turns the JSON value of an imported item back into the raw bytes or the structure that it stands for.
+//! Converts the JSON value of an imported item back into the raw bytes or the structure that it represents.
 
 use std::borrow::Cow;
 
@@ -16,16 +16,16 @@ use crate::{
 /// The form in which a value is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
-    /// As the JSON text that it is.
+    /// The JSON text is stored as it is.
     Json,
-    /// As the text of a JSON string, or the bytes of its base64.
+    /// The JSON string's text is stored, or its decoded bytes if it is base64.
     Raw,
-    /// As the members of a structure of this kind.
+    /// The value is stored as a structure of this kind.
     Structure(Kind),
 }
 
 impl Form {
-    /// The form that the raw fields `raw` and `structure` ask for.
+    /// Returns the form that an item's unparsed `raw` and `structure` fields select.
     pub(super) fn of(is_raw: Option<&str>, structure: Option<&str>) -> Self {
         let name = structure.and_then(|name| name.strip_prefix('"')?.strip_suffix('"'));
         match Kind::ALL.into_iter().find(|kind| name.is_some() && kind.structure() == name) {
@@ -71,7 +71,7 @@ fn structure(kind: Kind, json: &[u8], location: &Location<'_>, limits: &Limits) 
         }
     })?;
     for member in members(&value).flatten() {
-        // A list's positions and a sorted set's scores are not the client's bytes.
+        // A list's positions and a sorted set's scores are internal, so the value size limit does not apply to them.
         if kind != Kind::Sequence {
             check_size(member.name, limits)?;
         }

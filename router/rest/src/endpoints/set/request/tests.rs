@@ -7,7 +7,7 @@ fn read(body: &str) -> Result<SetRequest<'_>, ApiError> {
     parse(body.as_bytes(), &Limits::default())
 }
 
-/// The faults of a body, as `type at.path`.
+/// Returns the validation errors of a body, each formatted as `type at.path`.
 fn faults(body: &str) -> Vec<String> {
     let Err(ApiError::Invalid(faults)) = read(body) else { panic!("{body} is not refused with 422") };
     let step = |step: &crate::rest::Step| match step {
