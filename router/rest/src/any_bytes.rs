@@ -1,4 +1,4 @@
-//! The request parsers of all endpoints, for tests with arbitrary bytes.
+//! Exposes the request parsers of all endpoints to tests that feed them arbitrary bytes.
 
 use std::sync::LazyLock;
 
@@ -9,7 +9,7 @@ use crate::{
 
 static CALLS: LazyLock<Vec<Call>> = LazyLock::new(|| calls::calls(&Limits::default()));
 
-/// Reads a query and a body as each of the calls does; gives what they refuse.
+/// Parses a query string and a body with the schemas of every endpoint, and returns the errors.
 pub fn refusals(query: Option<&str>, body: &[u8]) -> impl Iterator<Item = ApiError> {
     CALLS.iter().filter_map(move |call| call.read(query, body).err())
 }
