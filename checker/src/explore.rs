@@ -16,50 +16,51 @@ use crate::{
     trace::Trace,
 };
 
-/// What exploring came to.
+/// The result of exploring a scenario.
 #[derive(Clone, Debug)]
 pub struct Exploration {
-    /// How many different states were seen.
+    /// The number of distinct states seen.
     pub states: usize,
-    /// The most steps that a state is away from the start; with a violation, the length of its trace.
+    /// The greatest distance of a state from the start, in steps. After a violation, the length of its trace.
     pub depth: usize,
     /// The kinds of steps that were taken.
     pub steps: BTreeSet<String>,
-    /// How long it took.
+    /// The duration of the exploration.
     pub took: Duration,
-    /// Whether the protocol held.
+    /// Whether the guarantees were kept.
     pub verdict: Verdict,
 }
 
-/// Whether the protocol held.
+/// Whether the protocol kept its guarantees in a scenario.
 #[derive(Clone, Debug)]
 pub enum Verdict {
-    /// Every state was visited.
+    /// Every state was visited, without a violation.
     Holds,
-    /// A step broke a promise.
+    /// A step broke a guarantee.
     Violated {
-        /// Which promise.
+        /// The broken guarantee.
         violation: Violation,
-        /// How it came to that.
+        /// A shortest sequence of steps that breaks it.
         trace: Trace,
     },
-    /// The limit of states was reached, and nothing broken up to there.
+    /// The state limit was reached before any violation.
     Unfinished,
 }
 
 impl Exploration {
-    /// Whether every state was visited and none breaks a promise.
+    /// Returns whether every state was visited without a violation.
     pub fn holds(&self) -> bool {
         matches!(self.verdict, Verdict::Holds)
     }
 
-    /// Whether a step broke a promise.
+    /// Returns whether a step broke a guarantee.
     pub fn is_violated(&self) -> bool {
         matches!(self.verdict, Verdict::Violated { .. })
     }
 }
 
-/// Visits every state of the scenario, with one rule broken or none, until a promise breaks or `states_max` is reached.
+/// Visits every state of the scenario, with at most one rule broken, until a guarantee is violated or `states_max` is
+/// reached.
 pub fn explore(scenario: &Scenario, broken: Option<Mutation>, search: Search, states_max: usize) -> Exploration {
     let started = Instant::now();
     let model = Model::new(scenario, broken, search);

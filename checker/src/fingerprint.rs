@@ -1,4 +1,5 @@
-//! States as 64 bits. Of ten million states two are taken for one with a chance of three in a million.
+//! 64-bit fingerprints of states. Among ten million states, the probability of any collision is about three in a
+//! million.
 
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 
@@ -7,7 +8,7 @@ use std::hash::{BuildHasherDefault, Hash, Hasher};
 pub struct Fingerprint(u64);
 
 impl Fingerprint {
-    /// The state's fingerprint; the same in every run.
+    /// Computes a state's fingerprint, which is the same in every run.
     pub fn of(state: &impl Hash) -> Self {
         let mut words = Words::default();
         state.hash(&mut words);
@@ -21,10 +22,10 @@ impl Hash for Fingerprint {
     }
 }
 
-/// For tables whose keys are fingerprints.
+/// The hasher builder for hash tables whose keys are fingerprints.
 pub type BuildPlain = BuildHasherDefault<Plain>;
 
-/// Hashes a fingerprint to itself.
+/// An identity hasher, for keys that are already hashes.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Plain(u64);
 
@@ -42,7 +43,7 @@ impl Hasher for Plain {
     }
 }
 
-/// Gathers the bytes of a state into words and folds these by wide multiplication.
+/// A hasher that packs bytes into 64-bit words and mixes them with a 128-bit multiplication.
 struct Words {
     folded: u64,
     word: u64,
@@ -86,12 +87,12 @@ impl Hasher for Words {
         self.write(&value.to_le_bytes());
     }
 
-    /// Discriminants: all enums here have fewer than 256 variants.
+    /// Hashes an enum discriminant as one byte, because all enums here have fewer than 256 variants.
     fn write_isize(&mut self, value: isize) {
         self.write_u8(value.to_le_bytes()[0]);
     }
 
-    /// Lengths: all lists here have fewer than 256 elements.
+    /// Hashes a length as one byte, because all lists here have fewer than 256 elements.
     fn write_usize(&mut self, value: usize) {
         self.write_u8(value.to_le_bytes()[0]);
     }

@@ -1,12 +1,12 @@
-//! The model's identifiers, each a byte: small numbers make small states.
+//! The model's identifiers. Each is one byte, which keeps states small.
 
 use std::{fmt, hash::Hash, marker::PhantomData};
 
-/// Most nodes that a scenario has.
+/// Maximum number of nodes in a scenario.
 pub const NODES_MAX: usize = 3;
-/// Most keys that a scenario has.
+/// Maximum number of keys in a scenario.
 pub const KEYS_MAX: usize = 2;
-/// Most operations that a scenario has, and none.
+/// Maximum number of operations in a scenario, plus one for the id zero, which means "no operation".
 pub const OPS_MAX: usize = 5;
 
 macro_rules! byte_id {
@@ -32,16 +32,17 @@ byte_id!(
     Key
 );
 byte_id!(
-    /// One term of the range under one primary.
+    /// A period during which the range has the same primary.
     Epoch
 );
 byte_id!(
-    /// A position in a range's history: its effects are counted without a break, through all epochs (rule S1). Zero: before
-    /// the first.
+    /// An effect's position in the range's history. Effects are numbered without gaps across all epochs (rule S1), and
+    /// zero is the position before the first.
     Position
 );
 byte_id!(
-    /// A membership: the log index at which a node was added to the range. Zero: none.
+    /// The id of a membership, which is the log index at which the node was added to the range. Zero means no
+    /// membership.
     MembershipId
 );
 byte_id!(
@@ -49,74 +50,74 @@ byte_id!(
     Index
 );
 byte_id!(
-    /// How often the space was cleared.
+    /// The number of times that the space has been cleared.
     Generation
 );
 byte_id!(
-    /// An operation of a client. Zero: none.
+    /// The id of a client's operation. Zero means no operation.
     OpId
 );
 
 impl NodeId {
-    /// Where the node stands in arrays.
+    /// Returns the node's array index.
     pub fn at(self) -> usize {
         usize::from(self.0)
     }
 }
 
 impl Key {
-    /// Where the key stands in arrays.
+    /// Returns the key's array index.
     pub fn at(self) -> usize {
         usize::from(self.0)
     }
 }
 
 impl Epoch {
-    /// The epoch after this one.
+    /// Returns the next epoch.
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
 }
 
 impl OpId {
-    /// Where the operation stands in arrays.
+    /// Returns the operation's array index.
     pub fn at(self) -> usize {
         usize::from(self.0)
     }
 
-    /// True for what no client asked for.
+    /// Returns true for the id zero, which marks effects that no client requested.
     pub fn is_none(self) -> bool {
         self.0 == 0
     }
 }
 
 impl Generation {
-    /// The generation after this one.
+    /// Returns the next generation.
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
 }
 
 impl Position {
-    /// The position after this one.
+    /// Returns the next position.
     #[must_use]
     pub fn next(self) -> Self {
         Self(self.0 + 1)
     }
 }
 
-/// The version of a record: the position of the effect that made it, and the epoch in which that effect was born. Both stay
-/// for ever, whoever sends the effect again (rule S3). Zero: the key was never heard of.
+/// The version of a record: the epoch and position of the effect that wrote it. Neither changes when another node
+/// resends the effect (rule S3). Zero means that the key was never written.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version {
-    /// Of the primary that ordered the effect.
+    /// The epoch of the primary that ordered the effect.
     pub epoch: Epoch,
-    /// Its position in the range's history.
+    /// The effect's position in the range's history.
     pub position: Position,
 }
 
 impl Version {
-    /// The smallest version above this one.
+    /// Returns the smallest version above this one.
     pub fn next(self) -> Self {
         Self { epoch: self.epoch, position: self.position.next() }
     }
@@ -128,11 +129,11 @@ impl fmt::Display for Version {
     }
 }
 
-/// What a [`Set`] can hold.
+/// An id that can be stored in a [`Set`].
 pub trait Element: Copy {
-    /// The element with that number.
+    /// Returns the element with this number.
     fn numbered(number: u8) -> Self;
-    /// The element's number, below eight.
+    /// Returns the element's number, which is below eight.
     fn number(self) -> u8;
 }
 
@@ -163,7 +164,7 @@ impl Element for OpId {
     }
 }
 
-/// A set of nodes, keys or operations, a bit each.
+/// A bit set of nodes, keys or operations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Set<T>(u8, PhantomData<T>);
 
@@ -181,23 +182,23 @@ impl<T> Default for Set<T> {
 }
 
 impl<T: Element> Set<T> {
-    /// The elements numbered below `count`.
+    /// Returns the set of the elements numbered below `count`.
     pub fn first(count: u8) -> Self {
         Self((1 << count) - 1, PhantomData)
     }
 
-    /// Whether it holds the element.
+    /// Returns whether the set contains `element`.
     pub fn has(self, element: T) -> bool {
         self.0 & (1 << element.number()) != 0
     }
 
-    /// The set and the element.
+    /// Returns the set with `element` added.
     #[must_use]
     pub fn with(self, element: T) -> Self {
         Self(self.0 | 1 << element.number(), PhantomData)
     }
 
-    /// The set but for the element.
+    /// Returns the set with `element` removed.
     #[must_use]
     pub fn without(self, element: T) -> Self {
         Self(self.0 & !(1 << element.number()), PhantomData)
@@ -208,50 +209,50 @@ impl<T: Element> Set<T> {
         *self = self.with(element);
     }
 
-    /// Takes the element out.
+    /// Removes the element.
     pub fn remove(&mut self, element: T) {
         *self = self.without(element);
     }
 
-    /// What is in either set.
+    /// Returns the union of the two sets.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
         Self(self.0 | other.0, PhantomData)
     }
 
-    /// What is in this set and not in the other.
+    /// Returns the elements of this set that are not in `other`.
     #[must_use]
     pub fn minus(self, other: Self) -> Self {
         Self(self.0 & !other.0, PhantomData)
     }
 
-    /// What is in both sets.
+    /// Returns the intersection of the two sets.
     #[must_use]
     pub fn and(self, other: Self) -> Self {
         Self(self.0 & other.0, PhantomData)
     }
 
-    /// Whether every element of this set is in the other.
+    /// Returns whether this set is a subset of `other`.
     pub fn within(self, other: Self) -> bool {
         self.0 & !other.0 == 0
     }
 
-    /// How many elements it holds.
+    /// Returns the number of elements.
     pub fn len(self) -> u8 {
         u8::try_from(self.0.count_ones()).expect("at most eight")
     }
 
-    /// Whether it holds nothing.
+    /// Returns whether the set is empty.
     pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 
-    /// Its lowest element.
+    /// Returns the smallest element.
     pub fn lowest(self) -> Option<T> {
         (self.0 != 0).then(|| T::numbered(u8::try_from(self.0.trailing_zeros()).expect("below eight")))
     }
 
-    /// Its elements in order.
+    /// Iterates over the elements in ascending order.
     pub fn iter(self) -> impl Iterator<Item = T> {
         (0..8).filter(move |number| self.0 & (1 << number) != 0).map(T::numbered)
     }

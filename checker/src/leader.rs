@@ -1,79 +1,80 @@
-//! What the Raft leader knows beyond the log: the removal that it proposed, and the leases (rules L2, L3, L4, L6).
+//! The Raft leader's state outside the log: its pending proposal, and which leases it may grant (rules L2, L3, L4, L6).
 
 use crate::ids::{Epoch, MembershipId, NODES_MAX, NodeId, NodeSet};
 
-/// The leader, whoever it is, and the one entry of its log that may not be committed yet.
+/// The current Raft leader, with the one entry of its log that may be uncommitted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Leader {
-    /// An entry that takes roles, which was proposed and is not committed.
+    /// An entry that revokes roles, and that has been proposed but not committed.
     pub proposed: Option<Entry>,
-    /// Whose renewals it refuses, because it proposed to take their roles (rule L4).
+    /// The nodes whose leases the leader does not renew, because it has proposed to revoke their roles (rule L4).
     pub refuses: NodeSet,
-    /// It applied every entry that its log held when it began to lead; until then it grants and proposes nothing (rule
-    /// L3).
+    /// Whether the leader has applied all entries that its log held when it took office. Until then, it grants and
+    /// proposes nothing (rule L3).
     pub caught_up: CaughtUp,
-    /// Only where rule L6 is broken: it knows of no lease that an earlier leader granted.
+    /// Set only by a mutation of rule L6: the leader ignores the leases that earlier leaders granted.
     pub forgot_leases: bool,
-    /// Only where rule L2 is broken: members by the view of a deposed leader, which goes on granting.
+    /// Set only by a mutation of rule L2: the nodes to which a deposed leader keeps granting leases.
     pub deposed_grants: NodeSet,
 }
 
-/// An entry that takes roles from nodes whose leases ended.
+/// A log entry that revokes the roles of nodes whose leases have expired.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Entry {
-    /// A node leaves the lists where somebody else lives (rule L7).
+    /// Removes a node from the range, provided that another in-sync member is alive (rule L7).
     Down {
-        /// Whose process.
+        /// The node to remove.
         node: NodeId,
-        /// The nodes whose processes held a lease when it was proposed.
+        /// The nodes that held a lease when the entry was proposed.
         alive: NodeSet,
-        /// Those of them where another process has started since: they do not count.
+        /// The nodes in `alive` that have restarted since, and therefore no longer count as alive.
         restarted: NodeSet,
-        /// Only where rule L7 is broken: whether another in-sync member was among them by then.
+        /// Set only by a mutation of rule L7: whether another in-sync member was alive when the entry was proposed.
         was_allowed: bool,
     },
-    /// A range none of whose members lives begins again, empty (rule C6).
+    /// Resets a range that has no live member to empty (rule C6).
     Reset {
-        /// Where.
+        /// The node on which the range starts again.
         to: NodeId,
-        /// In which epoch that was decided; in another one the entry is void.
+        /// The epoch in which the reset was proposed. In any other epoch, the entry is void.
         epoch: Epoch,
-        /// The in-sync memberships that were found without a lease; with another one in sync the entry is void.
+        /// The in-sync memberships that had no lease. If the in-sync set has changed since, the entry is void.
         members: [MembershipId; NODES_MAX],
     },
-    /// A member that is away is one no more: the range has to go on without it (rule L9).
+    /// Removes an unreachable member that the range is waiting for (rule L9).
     Exclude {
-        /// Whom.
+        /// The member to exclude.
         node: NodeId,
-        /// Which membership; another one stays.
+        /// The membership to end. A later membership of the same node is not affected.
         membership: MembershipId,
     },
-    /// It will change nothing: what it is about is no more.
+    /// An entry that will have no effect, because its node has restarted.
     Void,
 }
 
-/// Whether a leader may grant and propose.
+/// Whether a leader has applied its inherited log, and may therefore grant leases and propose entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum CaughtUp {
-    /// It may.
+    /// The leader has applied all inherited entries.
     #[default]
     Yes,
-    /// Its log holds an entry from before that it has not applied.
+    /// The leader's log holds an inherited entry that it has not applied yet.
     NotYet,
 }
 
 impl Leader {
-    /// Whether it would renew the node's lease.
+    /// Returns whether the leader would renew the node's lease.
     pub fn may_grant(&self, node: NodeId) -> bool {
         self.caught_up == CaughtUp::Yes && !self.refuses.has(node)
     }
 
-    /// Whether it may propose to take roles. One entry at a time is enough for the model.
+    /// Returns whether the leader may propose to revoke roles. One pending entry at a time is enough for the model.
     pub fn may_propose(&self) -> bool {
         self.caught_up == CaughtUp::Yes && self.proposed.is_none()
     }
 
-    /// Another process of the node started; what was said of the one before does not hold for it.
+    /// Records that a node has restarted, so that the pending entry's claims about its former incarnation no longer
+    /// apply.
     pub fn node_started(&mut self, started: NodeId) {
         match &mut self.proposed {
             Some(Entry::Down { node, .. }) if *node == started => self.proposed = Some(Entry::Void),
@@ -83,7 +84,7 @@ impl Leader {
         self.refuses.remove(started);
     }
 
-    /// The entry is applied, or gone with the log that held it.
+    /// Clears the pending entry, because it was applied or was lost in a leader change.
     pub fn settle(&mut self) {
         self.proposed = None;
         self.refuses = NodeSet::default();

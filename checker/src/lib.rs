@@ -1,29 +1,34 @@
-//! Ringhold's protocol of copies as an explicit-state model: every order of events of small scenarios is visited,
-//! breadth-first.
+//! An explicit-state model checker for Ringhold's replication protocol. It visits every interleaving of small
+//! scenarios, breadth-first.
 //!
-//! One range, one or two keys, two or three nodes, a handful of operations; a network that delays, reorders and loses;
-//! nodes that crash with their memory; leases that end at any time; a Raft log whose entries are committed at once and
-//! applied late. In every state everyone who would answer is read, and nothing older may be seen than what was
-//! acknowledged or read before. Each rule of the protocol can be broken by a [`Mutation`](mutation::Mutation), and the
-//! model then finds what goes wrong.
+//! The model has one range, one or two keys, two or three nodes and a few operations. The network delays, reorders and
+//! loses messages; nodes crash and lose their memory; leases expire at any time; and Raft entries are committed
+//! immediately but applied late. In every state, the checker reads from every node that would serve the read, and
+//! requires that none returns anything older than what was acknowledged or read before. A
+//! [`Mutation`](mutation::Mutation) breaks one rule of the protocol, and the checker must then find a counterexample.
 //!
-//! The correct protocol is held to more than clients can tell: a copy without a value knows of the last removal, in-sync members hold the
-//! beginning of one history and at the same place the same table, and a copy's digest is the primary's after its last chunk. A broken one
-//! counts as caught only by what a client sees.
+//! The correct protocol must also satisfy invariants that clients cannot observe: a replica without a value knows of
+//! the last removal, in-sync members hold prefixes of one history and have equal tables at equal positions, and a
+//! filled replica's digest matches the primary's. A mutation counts as caught only if a client can observe the
+//! violation.
 //!
-//! Raft is taken to be correct: entries are committed in one order. What takes roles is proposed and committed in two steps, and leaders
-//! change or restart in between. Messages wait for the receiver's entry of their epoch and membership alone, which is less than the view
-//! index of the real ones, so what holds here holds there. A handover does not wait until the former primary has drained: the next one needs
-//! its promise anyway, and draining only saves clients an answer of unknown outcome. Scenarios whose names begin with `pause` or `two
-//! pauses` follow rule L9, all others L7, as the data plane does beside older releases and with nodes that were away for too long.
+//! Assumptions and simplifications:
+//! - Raft is correct, so entries are committed in one order. Entries that revoke roles are proposed and committed in
+//!   separate steps, and the leader may change or restart in between.
+//! - A message waits only until its receiver has applied the entry for its epoch and membership. Real messages wait for
+//!   the sender's whole view, which is stricter, so the results carry over.
+//! - A handover does not wait for the former primary to drain. The new primary needs its promise anyway, and draining
+//!   only spares clients an unknown outcome.
+//! - Scenarios whose names begin with `pause` or `two pauses` follow rule L9. All others follow rule L7, as real nodes
+//!   do next to older releases and for nodes that were unreachable for too long.
 //!
-//! Deliberately absent: time (a lease ends when the adversary says so), liveness but for the dead ends of rule L9, expiry,
-//! backends, batches. `docs/correctness.md` has the rules, and `checker/README.md` what goes wrong without each.
+//! Not modelled: time (a lease may expire at any step), liveness other than the dead ends of rule L9, expiry, backends
+//! and batches. `docs/correctness.md` lists the rules, and `checker/README.md` shows what goes wrong without each.
 //!
 //! Reading order: `model` → `state` (`range`, `node`, `primary`, `message`, `leader`) → `steps` → `observe` →
 //! `explore`.
 //!
-//! Transactions on several keys have a model of their own in [`holds`], which shares only the search with this one.
+//! Transactions on several keys have their own model in [`holds`], which shares only the search with this one.
 
 pub mod explore;
 pub mod fingerprint;

@@ -1,4 +1,4 @@
-//! Short lists that lie inside the state: no allocation for each of a million states.
+//! Short inline lists, which avoid a heap allocation in each of millions of states.
 
 use std::{
     cmp::Ordering,
@@ -6,7 +6,7 @@ use std::{
     ops::Deref,
 };
 
-/// At most `MAX` items in order. Lists that hold the same are equal.
+/// An inline list of at most `MAX` items. Comparison and hashing ignore the unused slots.
 #[derive(Clone, Copy, Debug)]
 pub struct List<T, const MAX: usize> {
     items: [T; MAX],
@@ -14,21 +14,21 @@ pub struct List<T, const MAX: usize> {
 }
 
 impl<T: Copy + Default, const MAX: usize> List<T, MAX> {
-    /// Adds an item at the end.
+    /// Appends an item.
     ///
     /// # Panics
-    /// When there is no place: the scenario allows for more than the list was made for.
+    /// If the list is full, which means that a scenario exceeds the model's limits.
     pub fn push(&mut self, item: T) {
         self.items[usize::from(self.len)] = item;
         self.len += 1;
     }
 
-    /// Keeps only what the judge says.
+    /// Retains only the items for which `judge` returns true.
     pub fn keep(&mut self, judge: impl Fn(&T) -> bool) {
         *self = self.iter().copied().filter(judge).collect();
     }
 
-    /// Changes the items, which stay in their order.
+    /// Iterates mutably over the items in order.
     pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
         self.items.iter_mut().take(usize::from(self.len))
     }

@@ -10,7 +10,8 @@ use ringhold_checker::{
     scenario,
 };
 
-/// More states than any scenario has; a workstation has the memory for no more.
+/// The state limit of an exploration. It exceeds every scenario, and is about as much as a workstation's memory can
+/// hold.
 const STATES_MAX: usize = 100_000_000;
 
 const USAGE: &str = "usage: ringhold-checker COMMAND
@@ -61,7 +62,7 @@ fn threads() -> usize {
     thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// So that no thread is left alone with a large one at the end.
+/// Sorts the large jobs first, so that no thread is still running one alone at the end.
 fn largest_first(mut jobs: Vec<Job>) -> Vec<Job> {
     jobs.sort_by_key(|job| std::cmp::Reverse(job.broken.is_none() && job.scenario.is_large()));
     jobs

@@ -1,5 +1,5 @@
-//! Messages between nodes, late requests of routers, and proposals to Raft. The network may delay, reorder and lose: a
-//! lost message is one that is never delivered, so losing needs no step of its own.
+//! The model's messages: between nodes, from routers and to Raft. The network may delay, reorder and lose them. A lost
+//! message is simply never delivered, so loss needs no step of its own.
 
 use std::fmt;
 
@@ -8,176 +8,176 @@ use crate::{
     record::{Effect, Effects, Record},
 };
 
-/// What is under way.
+/// A message in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Message {
-    /// Between a primary and a member.
+    /// A message between a primary and a member.
     Between(Letter),
-    /// An operation that its router will send again, or has.
+    /// A delayed client request, which its router may retry in the meantime.
     Request {
-        /// To whom.
+        /// The receiving node.
         to: NodeId,
-        /// The epoch that the router sends it to.
+        /// The epoch to which the router addressed the request.
         epoch: Epoch,
-        /// What for.
+        /// The client's operation.
         request: Request,
     },
-    /// To the Raft leader; the entry is checked when it is applied, and void if the range moved on.
+    /// A proposal to the Raft leader. It is validated when it is applied, and is void if the range has changed since.
     Proposal(Proposal),
 }
 
 /// A message between a primary and a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Letter {
-    /// Who sent it.
+    /// The sender.
     pub from: NodeId,
-    /// Who gets it.
+    /// The receiver.
     pub to: NodeId,
     /// The sender's epoch (rule C2).
     pub epoch: Epoch,
-    /// The membership that it is for or from (rule S1).
+    /// The membership of the member that sends or receives the message (rule S1).
     pub membership: MembershipId,
-    /// What it says.
+    /// The message's content.
     pub body: Body,
 }
 
-/// What primaries and members say to each other.
+/// The kinds of messages between primaries and members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Body {
-    /// The next effect (rule S1).
+    /// Replicates the next effect (rule S1).
     Append {
-        /// With its position in its version.
+        /// The effect, whose version contains its position.
         effect: Effect,
     },
-    /// All up to the position is applied.
+    /// Acknowledges that the member has applied all effects up to a position.
     Ack {
-        /// How far.
+        /// The last applied position.
         last: Position,
     },
-    /// A pending copy's history begins after that position (rule C1).
+    /// Starts a fill: the pending replica's history begins after `start` (rule C1).
     Begin {
-        /// The last position of the primary.
+        /// The primary's last position when the fill started.
         start: Position,
     },
-    /// A key of the range for a copy that is being filled (rule C1).
+    /// Transfers one key to a replica that is being filled (rule C1).
     Chunk(Chunk),
-    /// The chunk is in.
+    /// Acknowledges a chunk.
     ChunkAck {
-        /// Where that filling began.
+        /// The start position, which identifies the fill.
         start: Position,
-        /// How many keys are filled.
+        /// The number of keys filled so far.
         filled: u8,
     },
-    /// A new primary asks for a promise and the tail (rule C2).
+    /// A new primary's request for a member's promise and tail (rule C2).
     Take {
-        /// The last position of the primary.
+        /// The primary's last position.
         last: Position,
     },
-    /// No older epoch is followed from here on.
+    /// A member's promise to reject older epochs from now on.
     Promise {
-        /// How far the member's history goes.
+        /// The member's last position.
         last: Position,
-        /// What it knows to be committed.
+        /// The last position that the member knows to be committed.
         committed: Position,
-        /// What the primary lacked when it asked.
+        /// The effects that the primary lacked when it asked.
         effects: Effects,
     },
-    /// The primary asks the copy to serve no longer (rule C3).
+    /// Asks a replica to stop serving (rule C3).
     Retire,
-    /// The copy serves no longer.
+    /// Confirms that the replica has stopped serving.
     RetireAck,
 }
 
-/// A key of the range, as it is at one position.
+/// A snapshot of one key at one position of the history, sent during a fill.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Chunk {
-    /// Where that filling began.
+    /// The start position, which identifies the fill.
     pub start: Position,
-    /// The position of the last effect that it shows.
+    /// The position of the last effect that the snapshot includes.
     pub at: Position,
-    /// Which key.
+    /// The key.
     pub key: Key,
-    /// What the primary holds of it.
+    /// The primary's record of the key.
     pub record: Record,
-    /// The operations that the primary knows of; in the first chunk only (rule S4).
+    /// The operation ids that the primary knows. Only the first chunk carries them (rule S4).
     pub operations: OpSet,
-    /// What both hold after the last chunk; in that one only.
+    /// The digest that the replica must have after the fill. Only the last chunk carries it.
     pub digest: Digest,
 }
 
 /// The versions of a range's records.
 pub type Digest = [Version; KEYS_MAX];
 
-/// What a client wants.
+/// A client's write request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Request {
-    /// Which operation.
+    /// The operation's id.
     pub op: OpId,
-    /// On which key.
+    /// The key to write.
     pub key: Key,
-    /// To do what.
+    /// The kind of write.
     pub wish: Wish,
 }
 
-/// What a client wants of a key.
+/// The kinds of writes that a client can request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Wish {
-    /// To set it, and to be told what was there.
+    /// Sets the key and returns its previous value.
     #[default]
     Set,
-    /// To put a member into it, and to be told what was there.
+    /// Adds a member to the key's structure and returns its previous value.
     Edit,
-    /// To delete it, and to be told what was there.
+    /// Deletes the key and returns its previous value.
     Delete,
-    /// To set it if it has no value.
+    /// Sets the key only if it has no value.
     Add,
 }
 
-/// What a primary proposes about a member, or a member about itself.
+/// A membership change, proposed by the primary or by the member itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Proposal {
-    /// In or out.
+    /// Whether the member is promoted or removed.
     pub verdict: Verdict,
     /// The proposer's epoch.
     pub epoch: Epoch,
-    /// Whom.
+    /// The member concerned.
     pub node: NodeId,
-    /// Which membership.
+    /// The membership to which the proposal applies.
     pub membership: MembershipId,
 }
 
-/// Which way a member goes.
+/// The kind of a membership change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Verdict {
-    /// The pending copy is in sync (rule C1).
+    /// The pending replica becomes in-sync (rule C1).
     Promote,
-    /// The copy retired (rule C3).
+    /// The retired replica is removed (rule C3).
     Removed,
 }
 
-/// Everything under way: a set, sorted, so that equal sets are equal states.
+/// The set of messages in flight. It is kept sorted, so that equal sets give equal states.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Network(Vec<Message>);
 
 impl Network {
-    /// Sends a message; one that is under way already is not doubled.
+    /// Sends a message, unless an identical one is already in flight.
     pub fn send(&mut self, message: Message) {
         if let Err(position) = self.0.binary_search(&message) {
             self.0.insert(position, message);
         }
     }
 
-    /// The messages under way.
+    /// Iterates over the messages in flight.
     pub fn iter(&self) -> impl Iterator<Item = Message> {
         self.0.iter().copied()
     }
 
-    /// Takes a message out.
+    /// Removes a message from the network.
     pub fn take(&mut self, message: Message) {
         self.0.retain(|other| *other != message);
     }
 
-    /// Drops what is for that process: its connections are gone.
+    /// Drops all messages to a node, whose connections were closed by a crash.
     pub fn drop_all_to(&mut self, node: NodeId) {
         self.0.retain(|message| match message {
             Message::Between(letter) => letter.to != node,
@@ -186,7 +186,7 @@ impl Network {
         });
     }
 
-    /// Keeps only what the judge says can still have an effect.
+    /// Retains only the messages for which `judge` returns true.
     pub fn keep(&mut self, judge: impl Fn(&Message) -> bool) {
         self.0.retain(judge);
     }

@@ -1,4 +1,4 @@
-//! What is explored: a scenario, and the rule that is broken in it, if any.
+//! The input of an exploration: a scenario, and optionally a mutation that breaks one rule.
 
 use crate::{
     ids::{Key, KeySet, NodeId, NodeSet, OpId},
@@ -6,10 +6,10 @@ use crate::{
     mutation::Mutation,
 };
 
-/// How often each thing may happen.
+/// How many times each kind of event may happen in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Budget {
-    /// Sets and deletes of clients.
+    /// Client writes.
     pub operations: u8,
     /// Invalidations of all keys.
     pub invalidations: u8,
@@ -17,81 +17,81 @@ pub struct Budget {
     pub clears: u8,
     /// Crashes with loss of memory.
     pub crashes: u8,
-    /// Leases that end; renewals are free.
+    /// Lease expiries. Renewals are not limited.
     pub lease_ends: u8,
-    /// Removals that the leader proposes for a lease's end.
+    /// Removals that the leader proposes after a lease has expired.
     pub removals: u8,
     /// Messages that are delivered twice.
     pub duplicates: u8,
-    /// Operations that come to their primary late.
+    /// Requests that reach their primary late.
     pub late: u8,
-    /// Times that a router sends an operation again.
+    /// Retries of an operation by its router.
     pub retries: u8,
-    /// Times that a copy is filled anew in the same membership.
+    /// Restarts of a fill within the same membership.
     pub refills: u8,
-    /// Copies added.
+    /// Additions of a replica.
     pub joins: u8,
-    /// Copies that retire, asked by the primary or because they stop.
+    /// Retirements of a replica, at the primary's request or because its node stops.
     pub retirements: u8,
-    /// Handovers of the primary.
+    /// Handovers of the primary role.
     pub handovers: u8,
-    /// Changes of the Raft leader, and restarts of it in its term.
+    /// Changes of the Raft leader, and restarts of the leader within its term.
     pub leader_changes: u8,
-    /// Records that primaries give up for want of room.
+    /// Evictions of a record by the primary.
     pub evictions: u8,
-    /// Ranges without a living copy that begin empty.
+    /// Resets of the range after it has lost all live replicas.
     pub resets: u8,
-    /// Pending copies that are given up.
+    /// Cancellations of a pending replica.
     pub cancels: u8,
 }
 
-/// A start and what may happen from there, in any order.
+/// An initial state, and the events that may happen from there in any order.
 #[derive(Clone, Copy, Debug)]
 pub struct Scenario {
-    /// What is tried, in a few words.
+    /// A short description, which also identifies the scenario.
     pub name: &'static str,
-    /// How many nodes there are.
+    /// The number of nodes.
     pub nodes: u8,
-    /// How many of them are in sync at the start.
+    /// The number of nodes that are in-sync replicas at the start.
     pub copies: u8,
-    /// How many keys there are.
+    /// The number of keys.
     pub keys: u8,
-    /// What may happen.
+    /// The events that may happen.
     pub budget: Budget,
-    /// What clients ask for.
+    /// The kinds of writes that clients request.
     pub wishes: [Wish; 2],
-    /// What the end of a lease takes.
+    /// The consequence of an expired lease.
     pub lease_end: LeaseEnd,
-    /// Whether it is too large for a test.
+    /// Whether the scenario is too large for the tests.
     pub size: Size,
 }
 
-/// What a node loses when its lease ended and another in-sync member lives.
+/// The role that a node loses when its lease has expired and another in-sync member is alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LeaseEnd {
-    /// Its membership: it is filled again when it comes back (rule L7).
+    /// The node loses its membership, and is filled again when it returns (rule L7).
     TakesMembership,
-    /// The lead. It stays a member until the range has to go on without it (rule L9).
+    /// The node loses only the primary role. It stays a member until the range has to wait for it (rule L9).
     TakesLead,
 }
 
-/// How many states there are.
+/// The size class of a scenario's state space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Size {
-    /// A test can visit them.
+    /// Small enough to be explored by the tests.
     Moderate,
-    /// Minutes.
+    /// Too large for the tests; the exploration takes minutes.
     Large,
 }
 
 impl Scenario {
-    /// Whether it is too large for a test.
+    /// Returns whether the scenario is too large for the tests.
     pub fn is_large(&self) -> bool {
         self.size == Size::Large
     }
 }
 
-/// The protocol that is explored, and how.
+/// The parameters of the protocol under exploration, and the search mode.
 #[derive(Clone, Copy, Debug)]
 pub struct Model {
     nodes: NodeSet,
@@ -104,18 +104,18 @@ pub struct Model {
     search: Search,
 }
 
-/// How much of what makes no difference is explored.
+/// Whether the search merges equivalent states.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Search {
-    /// Dead messages and forgotten entries are dropped, and everyone reads all the time.
+    /// Drops messages and log entries that can no longer matter, and reads from all nodes in every state.
     #[default]
     Reduced,
-    /// Nothing is left out; only to check that reducing changes no verdict.
+    /// Applies no reduction. This only serves to check that the reduction changes no verdict.
     Plain,
 }
 
 impl Model {
-    /// The protocol with all its rules, or with one broken.
+    /// Creates the model of a scenario, with at most one rule broken.
     pub fn new(scenario: &Scenario, broken: Option<Mutation>, search: Search) -> Self {
         Self {
             nodes: NodeSet::first(scenario.nodes),
@@ -129,52 +129,52 @@ impl Model {
         }
     }
 
-    /// Whether that is what the protocol does wrong.
+    /// Returns whether `mutation` is active.
     pub fn breaks(&self, mutation: Mutation) -> bool {
         self.broken == Some(mutation)
     }
 
-    /// Whether the protocol is not as it should be.
+    /// Returns whether any mutation is active.
     pub fn is_broken(&self) -> bool {
         self.broken.is_some()
     }
 
-    /// The next operation, when that many are left.
+    /// Returns the id of the next operation, given that `left` operations remain in the budget.
     pub fn operation(&self, left: u8) -> OpId {
         OpId(self.operations - left + 1)
     }
 
-    /// What clients ask for.
+    /// Returns the kinds of writes that clients request.
     pub fn wishes(&self) -> [Wish; 2] {
         self.wishes
     }
 
-    /// Whether members whose lease ended are to stay members (rule L9).
+    /// Returns whether members stay in the range after their lease has expired (rule L9).
     pub fn keeps_members(&self) -> bool {
         self.lease_end == LeaseEnd::TakesLead
     }
 
-    /// Whether routers send again what was not answered.
+    /// Returns whether routers retry operations.
     pub fn sends_again(&self) -> bool {
         self.sends_again
     }
 
-    /// Whether what makes no difference is left out.
+    /// Returns whether the search merges equivalent states.
     pub fn reduces(&self) -> bool {
         self.search == Search::Reduced
     }
 
-    /// The scenario's nodes.
+    /// Iterates over the scenario's nodes.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> + use<> {
         self.nodes.iter()
     }
 
-    /// The scenario's keys.
+    /// Iterates over the scenario's keys.
     pub fn keys(&self) -> impl Iterator<Item = Key> + use<> {
         self.keys.iter()
     }
 
-    /// The scenario's keys as a set.
+    /// Returns the scenario's keys as a set.
     pub fn key_set(&self) -> KeySet {
         self.keys
     }

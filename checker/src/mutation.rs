@@ -1,29 +1,29 @@
-//! Rules broken one at a time.
+//! Mutations, each of which breaks one rule of the replication protocol.
 
 use crate::{model::Scenario, scenario};
 
 impl Mutation {
-    /// The rule of the protocol that is broken.
+    /// Returns the number of the rule that the mutation breaks.
     pub fn rule(self) -> &'static str {
         self.about()[0]
     }
 
-    /// The scenario that shows it by a short trace.
+    /// Returns the scenario that exposes the mutation with a short trace.
     pub fn scenario(self) -> &'static Scenario {
         scenario::named(self.about()[1]).expect("a test looks every mutation's scenario up")
     }
 
-    /// What is done wrong.
+    /// Returns a sentence that describes the mutation.
     pub fn wrong(self) -> &'static str {
         self.about()[2]
     }
 
-    /// Whether the promise holds all the same.
+    /// Returns whether the guarantees hold despite the mutation.
     pub fn is_harmless(self) -> bool {
         Self::HARMLESS.contains(&self)
     }
 
-    /// The mutation of that name.
+    /// Finds a mutation by its name.
     pub fn named(name: &str) -> Option<Self> {
         Self::CAUGHT.iter().chain(Self::HARMLESS).copied().find(|mutation| format!("{mutation:?}") == name)
     }
@@ -34,7 +34,7 @@ macro_rules! mutations {
         caught { $($caught:ident: $($about:literal),+;)* }
         harmless { $($harmless:ident: $($reason:literal),+;)* }
     ) => {
-        /// One way of getting the protocol wrong.
+        /// A deliberate bug in the replication protocol.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Mutation {
             $(#[doc = concat!($($about, " "),+)] $caught,)*
@@ -42,13 +42,13 @@ macro_rules! mutations {
         }
 
         impl Mutation {
-            /// Those that break the promise.
+            /// The mutations that violate a guarantee.
             pub const CAUGHT: &[Self] = &[$(Self::$caught,)*];
 
-            /// Those that one might expect to break it, and that do not.
+            /// The mutations that look dangerous but violate no guarantee.
             pub const HARMLESS: &[Self] = &[$(Self::$harmless,)*];
 
-            /// Rule, scenario, what is done wrong.
+            /// Returns the mutation's rule, scenario name and description.
             fn about(self) -> [&'static str; 3] {
                 match self {
                     $(Self::$caught => [$($about),+],)*
@@ -142,13 +142,14 @@ caught {
     EvictionShownAtOnce: "L9, E2", "pause, eviction, crash", "A primary shows an eviction before all members have it.";
 }
 harmless {
-    // It breaks no promise but that of L9, so both releases may lead one cluster.
+    // This weakens only rule L9, so leaders of both releases can take turns in one cluster.
     FormerRuleBesides: "L9", "pause, cut off", "A leader takes memberships at the end of a lease in between, as those of the last release do.";
-    // It holds no lease for such a role, and what it acknowledges counts for a membership that is over.
+    // The node holds no lease for such a role, and its acknowledgements belong to a membership that has ended.
     ActsOnReplay: "L7", "restart", "A restarted node takes a role from entries before its own start.";
-    // All copies have the same table at the same place. What forbids it is not modelled: clocks and limits differ (`CopyDropsAlone`).
+    // In the model, all replicas have equal tables at equal positions. Real replicas differ in clocks and limits (see
+    // `CopyDropsAlone`).
     CopiesExpand: "S2, O2", "invalidate, join", "The stream carries the command, and every copy expands it on what it has.";
-    // The chunk that comes holds their outcome either way; skipping saves work.
+    // The later chunk contains the result of those effects either way, so skipping them only saves work.
     AppliesAheadOfChunks: "C1", "join", "A copy that is filled applies effects on what no chunk has brought.";
 }
 }

@@ -1,4 +1,4 @@
-//! A node: what it holds of the range, which membership it acknowledges for, who waits there, and its lease.
+//! The state of one node: its replica of the range, its membership, its waiting clients and its lease.
 
 use crate::{
     ids::{Epoch, Index, KEYS_MAX, Key, MembershipId, OpId, OpSet, Position},
@@ -7,95 +7,96 @@ use crate::{
     record::{Effect, Effects, Observed, Rank, Record},
 };
 
-/// One node.
+/// The state of one node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Node {
-    /// Between a crash and the commit of the new incarnation's start it takes part in nothing.
+    /// Whether the node is running. It is false from a crash until the new incarnation's start is committed.
     pub up: bool,
-    /// Whether its lease runs, by its own clock (rule L1).
+    /// Whether the node's lease is valid by its own clock (rule L1).
     pub lease: bool,
-    /// How far it applied the Raft log.
+    /// The index of the last Raft entry that the node has applied.
     pub applied: Index,
-    /// The membership that its memory is of (rule S1). Zero: none, and it holds nothing.
+    /// The membership that the node's data belongs to (rule S1). Zero means that it is not a member and holds no data.
     pub membership: MembershipId,
     /// The position of the last effect in its history.
     pub last: Position,
-    /// All effects up to this position are committed, as far as it knows, or came before its history began.
+    /// The position up to which the node knows that effects are committed, or at which its history began.
     pub committed: Position,
-    /// Its history from there on (rule C2).
+    /// The effects after `committed` (rule C2).
     pub tail: Effects,
-    /// What it holds.
+    /// The node's records, with all effects of the tail applied.
     pub records: [Record; KEYS_MAX],
-    /// The operations whose effects it knows of (rule S4).
+    /// The ids of the operations whose effects the node has (rule S4).
     pub operations: OpSet,
-    /// Clients whose answer waits for a commit.
+    /// The clients whose responses wait for a commit.
     pub waiters: Waiters,
-    /// The invalidation that it expands or waits for.
+    /// The invalidation that the node is executing or waiting to see committed.
     pub sweep: Option<Sweep>,
-    /// How far it is filled (rule C1).
+    /// The progress of the node's own fill (rule C1).
     pub filling: Filling,
-    /// The epoch in which it agreed to serve no longer (rule C3). Zero: none.
+    /// The epoch in which the node agreed to stop serving (rule C3), or zero.
     pub retired_in: Epoch,
-    /// Its role as primary.
+    /// The node's state as a primary.
     pub primary: Primary,
-    /// Only where rule L8 is broken: role and lease were found good for a read that now waits; what it must see.
+    /// Set only by a mutation of rule L8: a read has passed its role and lease check, and must later see at least this
+    /// value.
     pub permit: Option<Observed>,
 }
 
-/// Clients that wait at a node.
+/// The clients that wait at a node.
 pub type Waiters = List<Waiter, 5>;
 
-/// A client whose answer waits until everything that it rests on is committed. It goes on waiting when the node is
-/// primary no more but stays a member.
+/// A client whose response waits until all effects that it depends on are committed. It keeps waiting if the node loses
+/// the primary role but stays a member.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Waiter {
-    /// All up to here must be committed.
+    /// The position that must be committed before the response is sent.
     pub position: Position,
-    /// Which key it asked about.
+    /// The key of the request.
     pub key: Key,
-    /// Which operation it waits for.
+    /// The client's operation.
     pub op: OpId,
-    /// What the answer says: what the effect left, or what it was refused for.
+    /// The key's state that the response reports: the result of the write, or the value that caused its rejection.
     pub observed: Observed,
-    /// Whether it was done.
+    /// Whether the write was applied or rejected.
     pub outcome: Outcome,
-    /// What the answer says was there before; `None` where another try of the client learned it.
+    /// The previous value that the response reports. `None` for a rejection or a retry.
     pub replaced: Option<Observed>,
-    /// Ghost: what was acknowledged or read before the operation began.
+    /// Ghost state: the newest rank that was acknowledged or read before the operation began.
     pub floor: Rank,
 }
 
-/// What an answer says.
+/// The outcome that a response reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// The operation had its effect.
+    /// The operation was applied.
     #[default]
     Done,
-    /// The record that was there did not allow it.
+    /// The operation was rejected, because its condition did not hold.
     Refused,
 }
 
-/// How far a copy is filled (rule C1).
+/// The progress of a replica's fill (rule C1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Filling {
-    /// It is no pending copy.
+    /// The node is not a pending replica.
     #[default]
     No,
-    /// It wiped, and waits for the position where its history begins.
+    /// The node has wiped its data, and waits for the position at which its history begins.
     Empty,
-    /// Its history began there, and chunks have filled that many keys.
+    /// The fill began at this position, and this many keys have arrived.
     Keys(Position, u8),
 }
 
 impl Filling {
-    /// Whether no chunk has come so far: the chunk that is to come holds the outcome of all effects before it.
+    /// Returns whether the chunk for `key` is still to come. That chunk will include the result of all earlier effects.
     pub fn is_before(self, key: Key) -> bool {
         matches!(self, Self::Keys(_, filled) if filled <= key.0)
     }
 }
 
 impl Node {
-    /// A node that holds nothing and has no role.
+    /// Creates a node with no data and no role.
     pub fn empty(applied: Index) -> Self {
         Self {
             up: true,
@@ -116,7 +117,7 @@ impl Node {
         }
     }
 
-    /// Adds the next effect to its history. A skipped one does not change the table.
+    /// Appends the next effect to the node's history. A skipped effect does not change the records.
     pub fn append(&mut self, effect: Effect, is_skipped: bool) {
         self.last = effect.version.position;
         self.tail.push(effect);
@@ -125,18 +126,18 @@ impl Node {
         }
     }
 
-    /// Forgets of its tail what is committed.
+    /// Advances the commit position and drops the committed effects from the tail.
     pub fn trim(&mut self, committed: Position) {
         self.committed = committed;
         self.tail.keep(|effect| effect.version.position > committed);
     }
 
-    /// The last effect on the key that it does not know to be committed.
+    /// Returns the last effect on `key` that the node does not know to be committed.
     pub fn last_uncommitted(&self, key: Key) -> Option<Effect> {
         self.tail.iter().rev().find(|effect| effect.is_about(key)).copied()
     }
 
-    /// Drops what it holds, how far it was, and who waits for what is lost with that.
+    /// Drops the node's records, history, operation ids and waiting clients.
     pub fn wipe(&mut self) {
         self.start_history(Position(0));
         self.records = [Record::default(); KEYS_MAX];
@@ -145,7 +146,7 @@ impl Node {
         self.sweep = None;
     }
 
-    /// Its history begins after that position.
+    /// Starts an empty history after position `start`.
     pub fn start_history(&mut self, start: Position) {
         (self.last, self.committed) = (start, start);
         self.tail = Effects::default();

@@ -1,7 +1,8 @@
-//! Reads, and what they may not see.
+//! Models reads, and checks that none of them is stale.
 //!
-//! A read changes nothing but what later reads may see, so it is enough that everyone who would answer is read in every
-//! state: of all orders of reads this is the strictest, and a violation of it is a violation by those reads.
+//! A read changes nothing except what later reads may return. It is therefore enough to read from every serving node in
+//! every state: that is the strictest possible order of reads, and any violation that it finds is one that real reads
+//! could observe.
 
 use crate::{
     ids::{Key, NodeId},
@@ -14,10 +15,10 @@ use crate::{
     steps::Successors,
 };
 
-/// What the node answers to a read of the key, or `None` if it asks someone else or refuses.
+/// Returns the node's response to a read of `key`, or `None` if it would redirect or reject the read.
 ///
-/// The open primary answers `strict` and `fresh` reads, from what is committed; any other in-sync copy answers a `fresh`
-/// one if it knows its last effect on the key to be committed. Both need a lease.
+/// An open primary serves `strict` and `fresh` reads from its committed records. Another in-sync replica serves a
+/// `fresh` read if it knows that its last effect on the key is committed. Both need a lease.
 pub fn answers(state: &State, model: &Model, id: NodeId, key: Key) -> Option<Observed> {
     let node = state.node(id);
     if !node.up || !node.lease {
@@ -33,22 +34,23 @@ pub fn answers(state: &State, model: &Model, id: NodeId, key: Key) -> Option<Obs
     (as_primary || as_copy).then(|| record.seen_in(view.generation))
 }
 
-/// What the node would show of the key, whoever asks.
+/// Returns the record that the node would serve for `key`, without checking its role or lease.
 pub fn held(state: &State, id: NodeId, key: Key) -> Record {
     let node = state.node(id);
     if node.primary.is_open() { node.primary.shown[key.at()] } else { node.records[key.at()] }
 }
 
-/// Whether what is seen is older than what was promised.
+/// Returns whether `saw` is older than `floor`, the newest state that was acknowledged or read.
 ///
-/// The correct protocol is held to more than a reader can tell: a copy without a value must know of the last removal. A
-/// broken one is caught only by what a reader sees: an older value, or none where there should be one.
+/// The correct protocol is checked more strictly than a reader could: a replica without a value must know of the last
+/// removal. A mutation is caught only by what a reader can observe, which is an older value or a missing one.
 pub fn is_stale(model: &Model, saw: Observed, floor: Observed) -> bool {
     let looks_right = saw.is_empty() && floor.is_empty();
     saw.rank < floor.rank && !(looks_right && model.is_broken())
 }
 
-/// Reads every key everywhere: nobody shows anything older than the floor, or than what another shows now.
+/// Reads every key on every node, and checks that no result is older than the floor or than another node's current
+/// result.
 pub fn check(state: &mut State, model: &Model) -> Result<(), Violation> {
     if !model.is_broken() {
         histories_agree(state, model)?;
@@ -71,8 +73,8 @@ pub fn check(state: &mut State, model: &Model) -> Result<(), Violation> {
     Ok(())
 }
 
-/// All in-sync members have the beginning of one history, and the same table at the same position: what takeovers rest on. A
-/// broken protocol is not held to that.
+/// Checks the invariant that takeovers rely on: all in-sync members hold prefixes of one history, and have equal
+/// records at equal positions. It is not checked under a mutation.
 fn histories_agree(state: &State, model: &Model) -> Result<(), Violation> {
     let range = state.log.last();
     let is_filled = |node: &NodeId| {
@@ -97,7 +99,7 @@ fn histories_agree(state: &State, model: &Model) -> Result<(), Violation> {
     Ok(())
 }
 
-/// A key that nobody answers for though some member has its memory.
+/// Returns a violation if no node serves some key although an in-sync member is running.
 pub(crate) fn unserved(state: &State, model: &Model) -> Option<Violation> {
     let range = state.log.last();
     let node = range.in_sync.iter().find(|member| state.node(*member).up)?;
@@ -105,7 +107,7 @@ pub(crate) fn unserved(state: &State, model: &Model) -> Option<Violation> {
     model.keys().find(|key| !is_answered(key)).map(|key| Violation::Unserved { node, key })
 }
 
-/// Reads one by one, where they are not taken all the time.
+/// Offers each read as a separate step, for the search without reduction.
 pub(crate) fn steps(all: &mut Successors<'_>) {
     let Successors { state, model, .. } = *all;
     if model.reduces() {

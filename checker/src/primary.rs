@@ -1,90 +1,90 @@
-//! What a node remembers as the range's primary. It is forgotten with the role.
+//! The state that a node keeps as the range's primary, and drops when it loses that role.
 
 use crate::{
     ids::{Epoch, Generation, KEYS_MAX, KeySet, MembershipId, NODES_MAX, NodeId, NodeSet, OpSet, Position, Version},
     record::Record,
 };
 
-/// How far a primary is.
+/// The phase of a primary's takeover.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Phase {
-    /// Not the primary.
+    /// The node is not the primary.
     #[default]
     Closed,
-    /// Waits for promises (rule C2).
+    /// The primary is waiting for promises (rule C2).
     Asking,
-    /// Brings everyone to the longest history.
+    /// The primary is sending the longest tail to all members.
     Streaming,
-    /// Takes operations.
+    /// The primary accepts operations.
     Open,
 }
 
-/// The filling of the pending copy (rule C1).
+/// The primary's state for the fill of the pending replica (rule C1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Feed {
-    /// Who is filled.
+    /// The replica that is being filled.
     pub node: NodeId,
-    /// As which membership.
+    /// The replica's membership.
     pub membership: MembershipId,
-    /// Where the copy's history begins.
+    /// The position after which the replica's history begins.
     pub start: Position,
-    /// How many keys the copy has.
+    /// The number of keys that the replica has acknowledged.
     pub filled: u8,
-    /// It must acknowledge every effect.
+    /// Whether the replica must already acknowledge every effect.
     pub in_ack_set: bool,
-    /// Its promotion was proposed.
+    /// Whether the replica's promotion has been proposed.
     pub is_proposed: bool,
 }
 
-/// An invalidation under way (rule O2).
+/// An invalidation in progress (rule O2).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Sweep {
-    /// The generation in which it began.
+    /// The generation in which the invalidation began.
     pub generation: Generation,
-    /// Keys whose removal was not streamed yet.
+    /// The keys whose removal has not been sent yet.
     pub to_remove: KeySet,
-    /// The newest versions that it may not leave visible; zero: the key had no value.
+    /// For each key, the newest version that must not stay visible. Zero if the key had no value.
     pub named: [Version; KEYS_MAX],
-    /// All up to here must be committed before it is answered.
+    /// The position that must be committed before the invalidation is acknowledged.
     pub until: Position,
 }
 
-/// A node's role as primary.
+/// A node's state as a primary.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Primary {
-    /// How far it is.
+    /// The phase of the takeover.
     pub phase: Phase,
-    /// Its term.
+    /// The epoch in which the node is the primary.
     pub epoch: Epoch,
-    /// Who must acknowledge; itself left out.
+    /// The other members that must acknowledge each effect.
     pub ack_set: NodeSet,
-    /// Per member how far its history goes, as it said in this epoch.
+    /// For each member, the last position that it has acknowledged in this epoch.
     pub acked: [Position; NODES_MAX],
-    /// Who promised not to follow an older epoch; while asking.
+    /// The members that have promised to reject older epochs. Used only in the `Asking` phase.
     pub promised_by: NodeSet,
-    /// Per key what readers see: the record without what is not committed. The node keeps this as the record before each
-    /// effect of the tail.
+    /// The committed record of each key, which is what readers see. A real node keeps the previous record with each
+    /// effect of its tail instead.
     pub shown: [Record; KEYS_MAX],
-    /// The operations that it refused in this epoch.
+    /// The operations that the primary has rejected in this epoch.
     pub refused: OpSet,
-    /// Whom it fills.
+    /// The fill in progress, if any.
     pub feed: Option<Feed>,
-    /// Whom it asked to retire (rule C3).
+    /// The replica that has been asked to retire (rule C3).
     pub retiring: Option<NodeId>,
 }
 
 impl Primary {
-    /// Whether it is primary in that epoch.
+    /// Returns whether the node is the primary of `epoch`.
     pub fn leads(&self, epoch: Epoch) -> bool {
         self.phase != Phase::Closed && self.epoch == epoch
     }
 
-    /// Whether it takes operations.
+    /// Returns whether the primary accepts operations.
     pub fn is_open(&self) -> bool {
         self.phase == Phase::Open
     }
 
-    /// Who is sent effects: all that must acknowledge, and who is being filled.
+    /// Returns the nodes that receive effects: the ack set, and the replica that is being filled.
     pub fn audience(&self) -> NodeSet {
         match self.feed {
             Some(feed) => self.ack_set.with(feed.node),
@@ -92,19 +92,19 @@ impl Primary {
         }
     }
 
-    /// What that member acknowledged.
+    /// Returns the last position that a member has acknowledged.
     pub fn acked_by(&self, node: NodeId) -> Position {
         self.acked[node.at()]
     }
 
-    /// The last position that all of the ack set hold; itself holds `last`.
+    /// Returns the last position that the whole ack set has acknowledged, capped at the primary's own `last`.
     pub fn acknowledged(&self, last: Position) -> Position {
         self.ack_set.iter().map(|member| self.acked_by(member)).fold(last, Position::min)
     }
 }
 
 impl Feed {
-    /// A filling that begins at that position.
+    /// Creates a fill that begins after position `start`.
     pub fn starting_at(node: NodeId, membership: MembershipId, start: Position) -> Self {
         Self { node, membership, start, filled: 0, in_ack_set: false, is_proposed: false }
     }

@@ -1,8 +1,9 @@
-//! Leaving out what makes no difference, so that states that behave alike are one state.
+//! Reduces the state space by dropping details that cannot affect behaviour, so that equivalent states become equal.
 //!
-//! Every message that is dropped here would be ignored by its receiver whenever it came: epochs, memberships and positions
-//! in the stream only grow, and a restarted process hears nothing that was sent to its old self. As the network may
-//! lose any message anyway, no behaviour is lost. That the verdicts stay the same is a test.
+//! Every message that is dropped here would be ignored by its receiver whenever it arrived: epochs, memberships and
+//! positions only grow, and a restarted node receives nothing that was sent to its former incarnation. The network may
+//! lose any message anyway, so no behaviour is lost. A test checks that the verdicts are the same without this
+//! reduction.
 
 use crate::{
     ids::{Epoch, Index, NodeId, Position},
@@ -14,7 +15,7 @@ use crate::{
     steps::{self, Reception},
 };
 
-/// Drops dead messages and entries, and what nodes remember in vain.
+/// Drops the messages, log entries and node state that can no longer have an effect.
 pub fn settle(state: &mut State, model: &Model) {
     if !model.reduces() {
         return;
@@ -24,7 +25,7 @@ pub fn settle(state: &mut State, model: &Model) {
         let is_retired = state.is_retired(node);
         let node = state.node_mut(node);
         if !node.up && !model.breaks(Mutation::ActsOnReplay) {
-            // Its start will take it to the end of the log.
+            // The node's restart will move it to the end of the log anyway.
             node.applied = index;
         }
         if !is_retired {
@@ -43,7 +44,7 @@ pub fn settle(state: &mut State, model: &Model) {
     state.network = network;
 }
 
-/// An entry that changes nothing for a node is applied at once: when it is, decides nothing.
+/// Immediately applies the entries that change nothing for a node, because their timing cannot matter.
 fn skip_entries(state: &mut State, id: NodeId) {
     while state.node(id).up && state.node(id).applied < state.log.last_index() {
         let next = Index(state.node(id).applied.0 + 1);
@@ -57,7 +58,7 @@ fn skip_entries(state: &mut State, id: NodeId) {
     }
 }
 
-/// Whether the message can still have an effect.
+/// Returns whether the message can still have an effect.
 fn is_alive(state: &State, model: &Model, message: &Message) -> bool {
     match message {
         Message::Proposal(proposal) => is_proposal_alive(state, model, proposal),
@@ -80,7 +81,8 @@ fn is_proposal_alive(state: &State, model: &Model, proposal: &Proposal) -> bool 
     range.epoch == proposal.epoch && (is_same || model.breaks(Mutation::ProposalsWithoutMembership))
 }
 
-/// Whether what it says, or its answer, is news to somebody. (That a dead message is refused does not depend on this.)
+/// Returns whether the message or its response carries new information. This is independent of whether the receiver
+/// would reject it.
 fn is_awaited(state: &State, model: &Model, letter: &Letter) -> bool {
     let Letter { from, to, epoch, body, .. } = *letter;
     let (node, role) = (state.node(to), &state.node(to).primary);

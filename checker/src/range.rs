@@ -1,5 +1,5 @@
-//! What Raft holds of the range, and the log of its changes. Entries are committed at once; every node applies them
-//! late.
+//! The range's record in Raft, and the log of its changes. Entries are committed immediately, and each node applies
+//! them later.
 
 use std::fmt;
 
@@ -9,45 +9,45 @@ use crate::{
     mutation::Mutation,
 };
 
-/// Who holds the range, and the generation of its space.
+/// The range's members and primary, and the generation of its space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Range {
-    /// The term; goes up with every change of primary.
+    /// The current epoch, which increases with every change of primary.
     pub epoch: Epoch,
-    /// Who orders the effects; `None` while no copy is left.
+    /// The replica that orders the effects, or `None` while no replica is left.
     pub primary: Option<NodeId>,
-    /// The copies that every acknowledged write has reached.
+    /// The replicas that have every acknowledged write.
     pub in_sync: NodeSet,
-    /// The copy that is being filled.
+    /// The replica that is being filled.
     pub pending: Option<NodeId>,
     /// Every node's latest membership.
     pub memberships: [MembershipId; NODES_MAX],
-    /// How often the space was cleared (rule O1).
+    /// The number of times that the space has been cleared (rule O1).
     pub generation: Generation,
-    /// A clear is under way: copies do not answer, only the primary does (rule O1).
+    /// Whether a clear is in progress, during which only the primary serves reads (rule O1).
     pub copies_silent: bool,
 }
 
 impl Range {
-    /// Whether the node is in sync or pending.
+    /// Returns whether the node is an in-sync or pending member.
     pub fn has_member(&self, node: NodeId) -> bool {
         self.in_sync.has(node) || self.pending == Some(node)
     }
 
-    /// The node's latest membership.
+    /// Returns the node's latest membership.
     pub fn membership(&self, node: NodeId) -> MembershipId {
         self.memberships[node.at()]
     }
 
-    /// The next term, under that primary, with nobody pending (rule C2).
+    /// Starts the next epoch with this primary, and cancels any pending replica (rule C2).
     pub fn begin_epoch(&mut self, primary: Option<NodeId>) {
         self.epoch = self.epoch.next();
         self.primary = primary;
         self.pending = None;
     }
 
-    /// Takes the node off every list; where it was primary, another in-sync copy follows in a new epoch, one of those that
-    /// live if there is any.
+    /// Returns the range without `node`. If that was the primary, another in-sync replica takes over in a new epoch,
+    /// preferably one in `alive`.
     #[must_use]
     pub fn without(mut self, node: NodeId, alive: NodeSet) -> Self {
         self.in_sync.remove(node);
@@ -60,13 +60,13 @@ impl Range {
         self
     }
 
-    /// Whether both say the same to a node that is not the primary.
+    /// Returns whether the two records are equivalent for a node that is not the primary.
     pub fn says_the_same_to(&self, other: &Self, node: NodeId) -> bool {
         let cleared = (self.generation, self.copies_silent) != (other.generation, other.copies_silent);
         self.epoch == other.epoch && self.role_of(node) == other.role_of(node) && !cleared
     }
 
-    /// What the range says about one node; an entry that changes it *touches* the node (rule L5).
+    /// Returns the node's role. An entry that changes this role *touches* the node (rule L5).
     fn role_of(&self, node: NodeId) -> Role {
         Role {
             member: self.has_member(node).then(|| self.membership(node)),
@@ -76,7 +76,7 @@ impl Range {
     }
 }
 
-/// What a node is to the range: its membership, and the term in which it is the primary.
+/// A node's role in the range: its membership, and the epoch in which it is the primary.
 #[derive(PartialEq, Eq)]
 struct Role {
     member: Option<MembershipId>,
@@ -85,7 +85,7 @@ struct Role {
 }
 
 impl Role {
-    /// The role but for which membership and term it is in.
+    /// Returns the role without its membership id and epoch.
     fn in_words(&self) -> (bool, bool, bool) {
         (self.member.is_some(), self.is_in_sync, self.leads.is_some())
     }
@@ -99,22 +99,22 @@ pub struct Log {
 }
 
 impl Log {
-    /// A log whose only entry every node has applied.
+    /// Creates a log with one entry, which every node has applied.
     pub fn starting_with(range: Range) -> Self {
         Self { first: Index(1), entries: vec![range] }
     }
 
-    /// The newest committed state.
+    /// Returns the newest committed state.
     pub fn last(&self) -> &Range {
         self.entries.last().expect("a log is never empty")
     }
 
-    /// The index of the newest entry.
+    /// Returns the index of the newest entry.
     pub fn last_index(&self) -> Index {
         Index(self.first.0 + u8::try_from(self.entries.len()).expect("a scenario has few entries") - 1)
     }
 
-    /// The state after that entry, which some node has applied.
+    /// Returns the state after the entry at `index`, which must still be in the log.
     pub fn at(&self, index: Index) -> &Range {
         &self.entries[usize::from(index.0 - self.first.0)]
     }
@@ -125,18 +125,18 @@ impl Log {
         self.last_index()
     }
 
-    /// The index that the next entry will get.
+    /// Returns the index that the next entry will get.
     pub fn next_index(&self) -> Index {
         Index(self.last_index().0 + 1)
     }
 
-    /// Forgets what every node has applied: it can decide nothing any more.
+    /// Drops the entries before `index`. Every node has applied them, so they no longer matter.
     pub fn forget_before(&mut self, index: Index) {
         self.entries.drain(..usize::from(index.0 - self.first.0));
         self.first = index;
     }
 
-    /// The last entry that touches the node, as far as the log goes back; a step of a clear touches all.
+    /// Returns the index of the last retained entry that touches the node. Each step of a clear touches all nodes.
     pub fn last_touching(&self, node: NodeId, model: &Model) -> Index {
         let touches = |before: &Range, after: &Range| {
             let cleared = (before.generation, before.copies_silent) != (after.generation, after.copies_silent);

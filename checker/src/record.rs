@@ -1,6 +1,7 @@
-//! What a node holds of a key, and the effects that change it.
+//! Records, and the effects that change them.
 //!
-//! The version, generation and operation of an absent key are ghosts: a node forgets them, the checks need them.
+//! The version, generation and operation of an absent key are ghost state: a real node forgets them, but the checks
+//! need them.
 
 use std::fmt;
 
@@ -9,53 +10,52 @@ use crate::{
     list::List,
 };
 
-/// Most effects that a scenario has in flight.
+/// Maximum number of effects in flight in a scenario.
 pub const EFFECTS_MAX: usize = 6;
 
 /// Effects in the order of their positions.
 pub type Effects = List<Effect, EFFECTS_MAX>;
 
-/// What a node holds of one key.
+/// A node's record of one key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Record {
     /// Whether the key has a value.
     pub has_value: bool,
-    /// Who wrote or removed it.
+    /// The operation that wrote or removed the value.
     pub op: OpId,
-    /// Given by the primary that ordered the effect.
+    /// The version that the primary assigned to the last effect on the key.
     pub version: Version,
     /// The generation in which the operation began (rule O1).
     pub generation: Generation,
 }
 
-/// The order of everything that a key can be seen as: of two states of the key the later has the higher rank.
+/// A total order on the states of a key, in which a later state has a higher rank.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Rank {
-    /// A clear outranks everything before it.
+    /// Compared first, because a clear outranks everything before it.
     pub generation: Generation,
-    /// Within a generation the versions decide.
+    /// Orders the states within one generation.
     pub version: Version,
 }
 
-/// What a reader sees of a key: whose value, or nothing; and, unseen, where that stands in the order of the key's
-/// states.
+/// The result of a read, together with its rank, which the reader cannot see.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Observed {
-    /// Ghost: its position in the order.
+    /// Ghost state: the result's place in the order of the key's states.
     pub rank: Rank,
-    /// Whose value. Zero: there is none.
+    /// The operation that wrote the value, or zero for a miss.
     pub op: OpId,
 }
 
 impl Observed {
-    /// Whether there is no value.
+    /// Returns whether the read was a miss.
     pub fn is_empty(self) -> bool {
         self.op.is_none()
     }
 }
 
 impl Record {
-    /// What a reader sees whose node is in that generation: records of older ones are invisible (rule O1).
+    /// Returns what a reader sees on a node in `generation`. Records of older generations are invisible (rule O1).
     pub fn seen_in(self, generation: Generation) -> Observed {
         if self.generation < generation {
             return Observed { rank: Rank { generation, version: Version::default() }, op: OpId(0) };
@@ -65,12 +65,13 @@ impl Record {
         Observed { rank, op }
     }
 
-    /// What the digest of a range takes from it: nothing of a key without a value.
+    /// Returns the record's contribution to the range's digest, which is zero if it has no value.
     pub fn digested(self) -> Version {
         if self.has_value { self.version } else { Version::default() }
     }
 
-    /// Takes a record out of a chunk, into a copy that wiped: a chunk brings values, and says nothing of keys without one.
+    /// Merges a chunk's record into a replica that is being filled. A chunk only adds values, and never removes an
+    /// existing one.
     pub fn take_chunk(&mut self, chunk: Self) {
         if chunk.has_value || !self.has_value {
             *self = chunk;
@@ -78,56 +79,58 @@ impl Record {
     }
 }
 
-/// What an effect does.
+/// The kind of change that an effect makes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Change {
     /// Sets the whole record.
     #[default]
     Set,
-    /// Puts a member into the structure of that version, which copies have because they take effects in order.
+    /// Adds a member to a structure. Replicas have its base version, because they apply effects in order.
     Edit {
-        /// What it builds on.
+        /// The version that the change builds on.
         base: Version,
     },
     /// Removes the record.
     Remove,
-    /// A command instead of an effect: every node removes what *it* has of all keys. Only a broken protocol streams it.
+    /// A command instead of an effect: each node removes all values that it has itself. Only a mutation sends this.
     RemoveAll,
 }
 
-/// What a write does to the range: a whole record, a member of one, or a removal (rule S2).
+/// The replicated result of a write: a whole record, a new member of a structure, or a removal (rule S2).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Effect {
-    /// On which key.
+    /// The key that the effect changes.
     pub key: Key,
-    /// What it does there.
+    /// The change to the key.
     pub change: Change,
-    /// For which operation.
+    /// The operation that caused the effect.
     pub op: OpId,
-    /// Its position in the history and the record's version; stays when the effect is sent again (rule S3).
+    /// The effect's position in the history, which is also the record's version. It does not change when the effect is
+    /// resent (rule S3).
     pub version: Version,
     /// The generation in which the operation began.
     pub generation: Generation,
 }
 
 impl Effect {
-    /// What readers see when it is committed.
+    /// Returns what readers see once the effect is committed.
     pub fn observed(self) -> Observed {
         let op = if matches!(self.change, Change::Set | Change::Edit { .. }) { self.op } else { OpId(0) };
         Observed { rank: Rank { generation: self.generation, version: self.version }, op }
     }
 
-    /// Whether it changes the key.
+    /// Returns whether the effect changes `key`.
     pub fn is_about(self, key: Key) -> bool {
         self.key == key || self.change == Change::RemoveAll
     }
 
-    /// Changes the records.
+    /// Applies the effect to the records.
     pub fn apply(self, records: &mut [Record]) {
         let left = |has_value| Record { has_value, op: self.op, version: self.version, generation: self.generation };
         match self.change {
             Change::Set => records[self.key.at()] = left(true),
-            // Elsewhere a member is missing: who reads that one sees what there was before it, and that is what counts.
+            // Applied to another base, the structure would lack a member. A reader of that member would see old data,
+            // so the record keeps its old version.
             Change::Edit { base } if records[self.key.at()].version != base => {}
             Change::Edit { .. } => records[self.key.at()] = left(true),
             Change::Remove => records[self.key.at()] = left(false),

@@ -1,4 +1,4 @@
-//! Many explorations at once, and their results as tables.
+//! Runs many explorations in parallel, and formats their results as tables.
 
 use std::{fmt::Write as _, sync::Mutex, thread};
 
@@ -8,46 +8,46 @@ use crate::{
     mutation::Mutation,
 };
 
-/// One exploration to do.
+/// One exploration to run.
 #[derive(Clone, Copy, Debug)]
 pub struct Job {
-    /// What is explored.
+    /// The scenario to explore.
     pub scenario: &'static Scenario,
-    /// Which rule is broken.
+    /// The mutation to apply, if any.
     pub broken: Option<Mutation>,
-    /// What is left out.
+    /// Whether equivalent states are merged.
     pub search: Search,
 }
 
 impl Job {
-    /// The mutation in the scenario that shows it.
+    /// Returns the job that runs a mutation in the scenario that exposes it.
     pub fn breaking(mutation: Mutation) -> Self {
         Self { scenario: mutation.scenario(), broken: Some(mutation), search: Search::Reduced }
     }
 
-    /// The correct protocol in that scenario.
+    /// Returns the job that runs the correct protocol in a scenario.
     pub fn of(scenario: &'static Scenario) -> Self {
         Self { scenario, broken: None, search: Search::Reduced }
     }
 
-    /// The same, with nothing left out.
+    /// Returns this job without state-space reduction.
     pub fn plain(self) -> Self {
         Self { search: Search::Plain, ..self }
     }
 
-    /// Does it.
+    /// Runs the exploration.
     pub fn explore(self, states_max: usize) -> Exploration {
         explore(self.scenario, self.broken, self.search, states_max)
     }
 
-    /// Whether it came out as it should: broken protocols are caught, the correct one and harmless changes of it hold to the
-    /// last state.
+    /// Returns whether the result is as expected: a harmful mutation is caught, and any other job is explored
+    /// completely without a violation.
     pub fn is_satisfied_by(self, exploration: &Exploration) -> bool {
         let must_break = self.broken.is_some_and(|mutation| !mutation.is_harmless());
         if must_break { exploration.is_violated() } else { exploration.holds() }
     }
 
-    /// The job and its result in a line.
+    /// Formats the job and its result as one table row.
     pub fn row(self, exploration: &Exploration) -> String {
         let Exploration { states, depth, took, verdict, .. } = exploration;
         let verdict = match verdict {
@@ -62,13 +62,13 @@ impl Job {
     }
 }
 
-/// The head of a table of [`Job::row`]s.
+/// Returns the header for a table of [`Job::row`]s.
 pub fn head() -> String {
     let (broken, scenario, states, depth, seconds) = ("rule and mutation", "scenario", "states", "depth", "seconds");
     format!("{broken:36} {scenario:32} {states:>9} {depth:>5} {seconds:>8}  verdict")
 }
 
-/// Does all jobs on that many threads, the first first; `done` hears of each as it ends.
+/// Runs the jobs on `threads` threads, starting them in order, and calls `done` as each one finishes.
 pub fn run(
     jobs: &[Job],
     threads: usize,
@@ -92,7 +92,8 @@ pub fn run(
     results.into_inner().expect("no worker panicked")
 }
 
-/// The table of `checker/README.md`: every rule, what goes wrong without it, and how soon.
+/// Formats the table in `checker/README.md`: each mutation with its rule, its violation and the length of its
+/// counterexample.
 pub fn markdown(results: &[(Job, Exploration)]) -> String {
     let mut table = String::from(
         "| rule | mutation | done wrong | scenario | depth | what goes wrong |\n|---|---|---|---|--:|---|\n",

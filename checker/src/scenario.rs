@@ -34,17 +34,17 @@ const fn large(name: &'static str, nodes: u8, copies: u8, keys: u8, budget: Budg
     Scenario { size: Size::Large, ..of(name, nodes, copies, keys, budget) }
 }
 
-/// Clients set keys on the condition that there is no value.
+/// Makes the scenario's clients use conditional sets, which require that the key has no value.
 const fn adding(scenario: Scenario) -> Scenario {
     Scenario { wishes: [Wish::Add, Wish::Delete], ..scenario }
 }
 
-/// Clients put members into structures.
+/// Makes the scenario's clients add members to structures.
 const fn editing(scenario: Scenario) -> Scenario {
     Scenario { wishes: [Wish::Edit, Wish::Delete], ..scenario }
 }
 
-/// The end of a lease takes no membership (rule L9).
+/// Makes members stay in the range after their lease has expired (rule L9).
 const fn keeping(scenario: Scenario) -> Scenario {
     Scenario { lease_end: LeaseEnd::TakesLead, ..scenario }
 }
@@ -148,12 +148,12 @@ pub const ALL: &[Scenario] = &[
     keeping(large("two pauses, two keys", 3, 3, 2, Budget { operations: 2, lease_ends: 2, ..NONE })),
 ];
 
-/// Those that a test explores.
+/// Returns the scenarios that are small enough for the tests.
 pub fn moderate() -> impl Iterator<Item = &'static Scenario> {
     ALL.iter().filter(|scenario| !scenario.is_large())
 }
 
-/// The scenario of that name.
+/// Finds a scenario by its name.
 pub fn named(name: &str) -> Option<&'static Scenario> {
     ALL.iter().find(|scenario| scenario.name == name)
 }

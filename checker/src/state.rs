@@ -1,4 +1,4 @@
-//! One state of the whole: nodes, Raft's log and leader, the network, what may still happen, and the ghosts of the
+//! The global state of the model: nodes, Raft log and leader, network, remaining budget, and the ghost state for the
 //! checks.
 
 use crate::{
@@ -14,65 +14,67 @@ use crate::{
     step::Violation,
 };
 
-/// One state.
+/// One global state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct State {
-    /// The nodes; those that the scenario does not have stay empty.
+    /// The nodes. Those that the scenario does not use stay empty.
     pub nodes: [Node; NODES_MAX],
-    /// What Raft committed.
+    /// The committed Raft log.
     pub log: Log,
-    /// What the Raft leader knows beyond the log.
+    /// The Raft leader's state outside the log.
     pub leader: Leader,
-    /// The client's clear, if one is under way.
+    /// The progress of the current clear, if any.
     pub clear: Clear,
-    /// What is under way.
+    /// The messages in flight.
     pub network: Network,
-    /// What clients asked for so far, in order; only where they send again.
+    /// The clients' requests so far, in order. They are recorded only in scenarios with retries.
     pub requests: List<Request, OPS_MAX>,
-    /// What may still happen.
+    /// The remaining budget of events.
     pub left: Budget,
-    /// What was promised so far.
+    /// The clients' observations so far.
     pub ghost: Ghost,
 }
 
-/// How far a clear is (rule O1).
+/// The progress of a clear (rule O1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Clear {
-    /// None is under way.
+    /// No clear is in progress.
     #[default]
     Idle,
-    /// Copies fall silent; waits until every lease holder applied that entry.
+    /// Replicas are told to stop serving reads. The clear waits until every lease holder has applied the entry at this
+    /// index.
     SilencingCopies(Index),
-    /// The generation is up; waits until every lease holder applied that entry.
+    /// The generation has been raised. The clear waits until every lease holder has applied the entry at this index.
     AtTheBarrier(Index),
 }
 
-/// What no node knows, but the promise is measured by.
+/// Ghost state: facts that no node knows, but against which the guarantees are checked.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Ghost {
-    /// Per key the newest that was acknowledged or read: from here on, nobody may see anything older.
+    /// For each key, the newest state that was acknowledged or read. No later read may return an older one.
     pub floors: [Observed; KEYS_MAX],
-    /// Per operation what answers and reads told of it.
+    /// For each operation, what responses and reads have revealed about it.
     pub told: [Told; OPS_MAX],
-    /// Operations whose client was told that they were not done.
+    /// The operations that were reported to their clients as rejected.
     pub refused: OpSet,
-    /// Nodes put out without need, with all that was acknowledged in their memory (rules L7, L9).
+    /// The nodes that were removed unnecessarily, while they still held every acknowledged write (rules L7, L9).
     pub put_out: NodeSet,
 }
 
-/// What clients were told of an operation that took place.
+/// The facts that clients have observed about an applied operation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Told {
-    /// The key that it was about.
+    /// The operation's key.
     pub key: Key,
-    /// Where its effect stands in the order of the key's states; zero: nobody was told that it took place.
+    /// The rank of the operation's effect, or zero if no client has observed it.
     pub rank: Rank,
-    /// What its own client was told that was there before.
+    /// The rank of the previous value that was reported to the operation's own client.
     pub replaced: Option<Rank>,
 }
 
 impl Told {
-    /// Whether the other stands between this one and what its client was told that it replaced.
+    /// Returns whether `other` is ordered between this operation and the value that it reportedly replaced, which is a
+    /// lost update.
     fn passes_over(self, other: Self) -> bool {
         let replaced = self.replaced.filter(|_| self.key == other.key);
         replaced.is_some_and(|replaced| replaced < other.rank && other.rank < self.rank)
@@ -80,7 +82,7 @@ impl Told {
 }
 
 impl Ghost {
-    /// The client got an answer, or a reader saw it: the floor rises.
+    /// Records a response or a read, and raises the key's floor to it.
     pub fn promise(&mut self, key: Key, observed: Observed) -> Result<(), Violation> {
         self.know(key, observed.op, observed.rank)?;
         if observed.rank > self.floors[key.at()].rank {
@@ -89,7 +91,8 @@ impl Ghost {
         Ok(())
     }
 
-    /// Somebody was told the version of an operation's effect. One operation has one (rules S3 and S4).
+    /// Records that a client has observed the version of an operation's effect. An operation must have only one version
+    /// (rules S3 and S4).
     pub fn know(&mut self, key: Key, op: OpId, rank: Rank) -> Result<(), Violation> {
         if op.is_none() || self.told[op.at()].rank == rank {
             return Ok(());
@@ -105,21 +108,22 @@ impl Ghost {
         self.check_order()
     }
 
-    /// The client was told that its operation is done, and what was there before.
+    /// Records the previous value that was reported to the client of a successful operation.
     pub fn know_replaced(&mut self, key: Key, op: OpId, replaced: Observed) -> Result<(), Violation> {
         self.know(key, replaced.op, replaced.rank)?;
         self.told[op.at()].replaced = Some(replaced.rank);
         self.check_order()
     }
 
-    /// The client was told that its operation was not done, for what was there.
+    /// Records that an operation was reported as rejected. Fails if its effect has already been observed.
     pub fn refuse(&mut self, op: OpId) -> Result<(), Violation> {
         self.refused.insert(op);
         let was_seen = self.told[op.at()].rank != Rank::default();
         if was_seen { Err(Violation::DoneThoughRefused { op }) } else { Ok(()) }
     }
 
-    /// No operation took place between another and what that one was told to have replaced.
+    /// Checks for lost updates: no operation may be ordered between another operation and the value that the latter
+    /// reportedly replaced.
     fn check_order(&self) -> Result<(), Violation> {
         let took_place = || (1..).map(OpId).zip(&self.told[1..]).filter(|(_, told)| told.rank != Rank::default());
         for (op, told) in took_place() {
@@ -130,7 +134,7 @@ impl Ghost {
         Ok(())
     }
 
-    /// From here on the key is empty, or has something above that rank.
+    /// Raises the key's floor to a miss at `rank`, so that later reads must return a miss or a newer value.
     pub fn promise_empty(&mut self, key: Key, rank: Rank) {
         if rank > self.floors[key.at()].rank {
             self.floors[key.at()] = Observed { rank, op: OpId(0) };
@@ -139,7 +143,8 @@ impl Ghost {
 }
 
 impl State {
-    /// Where a scenario begins: everyone has applied everything, nothing was written, members hold leases.
+    /// Returns a scenario's initial state: all nodes have applied the whole log, no key is written, and all members
+    /// hold leases.
     pub fn initial(scenario: &Scenario) -> Self {
         let first = NodeId(0);
         let in_sync = NodeSet::first(scenario.copies);
@@ -173,41 +178,41 @@ impl State {
         }
     }
 
-    /// The node.
+    /// Returns a node's state.
     pub fn node(&self, node: NodeId) -> &Node {
         &self.nodes[node.at()]
     }
 
-    /// The node, to change it.
+    /// Returns a node's state mutably.
     pub fn node_mut(&mut self, node: NodeId) -> &mut Node {
         &mut self.nodes[node.at()]
     }
 
-    /// The node's view: the range as of the last entry that it applied.
+    /// Returns the node's view: the range as of the last entry that it has applied.
     pub fn view(&self, node: NodeId) -> &Range {
         self.log.at(self.node(node).applied)
     }
 
-    /// Whether the node agreed to serve no longer in the epoch that it follows (rule C3).
+    /// Returns whether the node has agreed to stop serving in its current epoch (rule C3).
     pub fn is_retired(&self, node: NodeId) -> bool {
         let retired_in = self.node(node).retired_in;
         retired_in != Epoch(0) && retired_in >= self.view(node).epoch
     }
 
-    /// Whether the member follows that primary, as the same membership: it acts by the primary's word.
+    /// Returns whether `member` is running and agrees with `primary` on the epoch and on its own membership.
     pub fn follows(&self, member: NodeId, primary: NodeId) -> bool {
         let (theirs, view) = (self.view(member), self.view(primary));
         let node = self.node(member);
         node.up && theirs.epoch == view.epoch && theirs.has_member(member) && node.membership == view.membership(member)
     }
 
-    /// Sends from a primary to a member.
+    /// Sends a message from a primary to a member.
     pub fn tell(&mut self, from: NodeId, to: NodeId, body: Body) {
         let (epoch, membership) = (self.node(from).primary.epoch, self.view(from).membership(to));
         self.network.send(Message::Between(Letter { from, to, epoch, membership, body }));
     }
 
-    /// Answers what a primary said.
+    /// Sends a member's response to a primary's message.
     pub fn answer(&mut self, letter: Letter, body: Body) {
         let Letter { from, to, .. } = letter;
         self.network.send(Message::Between(Letter { from: to, to: from, body, ..letter }));

@@ -1,4 +1,4 @@
-//! The steps that lead from state to state, named for traces.
+//! The steps between states and the violations that they can cause, with their texts for traces.
 
 use std::fmt;
 
@@ -56,7 +56,7 @@ pub enum Step {
 }
 
 impl Step {
-    /// The step's name without its details.
+    /// Returns the name of the step's variant.
     pub fn kind(&self) -> String {
         format!("{self:?}").chars().take_while(char::is_ascii_alphanumeric).collect()
     }
@@ -123,73 +123,73 @@ impl fmt::Display for Step {
     }
 }
 
-/// What a step broke.
+/// A broken guarantee.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Violation {
-    /// A reader sees something older than what was acknowledged or read before.
+    /// A read returns something older than what was acknowledged or read before.
     Stale {
-        /// Who answered.
+        /// The node that served the read.
         node: NodeId,
-        /// For which key.
+        /// The key that was read.
         key: Key,
-        /// With what.
+        /// The result of the read.
         saw: Observed,
-        /// What it may not be older than.
+        /// The oldest result that would have been allowed.
         floor: Observed,
     },
-    /// One operation is seen under two versions: it ran twice, or its ETag changed.
+    /// One operation is observed with two versions: it was applied twice, or its ETag changed.
     TwoVersions {
-        /// Which operation.
+        /// The operation.
         op: OpId,
-        /// Its version so far.
+        /// The version that was observed first.
         first: Rank,
-        /// Its version now.
+        /// The version that is observed now.
         second: Rank,
     },
-    /// An operation is ordered before what was acknowledged or read before it began.
+    /// An operation is ordered before a state that was acknowledged or read before the operation began.
     Misordered {
-        /// Which operation.
+        /// The misordered operation.
         op: OpId,
-        /// Its position.
+        /// The operation's rank.
         rank: Rank,
-        /// What it should be above.
+        /// The rank that the operation should have exceeded.
         floor: Rank,
     },
-    /// The answer of an operation says that it replaced what another one had replaced before.
+    /// An operation reports that it replaced a value that another operation had already replaced.
     LostUpdate {
-        /// Which operation.
+        /// The operation that reported the outdated value.
         op: OpId,
-        /// Whose effect stands between.
+        /// The operation whose effect was skipped.
         passed: OpId,
     },
-    /// An operation took place whose client was told that it did not.
+    /// An operation was applied although it was reported as rejected.
     DoneThoughRefused {
-        /// Which operation.
+        /// The operation.
         op: OpId,
     },
     /// Two members hold different histories, or different records at the same position.
     Diverged {
-        /// One.
+        /// One of the two members.
         first: NodeId,
-        /// The other.
+        /// The other member.
         second: NodeId,
     },
-    /// Nobody answers, now and later, though a member has all.
+    /// No node will ever serve a key again, although a running member has all the data.
     Unserved {
-        /// That member.
+        /// The running member.
         node: NodeId,
-        /// The key.
+        /// The key that is not served.
         key: Key,
     },
-    /// The last copy is gone though a node that never crashed had all.
+    /// The range has lost its last replica, although a node that never crashed had all the data.
     Lost {
-        /// That node.
+        /// The node that had the data.
         node: NodeId,
     },
 }
 
 impl Violation {
-    /// What is broken, in two words.
+    /// Returns a short name for the kind of violation.
     pub fn kind(&self) -> &'static str {
         match self {
             Self::Stale { .. } => "stale read",

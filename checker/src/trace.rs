@@ -1,4 +1,4 @@
-//! A counterexample as sentences.
+//! Formats a counterexample as a list of sentences.
 
 use std::fmt;
 
@@ -12,12 +12,12 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// A trace without a step.
+    /// Creates an empty trace that starts in `state`.
     pub fn starting_at(state: &State) -> Self {
         Self { start: state.log.last().to_string(), lines: Vec::new() }
     }
 
-    /// Adds a step and what it changed that readers or Raft know.
+    /// Appends a step, with its changes to the range's record and to the keys' floors.
     pub fn push(&mut self, step: Step, before: &State, after: &State) {
         let mut line = step.to_string();
         let (old, new) = (before.log.last(), after.log.last());
@@ -32,7 +32,7 @@ impl Trace {
         self.lines.push(line);
     }
 
-    /// Adds the step that breaks the promise.
+    /// Appends the step that causes the violation.
     pub fn end_with(&mut self, step: Step) {
         self.lines.push(step.to_string());
     }

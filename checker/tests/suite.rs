@@ -1,4 +1,5 @@
-//! The model, with every rule in force and with each broken. The tables are printed past the harness.
+//! Explores the replication model, both with all rules and with each mutation. The result tables bypass the test
+//! harness's output capture.
 
 use std::{
     collections::BTreeSet,
@@ -16,10 +17,10 @@ use ringhold_checker::{
 #[path = "suite/holds.rs"]
 mod holds;
 
-/// More than any scenario of moderate size has.
+/// The state limit of an exploration, which exceeds every moderate scenario.
 const STATES_MAX: usize = 2_000_000;
 
-/// Every step but those that only a broken protocol takes, or a search that leaves reads to chance.
+/// All kinds of steps, except those that occur only under a mutation or in the search without reduction.
 const STEPS: [&str; 34] = [
     "AddPending",
     "AddToAckSet",
@@ -57,7 +58,8 @@ const STEPS: [&str; 34] = [
     "Tell",
 ];
 
-/// Explores on all processors and prints the table past the test harness, which would keep it to itself.
+/// Runs the jobs on all processors, and prints their table directly to stdout so that the test harness does not capture
+/// it.
 fn run(jobs: &[Job]) -> Vec<(Job, Exploration)> {
     let threads = thread::available_parallelism().map_or(1, usize::from);
     let results = report::run(jobs, threads, STATES_MAX, |_, _| ());
@@ -115,7 +117,7 @@ fn leaving_out_what_makes_no_difference_changes_no_verdict() {
     for job in Mutation::CAUGHT.iter().copied().map(Job::breaking) {
         let plain = job.plain().explore(STATES_MAX);
         assert!(plain.is_violated(), "{:?}: {:?}", job.broken, plain.verdict);
-        // A read of its own is a step of its own.
+        // Without the reduction, each read is a separate step, so the trace cannot be shorter.
         assert!(plain.depth >= job.explore(STATES_MAX).depth, "{:?}", job.broken);
     }
 }

@@ -28,7 +28,7 @@ pub enum Violation {
     IdleKeyBlocked,
     /// A value from before an acknowledged invalidation is left under one of its keys.
     OutlivedInvalidation,
-    /// A client or a handover waits, or a key stays held, and only a fault could end that.
+    /// A client or a handover is blocked, or a key stays held, and only a fault could resolve it.
     Stuck,
 }
 
@@ -138,7 +138,7 @@ impl History {
     }
 }
 
-/// Whether a value is the initial value of some key, with any digits appended.
+/// Returns whether a value is the initial value of some key, with any digits appended.
 fn is_from_the_start(value: Value) -> bool {
     if value >= 10 { is_from_the_start(value / 10) } else { (0..KEYS).any(|key| value == initial_value(key)) }
 }

@@ -18,7 +18,7 @@ impl Owner {
         self.tail.last().map_or(self.committed, |effect| effect.value)
     }
 
-    /// Whether a fence covers the key's value.
+    /// Returns whether a fence covers the key's value.
     pub(super) fn is_fenced(&self) -> bool {
         self.removal == Removal::Fenced && self.newest() != ABSENT
     }
@@ -46,7 +46,8 @@ impl Owner {
 }
 
 impl State {
-    /// Whether the primary answers a read. A write may be staged as late as its transaction begins to commit.
+    /// Returns whether the primary serves a read of `key` now. A hold blocks reads only once its transaction begins to
+    /// commit, which is the latest time at which it can stage a write.
     pub(super) fn answers_reads(&self, model: &Model, key: Key) -> bool {
         let owner = &self.owners[key];
         let awaits_commit = match model.mutation {
@@ -132,7 +133,8 @@ impl State {
         None
     }
 
-    /// Gives a free key to the first waiter, and answers a grant once the effects before it are committed.
+    /// Grants a free key to the first waiter, and sends the response to a grant once the effects before it are
+    /// committed.
     pub(super) fn serve(&mut self, model: &Model, key: Key) {
         let owner = &mut self.owners[key];
         let is_closed = owner.is_closed && !model.has(Mutation::ClosedRangeGrants);

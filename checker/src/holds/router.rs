@@ -12,7 +12,7 @@ use super::{
 };
 
 impl Router {
-    /// Returns whether this router still counts on the hold.
+    /// Returns whether this router still relies on the hold.
     pub(super) fn needs(&self, key: Key, hold: &Hold) -> bool {
         match self.slots[key] {
             Slot::Sent(Body::Acquire { id, .. }) => id == hold.id,
@@ -55,7 +55,7 @@ impl State {
         }
     }
 
-    /// Sends the unanswered requests for a key again, to its new primary.
+    /// Resends a key's outstanding requests to its new primary.
     pub(super) fn resend(&mut self, key: Key) {
         for client in 0..TRANSACTIONS {
             if let Slot::Sent(body) = self.routers[client].slots[key] {
@@ -64,7 +64,7 @@ impl State {
         }
     }
 
-    /// Takes the router's next action, if all of its requests are answered.
+    /// Performs the router's next action, once all its requests have responses.
     pub(super) fn advance(&mut self, model: &Model, client: Client) {
         let router = &self.routers[client];
         match router.phase {

@@ -14,7 +14,7 @@ pub struct Scenario {
     pub(super) write: Option<Key>,
     /// The keys that one invalidation removes, whether they are held or not.
     pub(super) invalidation: &'static [Key],
-    /// Whether the invalidation raises a fence first. Those of release 0.2.0 do not.
+    /// Whether the invalidation raises a fence first. Routers of release 0.2.0 do not.
     pub(super) has_fence: bool,
     /// The keys whose ranges one planned handover moves.
     pub(super) handover: &'static [Key],
@@ -31,7 +31,7 @@ pub(super) enum Fault {
     Failover,
     /// A hold expires although its router still needs it.
     Expiry,
-    /// A router dies, or gives up waiting and answers "unknown".
+    /// A router dies, or times out and reports "unknown".
     RouterDeath,
     ReplicaRead,
 }

@@ -145,9 +145,9 @@ pub(super) struct Hold {
     pub(super) ticket: Ticket,
     /// The value that the transaction's steps are staged from.
     pub(super) base: Value,
-    /// Whether the invalidation has passed the key under this hold.
+    /// Whether the invalidation removed the key during this hold.
     pub(super) is_invalidated: bool,
-    /// Whether a request is waiting for the grant to be answered.
+    /// Whether a request is still waiting for the response to this grant.
     pub(super) is_awaited: bool,
 }
 
@@ -228,7 +228,7 @@ pub(super) enum Phase {
 pub(super) enum Slot {
     #[default]
     Empty,
-    /// This request is unanswered.
+    /// This request is in flight.
     Sent(Body),
     /// Another transaction holds the key.
     Refused,
@@ -236,7 +236,7 @@ pub(super) enum Slot {
         ticket: Ticket,
         value: Value,
     },
-    /// The owner answered "hold lost".
+    /// The owner responded with "hold lost".
     Lost,
     Committed {
         has_written: bool,

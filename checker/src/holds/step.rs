@@ -19,19 +19,19 @@ pub(super) enum Step {
     Deliver(Request),
     /// The request arrives, and a copy of it stays in the network.
     Duplicate(Request),
-    /// The request arrives, its response is lost, and the router sends it again.
+    /// The request arrives, its response is lost, and the router retries it.
     LoseResponse(Request),
     Acknowledge(Key),
     Read(Client, Key),
     Write(Key),
     Fence(Key),
     Invalidate(Key),
-    /// A hold that no router counts on expires, which is not a fault.
+    /// A hold that no router relies on expires, which is not a fault.
     ExpireAbandoned(Key),
     Close(Key),
     ProposeHandover,
     FinishHandover,
-    /// The new primary has this many of the unacknowledged effects.
+    /// The primary fails, and its successor has this many of the unacknowledged effects.
     Failover(Key, usize),
     Expire(Key),
     KillRouter(Client),
@@ -77,8 +77,8 @@ impl State {
     }
 
     fn client_steps(&self, model: &Model, steps: &mut Vec<Step>) {
-        // A router pauses before it tries again. Attempts that a closed range or a fence would refuse again are left out, as they have
-        // no bound.
+        // A real router pauses before it retries. Retries that a closed range or a fence would reject again are left
+        // out, because their number is unbounded.
         let is_closed = self.owners.iter().any(|owner| owner.is_closed || owner.is_fenced());
         for (client, router) in self.routers.iter().enumerate().take(model.scenario.transactions.len()) {
             if router.phase == Phase::Idle && (router.attempt == 0 || !is_closed) {
@@ -168,7 +168,7 @@ impl State {
         }
     }
 
-    /// Takes the step, lets owners and routers react, and checks the history whenever nothing is under way.
+    /// Performs the step, lets owners and routers react, and checks the history whenever no operation is in progress.
     fn after(mut self, model: &Model, step: Step) -> Result<Self, Violation> {
         self.take(model, step)?;
         (0..KEYS).for_each(|key| self.serve(model, key));
@@ -195,7 +195,8 @@ impl State {
                 self.receive(model, request, matches!(step, Step::Duplicate(_)));
             }
             Step::Acknowledge(key) => self.acknowledge(model, key)?,
-            // A replica that lacks the tail answers with the committed value, and one that has the tail does not answer.
+            // A replica that lacks the tail returns the committed value, and a replica that has the tail does not serve
+            // the read.
             Step::Read(client, key) | Step::ReadReplica(client, key) => {
                 self.history.begin(client);
                 let seen = array::from_fn(|other| if other == key { self.owners[key].committed } else { ABSENT });

@@ -1,4 +1,4 @@
-//! A node applies the next entry of the Raft log and takes the role that it says.
+//! A node applies the next entry of the Raft log, and assumes the role that the entry gives it.
 
 use super::{Successors, commit, fill, reset, takeover};
 use crate::{
@@ -41,7 +41,7 @@ fn apply_next(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violat
     }
 }
 
-/// What an entry means for what the node holds: only an unbroken membership keeps it.
+/// Updates the node's data for its new view. Only an uninterrupted membership keeps its data.
 fn follow_membership(state: &mut State, model: &Model, id: NodeId) {
     let view = *state.view(id);
     let is_member = view.has_member(id);
@@ -69,7 +69,7 @@ fn follow_membership(state: &mut State, model: &Model, id: NodeId) {
     }
 }
 
-/// Lets go of a membership that is over, with who waits for its effects: those may never be.
+/// Drops the data of a membership that has ended, and its waiting clients, whose effects may never be committed.
 pub(super) fn wipe(state: &mut State, model: &Model, id: NodeId) {
     let node = state.node_mut(id);
     let (waiters, records) = (node.waiters, node.records);
@@ -84,7 +84,7 @@ pub(super) fn wipe(state: &mut State, model: &Model, id: NodeId) {
     }
 }
 
-/// The role is over. Clients go on waiting, for the new primary to commit what they wait for.
+/// Ends the node's primary role. Its clients keep waiting until the new primary commits their effects.
 fn close(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> {
     let node = state.node_mut(id);
     node.primary = Primary::default();
@@ -96,7 +96,7 @@ fn close(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> 
     Ok(())
 }
 
-/// The in-sync list or the pending copy changed within the epoch: so does the ack set.
+/// Updates the primary's ack set and fill after the range's members have changed within the epoch.
 fn follow_as_primary(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> {
     let view = *state.view(id);
     let role = &mut state.node_mut(id).primary;

@@ -1,8 +1,8 @@
-//! Clear of the space: a generation in Raft, and barriers (rule O1).
+//! Clears the space by raising its generation in Raft, between two barriers (rule O1).
 //!
-//! One entry alone is not enough while copies answer reads: a primary that has applied it shows the space as empty, a
-//! copy that has not still shows the old value, and a reader goes back. So copies fall silent first, and speak again
-//! when everyone is in the new generation.
+//! A single entry is not enough while replicas serve reads. A primary that has applied it shows an empty space, while a
+//! replica that has not still shows the old value, so a reader could go back in time. Replicas therefore stop serving
+//! reads first, and resume when all nodes are in the new generation.
 
 use super::Successors;
 use crate::{
@@ -52,7 +52,7 @@ pub(super) fn steps(all: &mut Successors<'_>) {
     }
 }
 
-/// Whether every lease holder applied the entry; others cannot renew before (rule L5).
+/// Returns whether every lease holder has applied the entry. Other nodes cannot get a lease before they have (rule L5).
 fn has_passed(state: &State, model: &Model, index: Index) -> bool {
     model.nodes().all(|node| !state.node(node).lease || state.node(node).applied >= index)
 }
@@ -69,7 +69,7 @@ fn raise_generation(state: &mut State, copies_silent: bool) {
     state.clear = Clear::AtTheBarrier(state.log.commit(range));
 }
 
-/// From here on nothing of an older generation may be seen.
+/// Acknowledges the clear. From now on, no read may return a record of an older generation.
 fn answer(state: &mut State, model: &Model) {
     state.clear = Clear::Idle;
     let generation = state.log.last().generation;

@@ -1,5 +1,4 @@
-//! Clients write and delete; routers send again what was not answered, and what they sent first may come last (rules S4
-//! and S5).
+//! Client writes and their retries, including the case in which the first attempt arrives last (rules S4 and S5).
 
 use super::{Successors, commit, stream};
 use crate::{
@@ -46,7 +45,8 @@ pub(super) fn steps(all: &mut Successors<'_>) {
     }
 }
 
-/// What a broken protocol does: who waits for promises refuses by the table that it has.
+/// Offers the steps of the `RefusesWithoutPromises` mutation, in which a new primary rejects a conditional write before
+/// it has all promises.
 fn refuse_early_steps(all: &mut Successors<'_>) {
     let Successors { state, model, .. } = *all;
     let asks = |node: &NodeId| state.node(*node).lease && state.node(*node).primary.phase == Phase::Asking;
@@ -64,8 +64,8 @@ fn refuse_early_steps(all: &mut Successors<'_>) {
     }
 }
 
-/// What routers may send again, whether an answer was lost or is to come. (With the answer that it was refused, a client
-/// is done.)
+/// Returns the requests that routers may retry, whether their response was lost or is only late. A client that has
+/// received a rejection does not retry.
 fn requests_again(state: &State) -> Vec<Request> {
     if state.left.retries == 0 {
         return Vec::new();
@@ -73,14 +73,15 @@ fn requests_again(state: &State) -> Vec<Request> {
     state.requests.iter().copied().filter(|request| !state.ghost.refused.has(request.op)).collect()
 }
 
-/// A router that sends again listens to the attempt before no longer: refused there, it may be done here.
+/// Abandons the earlier attempts of an operation, because a retry may succeed even if an earlier attempt was rejected
+/// (rule S4).
 fn give_up(state: &mut State, model: &Model, op: OpId) {
     if !model.breaks(Mutation::EarlierAttemptCounts) {
         state.nodes.iter_mut().for_each(|node| node.waiters.keep(|waiter| waiter.op != op));
     }
 }
 
-/// What clients may ask for next.
+/// Returns the requests that a client may issue next.
 fn new_requests(state: &State, model: &Model) -> Vec<Request> {
     if state.left.operations == 0 {
         return Vec::new();
@@ -97,22 +98,24 @@ fn begin(state: &mut State, model: &Model, request: Request) {
     }
 }
 
-/// What deletes nothing has no effect; its answer is like that of a refused [`Wish::Add`], and explored as that.
+/// Returns false for a delete of a missing key. That case behaves like a rejected [`Wish::Add`], so it is not explored
+/// separately.
 fn finds_what_it_deletes(state: &State, primary: NodeId, request: Request) -> bool {
     let record = state.node(primary).records[request.key.at()];
     request.wish != Wish::Delete || !record.seen_in(state.view(primary).generation).is_empty()
 }
 
-/// Whether clients are served there: by an open primary, under a lease (rule L1).
+/// Returns whether the node accepts writes: it must be an open primary with a lease (rule L1).
 ///
-/// What the model does not ask for is a lease at the moment of acknowledgement (rule L8): it is not needed for this
-/// promise.
+/// The model does not require a lease at the time of the acknowledgement (rule L8), because the guarantees checked here
+/// do not depend on it.
 pub(super) fn serves_as_primary(state: &State, model: &Model, node: NodeId) -> bool {
     let node = state.node(node);
     node.primary.is_open() && (node.lease || model.breaks(Mutation::WriteWithoutLease))
 }
 
-/// A request comes that was under way for long: whoever it is for, in the epoch that it is for, does it, others do not.
+/// Handles a delayed request, which is executed only if its receiver is still the serving primary of the epoch that it
+/// was addressed to.
 pub(super) fn on_late_request(
     state: &mut State,
     model: &Model,
@@ -127,7 +130,7 @@ pub(super) fn on_late_request(
     Ok(())
 }
 
-/// Does an operation that was not done, on the table as it is, the tail included.
+/// Executes an operation against the records including the tail, unless the primary has seen that operation before.
 fn execute(state: &mut State, model: &Model, primary: NodeId, request: Request) -> Result<(), Violation> {
     let node = state.node(primary);
     if node.operations.has(request.op) {
@@ -163,7 +166,7 @@ fn execute(state: &mut State, model: &Model, primary: NodeId, request: Request) 
     stream::submit(state, model, primary, effect)
 }
 
-/// The answer of a refusal rests on what was found, which may not be committed.
+/// Rejects an operation. The response waits until the value that caused the rejection is committed.
 fn refuse(
     state: &mut State,
     model: &Model,
@@ -182,7 +185,7 @@ fn refuse(
     wait(state, primary, waiter, model.breaks(Mutation::RefusalAnsweredAtOnce))
 }
 
-/// The result is known; it is told when the effect is committed.
+/// Handles a retry of a known operation, whose response waits until its effect is committed.
 fn wait_for_known(state: &mut State, model: &Model, primary: NodeId, request: Request) -> Result<(), Violation> {
     let Request { op, key, .. } = request;
     let node = state.node(primary);
@@ -205,7 +208,7 @@ fn wait(state: &mut State, id: NodeId, waiter: Waiter, not_at_all: bool) -> Resu
     Ok(())
 }
 
-/// True for requests that their receiver will never do.
+/// Returns whether the receiver will never execute a request that is addressed to `epoch`.
 pub(crate) fn is_refused(state: &State, model: &Model, to: NodeId, epoch: Epoch) -> bool {
     let is_over = epoch < state.view(to).epoch && !model.breaks(Mutation::LateRequestIgnoresEpoch);
     !state.node(to).up || is_over

@@ -1,7 +1,7 @@
-//! What is committed, who hears of it, and whose answer it is (rule S5).
+//! Commits effects, propagates the commit position to the members, and responds to waiting clients (rule S5).
 //!
-//! That a member hears what its primary has committed is one step, not a message: one that is under way for long says no
-//! more than one that is sent when it comes, and what it says stays true.
+//! A member learns the commit position in one step instead of through a message. A delayed message would carry no more
+//! information than a fresh one, and a commit position never becomes false.
 
 use super::{Successors, fill, invalidate, takeover};
 use crate::{
@@ -35,12 +35,13 @@ fn has_news(state: &State, primary: NodeId, member: NodeId) -> bool {
         && node.committed < news(state, primary, member)
 }
 
-/// What the primary committed of what the member has.
+/// Returns the primary's commit position, capped at the member's last position.
 fn news(state: &State, primary: NodeId, member: NodeId) -> Position {
     state.node(primary).committed.min(state.node(member).last)
 }
 
-/// A node hears that all up to that position is committed. If it was primary, its clients may still wait for that.
+/// Informs a node that all effects up to `committed` are committed. A former primary may still have clients that wait
+/// for them.
 pub(super) fn learn(state: &mut State, model: &Model, id: NodeId, committed: Position) -> Result<(), Violation> {
     let node = state.node_mut(id);
     if committed > node.committed {
@@ -51,7 +52,7 @@ pub(super) fn learn(state: &mut State, model: &Model, id: NodeId, committed: Pos
     Ok(())
 }
 
-/// Commits, in the history's order, what the whole ack set has; and goes on with what waited for that.
+/// Commits, in order, the effects that the whole ack set has, and then continues the work that was waiting for them.
 pub(super) fn advance(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> {
     while matches!(state.node(id).primary.phase, Phase::Streaming | Phase::Open) {
         let node = state.node(id);
@@ -88,7 +89,7 @@ fn commit_next(state: &mut State, id: NodeId) -> Result<(), Violation> {
     let node = state.node_mut(id);
     let next = node.committed.next();
     let Some(effect) = node.tail.first().copied().filter(|effect| effect.version.position == next) else {
-        // Only a broken protocol forgets what is not committed.
+        // This happens only under a mutation, which has dropped an uncommitted effect from the tail.
         node.committed = next;
         return Ok(());
     };
@@ -100,7 +101,7 @@ fn commit_next(state: &mut State, id: NodeId) -> Result<(), Violation> {
     answer_up_to(state, id, effect.version.position)
 }
 
-/// Answers all clients of the node that wait for no position above that.
+/// Responds to all of the node's clients that wait for `position` or an earlier one.
 pub(super) fn answer_up_to(state: &mut State, id: NodeId, position: Position) -> Result<(), Violation> {
     let waiters = state.node(id).waiters;
     if waiters.iter().all(|waiter| waiter.position > position) {
@@ -111,7 +112,7 @@ pub(super) fn answer_up_to(state: &mut State, id: NodeId, position: Position) ->
     ready.into_iter().try_for_each(|waiter| answer(state, waiter))
 }
 
-/// The client hears what became of its operation.
+/// Delivers the response to a client, and checks it against the ghost state.
 pub(super) fn answer(state: &mut State, waiter: Waiter) -> Result<(), Violation> {
     let Waiter { key, op, observed, outcome, replaced, floor, .. } = waiter;
     let (ghost, rank) = (&mut state.ghost, observed.rank);

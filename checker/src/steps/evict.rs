@@ -1,4 +1,4 @@
-//! A primary gives up a record for want of room: a removal that nobody asked for, and an effect like any other (rule E2).
+//! A primary evicts a record. The removal is an ordinary effect, although no client requested it (rule E2).
 
 use super::{Successors, stream};
 use crate::{

@@ -1,5 +1,5 @@
-//! Members stay while they are away (rule L9). The end of a lease takes the lead from a node, not its memberships. One of
-//! these ends when the range has to go on without it: something waits for its acknowledgement or its promise.
+//! Excludes unreachable members (rule L9). An expired lease costs a node only its primary role. Its membership ends
+//! only when the range has to wait for its acknowledgement or promise.
 
 use super::{Successors, commit, takeover};
 use crate::{
@@ -27,7 +27,7 @@ pub(super) fn steps(all: &mut Successors<'_>) {
     }
 }
 
-/// Whether the primary of the present epoch, which lives, cannot go on without the member.
+/// Returns whether the current primary has a lease and is blocked by `member`.
 fn is_waited_for(state: &State, primary: NodeId, member: NodeId) -> bool {
     let node = state.node(primary);
     let role = &node.primary;
@@ -41,7 +41,7 @@ fn is_waited_for(state: &State, primary: NodeId, member: NodeId) -> bool {
     }
 }
 
-/// A client may be about to want more than reads; and a copy that is to be filled needs an open primary.
+/// Returns whether anything needs an open primary: a client may still write, or a pending replica must be filled.
 fn somebody_waits(state: &State) -> bool {
     let left = &state.left;
     left.operations + left.retries + left.invalidations > 0 || state.log.last().pending.is_some()
@@ -61,7 +61,7 @@ fn propose(state: &mut State, model: &Model, primary: NodeId, node: NodeId) -> R
     Ok(())
 }
 
-/// Raft applies it; void if the membership is another one, or the member leads by now.
+/// Applies an exclusion. It is void if the membership has changed or the member has become the primary.
 pub(super) fn commit(state: &mut State, model: &Model, node: NodeId, membership: MembershipId) {
     state.leader.settle();
     let mut range = *state.log.last();
@@ -72,7 +72,7 @@ pub(super) fn commit(state: &mut State, model: &Model, node: NodeId, membership:
     }
 }
 
-/// Whether nothing in the range waits for anybody: whoever is away lacks nothing.
+/// Returns whether no node has uncommitted effects, in which case an unreachable member lacks nothing.
 pub(super) fn is_idle(state: &State, model: &Model) -> bool {
     model.nodes().all(|node| state.node(node).tail.is_empty())
 }

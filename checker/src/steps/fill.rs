@@ -1,5 +1,5 @@
-//! Filling of a copy: it wipes, hears the live stream, gets the range in chunks between the stream's effects, and is
-//! promoted when it must acknowledge and has all that is committed (rule C1).
+//! Fills a new replica (rule C1). The replica wipes its data, receives the live effects, and gets the existing records
+//! as chunks between those effects. It is promoted once it is in the ack set and has every committed effect.
 
 use super::{Reception, Successors, apply, commit};
 use crate::{
@@ -42,7 +42,7 @@ pub(super) fn steps(all: &mut Successors<'_>) {
     }
 }
 
-/// The primary begins to fill a pending copy: its history starts where the primary's ends by now.
+/// Starts the fill of the pending replica, whose history begins at the primary's current last position.
 pub(super) fn begin(state: &mut State, primary: NodeId) {
     let view = *state.view(primary);
     let node = state.node_mut(primary);
@@ -53,7 +53,7 @@ pub(super) fn begin(state: &mut State, primary: NodeId) {
     state.tell(primary, pending, Body::Begin { start });
 }
 
-/// A former beginning that is late is refused.
+/// Decides how a replica treats a `Begin` message. A delayed one from an earlier fill is rejected.
 pub(super) fn reception_of_begin(node: &Node, start: Position) -> Reception {
     match node.filling {
         Filling::Empty => Reception::Done,
@@ -62,7 +62,7 @@ pub(super) fn reception_of_begin(node: &Node, start: Position) -> Reception {
     }
 }
 
-/// The copy's history begins.
+/// Wipes the replica and starts its history after `start`.
 pub(super) fn on_begin(state: &mut State, model: &Model, letter: Letter, start: Position) {
     apply::wipe(state, model, letter.to);
     let node = state.node_mut(letter.to);
@@ -70,7 +70,7 @@ pub(super) fn on_begin(state: &mut State, model: &Model, letter: Letter, start: 
     node.filling = Filling::Keys(start, 0);
 }
 
-/// Sends what the primary holds of the key at this position.
+/// Sends the primary's current record of `key` as a chunk.
 fn send_chunk(state: &mut State, model: &Model, primary: NodeId, feed: Feed, key: Key) {
     let node = state.node(primary);
     let (start, at, record) = (feed.start, node.last, node.records[key.at()]);
@@ -81,7 +81,8 @@ fn send_chunk(state: &mut State, model: &Model, primary: NodeId, feed: Feed, key
     state.tell(primary, feed.node, Body::Chunk(Chunk { start, at, key, record, operations, digest }));
 }
 
-/// Of two chunks of a key that are under way one is in vain; which one, the choice not to send the second decides.
+/// Drops an earlier chunk of the same key from the network. Only one of the two could be applied, and the run in which
+/// the second is never sent covers the other case.
 fn forget_chunk(state: &mut State, feed: Feed, key: Key) {
     state.network.keep(|message| match message {
         Message::Between(Letter { to, membership, body: Body::Chunk(chunk), .. }) => {
@@ -95,7 +96,8 @@ fn digest_of(records: &[Record; KEYS_MAX]) -> [Version; KEYS_MAX] {
     records.map(Record::digested)
 }
 
-/// A chunk is valid exactly at the position where it was read, and after the one before it.
+/// Decides how a replica treats a chunk. It is valid only at the exact position at which it was read, and only after
+/// the previous chunk.
 pub(super) fn reception_of_chunk(node: &Node, model: &Model, chunk: Chunk) -> Reception {
     let Chunk { start, at, key, .. } = chunk;
     let Filling::Keys(begun, filled) = node.filling else {
@@ -112,7 +114,7 @@ pub(super) fn reception_of_chunk(node: &Node, model: &Model, chunk: Chunk) -> Re
     }
 }
 
-/// Takes a chunk in.
+/// Applies a chunk and acknowledges it. After the last chunk, also compares the digests.
 pub(super) fn on_chunk(state: &mut State, model: &Model, letter: Letter, chunk: Chunk) -> Result<(), Violation> {
     let Chunk { at, key, record, operations, digest, .. } = chunk;
     let generation = state.view(letter.to).generation;
@@ -135,7 +137,7 @@ pub(super) fn on_chunk(state: &mut State, model: &Model, letter: Letter, chunk: 
     Ok(())
 }
 
-/// The copy has the keys up to there.
+/// Records that the replica has received `filled` keys.
 pub(super) fn on_chunk_ack(state: &mut State, model: &Model, letter: Letter, start: Position, filled: u8) {
     let feed = state.node_mut(letter.to).primary.feed.as_mut().filter(|feed| feed.node == letter.from);
     if let Some(feed) = feed.filter(|feed| feed.start == start || model.breaks(Mutation::NoTransferId)) {
@@ -143,7 +145,7 @@ pub(super) fn on_chunk_ack(state: &mut State, model: &Model, letter: Letter, sta
     }
 }
 
-/// From here on the copy must acknowledge every effect; only then may Raft let it serve.
+/// Adds the filled replica to the ack set, which must happen before it is promoted.
 fn add_to_ack_set(state: &mut State, model: &Model, primary: NodeId, feed: Feed) {
     let role = &mut state.node_mut(primary).primary;
     role.feed = Some(Feed { in_ack_set: true, ..feed });
@@ -152,8 +154,8 @@ fn add_to_ack_set(state: &mut State, model: &Model, primary: NodeId, feed: Feed)
     }
 }
 
-/// Asks Raft to let the copy serve: when it has everything that is committed (from here on nothing is committed without it),
-/// and nothing before its history began is uncommitted (it does not know that as such).
+/// Proposes the replica's promotion once it has every committed effect and all effects from before its fill are
+/// committed. The replica has no tail for those earlier effects, so it could not tell that they are uncommitted.
 pub(super) fn propose_promotion(state: &mut State, model: &Model, primary: NodeId) {
     let node = state.node_mut(primary);
     let role = &mut node.primary;
@@ -169,7 +171,7 @@ pub(super) fn propose_promotion(state: &mut State, model: &Model, primary: NodeI
     state.network.send(Message::Proposal(proposal));
 }
 
-/// Raft promotes the pending copy; void if epoch or membership moved on.
+/// Applies a promotion. It is void if the epoch or the membership has changed.
 pub(super) fn commit_promotion(state: &mut State, model: &Model, proposal: Proposal) {
     let mut range = *state.log.last();
     let Proposal { epoch, node, membership, .. } = proposal;

@@ -1,5 +1,5 @@
-//! A process dies with its memory and starts again as a new incarnation, which removes its old self at once (rule L7)
-//! and takes no role from entries before its own start.
+//! A node crashes, loses its memory and restarts. The new incarnation immediately removes the old one from the range
+//! (rule L7), and assumes no role from entries before its own start.
 
 use super::{Successors, removal};
 use crate::{
@@ -37,7 +37,7 @@ fn crash(state: &mut State, model: &Model, id: NodeId) {
     *node = Node { up: keeps_role, lease: keeps_role, membership, ..Node::empty(node.applied) };
 }
 
-/// Raft commits the start of the new incarnation.
+/// Commits the start of the node's new incarnation.
 fn start(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> {
     state.network.drop_all_to(id);
     state.leader.node_started(id);

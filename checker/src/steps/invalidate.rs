@@ -1,5 +1,6 @@
-//! Invalidation by tag or pattern: the primary expands it into removals of named versions, each in its key's order, and
-//! answers when all are committed (rules S2 and O2), and all that it found replaced or removed but not committed.
+//! Invalidation by tag or pattern (rules S2 and O2). The primary expands it into removals of specific versions, each
+//! ordered with the other writes to its key. It responds once these removals are committed, along with any uncommitted
+//! writes that had already replaced or removed a matching value.
 
 use super::{Successors, client, stream};
 use crate::{
@@ -52,7 +53,8 @@ fn invalidate_step(all: &mut Successors<'_>, primary: NodeId) {
     });
 }
 
-/// Names what is in the table, and what readers still see of keys that are removed and not committed.
+/// Lists the versions to invalidate: the current values, and the still visible values of keys whose removal is not
+/// committed yet.
 fn sweep_of(state: &State, model: &Model, primary: NodeId) -> Sweep {
     let generation = state.view(primary).generation;
     let node = state.node(primary);
@@ -80,7 +82,8 @@ fn next_effect(state: &State, primary: NodeId, key: Key, change: Change) -> Effe
     Effect { key, change, op: OpId(0), version, generation }
 }
 
-/// Streams the removal of the version that was named; a newer one stays, and is waited for.
+/// Replicates the removal of the listed version. If a newer write has replaced that version, waits for that write's
+/// commit instead.
 fn remove(state: &mut State, model: &Model, primary: NodeId, key: Key) -> Result<(), Violation> {
     let node = state.node_mut(primary);
     let (current, last) = (node.records[key.at()].version, node.last);
@@ -98,7 +101,8 @@ fn remove(state: &mut State, model: &Model, primary: NodeId, key: Key) -> Result
     Ok(())
 }
 
-/// Answers the client when every removal is committed: what was named may be seen no more.
+/// Acknowledges the invalidation once all its removals are committed. From then on, no read may return the listed
+/// versions.
 pub(super) fn answer(state: &mut State, model: &Model, id: NodeId) {
     let node = state.node_mut(id);
     let Some(sweep) = node.sweep else { return };

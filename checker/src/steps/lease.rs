@@ -1,5 +1,5 @@
-//! Leases end at any time and are renewed when the leader grants it (rules L1 to L7); and the order in which a node
-//! checks its lease and reads (rule L8).
+//! Leases expire at any time and are renewed by the leader (rules L1 to L7). Also models the order of a read and its
+//! lease check (rule L8).
 
 use super::Successors;
 use crate::{
@@ -37,7 +37,7 @@ pub(super) fn steps(all: &mut Successors<'_>) {
     }
 }
 
-/// Whether some leader grants the node a lease.
+/// Returns whether any leader, including a deposed one, would grant the node a lease.
 fn is_granted(state: &State, model: &Model, node: NodeId) -> bool {
     if state.leader.deposed_grants.has(node) {
         return true;
@@ -47,7 +47,8 @@ fn is_granted(state: &State, model: &Model, node: NodeId) -> bool {
     state.log.last().has_member(node) && has_applied && state.leader.may_grant(node)
 }
 
-/// What a broken protocol does: it checks role and lease, waits, and reads then.
+/// Offers the steps of the `LeaseCheckedBeforeRead` mutation, in which a node checks its role and lease first and reads
+/// later.
 fn late_read_steps(all: &mut Successors<'_>) {
     let Successors { state, model, .. } = *all;
     let key = Key(0);

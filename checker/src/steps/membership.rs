@@ -1,4 +1,5 @@
-//! What the Raft leader does on purpose: add a pending copy or give one up (rule C1), hand the primary over (rule C2).
+//! The Raft leader's planned changes: adding or cancelling a pending replica (rule C1), and handing over the primary
+//! role (rule C2).
 
 use super::Successors;
 use crate::{
@@ -33,7 +34,7 @@ pub(super) fn steps(all: &mut Successors<'_>) {
     }
 }
 
-/// Whether the node lives and the primary does not: all that the end of a lease takes is the lead (rule L9).
+/// Returns whether `node` has a lease while the primary has none. It may then take over the primary role (rule L9).
 fn stands_in(state: &State, node: NodeId) -> bool {
     let has_lease = |node: NodeId| state.node(node).lease;
     has_lease(node) && !state.log.last().primary.is_some_and(has_lease)

@@ -1,4 +1,8 @@
-//! All steps that a state allows, one concern a file.
+//! The model's transitions: all steps that are enabled in a state, with one file per part of the protocol.
+//!
+//! Reading order: `client` → `stream` → `commit` → `reception` (the write path, rules S1 to S5); `apply` → `takeover` →
+//! `fill` → `retire` → `membership` (rules C1 to C5); `lease` → `removal` → `exclusion` → `incarnation` → `reset`
+//! (rules L1 to L9 and C6); `clear`, `invalidate` and `evict` (rules O1, O2 and E2).
 
 mod apply;
 mod clear;
@@ -30,20 +34,20 @@ use crate::{
     step::{Step, Violation},
 };
 
-/// Where a step leads.
+/// The result of a step: the next state, or the violation that it causes.
 pub type Outcome = Result<State, Violation>;
 
-/// The steps that were found from one state.
+/// Collects the steps that are enabled in one state.
 pub struct Successors<'a> {
-    /// Where they start.
+    /// The state in which the steps start.
     pub state: &'a State,
-    /// The protocol.
+    /// The model under exploration.
     pub model: &'a Model,
     found: &'a mut Vec<(Step, Outcome)>,
 }
 
 impl Successors<'_> {
-    /// Takes a step: changes a copy of the state, drops what cannot matter any more, lets everyone read.
+    /// Adds a step: applies `change` to a copy of the state, reduces the result, and checks all reads in it.
     pub fn offer(&mut self, step: Step, change: impl FnOnce(&mut State) -> Result<(), Violation>) {
         let mut next = self.state.clone();
         let outcome = change(&mut next).and_then(|()| {
@@ -54,7 +58,7 @@ impl Successors<'_> {
     }
 }
 
-/// Finds every step from the state.
+/// Appends every step that is enabled in `state` to `found`, with its result.
 pub fn successors(state: &State, model: &Model, found: &mut Vec<(Step, Outcome)>) {
     let mut all = Successors { state, model, found };
     state.network.iter().for_each(|message| deliver(&mut all, message));
@@ -77,7 +81,8 @@ pub fn successors(state: &State, model: &Model, found: &mut Vec<(Step, Outcome)>
     rest_step(&mut all);
 }
 
-/// When only those can do something who are dead, what the others have is answered (rule L9).
+/// Checks for a dead end: if only restarts of crashed nodes are possible, the running members must serve their data
+/// (rule L9).
 fn rest_step(all: &mut Successors<'_>) {
     let is_at_rest = all.found.iter().all(|(step, _)| matches!(step, Step::StartNode { .. }));
     let is_judged = is_at_rest && all.model.keeps_members();
@@ -138,7 +143,8 @@ fn read(state: &mut State, model: &Model, letter: Letter) -> Result<(), Violatio
     Ok(())
 }
 
-/// What a broken protocol does: it acknowledges an effect when it comes, and applies it later.
+/// Offers the step of the `AckBeforeApply` mutation, in which a replica acknowledges an effect on arrival and applies
+/// it later.
 fn acknowledge_step(all: &mut Successors<'_>, letter: Letter) {
     let Successors { state, model, .. } = *all;
     let Body::Append { effect } = letter.body else { return };

@@ -1,7 +1,7 @@
-//! Whether a message between a primary and a member is taken in, waits or is refused (rules S1 and C2).
+//! Decides whether a message between a primary and a member is accepted, delayed or rejected (rules S1 and C2).
 //!
-//! A receiver first acts by the sender's view. So a message of a lower epoch than its record's is a deposed primary's, and
-//! one of a higher epoch, or for a membership that it has not begun, waits until it has applied the entry.
+//! A message with an older epoch than the receiver's comes from a deposed primary and is rejected. One with a newer
+//! epoch, or for a membership that the receiver has not started, waits until the receiver has applied that entry.
 
 use super::{fill, stream};
 use crate::{
@@ -11,18 +11,18 @@ use crate::{
     state::State,
 };
 
-/// What a receiver does with a message.
+/// The receiver's decision about a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reception {
-    /// It is taken in.
+    /// The message is accepted.
     Done,
-    /// It waits until the receiver is further.
+    /// The message waits until the receiver has caught up.
     Held,
-    /// It is dropped, whenever it comes.
+    /// The message is dropped, now and at any later time.
     Refused,
 }
 
-/// What the receiver does with it now.
+/// Returns how the receiver treats the message in this state.
 pub(crate) fn reception(state: &State, model: &Model, letter: &Letter) -> Reception {
     match letter.body {
         _ if !state.node(letter.to).up => Reception::Held,

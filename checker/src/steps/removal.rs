@@ -1,4 +1,5 @@
-//! The end of a lease takes a node off every list: proposed, and committed later (rules L3, L4, L6, L7).
+//! Removes a node whose lease has expired, in separate propose and commit steps, between which the leader may change
+//! (rules L3, L4, L6, L7).
 
 use super::{Successors, exclusion, reset};
 use crate::{
@@ -47,7 +48,8 @@ pub(super) fn steps(all: &mut Successors<'_>) {
     leader_steps(all);
 }
 
-/// Whether the leader may say that the node is down: its lease ended. With nobody alive the entry would do nothing.
+/// Returns whether the leader may propose the node's removal. Its lease must have expired, and another node must be
+/// alive, or the entry would have no effect.
 fn may_be_proposed(state: &State, model: &Model, node: NodeId) -> bool {
     let believed_over =
         !state.node(node).lease || model.breaks(Mutation::DownWithoutLease) || state.leader.forgot_leases;
@@ -72,8 +74,8 @@ fn propose(state: &mut State, model: &Model, node: NodeId) {
     }
 }
 
-/// Raft applies the removal: the node leaves where another in-sync member is one of those that lived, judged by the lists as
-/// they are now; elsewhere it stays (rule L7).
+/// Applies a removal. An in-sync member is removed only if another current in-sync member was alive at the time of the
+/// proposal (rule L7).
 fn commit(
     state: &mut State,
     model: &Model,
@@ -103,7 +105,7 @@ fn commit(
     check_loss(state)
 }
 
-/// With no copy left, nobody may have been put out who still had all.
+/// Checks that the range has not lost its last replica after a node that still had all the data was removed.
 pub(super) fn check_loss(state: &State) -> Result<(), Violation> {
     let was_written = state.ghost.floors.iter().any(|floor| !floor.is_empty());
     let empty = state.log.last().in_sync.is_empty();
@@ -121,7 +123,8 @@ fn leader_steps(all: &mut Successors<'_>) {
     let forgets = model.breaks(Mutation::NewLeaderForgetsLeases) || model.breaks(Mutation::DeposedLeaderGrants);
     let has_proposed = state.leader.proposed.is_some();
     if has_proposed || forgets {
-        // With nothing proposed another leader differs in nothing from the first.
+        // Without a pending proposal, a new leader would be indistinguishable from the old one, so that case is
+        // skipped.
         all.offer(Step::ChangeLeader { proposal_survives: false }, |state| {
             state.leader.settle();
             begin_to_lead(state, model);
@@ -151,7 +154,8 @@ fn begin_to_lead(state: &mut State, model: &Model) {
     }
 }
 
-/// A new leader, or one that restarted, finds the entry in its log and knows only that it is not applied (rule L3).
+/// Makes a new or restarted leader forget what the pending entry is about. It knows only that the entry is not applied
+/// yet (rule L3).
 fn forget_the_proposal(state: &mut State, waits_for_log: bool) {
     state.leader.refuses = NodeSet::default();
     state.leader.caught_up = if waits_for_log { CaughtUp::NotYet } else { CaughtUp::Yes };

@@ -1,4 +1,5 @@
-//! A range none of whose members lives begins empty on some node, in a new epoch (rule C6). Nothing old returns.
+//! Resets a range that has no live member: it starts empty on some node, in a new epoch (rule C6). No old value may
+//! come back.
 
 use super::Successors;
 use crate::{
@@ -43,7 +44,7 @@ fn memberships(range: &Range) -> [MembershipId; NODES_MAX] {
     members
 }
 
-/// Raft applies the reset; void if the epoch moved on or another member is in sync, who may live.
+/// Applies a reset. It is void if the epoch has changed, or if the in-sync set has, because a new member may be alive.
 pub(super) fn commit(state: &mut State, model: &Model, to: NodeId, epoch: Epoch, members: [MembershipId; NODES_MAX]) {
     let mut range = *state.log.last();
     let is_same = memberships(&range) == members || model.breaks(Mutation::ResetIgnoresMembers);
@@ -60,7 +61,7 @@ pub(super) fn commit(state: &mut State, model: &Model, to: NodeId, epoch: Epoch,
     }
 }
 
-/// The node finds itself the only member of a range that begins empty, and counts from one.
+/// Empties a node that has become the only member of a reset range, and restarts its history at position zero.
 pub(super) fn begin_empty(state: &mut State, model: &Model, id: NodeId) {
     let view = *state.view(id);
     let node = state.node_mut(id);

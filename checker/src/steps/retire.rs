@@ -1,5 +1,5 @@
-//! Taking a copy out: it stops serving and says so before Raft takes it off the list (rule C3). A node that stops does
-//! both by itself (rule C5).
+//! Retires a replica: it stops serving and confirms that before Raft removes it (rule C3). A stopping node does both on
+//! its own initiative (rule C5).
 
 use super::Successors;
 use crate::{
@@ -53,7 +53,8 @@ fn ask(state: &mut State, primary: NodeId, copy: NodeId, without_ack: bool) {
     }
 }
 
-/// A copy whose process is to end: it asks nobody, and goes on acknowledging until it is off the list.
+/// Offers the step in which a stopping node retires its own replica. It keeps acknowledging effects until it is
+/// removed.
 fn stop_step(all: &mut Successors<'_>, copy: NodeId) {
     let Successors { state, model, .. } = *all;
     let view = *state.view(copy);
@@ -72,13 +73,13 @@ fn stop_step(all: &mut Successors<'_>, copy: NodeId) {
     });
 }
 
-/// The copy serves no longer in that epoch.
+/// Makes the replica stop serving in the message's epoch, and confirms that.
 pub(super) fn on_retire(state: &mut State, letter: Letter) {
     state.node_mut(letter.to).retired_in = letter.epoch;
     state.answer(letter, Body::RetireAck);
 }
 
-/// The primary proposes what the copy agreed to.
+/// Proposes the removal of a replica that has confirmed its retirement.
 pub(super) fn on_retire_ack(state: &mut State, letter: Letter) {
     let Letter { from, to, epoch, membership, .. } = letter;
     if state.node(to).primary.retiring == Some(from) {
@@ -87,7 +88,7 @@ pub(super) fn on_retire_ack(state: &mut State, letter: Letter) {
     }
 }
 
-/// Raft takes the copy off the list; void if epoch or membership moved on.
+/// Applies the removal of a retired replica. It is void if the epoch or the membership has changed.
 pub(super) fn commit_removed(state: &mut State, model: &Model, proposal: Proposal) {
     let mut range = *state.log.last();
     let Proposal { epoch, node, membership, .. } = proposal;
@@ -98,7 +99,7 @@ pub(super) fn commit_removed(state: &mut State, model: &Model, proposal: Proposa
     }
 }
 
-/// What a broken protocol does: the copy is off the list before it knows.
+/// Offers the steps of the `DroppedByLeader` mutation, in which a replica is removed without being asked.
 fn drop_steps(all: &mut Successors<'_>) {
     let range = *all.state.log.last();
     for copy in range.in_sync.iter().filter(|copy| range.primary != Some(*copy)) {

@@ -1,4 +1,5 @@
-//! The stream of effects: the primary orders them, members apply them in order and acknowledge (rules S1 to S4).
+//! The replication stream: the primary orders effects, and the members apply them in order and acknowledge them (rules
+//! S1 to S4).
 
 use super::{Reception, Successors, commit};
 use crate::{
@@ -12,13 +13,14 @@ use crate::{
     step::{Step, Violation},
 };
 
-/// The version of the primary's next effect.
+/// Returns the version of the primary's next effect.
 pub(super) fn next_version(state: &State, primary: NodeId) -> Version {
     let node = state.node(primary);
     Version { epoch: node.primary.epoch, position: node.last.next() }
 }
 
-/// Puts an effect at the end of the history, applies it, streams it, and commits it if nobody has to acknowledge.
+/// Appends an effect to the primary's history, applies it and sends it to the members. It commits immediately if the
+/// ack set is empty.
 pub(super) fn submit(state: &mut State, model: &Model, primary: NodeId, effect: Effect) -> Result<(), Violation> {
     state.ghost.put_out = Default::default();
     let node = state.node_mut(primary);
@@ -32,7 +34,8 @@ pub(super) fn submit(state: &mut State, model: &Model, primary: NodeId, effect: 
     commit::advance(state, model, primary)
 }
 
-/// A copy applies strictly in order; what comes after a gap is held (rule S1). So is what comes before its history begins.
+/// Decides how a replica treats an effect. It waits if there is a gap before it (rule S1), or if the replica's history
+/// has not begun.
 pub(super) fn reception_of_append(node: &Node, model: &Model, effect: Effect) -> Reception {
     let is_ready = node.filling != Filling::Empty || model.breaks(Mutation::StreamBeforeReady);
     let is_edit = matches!(effect.change, Change::Edit { .. });
@@ -41,7 +44,7 @@ pub(super) fn reception_of_append(node: &Node, model: &Model, effect: Effect) ->
     if is_ready && is_in_order { Reception::Done } else { Reception::Held }
 }
 
-/// Applies an effect, if it is the next, and acknowledges.
+/// Applies an effect unless it is a duplicate, and acknowledges it.
 pub(super) fn on_append(state: &mut State, model: &Model, letter: Letter, effect: Effect) {
     let generation = state.view(letter.to).generation;
     let effect =
@@ -56,7 +59,8 @@ pub(super) fn on_append(state: &mut State, model: &Model, letter: Letter, effect
     state.answer(letter, Body::Ack { last });
 }
 
-/// The next effect of the history is in the table, or a chunk that is still to come holds its outcome.
+/// Appends the next effect to the node's history. It changes the records only if no later chunk will include its
+/// result.
 pub(super) fn take(node: &mut Node, model: &Model, effect: Effect) {
     let is_filling = matches!(node.filling, Filling::Keys(..));
     let is_skipped = effect.change != Change::RemoveAll
@@ -75,12 +79,12 @@ pub(super) fn take(node: &mut Node, model: &Model, effect: Effect) {
     }
 }
 
-/// What a broken protocol does: it acknowledges what it has not applied.
+/// Acknowledges an effect without applying it, for the `AckBeforeApply` mutation.
 pub(super) fn acknowledge_unapplied(state: &mut State, letter: Letter, effect: Effect) {
     state.answer(letter, Body::Ack { last: effect.version.position });
 }
 
-/// What a broken protocol does: a copy drops a record by its own clock, or for its own want of room.
+/// Offers the steps of the `CopyDropsAlone` mutation, in which a replica expires or evicts a record on its own.
 pub(super) fn drop_alone_steps(all: &mut Successors<'_>) {
     let Successors { state, model, .. } = *all;
     if !model.breaks(Mutation::CopyDropsAlone) {
@@ -96,7 +100,7 @@ pub(super) fn drop_alone_steps(all: &mut Successors<'_>) {
     }
 }
 
-/// Counts an acknowledgement for all effects up to its position.
+/// Records a member's cumulative acknowledgement, and commits the effects that it completes.
 pub(super) fn on_ack(state: &mut State, model: &Model, letter: Letter, last: Position) -> Result<(), Violation> {
     let acked = &mut state.node_mut(letter.to).primary.acked[letter.from.at()];
     *acked = last.max(*acked);

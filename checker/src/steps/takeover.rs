@@ -1,4 +1,5 @@
-//! Takeover: promises from every in-sync member, the longest history brought to all, then open (rule C2).
+//! The takeover by a new primary: it collects promises from all in-sync members, brings them to the longest history,
+//! and then opens (rule C2).
 
 use super::{commit, fill, stream};
 use crate::{
@@ -12,7 +13,8 @@ use crate::{
     step::Violation,
 };
 
-/// The node begins an epoch: asks the in-sync members of its view for promises, and for what it lacks.
+/// Starts a takeover by asking the other in-sync members for their promises and for the effects that the new primary
+/// lacks.
 pub(super) fn begin(state: &mut State, model: &Model, primary: NodeId) -> Result<(), Violation> {
     let view = *state.view(primary);
     let node = state.node_mut(primary);
@@ -30,8 +32,8 @@ pub(super) fn begin(state: &mut State, model: &Model, primary: NodeId) -> Result
     commit::advance(state, model, primary)
 }
 
-/// A member follows no older epoch any more: it acts by the new one. It says how far its history goes, and sends what the
-/// primary lacks of it.
+/// Responds with a promise, which contains the member's last position and the effects that the primary lacks. The
+/// member has already applied the new epoch, so it rejects older ones.
 pub(super) fn on_take(state: &mut State, model: &Model, letter: Letter, last: Position) {
     let node = state.node(letter.to);
     let lacking = node.tail.iter().filter(|effect| effect.version.position > last).copied();
@@ -40,7 +42,8 @@ pub(super) fn on_take(state: &mut State, model: &Model, letter: Letter, last: Po
     state.answer(letter, Body::Promise { last, committed, effects });
 }
 
-/// The primary takes what it lacks; all histories begin alike, so the longest holds all others.
+/// Adopts the missing effects from a promise. All histories are prefixes of one another, so the longest contains all
+/// others.
 pub(super) fn on_promise(
     state: &mut State,
     model: &Model,
@@ -66,7 +69,7 @@ pub(super) fn on_promise(
     commit::advance(state, model, to)
 }
 
-/// With all promises in, brings every member to the longest history.
+/// Sends each member the effects that it lacks, once all promises have arrived.
 pub(super) fn proceed(state: &mut State, model: &Model, primary: NodeId) -> Result<(), Violation> {
     let away = model.nodes().filter(|node| !state.node(*node).lease).fold(NodeSet::default(), NodeSet::with);
     let passed_over = if model.breaks(Mutation::OpensWithoutAway) { away } else { NodeSet::default() };
@@ -97,7 +100,7 @@ pub(super) fn proceed(state: &mut State, model: &Model, primary: NodeId) -> Resu
     Ok(())
 }
 
-/// What a broken protocol does: what is sent again is a new effect.
+/// Gives the tail's effects new versions, for the `ResentGetsNewVersion` mutation.
 fn give_new_versions(state: &mut State, primary: NodeId) {
     let node = state.node_mut(primary);
     let epoch = node.primary.epoch;
@@ -108,7 +111,7 @@ fn give_new_versions(state: &mut State, primary: NodeId) {
     }
 }
 
-/// The primary takes operations.
+/// Opens the primary for operations.
 pub(super) fn open(state: &mut State, model: &Model, primary: NodeId) {
     let node = state.node_mut(primary);
     node.primary.phase = Phase::Open;

@@ -6,7 +6,7 @@ use ringhold_checker::holds::{Mutation, SCENARIOS, Verdict, explore};
 
 use crate::STATES_MAX;
 
-/// Every step but `Wait`, which is a violation.
+/// All kinds of steps except `Wait`, which is a violation.
 const STEPS: [&str; 17] = [
     "Acknowledge",
     "Begin",
