@@ -1,4 +1,5 @@
-//! The figures of docs/benchmarks.md, "Scale": balance, moved share, size of the replicated state, cost of its changes.
+//! Measures the figures in docs/benchmarks.md, "Scale": the balance of a placement, the share of replicas that a join
+//! moves, the size of the replicated state, and the time to plan, copy and decode it.
 //!
 //! `cargo run --release -p ringhold-model --example scale -- [nodes] [range bits] [copies] [million keys]`
 

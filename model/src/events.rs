@@ -8,23 +8,23 @@ use thiserror::Error;
 /// The kind of change that an event reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum EventKind {
-    /// It was stored, or its value or TTL was changed.
+    /// The item was stored, or its value or TTL changed.
     Set,
-    /// A client removed it.
+    /// A client deleted the item.
     Delete,
-    /// Its TTL ended.
+    /// The item's TTL expired.
     Expire,
-    /// It was removed to make room.
+    /// The item was evicted to free capacity.
     Evict,
     /// All items of the namespace on one backend were removed.
     Clear,
 }
 
 impl EventKind {
-    /// All kinds.
+    /// All kinds of events.
     pub const ALL: [Self; 5] = [Self::Set, Self::Delete, Self::Expire, Self::Evict, Self::Clear];
 
-    /// The name in the REST API.
+    /// Returns the kind's name in the REST API.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Set => "set",
@@ -38,21 +38,21 @@ impl EventKind {
 
 macro_rules! event_names {
     ($($class:literal: $($variant:ident $name:literal),+;)+) => {
-        /// The name of a keyspace notification in Redis. Messages carry a variant's position, so new ones go to the end.
+        /// The name of a Redis keyspace notification. Variants are encoded by position, so new ones must be appended.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
         pub enum EventName {
             $($(#[doc = concat!("`", $name, "`")] $variant,)+)+
         }
 
         impl EventName {
-            /// The name as Redis spells it.
+            /// Returns the name as Redis spells it.
             pub const fn as_str(self) -> &'static str {
                 match self {
                     $($(Self::$variant => $name,)+)+
                 }
             }
 
-            /// The flag of `notify-keyspace-events` that enables it.
+            /// Returns the flag of `notify-keyspace-events` that enables this notification.
             pub const fn class(self) -> char {
                 match self {
                     $($(Self::$variant)|+ => $class,)+
@@ -76,23 +76,25 @@ event_names! {
     'n': New "new";
 }
 
-/// The names of one change, in order. A transaction or script changes a key once, so a name that it repeats counts at its last position, and
-/// only the last eight names are kept.
+/// The keyspace notifications of one change, in order.
+///
+/// All writes of a transaction or script to one key form a single change. A repeated name is kept only at its last
+/// position, and only the last eight names are kept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EventNames([Option<EventName>; 8]);
 
 impl EventNames {
-    /// The names in order.
+    /// Returns the names in order.
     pub fn iter(self) -> impl Iterator<Item = EventName> {
         self.0.into_iter().flatten()
     }
 
-    /// Whether there is no name.
+    /// Returns whether the list is empty.
     pub const fn is_empty(self) -> bool {
         self.0[0].is_none()
     }
 
-    /// These names, followed by `name`.
+    /// Returns this list with `name` appended.
     #[must_use]
     pub fn and(mut self, name: EventName) -> Self {
         let length = self.iter().count();
@@ -107,7 +109,7 @@ impl EventNames {
         self
     }
 
-    /// These names, followed by all of `later`.
+    /// Returns this list with all names of `later` appended.
     #[must_use]
     pub fn then(self, later: Self) -> Self {
         later.iter().fold(self, Self::and)
@@ -126,21 +128,21 @@ pub struct NotifyFlags(u16);
 
 /// The flags in the order in which Redis prints them. The bits are stored in the Raft log, so the order is fixed.
 const FLAGS: &str = "g$lshzxetdnKEm";
-/// The bits of the flag `A`, which stands for the first ten.
+/// The bits that the flag `A` sets, which are the first ten of [`FLAGS`].
 const ALL_CLASSES: u16 = (1 << 10) - 1;
 
-/// A character that is not a flag of `notify-keyspace-events`.
+/// The error for a character that is not a flag of `notify-keyspace-events`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("Invalid event class character. Use 'Ag$lshzxeKEtmdn'.")]
 pub struct UnknownFlag;
 
 impl NotifyFlags {
-    /// Whether a flag is set.
+    /// Returns whether `flag` is set.
     pub fn has(self, flag: char) -> bool {
         FLAGS.find(flag).is_some_and(|bit| self.0 & (1 << bit) != 0)
     }
 
-    /// Whether notifications go to any channel.
+    /// Returns whether any notifications are published, which requires the flag `K` or `E`.
     pub fn is_on(self) -> bool {
         self.has('K') || self.has('E')
     }

@@ -1,22 +1,24 @@
-//! Fail points: each switches off one rule of the data plane, of leases or of elections, so that a simulation shows that it would find out.
+//! Fail points. Each disables one safety rule of replication, leases or elections, to prove that the simulation would
+//! detect the violation.
 //!
-//! For one thread, on which a whole simulation runs. In release builds none is ever set, and asking costs nothing.
+//! They are thread-local, because a whole simulation runs on one thread. In release builds they are never set, and
+//! checking one costs nothing.
 
 use std::cell::Cell;
 
 macro_rules! fail_points {
     ($($rule:literal $name:ident $wrong:literal)+) => {
-        /// What goes wrong on purpose; `docs/correctness.md` has the rules that forbid it.
+        /// A deliberate violation of one of the rules in `docs/correctness.md`.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum FailPoint {
             $(#[doc = concat!($rule, ": ", $wrong)] $name,)+
         }
 
         impl FailPoint {
-            /// All of them.
+            /// All fail points.
             pub const ALL: &[Self] = &[$(Self::$name),+];
 
-            /// The rule that forbids it, and what is done wrong.
+            /// Returns the rule that this fail point violates, and a description of the violation.
             pub const fn about(self) -> (&'static str, &'static str) {
                 match self {
                     $(Self::$name => ($rule, $wrong),)+
@@ -82,18 +84,18 @@ fail_points! {
 }
 
 thread_local! {
-    /// A bit for each fail point that is set.
+    /// A bit set of the fail points that are enabled on this thread.
     static SET: Cell<u64> = const { Cell::new(0) };
 }
 
 impl FailPoint {
-    /// Whether it is set on this thread.
+    /// Returns whether this fail point is enabled on the current thread.
     #[inline]
     pub fn is_set(self) -> bool {
         cfg!(debug_assertions) && SET.get() & self.bit() != 0
     }
 
-    /// Sets it for the rest of this thread.
+    /// Enables this fail point for the rest of the current thread's life.
     pub fn set(self) {
         SET.set(SET.get() | self.bit());
     }

@@ -1,8 +1,11 @@
-//! JSON strings: reading and writing.
+//! Fast scanning, unescaping and writing of JSON strings.
+//!
+//! A *special* byte is one that JSON must escape: a quote, a backslash or a control character. All other bytes are
+//! *plain*.
 
 use std::borrow::Cow;
 
-/// How many bytes stand in a JSON string as they are: up to a quote, a backslash or a control character.
+/// Returns the number of leading bytes before the first quote, backslash or control character.
 #[inline(always)]
 fn plain(bytes: &[u8]) -> usize {
     #[cfg(target_arch = "x86_64")]
@@ -13,7 +16,8 @@ fn plain(bytes: &[u8]) -> usize {
     plain_by(bytes, plain_of_word).unwrap_or_else(by_bytes)
 }
 
-/// Where the plain bytes end that begin at a position. Quicker than `plain` where the text goes on after them.
+/// Returns the index of the first byte at or after `at` that JSON must escape, or the length of `bytes`. It is faster
+/// than `plain` if more input follows the string.
 #[inline(always)]
 pub fn end_of_plain(bytes: &[u8], mut at: usize) -> usize {
     #[cfg(target_arch = "x86_64")]
@@ -32,7 +36,7 @@ fn plain_of_rest(bytes: &[u8], at: usize) -> usize {
     plain(&bytes[at..])
 }
 
-/// The same as [`plain`], so many bytes at a time; `None`: there are fewer.
+/// Like [`plain`], but scans `N` bytes at a time with `plain_of`. Returns `None` if `bytes` is shorter than `N`.
 #[inline(always)]
 fn plain_by<const N: usize>(bytes: &[u8], plain_of: impl Fn([u8; N]) -> usize) -> Option<usize> {
     let mut rest = bytes;
@@ -43,11 +47,13 @@ fn plain_by<const N: usize>(bytes: &[u8], plain_of: impl Fn([u8; N]) -> usize) -
         }
         rest = after;
     }
-    // Those before it are plain.
+    // The last chunk may overlap bytes that were already scanned. That is harmless, because none of them needs
+    // escaping.
     bytes.last_chunk().map(|last| bytes.len() - N + plain_of(*last))
 }
 
-/// The same for eight bytes at once: a subtraction borrows from the highest bit of a byte that is too small, and of those after it.
+/// Like [`plain`], for eight bytes in one word. The subtraction sets the top bit of each byte that is below the limit.
+/// Its borrow can also mark later bytes, so only the lowest mark is used.
 #[inline]
 fn plain_of_word(word: [u8; 8]) -> usize {
     const EACH: u64 = u64::MAX / 255;
@@ -58,16 +64,16 @@ fn plain_of_word(word: [u8; 8]) -> usize {
     special.trailing_zeros() as usize / 8
 }
 
-/// Bytes that are looked at together.
+/// The number of bytes that one SIMD step scans.
 pub const CHUNK: usize = 16;
 
-/// A bit for each byte that does not stand in a JSON string as it is, the lowest for the first.
+/// Returns a bit mask of the bytes that JSON must escape. Bit 0 belongs to the first byte.
 #[cfg(target_arch = "x86_64")]
 #[inline(always)]
 #[expect(unsafe_code, reason = "there is no safe word for vector instructions")]
 pub fn specials(bytes: [u8; CHUNK]) -> u32 {
     use std::arch::x86_64::*;
-    // SAFETY: every x86-64 has SSE2, and the load reads the sixteen bytes that are there.
+    // SAFETY: every x86-64 CPU has SSE2, and the unaligned load reads exactly the 16 bytes of the array.
     unsafe {
         let bytes = _mm_loadu_si128(bytes.as_ptr().cast());
         let is = |byte: u8| _mm_cmpeq_epi8(bytes, _mm_set1_epi8(byte as i8));
@@ -76,13 +82,14 @@ pub fn specials(bytes: [u8; CHUNK]) -> u32 {
     }
 }
 
-/// The same for each backslash that begins one of the usual escapes, unless it is escaped itself. The last byte only follows.
+/// Returns a bit mask of the backslashes that are followed by one of the common escape characters. The caller must rule
+/// out backslashes that are themselves escaped. The last byte is only lookahead.
 #[cfg(target_arch = "x86_64")]
 #[inline(always)]
 #[expect(unsafe_code, reason = "as above")]
 pub fn escapes(bytes: &[u8; CHUNK + 1]) -> u32 {
     use std::arch::x86_64::*;
-    // SAFETY: every x86-64 has SSE2, and each load reads sixteen of the seventeen bytes that are there.
+    // SAFETY: every x86-64 CPU has SSE2, and each unaligned load reads 16 of the array's 17 bytes.
     unsafe {
         let (firsts, seconds) = (_mm_loadu_si128(bytes.as_ptr().cast()), _mm_loadu_si128(bytes[1..].as_ptr().cast()));
         let is = |bytes, byte: u8| _mm_cmpeq_epi8(bytes, _mm_set1_epi8(byte as i8));
@@ -92,13 +99,13 @@ pub fn escapes(bytes: &[u8; CHUNK + 1]) -> u32 {
     }
 }
 
-/// What mostly follows a backslash: in texts with lines, JSON inside JSON, and what PHP writes.
+/// The characters that most often follow a backslash: in multi-line text, in JSON nested in JSON, and in PHP's output.
 const USUAL_ESCAPES: [u8; 5] = *b"\"nrt/";
 
 #[cfg(not(target_arch = "x86_64"))]
 pub use {escapes_anywhere as escapes, specials_anywhere as specials};
 
-/// [`escapes`] on any processor.
+/// The portable implementation of [`escapes`].
 #[cfg(any(test, not(target_arch = "x86_64")))]
 #[inline]
 pub fn escapes_anywhere(bytes: &[u8; CHUNK + 1]) -> u32 {
@@ -108,23 +115,23 @@ pub fn escapes_anywhere(bytes: &[u8; CHUNK + 1]) -> u32 {
         .fold(0, |bits, two| bits << 1 | u32::from(two[0] == b'\\' && USUAL_ESCAPES.contains(&two[1])))
 }
 
-/// [`specials`] on any processor.
+/// The portable implementation of [`specials`].
 #[cfg(any(test, not(target_arch = "x86_64")))]
 #[inline]
 pub fn specials_anywhere(bytes: [u8; CHUNK]) -> u32 {
     bytes.iter().rev().fold(0, |bits, byte| bits << 1 | u32::from(matches!(byte, b'"' | b'\\' | ..0x20)))
 }
 
-/// The text of a valid raw JSON value, if that is a string without escapes.
+/// Returns the contents of a valid raw JSON value if it is a string without escapes.
 #[inline]
 pub fn as_it_stands(raw: &str) -> Option<&str> {
     let inner = raw.strip_prefix('"')?.strip_suffix('"')?;
     (plain(inner.as_bytes()) == inner.len()).then_some(inner)
 }
 
-/// The text of a valid raw JSON string (with its quotes), borrowing when it holds no escape.
+/// Decodes a valid raw JSON string, including its quotes. The result borrows from `raw` if there are no escapes.
 ///
-/// Returns `None` if an escape names half of a surrogate pair.
+/// Returns `None` if an escape is an unpaired surrogate.
 #[inline]
 pub fn unescape(raw: &str) -> Option<Cow<'_, str>> {
     let inner = raw.get(1..raw.len().saturating_sub(1)).unwrap_or_default();

@@ -1,7 +1,8 @@
-//! Keys and where they live in the hash space.
+//! Cache keys: their validation, their text form and their position in the hash space.
 //!
-//! A key is any bytes, and everywhere a text: in memory, on the wire, in rows of backends, journals, exports and answers. One that is text
-//! without control characters is its own; any other has the text that [`key_text`] makes of it, which no such key is.
+//! A key may be any bytes, but is always handled as a string: in memory, on the wire, in backend rows, journals,
+//! exports and responses. A UTF-8 key without control characters is its own text form. [`key_text`] escapes any other
+//! key, and the result cannot collide with an unescaped key.
 
 use std::borrow::Cow;
 
@@ -11,54 +12,55 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::ids::{NamespaceId, RangeId};
 
-/// Name of the namespace that a request without `X-Cache-Namespace` uses.
+/// The namespace of requests without an `X-Cache-Namespace` header.
 pub const DEFAULT_NAMESPACE: &str = "default";
-/// Where the cluster counts for itself, in items that are kept and copied as all are. No name leads to it: the ids of namespaces
-/// are log indexes, which begin at 1.
+/// The internal namespace for the cluster's own counters, which are stored and replicated like any other items. Clients
+/// cannot reach it, because their namespaces' ids are log indexes, which start at 1.
 pub const OWN_NAMESPACE: NamespaceId = NamespaceId(0);
-/// What a name stands for that nobody has written to: nothing is ever there.
+/// The id used for a namespace that has not been created yet. It never contains items.
 pub const NO_NAMESPACE: NamespaceId = NamespaceId(u64::MAX);
-/// Longest name of a namespace, in bytes.
+/// The maximum length of a namespace's name, in bytes.
 pub const NAMESPACE_BYTES_MAX: usize = 64;
-/// Most namespaces in one cluster; each costs a row in the replicated state and a table in every shard.
+/// The maximum number of namespaces in a cluster. Each one costs an entry in the replicated state and a table in every
+/// shard.
 pub const NAMESPACES_MAX: usize = 1_000;
-/// Most tags on one item.
+/// The maximum number of tags on one item.
 pub const TAGS_MAX: usize = 32;
-/// Longest tag, in bytes.
+/// The maximum length of a tag, in bytes.
 pub const TAG_BYTES_MAX: usize = 128;
-/// Largest metadata of one item, in bytes of JSON.
+/// The maximum size of an item's metadata, in bytes of JSON.
 pub const METADATA_BYTES_MAX: usize = 16 * 1024;
-/// Upper bound of the setting `CACHE_MAX_KEY_LENGTH`, in bytes.
+/// The maximum value of the setting `CACHE_MAX_KEY_LENGTH`, in bytes.
 pub const KEY_BYTES_LIMIT: usize = 4_096;
 
-/// Begins the text of a key that is no text itself; the bytes follow, percent-encoded.
+/// The first character of an escaped key. The key's bytes follow, percent-encoded.
 const ESCAPE: char = '\u{10}';
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 
-/// Why a key is refused.
+/// The reason why a key is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum KeyFault {
-    /// The key has no bytes.
+    /// The key is empty.
     #[error("the key is empty; give it at least one character")]
     Empty,
     /// The key is longer than the limit.
     #[error("the key is {bytes} bytes long; at most {max} are allowed (CACHE_MAX_KEY_LENGTH)")]
     TooLong {
-        /// Length found, in bytes.
+        /// The length of the key, in bytes.
         bytes: usize,
-        /// Length allowed, in bytes.
+        /// The maximum length, in bytes.
         max: usize,
     },
-    /// The key holds a control character (Unicode category Cc, NUL included).
+    /// The key contains a control character (Unicode category Cc, which includes NUL).
     #[error("the key holds a control character at byte {at}; remove or encode it")]
     Control {
-        /// Position of the character, in bytes from the start.
+        /// The byte offset of the control character.
         at: usize,
     },
 }
 
-/// Checks a key's text against the rules that hold on every backend: 1 to `bytes_max` bytes, no control characters but those of
-/// [`key_text`].
+/// Validates a key's text form with the rules that apply on every backend. It must have 1 to `bytes_max` bytes, and no
+/// control characters unless [`key_text`] produced it.
 pub fn check_key(key: &str, bytes_max: usize) -> Result<(), KeyFault> {
     if key.is_empty() {
         return Err(KeyFault::Empty);
@@ -66,7 +68,7 @@ pub fn check_key(key: &str, bytes_max: usize) -> Result<(), KeyFault> {
     if key.len() > bytes_max {
         return Err(KeyFault::TooLong { bytes: key.len(), max: bytes_max });
     }
-    // Nearly all keys, looked at many bytes at once.
+    // Nearly all keys are printable ASCII. This fold has no early exit, so that the compiler can vectorize it.
     if key.bytes().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(&byte)) {
         return Ok(());
     }
@@ -76,7 +78,8 @@ pub fn check_key(key: &str, bytes_max: usize) -> Result<(), KeyFault> {
     }
 }
 
-/// The text of a key of any bytes; no two keys have the same.
+/// Returns the text form of an arbitrary key, escaping it if necessary. Different keys always have different text
+/// forms.
 pub fn key_text(key: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(key) {
         Ok(text) if !text.is_empty() && !text.contains(char::is_control) => text.into(),
@@ -84,36 +87,36 @@ pub fn key_text(key: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// The bytes of the key with this text.
+/// Returns the original bytes of a key. This is the inverse of [`key_text`].
 pub fn key_bytes(text: &str) -> Cow<'_, [u8]> {
     text.strip_prefix(ESCAPE).map_or(text.as_bytes().into(), |escaped| percent_decode_str(escaped).into())
 }
 
-/// Whether this is the text of a key that is no text itself.
+/// Returns whether `text` is the escaped form of a key.
 pub fn is_escaped(text: &str) -> bool {
     text.starts_with(ESCAPE)
 }
 
-/// True when `name` is a legal namespace: `[A-Za-z0-9._-]{1,64}`.
+/// Returns whether `name` is a valid namespace name: `[A-Za-z0-9._-]{1,64}`.
 pub fn is_namespace(name: &str) -> bool {
     (1..=NAMESPACE_BYTES_MAX).contains(&name.len())
         && name.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'_' | b'-'))
 }
 
-/// Place of a key in the hash space: xxh3-64 of the key, seeded by the cluster's seed and the namespace.
+/// Returns the key's position in the hash space: its xxh3-64 hash, seeded with the cluster's seed and the namespace.
 ///
-/// The seed is drawn when the cluster is formed, so that nobody outside can aim keys at one range. Computed once, at the
-/// router, and carried in the request.
+/// The cluster's seed is random, so that clients cannot choose keys that all fall into one range. The router computes
+/// the hash once and sends it with the request.
 pub fn key_hash(cluster_seed: u64, namespace: NamespaceId, key: &str) -> u64 {
     xxh3_64_with_seed(key.as_bytes(), cluster_seed ^ namespace.0.wrapping_mul(0x9e37_79b9_7f4a_7c15))
 }
 
-/// The range that holds `hash` when the hash space is cut into `2^bits` ranges. `bits` is 1 to 16.
+/// Returns the range that contains `hash`, if there are `2^bits` ranges. `bits` must be 1 to 16.
 pub fn range_of(hash: u64, bits: u8) -> RangeId {
     RangeId((hash >> (64 - u32::from(bits))) as u16)
 }
 
-/// Lowest hash of a range when the hash space is cut into `2^bits` ranges.
+/// Returns the lowest hash of a range, if there are `2^bits` ranges.
 pub fn range_start(range: RangeId, bits: u8) -> u64 {
     u64::from(range.0) << (64 - u32::from(bits))
 }
@@ -142,7 +145,7 @@ mod tests {
 
     #[test]
     fn the_text_of_a_key_is_a_fixed_contract() {
-        // Rows of backends and exports hold it.
+        // The text form is stored in backend rows and exports, so it must never change.
         for (bytes, text) in [
             (&b"user:1"[..], "user:1"),
             ("100% \u{fc}".as_bytes(), "100% \u{fc}"),
@@ -166,7 +169,7 @@ mod tests {
 
     #[test]
     fn the_hash_is_a_fixed_contract() {
-        // Persisted placements and running clusters depend on these numbers.
+        // Stored placements and running clusters depend on these hashes, so they must never change.
         assert_eq!(key_hash(0, NamespaceId(0), "user:1"), xxh3_64_with_seed(b"user:1", 0));
         assert_ne!(key_hash(7, NamespaceId(1), "user:1"), key_hash(7, NamespaceId(2), "user:1"));
     }

@@ -1,10 +1,11 @@
-//! Ringhold's ground: identifiers, keys, patterns, the ring, the cluster's rule book and the wire types.
+//! Ringhold's shared data model: ids, keys, patterns, the hash ring, the cluster's state machine and the wire types.
 //!
-//! Everything here is plain data and plain functions: no runtime, no IO, no clock, no randomness. `now` and seeds come in
-//! as arguments, so that server, simulation and model checker share one truth. Deliberately absent: tokio, openraft, HTTP.
+//! This crate has only plain data and pure functions, with no async runtime, IO, clock or randomness. The current time
+//! and random seeds are passed as arguments, so the server and the simulation run the same code. It does not depend on
+//! tokio, openraft or HTTP.
 //!
-//! Reading order: `ids` → `key` → `pattern` → `config` → `members` → `value` → `structure` → `ring` → `cluster` → `stats` → `wire`; `text`,
-//! `json_text`, `events`, `metadata` and `limits` stand alone.
+//! Reading order: `ids` → `key` → `pattern` → `config` → `members` → `value` → `structure` → `ring` → `cluster` →
+//! `stats` → `wire`. `text`, `json_text`, `events`, `metadata` and `limits` can be read on their own.
 
 pub mod cluster;
 pub mod config;

@@ -2,23 +2,23 @@
 
 use crate::key::METADATA_BYTES_MAX;
 
-/// Longest time that one caller may take to load what is missing, in seconds.
+/// The maximum duration of a claim on a missing value, in seconds. The REST API calls a claim a lease.
 pub const LEASE_S_MAX: u64 = 3_600;
-/// Longest wait of the others, in milliseconds.
+/// The maximum time for which a client may wait for another client's claim to end, in milliseconds.
 pub const WAIT_MS_MAX: u64 = 60_000;
 
-/// The limits that settings can change.
+/// The request limits that are configurable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Longest key in bytes (`CACHE_MAX_KEY_LENGTH`).
+    /// The maximum length of a key, in bytes (`CACHE_MAX_KEY_LENGTH`).
     pub key_bytes: usize,
-    /// Largest value in bytes, without insignificant whitespace (`CACHE_MAX_VALUE_SIZE`).
+    /// The maximum size of a value in bytes, not counting insignificant JSON whitespace (`CACHE_MAX_VALUE_SIZE`).
     pub value_bytes: usize,
-    /// Most items in a batch (`CACHE_MAX_BATCH_SIZE`).
+    /// The maximum number of items in a batch (`CACHE_MAX_BATCH_SIZE`).
     pub batch_items: usize,
-    /// Largest request body in bytes (`CACHE_MAX_BODY_SIZE`); import is bounded per item instead.
+    /// The maximum size of a request body, in bytes (`CACHE_MAX_BODY_SIZE`). Imports are limited per item instead.
     pub body_bytes: usize,
-    /// Longest TTL in seconds (`CACHE_MAX_TTL`).
+    /// The maximum TTL, in seconds (`CACHE_MAX_TTL`).
     pub ttl_seconds: u64,
 }
 
@@ -35,8 +35,8 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// Largest item of an import in bytes of JSON text: value, metadata and key (escaped, twice), and room for
-    /// indentation.
+    /// Returns the maximum size of one imported item, in bytes of JSON. It allows for the value, the metadata, two
+    /// fully escaped copies of the key, and indentation.
     pub const fn item_bytes(&self) -> usize {
         2 * (self.value_bytes + METADATA_BYTES_MAX) + 12 * self.key_bytes + 4_096
     }

@@ -1,61 +1,63 @@
-//! Members of structures: hashes, sets, sorted sets and lists.
+//! The members of structures (hashes, sets, sorted sets and lists), and their encoding.
 //!
-//! A member is a name and a value, both any bytes: a set's have no value, a sorted set's have a [`Score`] in its place. All members of one
-//! structure, in any order, are its value wherever it stands as a whole: in answers, exports and on the way to other nodes.
+//! A member is a name and a value, both arbitrary bytes. In a set the value is empty, and in a sorted set it is a
+//! [`Score`]. A whole structure is encoded as the concatenation of its members, in any order. Responses, exports and
+//! replication all use that encoding.
 
 use serde::{Deserialize, Serialize, Serializer};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Bits of a [`place`]: it is a cursor, and clients keep those in doubles.
+/// The number of bits in a [`place`]. Places are scan cursors, which some clients store in doubles.
 const PLACE_BITS: u32 = 52;
 
-/// A member.
+/// A member of a structure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member<'a> {
-    /// What it is found by.
+    /// The name, which identifies the member within its structure.
     #[serde(serialize_with = "bytes")]
     pub name: &'a [u8],
-    /// A hash's value, a list's element, a sorted set's [`Score::to_bytes`], nothing in a set.
+    /// The value of a hash field, the element of a list, or the [`Score::to_bytes`] of a sorted set member. It is empty
+    /// in a set.
     #[serde(serialize_with = "bytes")]
     pub value: &'a [u8],
 }
 
-/// Left alone, serde writes them one by one.
+/// Serializes a byte string in one step. By default, serde would write each byte separately.
 fn bytes<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_bytes(bytes)
 }
 
 impl Member<'_> {
-    /// What it takes in the value of a structure.
+    /// Returns the encoded size of this member, in bytes.
     pub fn bytes(&self) -> usize {
         let length = |part: &[u8]| (part.len().max(1).ilog2() / 7 + 1) as usize + part.len();
         length(self.name) + length(self.value)
     }
 }
 
-/// What a sorted set orders its members by: a number, infinities included.
+/// The score of a sorted set member: any `f64` except NaN, including the infinities.
 #[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 pub struct Score(f64);
 
 impl Score {
-    /// `None`: it is not a number. There is one zero.
+    /// Creates a score, or returns `None` for NaN. Negative zero becomes positive zero.
     pub fn new(score: f64) -> Option<Self> {
         (!score.is_nan()).then_some(Self(score + 0.0))
     }
 
-    /// The number.
+    /// Returns the score as an `f64`.
     pub const fn get(self) -> f64 {
         self.0
     }
 
-    /// Eight bytes that are ordered as scores are.
+    /// Encodes the score as eight bytes whose lexicographic order matches the numeric order.
     pub fn to_bytes(self) -> [u8; 8] {
         let bits = self.0.to_bits();
         let ordered = if bits >> 63 == 0 { bits | 1 << 63 } else { !bits };
         ordered.to_be_bytes()
     }
 
-    /// The score that has these bytes. `None`: none has.
+    /// Decodes a score. Returns `None` unless [`Score::to_bytes`] can produce these bytes.
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let ordered = u64::from_be_bytes(bytes.try_into().ok()?);
         let bits = if ordered >> 63 == 0 { !ordered } else { ordered & !(1 << 63) };
@@ -63,13 +65,15 @@ impl Score {
     }
 }
 
-/// Where a member stands among those of its structure, whatever others there are: a walk that goes on from a place misses nobody who is
-/// there all the time. Below 2^52.
+/// Returns a member's position in its structure's scan order, a 52-bit hash of its name.
+///
+/// It does not depend on other members, so a scan that resumes from a place returns every member that exists for the
+/// whole scan.
 pub fn place(name: &[u8]) -> u64 {
     xxh3_64(name) >> (u64::BITS - PLACE_BITS)
 }
 
-/// Appends a member to the value of a structure.
+/// Appends an encoded member to `out`: its name and its value, each with a varint length prefix.
 pub fn append(out: &mut Vec<u8>, member: Member<'_>) {
     for part in [member.name, member.value] {
         let mut length = part.len();
@@ -82,7 +86,7 @@ pub fn append(out: &mut Vec<u8>, member: Member<'_>) {
     }
 }
 
-/// The members in the value of a structure; `None` where the bytes are none, and it ends there.
+/// Iterates over the members of an encoded structure. On malformed input it yields `None` once and then ends.
 pub fn members(value: &[u8]) -> impl Iterator<Item = Option<Member<'_>>> {
     let mut rest = value;
     std::iter::from_fn(move || {
@@ -96,7 +100,7 @@ pub fn members(value: &[u8]) -> impl Iterator<Item = Option<Member<'_>>> {
     })
 }
 
-/// Takes the member that these bytes begin with. `None`: they do not begin with one.
+/// Decodes the next member and advances `bytes` past it. Returns `None` if the input is malformed or empty.
 pub fn next<'a>(bytes: &mut &'a [u8]) -> Option<Member<'a>> {
     Some(Member { name: take(bytes)?, value: take(bytes)? })
 }

@@ -9,7 +9,7 @@ use crate::{
     key::{TAG_BYTES_MAX, TAGS_MAX},
 };
 
-/// The tags in metadata that was checked when it was stored. Entries that are not valid tags, and repetitions, are skipped.
+/// Returns the tags in metadata that was validated when it was stored. Invalid and duplicate tags are skipped.
 pub fn known_tags(metadata: Option<&[u8]>) -> Vec<Cow<'_, str>> {
     let mut tags = Vec::new();
     let entries = metadata.and_then(tag_entries).unwrap_or_default();
@@ -22,7 +22,7 @@ pub fn known_tags(metadata: Option<&[u8]>) -> Vec<Cow<'_, str>> {
     tags
 }
 
-/// The entries of the list in the field `tags`, if there is one.
+/// Returns the elements of the array in the field `tags`, if there is one.
 fn tag_entries(metadata: &[u8]) -> Option<Vec<&RawValue>> {
     let fields: BTreeMap<String, &RawValue> = serde_json::from_slice(metadata).ok()?;
     serde_json::from_str(fields.get("tags")?.get()).ok()

@@ -1,30 +1,34 @@
-//! Text as people's programs save it: Windows puts a byte order mark before UTF-8, and PowerShell writes UTF-16.
+//! Decodes text in the encodings that editors and shells produce: Windows puts a byte order mark before UTF-8, and
+//! PowerShell writes UTF-16.
 //!
-//! Everything that reads a file or a body of people goes through here, so that it reads them alike.
+//! All code that reads user-written files or request bodies uses this module, so that it accepts the same encodings
+//! everywhere.
 
 use std::borrow::Cow;
 
 use thiserror::Error;
 
-/// Bytes that tell how a text is written.
+/// The number of leading bytes that are needed to detect the encoding.
 const SIGNS: usize = 4;
-/// A byte that no UTF-8 has: stands for what is no character, so that whoever reads on refuses it there.
+/// The byte that replaces invalid UTF-16. It never occurs in UTF-8, so the consumer reports an error at that position.
 const NOTHING: u8 = 0xff;
 
-/// How a text is written.
+/// A text encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Encoding {
-    /// UTF-8, and most likely what has no mark.
+    /// UTF-8, which is also assumed if nothing indicates UTF-16.
     Utf8,
-    /// UTF-16, the lower byte first.
+    /// Little-endian UTF-16.
     Utf16Le,
-    /// UTF-16, the higher byte first.
+    /// Big-endian UTF-16.
     Utf16Be,
 }
 
 impl Encoding {
-    /// What a text that begins with `bytes` is written in, and the length of its byte order mark. UTF-16 without a mark is told by
-    /// the zeros in its first two characters, which are ASCII in all that is read here.
+    /// Detects the encoding of a text that starts with `bytes`, and returns it with the length of its byte order mark.
+    ///
+    /// UTF-16 without a mark is recognized by the zero bytes in its first two characters, which are ASCII in all
+    /// supported formats.
     pub fn of(bytes: &[u8]) -> (Self, usize) {
         match bytes {
             [0xef, 0xbb, 0xbf, ..] => (Self::Utf8, 3),
@@ -37,16 +41,16 @@ impl Encoding {
     }
 }
 
-/// Turns a text that arrives in parts into UTF-8 without a byte order mark. What was UTF-8 passes as it is, unchecked.
+/// A streaming converter to UTF-8 that removes the byte order mark. UTF-8 input is passed through without validation.
 #[derive(Debug, Default)]
 pub struct Decoder {
     encoding: Option<Encoding>,
-    /// The first bytes, or a part of a character.
+    /// Buffered input: the first bytes until the encoding is known, and later an incomplete character.
     held: Vec<u8>,
 }
 
 impl Decoder {
-    /// The next part.
+    /// Converts the next chunk of input.
     pub fn decode<'a>(&mut self, bytes: &'a [u8]) -> Cow<'a, [u8]> {
         if let Some(Encoding::Utf8) = self.encoding {
             return Cow::Borrowed(bytes);
@@ -64,7 +68,7 @@ impl Decoder {
         Cow::Owned(if self.held.len() >= SIGNS || self.encoding.is_some() { self.take(false) } else { Vec::new() })
     }
 
-    /// What is left when the text is over.
+    /// Converts the remaining buffered bytes at the end of the input.
     pub fn end(&mut self) -> Vec<u8> {
         self.take(true)
     }
@@ -82,7 +86,7 @@ impl Decoder {
             Encoding::Utf16Be => u16::from_be_bytes,
         };
         let mut units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-        // The other half of the last character may be still to come.
+        // Keep a trailing high surrogate in the buffer, because the next chunk may complete it.
         if !is_over && units.last().is_some_and(|last| (0xd800..0xdc00).contains(last)) {
             units.pop();
         }
@@ -101,21 +105,21 @@ impl Decoder {
     }
 }
 
-/// Bytes that are no text.
+/// The reason why bytes cannot be decoded as text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NotText {
-    /// Neither UTF-8 nor UTF-16.
+    /// The input is neither valid UTF-8 nor valid UTF-16.
     #[error("line {line} is not UTF-8: save the file as UTF-8")]
     Encoding {
-        /// The first such line, from 1.
+        /// The number of the first invalid line, starting at 1.
         line: usize,
     },
-    /// What gzip writes.
+    /// The input is compressed with gzip.
     #[error("it is compressed: unpack it first, for example with gunzip")]
     Compressed,
 }
 
-/// A whole text.
+/// Decodes a complete UTF-8 or UTF-16 text, and removes its byte order mark.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     if is_compressed(bytes) {
         return Err(NotText::Compressed);
@@ -137,13 +141,13 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NotText> {
     }
 }
 
-/// Whether `bytes` are the begin of what gzip writes.
+/// Returns whether `bytes` start with gzip's magic number.
 pub fn is_compressed(bytes: &[u8]) -> bool {
     bytes.starts_with(&[0x1f, 0x8b])
 }
 
-/// Bytes as the text that they are; `None`: they are no UTF-8. For keys, on which the standard library's check spends most of its time
-/// before and after its fast part.
+/// Like `str::from_utf8`, but faster for short ASCII strings such as keys, on which the standard function spends most
+/// of its time outside its fast loop.
 #[inline(always)]
 #[expect(unsafe_code, reason = "the safe way from ASCII to text is not stable")]
 pub fn utf8(bytes: &[u8]) -> Option<&str> {
@@ -154,7 +158,7 @@ pub fn utf8(bytes: &[u8]) -> Option<&str> {
     if all & 0x8080_8080_8080_8080 != 0 {
         return str::from_utf8(bytes).ok();
     }
-    // SAFETY: no byte has its highest bit set, and ASCII is UTF-8.
+    // SAFETY: no byte has its highest bit set, so the input is ASCII, which is valid UTF-8.
     Some(unsafe { str::from_utf8_unchecked(bytes) })
 }
 
@@ -164,7 +168,7 @@ mod tests {
 
     use super::*;
 
-    /// `text` in each way that a program may save it.
+    /// Returns `text` in every supported encoding.
     fn saved(text: &str) -> Vec<Vec<u8>> {
         let units = |bytes: fn(u16) -> [u8; 2], mark: bool| {
             let mark = mark.then_some(0xfeff);

@@ -1,7 +1,8 @@
-//! What a value is, and how a node's records hold it.
+//! The types of values, and the forms in which records store them.
 //!
-//! REST stores JSON text, and every part passes it on as it is. Any other bytes are kept as they came. Where only JSON can stand (answers,
-//! exports, rows of backends) those are a JSON string: UTF-8 text as it is, all else in base64.
+//! The REST API stores JSON text, which every layer passes on unchanged. Other values are kept as raw bytes. Where only
+//! JSON is allowed (REST responses, exports and backend rows), raw bytes become a JSON string: UTF-8 as it is, and
+//! anything else in base64.
 
 use std::borrow::Cow;
 
@@ -20,39 +21,40 @@ mod structure;
 
 pub use structure::StructureFault;
 
-/// What a value is. Its number stands in records and messages, its name in rows of backends: new ones go to the end.
+/// The type of a stored value. Records and messages store the variant's position and backend rows its name, so new
+/// variants must be appended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Kind {
-    /// JSON text: a string.
+    /// A JSON string.
     String,
-    /// JSON text: anything.
+    /// Any JSON value.
     Json,
-    /// JSON text: a string of base64.
+    /// A JSON string that contains base64.
     Binary,
-    /// JSON text: a number.
+    /// A JSON number.
     Number,
-    /// JSON text: `true` or `false`.
+    /// A JSON boolean.
     Boolean,
-    /// JSON text: an array.
+    /// A JSON array.
     List,
-    /// JSON text: an object.
+    /// A JSON object.
     Dictionary,
-    /// Bytes that are UTF-8 text.
+    /// Raw bytes that are valid UTF-8.
     Text,
-    /// Any other bytes.
+    /// Raw bytes that are not valid UTF-8.
     Bytes,
-    /// Members with values; see `members`, as for the next two.
+    /// A Redis hash. The `members` module defines the encoding of all structures.
     Hash,
-    /// Members.
+    /// A Redis set.
     Set,
-    /// Members with scores, in their order.
+    /// A Redis sorted set.
     SortedSet,
-    /// A Redis list: its elements are the values of members that are named by their [`Position`]. Since level 3.
+    /// A Redis list. Each element is the value of a member whose name is its [`Position`]. Needs feature level 3.
     Sequence,
 }
 
 impl Kind {
-    /// Each at the place that is its number.
+    /// All kinds, indexed by their discriminant.
     pub const ALL: [Self; 13] = [
         Self::String,
         Self::Json,
@@ -69,7 +71,8 @@ impl Kind {
         Self::Sequence,
     ];
 
-    /// Bytes as they came, as a value. No value is empty: no bytes are an empty JSON string.
+    /// Returns the kind and the stored form of raw bytes. Stored values are never empty, so empty input becomes the
+    /// empty JSON string.
     pub fn of(bytes: &[u8]) -> (Self, &[u8]) {
         match std::str::from_utf8(bytes) {
             _ if bytes.is_empty() => (Self::String, b"\"\""),
@@ -78,17 +81,18 @@ impl Kind {
         }
     }
 
-    /// Whether the value is JSON text.
+    /// Returns whether values of this kind are JSON text.
     pub const fn is_json(self) -> bool {
         !matches!(self, Self::Text | Self::Bytes) && !self.is_structure()
     }
 
-    /// Whether the value is members, which can change alone.
+    /// Returns whether this is a hash, set, sorted set or list, whose members can be changed individually.
     pub const fn is_structure(self) -> bool {
         self.structure().is_some()
     }
 
-    /// The feature level from which nodes and routers can decode this kind. Older programs get its values as JSON.
+    /// Returns the feature level from which nodes and routers can decode this kind. Older releases receive its values
+    /// as JSON.
     pub const fn level(self) -> FeatureLevel {
         match self {
             Self::Sequence => FeatureLevel::V3,
@@ -97,7 +101,7 @@ impl Kind {
         }
     }
 
-    /// The name of a structure's kind; `None`: it is none.
+    /// Returns the name of this kind of structure, or `None` if it is not a structure.
     pub const fn structure(self) -> Option<&'static str> {
         match self {
             Self::Hash => Some("hash"),
@@ -108,7 +112,7 @@ impl Kind {
         }
     }
 
-    /// Whether a structure of this kind can have the member.
+    /// Returns whether `member` is valid in a structure of this kind.
     pub fn takes(self, member: &Member<'_>) -> bool {
         match self {
             Self::Hash => true,
@@ -119,7 +123,7 @@ impl Kind {
         }
     }
 
-    /// What it is as JSON.
+    /// Returns the REST API's data type for the JSON form of this kind.
     pub const fn data_type(self) -> DataType {
         match self {
             Self::String | Self::Text => DataType::String,
@@ -132,7 +136,7 @@ impl Kind {
         }
     }
 
-    /// A value of this kind as JSON text.
+    /// Converts a value of this kind to JSON text.
     #[inline]
     pub fn to_json(self, value: &[u8]) -> Cow<'_, [u8]> {
         if self.is_json() { value.into() } else { self.quoted(value) }
@@ -149,7 +153,7 @@ impl Kind {
         serde_json::Value::String(text).to_string().into_bytes().into()
     }
 
-    /// The value that has this JSON text. `None`: it is none of this kind.
+    /// Converts JSON text to a value of this kind. Returns `None` if the JSON does not have the required form.
     pub fn from_json(self, json: &[u8]) -> Option<Cow<'_, [u8]>> {
         if self.is_json() {
             return Some(json.into());
@@ -161,7 +165,7 @@ impl Kind {
         Some(if self == Self::Text { text.into_bytes() } else { STANDARD.decode(text).ok()? }.into())
     }
 
-    /// The value of the structure of this kind that has this JSON text.
+    /// Converts JSON text to the encoded members of a structure of this kind.
     pub fn members_from_json(self, json: &[u8]) -> Result<Vec<u8>, StructureFault> {
         structure::from_json(self, json)
     }
@@ -173,12 +177,12 @@ impl From<DataType> for Kind {
     }
 }
 
-/// How a record holds its value.
+/// The form in which a record stores its value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Form {
-    /// The row that a backend has of it.
+    /// The reference to the value's row in an external backend, if it has one.
     pub stub: Option<Stub>,
-    /// What memory has of it is compressed or encrypted.
+    /// Whether the value in memory is compressed or encrypted.
     pub is_sealed: bool,
 }
 
@@ -188,27 +192,28 @@ impl From<Stub> for Form {
     }
 }
 
-/// Names the row that a backend has of a value.
+/// A record's reference to the backend row that holds its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stub {
-    /// The epoch of its range, and a number that its primary gave out once.
+    /// The row's stamp: the range's epoch, and a number that the primary assigned only once.
     pub stamp: Version,
-    /// Length of the value, in bytes.
+    /// The length of the value, in bytes.
     pub size: u64,
-    /// Who has the value.
+    /// Whether the value is in memory, in the backend, or in both.
     pub tier: Tier,
 }
 
-/// Who has a value that has a row.
+/// The location of a value that has a backend row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tier {
-    /// The backend alone. It counts as if it were in memory.
+    /// Only the backend has the value. The record is still charged as if the value were in memory.
     Backend,
-    /// Memory too, until it needs the room. It counts what it takes there.
+    /// The backend has the value, and memory caches it until the capacity is needed. The record is charged for the
+    /// memory that it uses.
     Both,
-    /// The same at a copy, which lets go of it when this node's disk has taken it.
+    /// Like `Both`, on a non-primary replica, which drops the cached value once this node's disk has stored it.
     Passing,
-    /// Memory; the backend does not have the row yet.
+    /// Only memory has the value, because write-behind has not written the row yet.
     Dirty,
 }
 

@@ -1,3 +1,3 @@
-//! Tests that look at the package from outside.
+//! The integration tests of this package, which check the structure of the whole workspace.
 
 mod tidy;

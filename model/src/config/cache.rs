@@ -4,26 +4,26 @@ use serde::{Deserialize, Serialize};
 
 use super::{Backend, LfuAging, Strategy};
 
-/// How one (namespace, backend) behaves, field by field as clients see it.
+/// The configuration of one namespace on one backend. Its fields match those of the REST API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CacheConfig {
     /// The backend that this configures.
     pub backend: Backend,
-    /// Strategy of items that do not bring their own.
+    /// The strategy for items that do not specify their own.
     pub strategy: Strategy,
-    /// Bytes that one node may hold; 0: no limit.
+    /// The memory limit per node, in bytes. 0 means no limit.
     pub max_memory: u64,
-    /// Items that one node may hold; 0: no limit.
+    /// The maximum number of items per node. 0 means no limit.
     pub max_items: u64,
-    /// TTL of items that do not bring their own, in seconds; 0: they never expire.
+    /// The TTL of items that do not specify their own, in seconds. 0 means that they never expire.
     pub default_ttl: u64,
-    /// Longest time that an expired item may occupy memory, in seconds (1 to 86,400).
+    /// The maximum time for which an expired item may still occupy memory, in seconds (1 to 86,400).
     pub cleanup_interval: u64,
-    /// Whether stored bytes are compressed.
+    /// Whether values are compressed when they are stored.
     pub compression_enabled: bool,
-    /// Whether stored bytes are encrypted.
+    /// Whether values are encrypted when they are stored.
     pub encryption_enabled: bool,
-    /// Whether `lfu` lets what was used often once grow old.
+    /// Whether the `lfu` policy gives older accesses less weight.
     pub lfu_aging: LfuAging,
 }
 
@@ -43,29 +43,29 @@ impl Default for CacheConfig {
     }
 }
 
-/// The fields of a [`CacheConfig`] that a PATCH names.
+/// A partial update of a [`CacheConfig`], from a PATCH request. Fields that are `None` stay unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConfigPatch {
-    /// New strategy.
+    /// The new [`CacheConfig::strategy`].
     pub strategy: Option<Strategy>,
-    /// New limit of bytes a node.
+    /// The new [`CacheConfig::max_memory`], in bytes per node.
     pub max_memory: Option<u64>,
-    /// New limit of items a node.
+    /// The new [`CacheConfig::max_items`], per node.
     pub max_items: Option<u64>,
-    /// New default TTL in seconds.
+    /// The new [`CacheConfig::default_ttl`], in seconds.
     pub default_ttl: Option<u64>,
-    /// New cleanup interval in seconds.
+    /// The new [`CacheConfig::cleanup_interval`], in seconds.
     pub cleanup_interval: Option<u64>,
-    /// New choice of compression.
+    /// The new [`CacheConfig::compression_enabled`].
     pub compression_enabled: Option<bool>,
-    /// New choice of encryption.
+    /// The new [`CacheConfig::encryption_enabled`].
     pub encryption_enabled: Option<bool>,
-    /// New aging of `lfu`.
+    /// The new [`CacheConfig::lfu_aging`].
     pub lfu_aging: Option<LfuAging>,
 }
 
 impl ConfigPatch {
-    /// `config` with the fields of this patch in place.
+    /// Returns `config` with this patch applied.
     pub fn applied_to(&self, config: &CacheConfig) -> CacheConfig {
         CacheConfig {
             backend: config.backend,
@@ -82,7 +82,7 @@ impl ConfigPatch {
 }
 
 impl ConfigPatch {
-    /// True when the patch names no field.
+    /// Returns whether the patch changes no field.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }

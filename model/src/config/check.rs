@@ -1,25 +1,26 @@
-//! What a configuration must obey. The rule book, the router and the settings all ask here, so that they never disagree.
+//! Validation of cache configurations. The state machine, the router and the settings loader all use it, so that they
+//! never disagree.
 
 use thiserror::Error;
 
 use super::CacheConfig;
 
-/// Longest cleanup interval, in seconds: one day.
+/// The maximum cleanup interval, in seconds: one day.
 pub const CLEANUP_INTERVAL_MAX_SECONDS: u64 = 86_400;
-/// Longest default TTL, in seconds: ten years, the default of `CACHE_MAX_TTL`.
+/// The maximum default TTL, in seconds: ten years, which is also the default of `CACHE_MAX_TTL`.
 pub const DEFAULT_TTL_MAX_SECONDS: u64 = 315_360_000;
 
-/// One field of a configuration that breaks a rule.
+/// An invalid field of a configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{field}: {message}")]
 pub struct ConfigFault {
-    /// Name of the field, as clients write it.
+    /// The field's name in the REST API.
     pub field: &'static str,
-    /// What is wrong and what would be right.
+    /// A message that states the allowed values.
     pub message: String,
 }
 
-/// Every fault of `config`, in the order of its fields; empty when it may be used.
+/// Returns all invalid fields of `config`, in field order. The list is empty if it is valid.
 pub fn config_faults(config: &CacheConfig) -> Vec<ConfigFault> {
     let mut faults = Vec::new();
     let mut fault = |field, message| faults.push(ConfigFault { field, message });
@@ -33,7 +34,7 @@ pub fn config_faults(config: &CacheConfig) -> Vec<ConfigFault> {
     faults
 }
 
-/// Checks `config`; the error is one text that names every fault.
+/// Validates `config`. The error is one message that lists every invalid field.
 pub fn check_config(config: &CacheConfig) -> Result<(), String> {
     let faults = config_faults(config);
     if faults.is_empty() {

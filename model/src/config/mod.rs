@@ -1,4 +1,4 @@
-//! The cache configuration that Raft replicates, the words it is made of, and the rules that its values obey.
+//! The cache configuration that Raft replicates (`cache`), its enums (`words`) and its validation (`check`).
 
 mod cache;
 mod check;

@@ -1,4 +1,6 @@
-//! The words that configurations, requests and settings are made of.
+//! The enums that configurations, requests and settings refer to by name.
+//!
+//! The doc comment of each variant is also its user-facing description, which `about` returns.
 
 use std::{fmt, str::FromStr};
 
@@ -11,21 +13,21 @@ macro_rules! words {
         pub enum $name { $(#[doc = $about] $variant),+ }
 
         impl $name {
-            /// Every variant, in the order of the documentation.
+            /// All variants, in declaration order.
             pub const ALL: &'static [$name] = &[$($name::$variant),+];
 
-            /// What a setting may be, for who wrote something else.
+            /// A list of all valid names, for error messages.
             pub const ONE_OF: &'static str = {
                 let words = concat!("one of ", $($text, ", "),+);
                 words.split_at(words.len() - 2).0
             };
 
-            /// What it means, in a sentence.
+            /// Returns a one-sentence description of the variant for users.
             pub const fn about(self) -> &'static str {
                 match self { $($name::$variant => $about.trim_ascii_start()),+ }
             }
 
-            /// The word that clients, settings and documents use.
+            /// Returns the variant's name in the API, the settings and the documentation.
             pub const fn as_str(self) -> &'static str {
                 match self { $($name::$variant => $text),+ }
             }
@@ -44,13 +46,13 @@ macro_rules! words {
     };
 }
 
-/// The text is none of the words of the enumeration.
+/// The error for a string that does not name any variant of the enum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("unknown word")]
 pub struct UnknownWord;
 
 words!(
-    /// Where items are kept.
+    /// The store in which items' values are kept.
     Backend {
         /// In the memory of the nodes.
         Memory = "memory",
@@ -102,7 +104,7 @@ words!(
 );
 
 words!(
-    /// What a client says its value is.
+    /// The data type that a client declares for a value.
     DataType {
         /// A JSON string.
         String = "string",
@@ -154,7 +156,7 @@ words!(
 );
 
 impl Strategy {
-    /// True where an item is kept in memory and by a backend.
+    /// Returns whether items with this strategy are kept both in memory and in a backend.
     pub const fn is_in_tiers(self) -> bool {
         matches!(self, Self::WriteThrough | Self::WriteBehind)
     }

@@ -1,30 +1,31 @@
-//! Any pattern, as a bit-parallel automaton (Shift-And with self-loops; Navarro and Raffinot, "Flexible Pattern Matching
-//! in Strings", 4.2).
+//! Matches any pattern with a bit-parallel automaton (Shift-And with self-loops; Navarro and Raffinot, "Flexible
+//! Pattern Matching in Strings", 4.2).
 //!
-//! State `i` means "the first `i` tokens have matched". All states that are possible at once are one bit set, so a
-//! character is a shift, two ands and an or per 64 states, whatever the pattern. A star is a state that stays.
+//! State `i` means that the first `i` non-star tokens have matched, and a star is a self-loop on a state. The active
+//! states form a bit set, so each character costs a few bit operations per 64 states, whatever the pattern.
 
 use std::collections::BTreeSet;
 
 use super::{PATTERN_BYTES_MAX, parse::Token};
 
-/// Words that the states of the longest pattern need.
+/// The number of 64-bit words in the state set of the longest pattern.
 const WORDS_MAX: usize = PATTERN_BYTES_MAX / 64 + 1;
 
-/// See the module.
+/// A pattern compiled to a Shift-And automaton.
 #[derive(Clone, Debug)]
 pub(super) struct Automaton {
-    /// Words of one bit set.
+    /// The number of 64-bit words in one bit set.
     words: usize,
-    /// The state in which all tokens have matched.
+    /// The accepting state, in which all tokens have matched.
     end: usize,
-    /// States with a star behind them.
+    /// The bit set of the states that have a self-loop, because a star follows them.
     loops: Vec<u64>,
-    /// First code points of the classes of characters that no token tells apart, ascending from 0.
+    /// The first code point of each character class, ascending from 0. All tokens treat the characters of one class
+    /// alike.
     starts: Vec<u32>,
-    /// Per class of characters the tokens that it matches.
+    /// For each character class, the bit set of the tokens that match it.
     masks: Vec<u64>,
-    /// The class of each ASCII character.
+    /// The character class of each ASCII character.
     ascii: [u16; 128],
 }
 
@@ -47,7 +48,7 @@ impl Automaton {
         Self { words, end, loops, starts: masks.starts, masks: masks.bits, ascii }
     }
 
-    /// Calls `on_step` once per word and character.
+    /// Returns whether `key` matches. It calls `on_step` once for each word of the state set and each character.
     pub(super) fn matches(&self, key: &str, mut on_step: impl FnMut()) -> bool {
         let mut states = [0_u64; WORDS_MAX];
         let states = &mut states[..self.words];
@@ -78,7 +79,7 @@ impl Automaton {
     }
 }
 
-/// The bit sets under construction.
+/// The builder of an automaton's `starts` and `masks`.
 struct Masks {
     words: usize,
     starts: Vec<u32>,
@@ -97,7 +98,7 @@ impl Masks {
         Self { words, starts: starts.into_iter().collect(), bits }
     }
 
-    /// Notes which characters lead on from `state`.
+    /// Marks the character classes for which `token` advances from `state`.
     fn add(&mut self, token: &Token, state: usize) {
         let negated = match token {
             Token::Any => true,
@@ -125,12 +126,12 @@ impl Masks {
     }
 }
 
-/// The classes begin at 0, so there always is one.
+/// Returns the character class of a code point. `starts` begins with 0, so the subtraction cannot underflow.
 fn class_of(starts: &[u32], code: u32) -> usize {
     starts.partition_point(|start| *start <= code) - 1
 }
 
-/// The characters that a token names.
+/// Returns the inclusive ranges of code points that a token lists.
 fn ranges(token: &Token) -> Vec<(u32, u32)> {
     match token {
         Token::Star | Token::Any => Vec::new(),

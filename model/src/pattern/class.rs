@@ -1,17 +1,17 @@
-//! `[seq]` and `[!seq]`.
+//! Parses the character classes `[seq]` and `[!seq]`.
 
 /// A set of characters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Class {
-    /// True for `[!seq]`: the characters that are not in `ranges`.
+    /// Whether this is `[!seq]`, which matches the characters outside `ranges`.
     pub(super) negated: bool,
-    /// First and last character of each range, in code points.
+    /// The inclusive ranges of code points.
     pub(super) ranges: Vec<(u32, u32)>,
 }
 
 impl Class {
-    /// Reads what is between the brackets. A range whose end comes before its start is empty; a `-` that is not between
-    /// two characters is one of the set.
+    /// Parses the characters between the brackets. A reversed range is empty, and a `-` that is not between two
+    /// characters is a literal.
     pub(super) fn parse(inside: &[char]) -> Self {
         let (negated, mut rest) = match inside {
             ['!', rest @ ..] => (true, rest),
@@ -35,7 +35,7 @@ impl Class {
         Self { negated, ranges }
     }
 
-    /// The only character of the set: `[*]` is how a pattern names a star.
+    /// Returns the class's character if it has exactly one, so that `[*]` can be compiled as a literal star.
     pub(super) fn single(&self) -> Option<char> {
         match self.ranges.as_slice() {
             [(first, last)] if first == last && !self.negated => char::from_u32(*first),

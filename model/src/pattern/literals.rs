@@ -1,21 +1,21 @@
-//! Patterns of stars and literals: the common case, as substring searches.
+//! Matches patterns of only stars and literals, which are the common case, with substring searches.
 
 use memchr::memmem::Finder;
 
 use super::parse::Token;
 
-/// `*first*second*…*last`.
+/// A pattern of the form `*first*second*…*last`.
 #[derive(Clone, Debug)]
 pub(super) struct Literals {
-    /// Between two stars each. Taking the leftmost place for one leaves the most room for the next, so no search is ever
-    /// repeated: together they read the key once. The searches are linear in the worst case.
+    /// The literals between stars. The leftmost match of each leaves the most input for the next, so matching never
+    /// backtracks and reads the key once. Each search is linear in the worst case.
     middle: Vec<Finder<'static>>,
-    /// Behind the last star; may be empty.
+    /// The literal after the last star, which may be empty.
     last: String,
 }
 
 impl Literals {
-    /// Takes tokens that begin with a star; `None` when there is anything but stars and literals.
+    /// Compiles tokens that start with a star. Returns `None` if they contain anything but stars and literals.
     pub(super) fn new(tokens: &[Token]) -> Option<Self> {
         let mut parts = Vec::new();
         for token in tokens {

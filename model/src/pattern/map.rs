@@ -1,11 +1,12 @@
-//! Many patterns, indexed by their literal prefixes.
+//! A map of many patterns, indexed by their literal prefixes.
 
 use std::{borrow::Cow, collections::BTreeMap, ops::Bound};
 
 use super::{Pattern, characters};
 use crate::key::{is_escaped, key_bytes};
 
-/// Patterns with a name and a value each. A lookup tries only the patterns whose literal prefix the text begins with.
+/// A collection of patterns, each with a name and a value. A lookup tests only the patterns whose literal prefix
+/// matches the key.
 #[derive(Debug)]
 pub struct PatternMap<K, V> {
     by_prefix: BTreeMap<Vec<u8>, BTreeMap<K, (Pattern, V)>>,
@@ -31,17 +32,17 @@ impl<K: Ord, V> PatternMap<K, V> {
         }
     }
 
-    /// Whether it holds no pattern.
+    /// Returns whether the map has no patterns.
     pub fn is_empty(&self) -> bool {
         self.by_prefix.is_empty()
     }
 
-    /// The names and values of all patterns.
+    /// Returns the names and values of all patterns.
     pub fn iter(&self) -> impl Iterator<Item = (&K, &V)> {
         self.by_prefix.values().flatten().map(|(name, (_, value))| (name, value))
     }
 
-    /// The names and values of the patterns that match a key.
+    /// Returns the names and values of the patterns that match `key`.
     pub fn matching(&self, key: &str) -> Vec<(&K, &V)> {
         let text = if is_escaped(key) { Cow::Owned(characters(&key_bytes(key))) } else { Cow::Borrowed(key) };
         let matching =
@@ -49,7 +50,7 @@ impl<K: Ord, V> PatternMap<K, V> {
         matching.map(|(name, (_, value))| (name, value)).collect()
     }
 
-    /// The patterns whose prefix `text` begins with, the longest prefix first.
+    /// Returns the patterns whose literal prefix matches `text`, longest prefix first.
     fn candidates<'m>(&'m self, text: &[u8]) -> impl Iterator<Item = (&'m K, &'m (Pattern, V))> {
         let mut rest = Some(text);
         let next_prefix = move || loop {

@@ -1,13 +1,19 @@
-//! Patterns: `fnmatch` globs over a whole key.
+//! Key patterns: `fnmatch` globs that must match the whole key.
 //!
-//! `*` any text, also none, also with `/` and `:` · `?` any one character · `[seq]` one of the characters · `[!seq]` one
-//! that is not. `seq` may hold ranges (`a-z`); a `]` that comes first is one of its characters; a `[` that is never closed
-//! is an ordinary character. There is no escape but the class: `[*]` is a star. Characters are Unicode scalar values, case
-//! counts, and every text of the allowed length is a pattern. In a key that is no text, a byte that belongs to no character is one
-//! itself: U+FFFD.
+//! - `*` matches any text, including none, and including `/` and `:`.
+//! - `?` matches any one character.
+//! - `[seq]` matches one of the characters in `seq`, and `[!seq]` any other character. `seq` may contain ranges such as
+//!   `a-z`. A leading `]` belongs to `seq`, and an unclosed `[` is an ordinary character.
 //!
-//! A hostile pattern costs no more than any other: patterns of literals and stars run as substring searches, linear in the
-//! key; all others as a bit-parallel automaton that does at most 17 word steps a character. Nothing backtracks.
+//! There is no escape character; `[*]` matches a literal star. Characters are Unicode scalar values, matching is
+//! case-sensitive, and every string of valid length is a valid pattern. In a binary key, each byte that is not valid
+//! UTF-8 counts as one U+FFFD.
+//!
+//! Matching never backtracks, so a hostile pattern cannot be slow. Patterns of only literals and stars run as substring
+//! searches, in time linear in the key. All others run as a bit-parallel automaton that updates at most 17 words per
+//! character.
+//!
+//! Reading order: `parse`, `class` → `literals` → `automaton` → `map`.
 
 mod automaton;
 mod class;
@@ -21,47 +27,47 @@ pub use self::map::PatternMap;
 use self::{automaton::Automaton, literals::Literals, parse::Token};
 use crate::key::{is_escaped, key_bytes};
 
-/// Longest pattern, in bytes.
+/// The maximum length of a pattern, in bytes.
 pub const PATTERN_BYTES_MAX: usize = 1_024;
 
-/// Why a text is not a pattern.
+/// The reason why a pattern is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum PatternFault {
-    /// It has no bytes.
+    /// The pattern is empty.
     #[error("the pattern is empty; use `*` for every key")]
     Empty,
-    /// It is too long.
+    /// The pattern is longer than [`PATTERN_BYTES_MAX`].
     #[error("the pattern is {bytes} bytes long; at most {PATTERN_BYTES_MAX} are allowed")]
     TooLong {
-        /// Length found, in bytes.
+        /// The length of the pattern, in bytes.
         bytes: usize,
     },
 }
 
-/// A pattern, ready to match.
+/// A compiled pattern.
 #[derive(Clone, Debug)]
 pub struct Pattern {
     text: String,
-    /// What every matching key begins with.
+    /// The literal prefix with which every matching key starts.
     prefix: String,
     rest: Rest,
 }
 
-/// How what follows the literal prefix is matched.
+/// The matcher for the part of a key after the literal prefix.
 #[derive(Clone, Debug)]
 enum Rest {
-    /// Nothing may follow.
+    /// The key must end after the prefix.
     Nothing,
-    /// Anything may follow.
+    /// Any suffix matches, because the rest of the pattern is `*`.
     Anything,
-    /// Stars with literals between and behind them.
+    /// The rest of the pattern has only stars and literals.
     Literals(Literals),
-    /// Anything else.
+    /// The rest of the pattern contains `?` or a character class.
     Automaton(Box<Automaton>),
 }
 
 impl Pattern {
-    /// Reads a pattern of 1 to [`PATTERN_BYTES_MAX`] bytes.
+    /// Compiles a pattern of 1 to [`PATTERN_BYTES_MAX`] bytes.
     pub fn parse(text: &str) -> Result<Self, PatternFault> {
         if text.is_empty() {
             return Err(PatternFault::Empty);
@@ -80,7 +86,7 @@ impl Pattern {
         Ok(Self { text: text.to_owned(), prefix, rest })
     }
 
-    /// True when the whole of `key` matches. Takes time linear in the key.
+    /// Returns whether the whole of `key` matches, in time linear in the key's length.
     pub fn matches(&self, key: &str) -> bool {
         if is_escaped(key) {
             return self.matches_counting(&characters(&key_bytes(key)), || ());
@@ -88,17 +94,18 @@ impl Pattern {
         self.matches_counting(key, || ())
     }
 
-    /// True when every key matches.
+    /// Returns whether the pattern matches every key.
     pub fn matches_all(&self) -> bool {
         self.prefix.is_empty() && matches!(self.rest, Rest::Anything)
     }
 
-    /// The text that it was read from.
+    /// Returns the source text of the pattern.
     pub fn as_str(&self) -> &str {
         &self.text
     }
 
-    /// [`Pattern::matches`], telling of every word step of the automaton.
+    /// Matches an unescaped key, and calls `on_step` for each word that the automaton updates, so that tests can count
+    /// the work.
     fn matches_counting(&self, key: &str, on_step: impl FnMut()) -> bool {
         let Some(rest) = key.strip_prefix(self.prefix.as_str()) else { return false };
         match &self.rest {
@@ -110,7 +117,7 @@ impl Pattern {
     }
 }
 
-/// A key that is no text, as patterns see it.
+/// Converts a binary key to the characters that patterns match against. Each invalid byte becomes U+FFFD.
 #[cold]
 fn characters(key: &[u8]) -> String {
     let mut text = String::with_capacity(key.len());

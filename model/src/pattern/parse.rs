@@ -1,25 +1,25 @@
-//! From text to tokens.
+//! Splits a pattern into tokens.
 
 use super::class::Class;
 
-/// One step of a pattern.
+/// One element of a pattern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Token {
-    /// Any text. Two never follow each other.
+    /// `*`, which matches any text. Consecutive stars are merged into one token.
     Star,
-    /// Any one character.
+    /// `?`, which matches any one character.
     Any,
-    /// This character.
+    /// A literal character.
     One(char),
-    /// One of several characters.
+    /// A character class in brackets.
     Class(Class),
 }
 
-/// Reads a text; every text is a pattern.
+/// Splits `text` into tokens. It cannot fail, because every string is a valid pattern.
 pub(super) fn tokens(text: &str) -> Vec<Token> {
     let chars: Vec<char> = text.chars().collect();
-    // Nothing behind the last `]` can close a class: each `[` there is literal without a search of its own, so that many
-    // of them cost no square.
+    // A `[` after the last `]` cannot be closed, so it is a literal. Skipping the search for those keeps parsing
+    // linear.
     let last_close = chars.iter().rposition(|c| *c == ']').unwrap_or(0);
     let mut tokens = Vec::with_capacity(chars.len());
     let mut at = 0;
@@ -45,7 +45,8 @@ pub(super) fn tokens(text: &str) -> Vec<Token> {
     tokens
 }
 
-/// Where the class that opens at `open` is closed. A `]` that comes first in it is one of its characters.
+/// Returns the index of the `]` that closes the class at `open`. A `]` at the start of the class is one of its
+/// characters.
 fn close_of(chars: &[char], open: usize) -> Option<usize> {
     let first = if chars.get(open + 1) == Some(&'!') { open + 2 } else { open + 1 };
     (first + 1..chars.len()).find(|at| chars[*at] == ']')

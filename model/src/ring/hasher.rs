@@ -1,18 +1,18 @@
-//! A hasher whose results are a contract: equal on every machine, in every version of the compiler.
+//! A hasher whose results are the same on every machine and with every compiler version.
 //!
-//! The default hashers of Rust promise neither, and numbers are fed to them in native byte order.
+//! Rust's default hashers guarantee neither, and they hash integers in native byte order.
 
 use std::hash::{BuildHasher, Hasher};
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Builds [`Stable`] hashers of one seed.
+/// A builder of [`Stable`] hashers with a fixed seed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BuildStable {
     pub(super) seed: u64,
 }
 
-/// xxh3-64 over little-endian bytes; every write is chained through the seed.
+/// An xxh3-64 hasher that writes integers in little-endian order. The result of each write is the seed of the next.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stable {
     state: u64,

@@ -1,12 +1,16 @@
-//! Where each range *should* live: consistent hashing with bounded loads, zones and weights.
+//! Computes the plan, which is where each range *should* be placed. It uses consistent hashing with bounded loads,
+//! zones and weights.
 //!
 //! ```text
-//! nodes ──► Table (points on the hash circle, by weight) ──► walk clockwise from a range's start ──► owners
-//!                                                             skips: full nodes, zones already used
+//! nodes ──► Table (points on the hash ring, by weight) ──► walk clockwise from a range's start ──► replicas
+//!                                                            skips: full nodes, zones already used
 //! ```
 //!
-//! A pure function: the leader computes it and Raft stores the result. Nobody else computes owners, they look them up.
-//! Given the previous placement, only what has to move moves; see [`place`].
+//! Placement is a deterministic function. Only the leader calls it; Raft stores the result, and all other processes
+//! look it up. Given the previous placement, [`place`] moves as few replicas as it can. In this folder, a range's
+//! *owners* are all its replicas.
+//!
+//! Reading order: `table` → `quota` → `place`.
 
 mod hasher;
 mod place;

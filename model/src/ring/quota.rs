@@ -1,23 +1,26 @@
-//! How much a node may hold.
+//! The minimum and maximum number of ranges for each node, derived from the weights.
 
-/// Bounds of one node, in ranges. `floor` is what it holds at least once the placement has settled (its fair share,
-/// rounded down), `cap` what it never exceeds: `max(ceil(fair), 1.05 x fair)`.
+/// The limits on the number of ranges of one node.
+///
+/// A *floor* is the node's fair share rounded down, which placement tries to reach. A *cap* is `max(ceil(fair), 1.05 x
+/// fair)`, which it never exceeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Quota {
-    /// Fewest ranges of which the node is the primary.
+    /// The minimum number of ranges of which the node is the primary.
     pub primaries_floor: u64,
-    /// Most ranges of which the node is the primary.
+    /// The maximum number of ranges of which the node is the primary.
     pub primaries_cap: u64,
-    /// Fewest ranges that the node holds, as primary or as copy.
+    /// The target minimum number of replicas on the node, including primaries.
     pub members_floor: u64,
-    /// Most ranges that the node holds, as primary or as copy.
+    /// The maximum number of replicas on the node, including primaries.
     pub members_cap: u64,
 }
 
-/// The quotas of nodes with these weights (all above 0) for `ranges` ranges of `copies` copies each.
+/// Computes the quotas of nodes with these weights, which must be above 0, for `ranges` ranges with `copies` replicas
+/// each.
 ///
-/// A node can hold a range only once, so the fair share of copies stops at `ranges`; what a very heavy node cannot take
-/// is spread over the others by weight. The caps always suffice: their sum is at least what is to be placed.
+/// A node can hold only one replica of a range, so its fair share is at most `ranges`. The excess of a very heavy node
+/// is spread over the others by weight. The caps always add up to at least the total number of replicas.
 pub fn quotas(weights: &[u32], ranges: u64, copies: usize) -> Vec<Quota> {
     let total: u64 = weights.iter().map(|weight| u64::from(*weight)).sum();
     let copies = copies.min(weights.len());
@@ -40,7 +43,7 @@ pub fn quotas(weights: &[u32], ranges: u64, copies: usize) -> Vec<Quota> {
     weights.iter().zip(&saturated).map(quota).collect()
 }
 
-/// Which nodes are so heavy that they hold every range, and the weight of the others.
+/// Returns which nodes are so heavy that they hold every range, and the total weight of the other nodes.
 fn saturated(weights: &[u32], copies: usize) -> (Vec<bool>, u64) {
     let mut saturated = vec![false; weights.len()];
     let mut copies_left = copies as u64;
@@ -56,7 +59,7 @@ fn saturated(weights: &[u32], copies: usize) -> (Vec<bool>, u64) {
     }
 }
 
-/// A fair share as a fraction: exact, because a placement must not depend on how a machine rounds.
+/// A fair share as an exact fraction, so that placement does not depend on floating-point rounding.
 struct Share {
     parts: u64,
     of: u64,

@@ -1,4 +1,4 @@
-//! The compiled hash circle: the points of all nodes in order, and the clockwise walk over them.
+//! The hash ring as a sorted table of all nodes' points, and the clockwise walk over it.
 
 use std::hash::{Hash, Hasher};
 
@@ -7,22 +7,23 @@ use consistent_hash_ring::RingBuilder;
 use super::hasher::BuildStable;
 use crate::ids::NodeId;
 
-/// Points of a plain node (weight 100): a node's share of the circle then varies by about 8 %.
+/// The number of ring points of a node with weight 100. With this many, a node's share of the ring varies by about 8 %.
 const POINTS_PLAIN: u64 = 160;
-/// Most points of one node, reached at weight 2,500; building costs the square. A heavier node gets its share all the
-/// same: the points say which ranges, the quotas how many.
+/// The maximum number of ring points of one node, reached at weight 2,500, because building the ring takes quadratic
+/// time. A heavier node still gets its fair share: the points decide which ranges it holds, and the quotas decide how
+/// many.
 const POINTS_MAX: u64 = 4_000;
 
-/// The circle as a sorted list of (end of an arc, who owns the arc).
+/// The hash ring, as a sorted list of each arc's end and the node that owns the arc.
 ///
-/// `consistent_hash_ring` places the points. Its own lookups are not used: its `replicas` are not the successors on the
-/// circle, so the owner after a loss would not be the holder of the copy.
+/// `consistent_hash_ring` only places the points. Its `replicas` lookup does not return the successors on the ring, so
+/// with it a lost primary's ranges would not pass to the nodes that already hold their replicas.
 pub(super) struct Table {
     arcs: Vec<(u64, u32)>,
     nodes: usize,
 }
 
-/// A node on the circle: its place depends on the id alone, never on an address or on its position in a list.
+/// A node on the ring. Only its id is hashed, so its points do not depend on its address or on its index in the list.
 #[derive(Clone, Copy)]
 struct Token {
     id: NodeId,
@@ -44,18 +45,18 @@ impl Hash for Token {
 }
 
 impl Table {
-    /// Places `nodes`, given as (id, weight above 0). Walks name them by their position in the list.
+    /// Builds the ring from each node's id and positive weight. Walks identify nodes by their index in `nodes`.
     pub(super) fn build(nodes: impl ExactSizeIterator<Item = (NodeId, u32)>, seed: u64) -> Self {
         let count = nodes.len();
         let tokens = nodes.zip(0..).map(|((id, weight), at)| (Token { id, at }, points(weight)));
         let ring = RingBuilder::new(BuildStable { seed }).weighted_nodes_iter(tokens).build();
         let mut arcs: Vec<_> = ring.resident_ranges().map(|arc| (*arc.keys().end(), arc.node().at)).collect();
-        // The arc that wraps around zero is given in two parts; the order of the parts is the crate's business.
+        // The crate splits the arc that wraps around zero into two parts, in an unspecified order, so sort the arcs.
         arcs.sort_unstable();
         Self { arcs, nodes: count }
     }
 
-    /// Distinct nodes clockwise from `start`, each once.
+    /// Returns each node once, in clockwise order from the hash `start`.
     pub(super) fn walk(&self, start: u64) -> Walk<'_> {
         let from = self.arcs.partition_point(|(end, _)| *end < start);
         Walk { arcs: &self.arcs, from, steps: 0, seen: vec![0; self.nodes.div_ceil(64)], left: self.nodes }
@@ -66,7 +67,7 @@ fn points(weight: u32) -> usize {
     (u64::from(weight) * POINTS_PLAIN / 100).clamp(1, POINTS_MAX) as usize
 }
 
-/// See [`Table::walk`]. Ends after one turn at the latest.
+/// The iterator that [`Table::walk`] returns. It ends after at most one turn around the ring.
 pub(super) struct Walk<'a> {
     arcs: &'a [(u64, u32)],
     from: usize,

@@ -1,9 +1,9 @@
-//! Merging and reading of histograms.
+//! Merges histograms and computes their quantiles.
 
 use crate::wire::HistogramParts;
 
 impl HistogramParts {
-    /// Adds the counts of `other`. The result is sorted by value, each value once, none without a count.
+    /// Adds the counts of `other`. The result is sorted by value, with no duplicate values and no zero counts.
     pub fn add(&mut self, other: &Self) {
         self.0.extend_from_slice(&other.0);
         self.0.sort_unstable();
@@ -17,7 +17,7 @@ impl HistogramParts {
         self.0.retain(|(_, count)| *count > 0);
     }
 
-    /// What was counted after `earlier`, which is an earlier state of the same histogram.
+    /// Returns the counts that were added since `earlier`, which is an earlier snapshot of the same histogram.
     pub fn since(&self, earlier: &Self) -> Self {
         let before =
             |value| earlier.0.binary_search_by_key(&value, |(known, _)| *known).map_or(0, |at| earlier.0[at].1);
@@ -25,14 +25,15 @@ impl HistogramParts {
         Self(newer.filter(|(_, count)| *count > 0).collect())
     }
 
-    /// How many values were counted.
+    /// Returns the number of recorded values.
     pub fn total(&self) -> u64 {
         self.0.iter().fold(0, |total, (_, count)| total.saturating_add(*count))
     }
 
-    /// The smallest value that at least `per_mille` of all values do not exceed: 500 is the median, 1,000 (and anything
-    /// above) the greatest value, 0 the smallest. `None` when nothing was counted. The rank is computed in whole numbers, so
-    /// that no rounding moves it.
+    /// Returns the quantile at `per_mille` thousandths by the nearest-rank method, or `None` if the histogram is empty.
+    ///
+    /// 0 gives the minimum, 500 the median, and 1,000 or more the maximum. The rank is computed with integers to avoid
+    /// rounding errors.
     pub fn quantile(&self, per_mille: u32) -> Option<u64> {
         let mut sorted: Vec<_> = self.0.iter().filter(|(_, count)| *count > 0).collect();
         sorted.sort_unstable();

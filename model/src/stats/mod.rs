@@ -1,7 +1,7 @@
-//! Figures of nodes merged into figures of the cluster.
+//! Merges the statistics of nodes into those of the cluster. The types are defined in `wire`.
 //!
-//! Exact: counters add, histograms add value by value, and rates are computed from the sums, never averaged. Merging is
-//! associative and commutative, so it does not matter which node answered first or who merged what.
+//! Counters are summed, histograms are summed bucket by bucket, and rates are computed from the sums instead of being
+//! averaged. Merging is associative and commutative, so the order of the nodes' responses does not matter.
 
 mod histogram;
 mod room;

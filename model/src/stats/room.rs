@@ -1,22 +1,23 @@
-//! How much of its room a cache uses.
+//! Detects a cache that reaches its item limit while most of its memory is free.
 
 use std::fmt;
 
-/// What is held, and what may be; a limit of 0 is none.
+/// The usage and the limits of a cache. A limit of 0 means no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Room {
-    /// Items held, copies included.
+    /// The number of items, counting every replica.
     pub items: u64,
-    /// Bytes charged to them.
+    /// The bytes charged to the items.
     pub bytes: u64,
-    /// Most items.
+    /// The item limit.
     pub max_items: u64,
-    /// Most bytes.
+    /// The memory limit, in bytes.
     pub max_bytes: u64,
 }
 
 impl Room {
-    /// Whether items are thrown out, or soon will be, for their number alone: less than half of the memory is in use.
+    /// Returns whether the item limit alone causes evictions or soon will: at least 95 % of it is used, but less than
+    /// half of the memory.
     pub const fn is_short_of_items(&self) -> bool {
         self.max_items != 0
             && self.items >= self.max_items - self.max_items / 20

@@ -1,12 +1,12 @@
-//! Figures of one (namespace, backend), of one node or of many.
+//! Merges the statistics of one namespace on one backend, and computes rates from them.
 
 use crate::{config::Backend, ids::NamespaceId, wire::SpaceStats};
 
-/// Seconds over which `ops_10s` and `evictions_10s` are counted.
+/// The length of the interval over which `ops_10s` and `evictions_10s` are counted, in seconds.
 pub const WINDOW_SECONDS: u64 = 10;
 
 impl SpaceStats {
-    /// Nothing held, nothing counted, no limits.
+    /// Returns statistics with all counters at zero and no limits.
     pub fn empty(namespace: NamespaceId, backend: Backend) -> Self {
         Self {
             namespace,
@@ -33,7 +33,7 @@ impl SpaceStats {
         }
     }
 
-    /// Adds the figures of another node. A limit of zero means none: with one node without a limit the sum has none.
+    /// Adds another node's statistics. If either node has no limit (0), the sum has none.
     pub fn add(&mut self, other: &Self) {
         let pairs = [
             (&mut self.items, other.items),
@@ -61,27 +61,28 @@ impl SpaceStats {
         self.max_items = sum_of_limits(self.max_items, other.max_items);
     }
 
-    /// Share of the reads that hit, in percent; 0 without reads.
+    /// Returns the percentage of reads that were hits, or 0 if there were no reads.
     pub fn hit_rate(&self) -> f64 {
         percent(self.hits, self.misses)
     }
 
-    /// Share of the reads that missed, in percent; 0 without reads.
+    /// Returns the percentage of reads that were misses, or 0 if there were no reads.
     pub fn miss_rate(&self) -> f64 {
         percent(self.misses, self.hits)
     }
 
-    /// How many bytes of values became one by compression; `None`: nothing was written while it was on.
+    /// Returns the uncompressed size divided by the compressed size, or `None` if nothing was written with compression
+    /// on.
     pub fn compression_ratio(&self) -> Option<f64> {
         (self.compressed_bytes > 0).then(|| self.uncompressed_bytes as f64 / self.compressed_bytes as f64)
     }
 
-    /// Reads and writes a second, in the last full window.
+    /// Returns the reads and writes per second in the last completed interval.
     pub fn ops_per_second(&self) -> f64 {
         self.ops_10s as f64 / WINDOW_SECONDS as f64
     }
 
-    /// Evictions a second, in the last full window.
+    /// Returns the evictions per second in the last completed interval.
     pub fn evictions_per_second(&self) -> f64 {
         self.evictions_10s as f64 / WINDOW_SECONDS as f64
     }

@@ -1,11 +1,11 @@
-//! What nodes hold of one (namespace, backend), merged: every figure adds.
+//! Merges the nodes' surveys of one namespace on one backend by summing all their counts.
 
 use std::collections::BTreeMap;
 
 use crate::wire::{Amount, Survey, TTL_BOUNDS_S, TTL_BUCKETS};
 
 impl Survey {
-    /// Adds what another node holds.
+    /// Adds another node's survey.
     pub fn add(&mut self, other: &Self) {
         self.total.add(other.total);
         self.looked_at = self.looked_at.saturating_add(other.looked_at);
@@ -17,12 +17,12 @@ impl Survey {
         }
     }
 
-    /// Whether the distributions were found by looking at a part of the records.
+    /// Returns whether the distributions were extrapolated from a sample of the records.
     pub fn is_sample(&self) -> bool {
         self.looked_at < self.total.items
     }
 
-    /// Keeps the `rows_max` prefixes with most bytes; the others are counted as `other_prefixes`.
+    /// Keeps the `rows_max` prefixes with the most bytes, and adds the rest to `other_prefixes`.
     pub fn truncate_prefixes(&mut self, rows_max: usize) {
         if self.prefixes.len() <= rows_max {
             return;
@@ -36,14 +36,14 @@ impl Survey {
 }
 
 impl Amount {
-    /// Adds other records.
+    /// Adds the count and size of another group of records.
     pub fn add(&mut self, other: Self) {
         self.items = self.items.saturating_add(other.items);
         self.bytes = self.bytes.saturating_add(other.bytes);
     }
 }
 
-/// The bucket of a remaining time; `None`: for ever.
+/// Returns the index of the survey bucket for a remaining TTL. `None` stands for a record that never expires.
 pub fn ttl_bucket(ttl_ms: Option<u64>) -> usize {
     match ttl_ms {
         None => TTL_BUCKETS - 1,

@@ -1,4 +1,4 @@
-//! Merging is commutative and associative, and loses nothing.
+//! Tests that merging statistics is commutative, associative and lossless.
 
 use proptest::prelude::*;
 

@@ -1,4 +1,4 @@
-//! What nodes have counted of one (namespace, backend), merged.
+//! Merges the nodes' usage counters of one namespace on one backend.
 
 use std::collections::BTreeMap;
 
@@ -6,11 +6,11 @@ use crate::wire::{
     EvictionCauses, HotKey, HotKeys, KeyUse, Minute, MinuteEnd, OperationTimes, Prefixes, Recent, Usage,
 };
 
-/// Minutes of use that are kept and shown.
+/// The number of minutes of usage history that are kept and reported.
 pub const MINUTES_KEPT: u64 = 60;
 
 impl Usage {
-    /// Adds what another node has counted.
+    /// Adds another node's usage counters.
     pub fn add(&mut self, other: &Self) {
         self.hot_keys.add(&other.hot_keys);
         self.prefixes.add(&other.prefixes);
@@ -46,8 +46,10 @@ impl Usage {
 }
 
 impl HotKeys {
-    /// Adds the keys of another node. Only a range's present primary lists its keys, so that each is in one list; if a range
-    /// moves between two answers, counts and errors add. What no list shows is bounded by the loosest bound.
+    /// Merges another node's hot keys.
+    ///
+    /// Only a range's current primary reports its keys, so a key is normally in one list. If its range moved between
+    /// the two responses, its counts and errors are added. `unlisted_max` becomes the larger of the two bounds.
     pub fn add(&mut self, other: &Self) {
         let mut keys: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
         for key in self.keys.iter().chain(&other.keys) {
@@ -61,7 +63,7 @@ impl HotKeys {
         self.unlisted_max = self.unlisted_max.max(other.unlisted_max);
     }
 
-    /// Keeps the `keys_max` keys used most. Those that go were used at most as often as is told of all that are not listed.
+    /// Keeps the `keys_max` most used keys, and raises `unlisted_max` to cover the keys that are dropped.
     pub fn truncate(&mut self, keys_max: usize) {
         self.keys = ordered(std::mem::take(&mut self.keys));
         let cut = self.keys.split_off(keys_max.min(self.keys.len()));
@@ -71,21 +73,23 @@ impl HotKeys {
 }
 
 impl HotKey {
-    /// It was used at most so often.
+    /// Returns the upper bound on the key's number of uses.
     pub fn at_most(&self) -> u64 {
         self.count.saturating_add(self.error)
     }
 }
 
-/// Most used first; equal ones in order of their text.
+/// Sorts keys by descending use count, and equal counts by key.
 fn ordered(mut keys: Vec<HotKey>) -> Vec<HotKey> {
     keys.sort_unstable_by(|a, b| b.count.cmp(&a.count).then_with(|| a.key.cmp(&b.key)));
     keys
 }
 
 impl Prefixes {
-    /// Adds the use that another node has counted. A prefix that one node told apart and another did not is partly in
-    /// `other`: the sum over all is exact, a prefix's own figures then are a lower bound.
+    /// Adds another node's counters.
+    ///
+    /// A prefix that only one of the nodes tracked is partly counted in `other`. The total stays exact, but that
+    /// prefix's own counters are then a lower bound.
     pub fn add(&mut self, other: &Self) {
         let mut rows: BTreeMap<Option<String>, KeyUse> = std::mem::take(&mut self.rows).into_iter().collect();
         for (prefix, keys) in &other.rows {
@@ -95,7 +99,7 @@ impl Prefixes {
         self.other.add(other.other);
     }
 
-    /// Keeps the `rows_max` prefixes used most; the others are counted as `other`.
+    /// Keeps the `rows_max` most used prefixes, and adds the rest to `other`.
     pub fn truncate(&mut self, rows_max: usize) {
         if self.rows.len() <= rows_max {
             return;
@@ -109,26 +113,26 @@ impl Prefixes {
 }
 
 impl KeyUse {
-    /// Adds other uses.
+    /// Adds the counters of `other`.
     pub fn add(&mut self, other: Self) {
         self.hits = self.hits.saturating_add(other.hits);
         self.misses = self.misses.saturating_add(other.misses);
         self.writes = self.writes.saturating_add(other.writes);
     }
 
-    /// All of them.
+    /// Returns the sum of hits, misses and writes.
     pub fn operations(&self) -> u64 {
         self.hits.saturating_add(self.misses).saturating_add(self.writes)
     }
 
-    /// Share of the reads that hit, in percent; 0 without reads.
+    /// Returns the percentage of reads that were hits, or 0 if there were no reads.
     pub fn hit_rate(&self) -> f64 {
         super::percent(self.hits, self.misses)
     }
 }
 
 impl Minute {
-    /// Adds the use that another node has counted in the same minute.
+    /// Adds another node's counters for the same minute.
     pub fn add(&mut self, other: &Self) {
         for (sum, part) in [
             (&mut self.operations, other.operations),
@@ -143,14 +147,14 @@ impl Minute {
         }
     }
 
-    /// Share of the reads that hit, in percent; 0 without reads.
+    /// Returns the percentage of reads that were hits, or 0 if there were no reads.
     pub fn hit_rate(&self) -> f64 {
         super::percent(self.hits, self.misses)
     }
 }
 
 impl MinuteEnd {
-    /// Adds what another node tells of the same minute.
+    /// Adds another node's sample for the same minute.
     pub fn add(&mut self, other: &Self) {
         self.ranges = self.ranges.saturating_add(other.ranges);
         self.items = self.items.saturating_add(other.items);
@@ -158,8 +162,10 @@ impl MinuteEnd {
         self.times_us.add(&other.times_us);
     }
 
-    /// Items of the whole cluster, which has so many ranges. Keys are spread evenly, so the ranges of a node that has ended since, or
-    /// tells nothing, count like the others. `None`: nobody tells.
+    /// Estimates the number of items in a cluster of `ranges` ranges, or returns `None` if no range was reported.
+    ///
+    /// Keys are spread evenly, so ranges whose node has stopped or did not respond are assumed to be as full as the
+    /// others.
     pub fn items_in(&self, ranges: u64) -> Option<u64> {
         let items = u128::from(self.items) * u128::from(ranges);
         u64::try_from(items.checked_div(self.ranges.into())?).ok()
@@ -167,14 +173,14 @@ impl MinuteEnd {
 }
 
 impl Recent {
-    /// Adds the operations of another node.
+    /// Adds another node's operation counts.
     pub fn add(&mut self, other: Self) {
         self.minute = self.minute.saturating_add(other.minute);
         self.minutes_5 = self.minutes_5.saturating_add(other.minutes_5);
         self.minutes_15 = self.minutes_15.saturating_add(other.minutes_15);
     }
 
-    /// Operations a second over one, five and fifteen minutes.
+    /// Returns the operations per second over the last 1, 5 and 15 minutes.
     pub fn per_second(self) -> [f64; 3] {
         [(self.minute, 60.0), (self.minutes_5, 300.0), (self.minutes_15, 900.0)]
             .map(|(operations, seconds)| operations as f64 / seconds)
@@ -182,7 +188,7 @@ impl Recent {
 }
 
 impl EvictionCauses {
-    /// Adds the evictions of another node.
+    /// Adds another node's eviction counts.
     pub fn add(&mut self, other: Self) {
         self.max_items = self.max_items.saturating_add(other.max_items);
         self.max_memory = self.max_memory.saturating_add(other.max_memory);
@@ -190,7 +196,7 @@ impl EvictionCauses {
         self.room_for_copies = self.room_for_copies.saturating_add(other.room_for_copies);
     }
 
-    /// By the word for the cause.
+    /// Returns the name of each cause with its number of evictions.
     pub fn by_cause(&self) -> [(&'static str, u64); 4] {
         [
             ("max_items", self.max_items),

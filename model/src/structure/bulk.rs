@@ -1,4 +1,4 @@
-//! Applies a large edit by building the structure anew, in one pass over its members.
+//! Applies a large edit by rebuilding the structure in one pass over its members.
 
 use super::{
     Edited, Structure, by_score, key,
@@ -6,12 +6,13 @@ use super::{
 };
 use crate::{members::Member, value::Kind, wire::Edit};
 
-/// Smaller edits always change members one by one, so that the new structure shares most of its memory with the old one.
+/// The minimum number of changes for a rebuild. Smaller edits change members one by one, so that the new structure
+/// shares most of its memory with the old one.
 const CHANGES_MIN: usize = 64;
 /// Changing one member copies a path through the tree, which takes about as long as rebuilding this many bytes of members.
 const BYTES_PER_CHANGE: usize = 256;
 
-/// A member with the number that the tree orders it by.
+/// A member with its big-endian sort key in the tree.
 type Placed<'a> = ([u8; 8], Member<'a>);
 
 /// The removal or the new value of one member.
@@ -26,7 +27,8 @@ impl Structure {
         changes >= CHANGES_MIN && changes.saturating_mul(BYTES_PER_CHANGE) as u64 >= self.size
     }
 
-    /// Has the same result as changing the members one by one.
+    /// Applies an edit by merging it with the existing members into a new tree. The result is the same as that of
+    /// changing the members one by one.
     pub(super) fn rebuild(&mut self, edit: &Edit<'_>) -> Edited {
         let change = |name, value| Change { key: key(edit.kind == Kind::Sequence, name), value };
         let removals = edit.remove.iter().map(|name| change(*name, None));

@@ -1,5 +1,9 @@
-//! The members of a hash, set, sorted set or list. They are found by name, and kept in an order that survives other members' changes. A
-//! sorted set is ordered by score too, and a list only by its [positions](Position).
+//! The in-memory form of a hash, set, sorted set or list.
+//!
+//! Members are looked up by name. They are ordered by their *place*, a hash of the name, so a scan cursor stays valid
+//! while other members change. A sorted set is also ordered by score, and a list only by its [positions](Position).
+//!
+//! Reading order: `tree` → this file → `packed` → `position`, `bulk`.
 
 mod bulk;
 mod packed;
@@ -21,28 +25,28 @@ use crate::{
     wire::{Bound, Edit, Found, Pick, Span},
 };
 
-/// Most bytes of a structure as a value: as a whole it has to fit into one message between nodes.
+/// The maximum encoded size of a structure, in bytes. A whole structure must fit into one message between nodes.
 pub const STRUCTURE_BYTES_MAX: u64 = 32 << 20;
 
-/// A hash, set, sorted set or list. Cheap to clone; a change leaves clones as they are.
+/// A hash, set, sorted set or list. Cloning is cheap, and changes do not affect clones.
 #[derive(Clone, Debug, Default)]
 pub struct Structure {
-    /// The members by place, then name. A list leaves this tree empty.
+    /// The members, ordered by place and then by name. A list leaves this tree empty.
     members: Tree,
-    /// A sorted set's members by score, then name, without values. Or a list's elements by position.
+    /// A sorted set's members ordered by score and name, without values, or a list's elements ordered by position.
     ordered: Tree,
-    /// Length as a value.
+    /// The encoded size, in bytes.
     size: u64,
 }
 
 /// The number of members that an edit added, changed and removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Edited {
-    /// Members that were not there before.
+    /// The number of new members.
     pub added: u32,
-    /// Members that got another value.
+    /// The number of members whose value changed.
     pub changed: u32,
-    /// Members that were removed.
+    /// The number of members that were removed.
     pub removed: u32,
 }
 
@@ -59,18 +63,19 @@ impl Former {
     }
 }
 
-/// How a sorted set's scores have a member; `None`: its value is no score.
+/// Returns the member's entry in a sorted set's score index, or `None` if its value does not have the length of a
+/// score.
 fn by_score(member: Member<'_>) -> Option<Entry<'_>> {
     Some(Entry { order: member.value.try_into().ok()?, member: Member { value: &[], ..member } })
 }
 
-/// The key of a member in the tree that holds its value.
+/// Returns the key of a member in the tree that holds its value.
 #[inline]
 fn key(is_list: bool, name: &[u8]) -> Key<'_> {
     (if is_list { name.first_chunk().map_or(0, |counter| u64::from_be_bytes(*counter)) } else { place(name) }, name)
 }
 
-/// A predicate that accepts members until they have used up `bytes_max`.
+/// Returns a predicate that accepts members until they have used up `bytes_max`.
 fn within(mut bytes_max: usize) -> impl FnMut(&Option<Member<'_>>) -> bool {
     move |member| {
         let is_in = bytes_max > 0;
@@ -79,7 +84,8 @@ fn within(mut bytes_max: usize) -> impl FnMut(&Option<Member<'_>>) -> bool {
     }
 }
 
-/// Takes one page of a scan from members that come with their places. A page never ends between two members with the same place.
+/// Fills `found` with one page of a scan from `placed`, which yields members with their places. A page never ends
+/// between two members with the same place.
 fn take_page<'a>(
     found: &mut Found<'a>,
     placed: impl Iterator<Item = (u64, Member<'a>)>,
@@ -99,7 +105,8 @@ fn take_page<'a>(
 }
 
 impl Structure {
-    /// The structure with this value. `None`: the bytes are no members of this kind, or none at all.
+    /// Decodes a structure. Returns `None` if `value` is empty, malformed, or has a member that is invalid for this
+    /// kind.
     pub fn read(kind: Kind, value: &[u8]) -> Option<Self> {
         let put = members::members(value).map(|member| member.filter(|member| kind.takes(member)));
         let mut structure = Self::default();
@@ -107,13 +114,13 @@ impl Structure {
         (!structure.is_empty()).then_some(structure)
     }
 
-    /// Whether this is a list. The kind is not stored, and does not matter for an empty structure.
+    /// Returns whether this is a list. The kind is not stored, and does not matter for an empty structure.
     #[inline]
     fn is_list(&self) -> bool {
         self.members.len() == 0
     }
 
-    /// The tree that holds the values.
+    /// Returns the tree that holds the members' values.
     #[inline]
     fn values(&self) -> &Tree {
         if self.is_list() { &self.ordered } else { &self.members }
@@ -123,49 +130,50 @@ impl Structure {
         if kind == Kind::Sequence { &mut self.ordered } else { &mut self.members }
     }
 
-    /// All members; those of a list in their order.
+    /// Returns all members: in list order for a list, and otherwise in scan order.
     pub fn members(&self) -> impl Iterator<Item = Member<'_>> {
         self.values().from(0).map(|entry| entry.member)
     }
 
-    /// Its value, as it is kept.
+    /// Encodes all members as one value.
     pub fn value(&self) -> Vec<u8> {
         let mut value = Vec::with_capacity(self.size as usize);
         self.members().for_each(|member| members::append(&mut value, member));
         value
     }
 
-    /// Length of its value.
+    /// Returns the encoded size, in bytes.
     #[inline]
     pub const fn size(&self) -> u64 {
         self.size
     }
 
-    /// How many members it has.
+    /// Returns the number of members.
     #[inline]
     pub fn len(&self) -> u64 {
         self.values().len()
     }
 
-    /// Whether it has no members.
+    /// Returns whether the structure has no members.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// The bytes that its members take in memory.
+    /// Returns the memory that the members use, in bytes.
     #[inline]
     pub fn bytes(&self) -> u64 {
         self.members.bytes() + self.ordered.bytes()
     }
 
-    /// The value of a member.
+    /// Returns the value of the member with this name.
     #[inline]
     pub fn get(&self, name: &[u8]) -> Option<&[u8]> {
         self.values().get(key(self.is_list(), name))
     }
 
-    /// Applies an edit. Its kind must be the structure's, and must [take](Kind::takes) its members.
+    /// Applies an edit. The edit's kind must be that of the structure, and its members must be [valid](Kind::takes) for
+    /// that kind.
     pub fn edit(&mut self, edit: &Edit<'_>) -> Edited {
         if self.is_cheaper_to_rebuild(edit) { self.rebuild(edit) } else { self.edit_each(edit) }
     }
@@ -194,7 +202,7 @@ impl Structure {
         self.values_mut(kind).put(Entry { order: &key.0.to_be_bytes(), member });
     }
 
-    /// Returns whether there was a member of this name.
+    /// Removes the member with this name, and returns whether it existed.
     fn remove(&mut self, kind: Kind, name: &[u8]) -> bool {
         let key = key(kind == Kind::Sequence, name);
         let Some(value) = self.values().get(key) else { return false };
@@ -203,7 +211,7 @@ impl Structure {
         true
     }
 
-    /// Takes a member out of the size and out of the order by score.
+    /// Subtracts a member from `size`, and removes it from a sorted set's score index.
     fn forget(&mut self, kind: Kind, name: &[u8], former: Former) {
         self.size -= former.bytes;
         if let Some(score) = former.score.filter(|_| kind == Kind::SortedSet) {
@@ -211,7 +219,7 @@ impl Structure {
         }
     }
 
-    /// What is read of it, of about so many bytes at most.
+    /// Returns the members that `pick` selects, stopping after about `bytes_max` bytes.
     pub fn pick<'a>(&'a self, pick: &Pick<'a>, bytes_max: usize) -> Found<'a> {
         let mut found = Found { length: self.len(), ..Found::default() };
         let mut takes = within(bytes_max);
@@ -247,7 +255,7 @@ impl Structure {
         found
     }
 
-    /// The positions of a span in a sorted set or list.
+    /// Returns the range of positions that a span covers in a sorted set or list.
     fn part(&self, span: &Span<'_>, is_reverse: bool) -> Range<u64> {
         let length = self.len();
         let part = match span {
@@ -294,8 +302,9 @@ impl Structure {
         part.start.min(length)..part.end.max(part.start).min(length)
     }
 
-    /// The positions between two names where scores differ, so that names are in no order: as Redis has it for few members, from the first that
-    /// is not below until one is above.
+    /// Returns the positions between two names in a sorted set with differing scores, where the names are not sorted.
+    /// As Redis does for small sets, it starts at the first name that is not below `min` and stops before the next one
+    /// above `max`.
     fn between(&self, min: &Bound<&[u8]>, max: &Bound<&[u8]>) -> Range<u64> {
         let is_below = |name: &[u8]| match min {
             Bound::Open => false,
@@ -312,7 +321,7 @@ impl Structure {
         start..start + names(start).take_while(|name| !is_above(name)).count() as u64
     }
 
-    /// The members at these positions of a sorted set or list.
+    /// Returns the members at these positions of a sorted set or list.
     fn slice(&self, part: Range<u64>, is_reverse: bool) -> Vec<Member<'_>> {
         let walk = self.ordered.from(part.start).take((part.end - part.start) as usize);
         let is_list = self.is_list();

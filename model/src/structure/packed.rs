@@ -1,5 +1,8 @@
-//! The two forms in which a node stores a structure. A small hash or set is *packed*: its members lie one after the other, in the order of
-//! their places, inside the record's own allocation. A tree would need three more allocations, which are larger than a few short members.
+//! The two forms in which a node stores a structure.
+//!
+//! A small hash or set is *packed*: its members are stored contiguously, in scan order, inside the record's own
+//! allocation. Any other structure is a tree, which needs three more allocations that would outweigh a few short
+//! members.
 
 use super::{Edited, Structure};
 use crate::{
@@ -8,9 +11,11 @@ use crate::{
     wire::{Edit, Found, Pick},
 };
 
-/// The largest packed structure, in bytes. Every change copies all of it, and every lookup scans it.
+/// The maximum size of a packed structure, in bytes. It is small because every change copies the whole structure and
+/// every lookup scans it.
 const PACKED_BYTES_MAX: usize = 512;
-/// An edit with more changes than this is applied to a tree, even if the result is packed again.
+/// The maximum number of changes that are applied to the packed form directly. A larger edit is applied to a tree, even
+/// if the result is packed again.
 const CHANGES_MAX: usize = 16;
 
 /// The members of a stored structure.
@@ -18,7 +23,7 @@ const CHANGES_MAX: usize = 16;
 pub enum Contents {
     /// The members of a small hash or set, encoded as [`members::append`] does and ordered as in a tree.
     Packed(Vec<u8>),
-    /// Any other structure.
+    /// A sorted set, a list, or a hash or set that is too large to pack.
     Tree(Structure),
 }
 
@@ -36,7 +41,8 @@ const fn can_pack(kind: Kind, size: u64) -> bool {
 }
 
 impl Contents {
-    /// Chooses the form. It depends only on the members, so all replicas choose the same one.
+    /// Packs the structure if it is a small hash or set. The choice depends only on the members, so all replicas make
+    /// the same one.
     fn new(kind: Kind, structure: Structure) -> Self {
         if can_pack(kind, structure.size()) { Self::Packed(structure.value()) } else { Self::Tree(structure) }
     }
@@ -57,10 +63,10 @@ impl Contents {
 }
 
 impl<'a> ContentsRef<'a> {
-    /// No members, of any kind.
+    /// An empty structure, which is valid for any kind.
     pub const EMPTY: Self = Self::Packed(&[]);
 
-    /// All members, in the order of [`Structure::members`].
+    /// Returns all members, in the order of [`Structure::members`].
     pub fn members(self) -> impl Iterator<Item = Member<'a>> {
         let (packed, tree) = match self {
             Self::Packed(bytes) => (bytes, None),
@@ -69,7 +75,7 @@ impl<'a> ContentsRef<'a> {
         unpack(packed).chain(tree.into_iter().flatten())
     }
 
-    /// All members, encoded as one value.
+    /// Encodes all members as one value.
     pub fn value(self) -> Vec<u8> {
         match self {
             Self::Packed(bytes) => bytes.to_vec(),
@@ -77,7 +83,7 @@ impl<'a> ContentsRef<'a> {
         }
     }
 
-    /// The length of that value.
+    /// Returns the encoded size, in bytes.
     #[inline]
     pub const fn size(self) -> u64 {
         match self {
@@ -86,7 +92,7 @@ impl<'a> ContentsRef<'a> {
         }
     }
 
-    /// The number of members.
+    /// Returns the number of members.
     pub fn len(self) -> u64 {
         match self {
             Self::Packed(bytes) => unpack(bytes).count() as u64,
@@ -94,13 +100,13 @@ impl<'a> ContentsRef<'a> {
         }
     }
 
-    /// Whether there are no members.
+    /// Returns whether there are no members.
     #[inline]
     pub const fn is_empty(self) -> bool {
         self.size() == 0
     }
 
-    /// The value of a member.
+    /// Returns the value of the member with this name.
     pub fn get(self, name: &[u8]) -> Option<&'a [u8]> {
         match self {
             Self::Packed(bytes) => unpack(bytes).find(|member| member.name == name).map(|member| member.value),
@@ -138,7 +144,8 @@ impl<'a> ContentsRef<'a> {
         found
     }
 
-    /// Returns the members after an edit. Its kind must be the structure's, and must [take](Kind::takes) its members.
+    /// Returns the members after an edit. The edit's kind must be that of the structure, and its members must be
+    /// [valid](Kind::takes) for that kind.
     pub fn edited(self, edit: &Edit<'_>) -> (Contents, Edited) {
         let mut structure = match self {
             Self::Packed(bytes) => match edit_packed(bytes, edit) {
@@ -156,7 +163,7 @@ fn unpack(mut bytes: &[u8]) -> impl Iterator<Item = Member<'_>> {
     std::iter::from_fn(move || members::next(&mut bytes))
 }
 
-/// Returns `None` if the edit is large or its result cannot be packed.
+/// Applies an edit directly to packed members. Returns `None` if the edit is large or its result cannot be packed.
 fn edit_packed(bytes: &[u8], edit: &Edit<'_>) -> Option<(Vec<u8>, Edited)> {
     if edit.remove.len() + edit.put.len() > CHANGES_MAX || !can_pack(edit.kind, 0) {
         return None;

@@ -1,15 +1,16 @@
-//! The names of a list's elements.
+//! The positions that serve as the member names of a list's elements.
 //!
-//! An element keeps its name while others come and go, so a change to a list is an ordinary edit of a few members. A name is a 64-bit
-//! counter, followed by up to 8 bytes of fraction for an element that was inserted between two others. Names sort in the order of the list.
+//! An element keeps its name while others are added and removed, so a change to a list is an ordinary edit of a few
+//! members. A name is a 64-bit counter, followed by up to 8 bytes of fraction for an element that was inserted between
+//! two others. Names sort in the order of the list.
 
 const COUNTER_BYTES: usize = 8;
-/// The distance between two pushed elements.
+/// The distance between the positions of two consecutively pushed elements.
 const ONE: u128 = 1 << 64;
-/// The least distance between renumbered elements, which leaves room for 32 more insertions at any place.
+/// The minimum distance between renumbered elements, which leaves space for 32 more insertions between any two.
 const RENUMBERED_GAP_MIN: u128 = 1 << 32;
 
-/// The place of an element in a list, as a fixed-point number.
+/// The position of an element in a list, as a 64.64 fixed-point number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position(u128);
 
@@ -24,29 +25,29 @@ impl Position {
         (name.get(COUNTER_BYTES..)?.last() != Some(&0)).then_some(Self(u128::from_be_bytes(bytes)))
     }
 
-    /// The name of the member at this position.
+    /// Encodes this position as a member name, without the trailing zero bytes of the fraction.
     pub fn name(self) -> Vec<u8> {
         let zeros = (self.0 as u64).trailing_zeros() as usize / 8;
         self.0.to_be_bytes()[..16 - zeros].to_vec()
     }
 
-    /// The position for an element pushed after this one; `None` if the counter is exhausted.
+    /// Returns the position for an element pushed after this one, or `None` if the counter is exhausted.
     pub fn next(self) -> Option<Self> {
         (self.0 & !(ONE - 1)).checked_add(ONE).map(Self)
     }
 
-    /// The position for an element pushed before this one; `None` if the counter is exhausted.
+    /// Returns the position for an element pushed before this one, or `None` if the counter is exhausted.
     pub fn previous(self) -> Option<Self> {
         (self.0 & !(ONE - 1)).checked_sub(ONE).map(Self)
     }
 
-    /// Evenly spaced positions for `count` elements between two neighbours, where `None` is an end of the list.
+    /// Returns evenly spaced positions for `count` elements between two neighbours, where `None` is an end of the list.
     ///
     /// Returns `None` if the neighbours are too close. The caller then includes more elements, and renumbers them.
     pub fn spread(before: Option<Self>, after: Option<Self>, count: usize) -> Option<Vec<Self>> {
         let count = count as u128;
         let room = after.map_or(u128::MAX, |after| after.0).checked_sub(before.map_or(0, |before| before.0))?;
-        // A power of two keeps the fractions short.
+        // A gap that is a power of two keeps the fractions, and so the names, short.
         let gap = ONE.min(1 << (room / (count + 1)).checked_ilog2()?);
         let first = match (before, after) {
             _ if count > 1 && gap < RENUMBERED_GAP_MIN => return None,

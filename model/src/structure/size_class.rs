@@ -1,7 +1,7 @@
-//! How the allocator (mimalloc) rounds what is asked of it.
+//! The size classes to which the allocator (mimalloc) rounds allocations.
 
-/// The size class of the allocator (mimalloc) for `bytes`: steps of 16 up to 128, then four classes for each
-/// doubling, and whole 64 KiB from 1 MiB up.
+/// Rounds `bytes` up to mimalloc's size class: multiples of 16 up to 128, then four classes per doubling, and multiples
+/// of 64 KiB from 1 MiB up.
 #[inline]
 pub fn size_class(bytes: u64) -> u64 {
     const HUGE: u64 = 1 << 20;

@@ -1,11 +1,13 @@
-//! Members of a structure in an order, as a persistent tree: a change copies the way from the root to one leaf and leaves all else, the tree
-//! before it included, as it was. So what readers and a range's history hold stays whole, and costs a few nodes each.
+//! A persistent (copy-on-write) B+ tree that holds a structure's members in order.
 //!
-//! It is a B+ tree. A leaf is its members' bytes, one after the other, and what is above has the first key of each child in the same form:
-//! small members cost little more than their bytes, and a leaf is copied at once.
+//! A change copies only the shared nodes on the path from the root to one leaf. Older versions, which readers and a
+//! range's tail may hold, stay intact and cost only a few nodes each.
+//!
+//! A leaf stores its entries contiguously, and an inner node stores each child's first key in the same encoding. So
+//! small members have little overhead, and a leaf is copied in one step.
 //!
 //! ```text
-//! | order 8 | name | value |   names and values as `crate::members` writes them
+//! | order (8 bytes) | name | value |   the name and value are encoded as in `crate::members`
 //! ```
 
 use std::{cmp::Ordering, ops::Range};
@@ -15,36 +17,36 @@ use triomphe::Arc;
 use super::size_class::size_class;
 use crate::members::{Member, append, next};
 
-/// Most bytes of a leaf that has more than one member.
+/// The maximum size of a leaf, in bytes. A leaf with a single member may be larger.
 const LEAF_BYTES_MAX: usize = 1_024;
-/// Most children of a node.
+/// The maximum number of children of an inner node.
 const CHILDREN_MAX: usize = 16;
-/// What has less than this part of the most joins a neighbour.
+/// A node that is smaller than its maximum divided by this number is merged with a neighbour, if they fit together.
 const SMALL_PART: usize = 4;
 const ORDER_BYTES: usize = 8;
 
-/// What a tree is ordered by: a number, and for those of one number the name.
+/// The sort key of an entry: a number (the place, score or list counter), and then the member's name.
 pub(crate) type Key<'a> = (u64, &'a [u8]);
 
-/// A persistent B+ tree of members. Cloning counts a reference.
+/// A persistent B+ tree of members. Cloning only increments a reference count.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tree(Option<Arc<Node>>);
 
 #[derive(Clone, Debug)]
 struct Node {
     members: u64,
-    /// What it takes with all below it, as the allocator rounds it.
+    /// The memory of this node and all its descendants, rounded to the allocator's size classes.
     bytes: u64,
-    /// A leaf's members; else the first key of each child.
+    /// The encoded members of a leaf, or the first key of each child of an inner node.
     entries: Box<[u8]>,
-    /// None: it is a leaf.
+    /// The children of an inner node. This is empty for a leaf.
     children: Box<[Arc<Node>]>,
 }
 
-/// A member and what it is ordered by.
+/// A member with the numeric part of its sort key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Entry<'a> {
-    /// The number, highest byte first.
+    /// The numeric part of the sort key, in big-endian order.
     pub(crate) order: &'a [u8; ORDER_BYTES],
     pub(crate) member: Member<'a>,
 }
@@ -60,7 +62,7 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// Entries one after the other.
+/// An iterator that decodes the contiguous entries of a node.
 #[derive(Clone, Debug, Default)]
 struct Entries<'a>(&'a [u8]);
 
@@ -74,7 +76,7 @@ impl<'a> Iterator for Entries<'a> {
 }
 
 impl Tree {
-    /// A tree of members whose keys ascend.
+    /// Builds a tree from entries in ascending key order.
     pub(crate) fn of<'a>(members: impl Iterator<Item = Entry<'a>>) -> Self {
         let (mut leaves, mut entries) = (Vec::new(), Vec::new());
         for entry in members {
@@ -87,17 +89,17 @@ impl Tree {
         Self::grown(leaves)
     }
 
-    /// How many members there are.
+    /// Returns the number of members.
     pub(crate) fn len(&self) -> u64 {
         self.0.as_ref().map_or(0, |root| root.members)
     }
 
-    /// What it takes in memory.
+    /// Returns the memory that the tree uses, in bytes.
     pub(crate) fn bytes(&self) -> u64 {
         self.0.as_ref().map_or(0, |root| root.bytes)
     }
 
-    /// The value of a member.
+    /// Returns the value of the member with this key.
     pub(crate) fn get(&self, key: Key<'_>) -> Option<&[u8]> {
         let mut node = self.0.as_ref()?;
         while !node.children.is_empty() {
@@ -109,7 +111,7 @@ impl Tree {
             .map(|entry| entry.member.value)
     }
 
-    /// How many members come before a key.
+    /// Returns the number of members whose key is less than `key`.
     pub(crate) fn rank(&self, key: Key<'_>) -> u64 {
         let Some(mut node) = self.0.as_ref() else { return 0 };
         let mut before = 0;
@@ -121,7 +123,7 @@ impl Tree {
         before + node.entries().take_while(|entry| entry.key() < key).count() as u64
     }
 
-    /// The members from this position on.
+    /// Iterates over the members in order, starting at the zero-based `position`.
     pub(crate) fn from(&self, mut position: u64) -> Walk<'_> {
         let mut walk = Walk::default();
         let mut next = self.0.as_deref().filter(|root| position < root.members);
@@ -143,7 +145,7 @@ impl Tree {
         walk
     }
 
-    /// Puts a member in its place, where one of its key may be.
+    /// Inserts a member, replacing any member with the same key.
     pub(crate) fn put(&mut self, entry: Entry<'_>) {
         match self.0 {
             None => *self = Self::of(std::iter::once(entry)),
@@ -151,7 +153,7 @@ impl Tree {
         }
     }
 
-    /// Removes the member of a key, if there is one.
+    /// Removes the member with this key, if there is one.
     pub(crate) fn remove(&mut self, key: Key<'_>) {
         self.change(key, None);
     }
@@ -162,7 +164,8 @@ impl Tree {
         }
     }
 
-    /// The tree of nodes of one level.
+    /// Builds a tree over nodes of equal height, adding parent levels until one root remains. Roots with a single child
+    /// are dropped.
     fn grown(mut nodes: Vec<Arc<Node>>) -> Self {
         while nodes.len() > 1 {
             nodes = Node::above(nodes.iter().map(|node| (node.first(), node)));
@@ -184,13 +187,15 @@ impl Node {
         self.entries().next().map_or((0, &[][..]), |entry| entry.key())
     }
 
-    /// The child that a key belongs to: the last that does not begin behind it, or the first.
+    /// Returns the index of the child that covers `key`: the last one whose first key is not greater, or else the first
+    /// child.
     fn child_of(&self, key: Key<'_>) -> usize {
         self.entries().skip(1).take_while(|entry| entry.key() <= key).count()
     }
 
-    /// Adds, replaces or removes a member, and copies the nodes on its path that other trees share. Returns the nodes that must replace this
-    /// one, or `None` if it has been updated and its parent's keys still hold, which is the usual case.
+    /// Adds, replaces or removes a member, and copies the nodes on its path that other trees share. Returns the nodes
+    /// that must replace `node`, or `None` in the usual case that it was updated in place and its parent's keys are
+    /// still correct.
     fn change(node: &mut Arc<Self>, key: Key<'_>, entry: Option<Entry<'_>>) -> Option<Vec<Arc<Self>>> {
         if node.children.is_empty() {
             return Self::change_leaf(node, key, entry);
@@ -206,7 +211,7 @@ impl Node {
         None
     }
 
-    /// The nodes that replace this one when `new` replaces one of its children.
+    /// Returns the nodes that replace this one when `new` replaces the child at index `at`.
     fn with_child_replaced(&self, at: usize, mut new: Vec<Arc<Self>>) -> Vec<Arc<Self>> {
         let mut replaced = at..at + 1;
         if let [only] = &new[..]
@@ -239,7 +244,7 @@ impl Node {
         None
     }
 
-    /// Where a leaf has the member of a key, or the empty range where it would be inserted.
+    /// Returns the byte range of the leaf's entry with this key, or the empty range where it would be inserted.
     fn bytes_of(&self, key: Key<'_>) -> Range<usize> {
         let (mut rest, mut start) = (self.entries(), 0);
         while let Some(entry) = rest.next() {
@@ -253,7 +258,7 @@ impl Node {
         start..start
     }
 
-    /// The nodes above others of one level.
+    /// Builds the parent nodes of `children`, which must have equal height.
     fn above<'a>(children: impl Iterator<Item = (Key<'a>, &'a Arc<Self>)>) -> Vec<Arc<Self>> {
         let (mut entries, mut nodes) = (Vec::new(), Vec::with_capacity(CHILDREN_MAX + 1));
         for ((order, name), node) in children {
@@ -263,7 +268,7 @@ impl Node {
         Self::made(entries, nodes)
     }
 
-    /// The nodes of these entries and children: one, or as many as it takes.
+    /// Builds a node from these entries and children, splitting it into several if it is too large.
     fn made(entries: Vec<u8>, mut children: Vec<Arc<Self>>) -> Vec<Arc<Self>> {
         let is_leaf = children.is_empty();
         let is_full = if is_leaf { entries.len() > LEAF_BYTES_MAX } else { children.len() > CHILDREN_MAX };
@@ -295,7 +300,7 @@ impl Node {
         Arc::new(Self { members, bytes: Self::own_bytes(&entries), entries, children: Box::default() })
     }
 
-    /// The memory that a node and its entries take.
+    /// Returns the memory of a node and its entries, without its children.
     fn own_bytes(entries: &[u8]) -> u64 {
         size_class((size_of::<Self>() + size_of::<usize>()) as u64) + size_class(entries.len() as u64)
     }
@@ -307,7 +312,7 @@ impl Node {
         }
     }
 
-    /// One node of this and its neighbour, if they fit.
+    /// Merges this node with a neighbour, if the result fits into one node.
     fn joined(&self, other: &Self, is_other_first: bool) -> Option<Arc<Self>> {
         let (first, second) = if is_other_first { (other, self) } else { (self, other) };
         let entries = [&*first.entries, &*second.entries].concat();
@@ -317,7 +322,8 @@ impl Node {
     }
 }
 
-/// Where to cut entries in two, in bytes and in entries: after so many, or near the middle of their bytes. `None`: there is only one.
+/// Returns the point at which to split `entries`, as a byte offset and an entry count. It is after `count` entries if
+/// that is given, and otherwise near the middle of the bytes. Returns `None` if there is only one entry.
 fn middle(entries: &[u8], count: Option<usize>) -> Option<(usize, usize)> {
     let (mut rest, mut before, mut cut) = (Entries(entries), 0, None);
     while rest.next().is_some() && !rest.0.is_empty() {
@@ -331,11 +337,11 @@ fn middle(entries: &[u8], count: Option<usize>) -> Option<(usize, usize)> {
     cut
 }
 
-/// Members in their order.
+/// An iterator over a tree's members in key order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Walk<'a> {
     entries: Entries<'a>,
-    /// What comes after them, the nearest last.
+    /// A stack of the subtrees that follow the current leaf, with the next one on top.
     ahead: Vec<&'a Node>,
 }
 

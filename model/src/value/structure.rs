@@ -1,4 +1,5 @@
-//! Structures as JSON: a hash is an object of strings, a set or list an array of strings, a sorted set an object of numbers.
+//! Converts structures to and from JSON. A hash is an object of strings, a set or list is an array of strings, and a
+//! sorted set is an object of numbers.
 
 use std::{
     borrow::Cow,
@@ -15,11 +16,12 @@ use crate::{
     structure::{Position, STRUCTURE_BYTES_MAX},
 };
 
-/// Begins the text of a name or value that is no text itself; the bytes follow, percent-encoded. Keys have it too.
+/// The first character of an escaped name or value. The bytes follow, percent-encoded. Keys use the same scheme.
 const ESCAPE: char = '\u{10}';
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
 
-/// The text of a name or value: UTF-8 as it is, else [`ESCAPE`] and the bytes percent-encoded. No two have the same.
+/// Returns the text form of a name or value. Invalid UTF-8, and text that starts with [`ESCAPE`], is escaped, so
+/// different inputs never collide.
 fn text(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) if !text.starts_with(ESCAPE) => text.to_owned(),
@@ -31,7 +33,7 @@ fn bytes(text: &str) -> Cow<'_, [u8]> {
     text.strip_prefix(ESCAPE).map_or(text.as_bytes().into(), |escaped| percent_decode_str(escaped).into())
 }
 
-/// A structure as JSON text, its members ordered by name, which is the order of a list.
+/// Converts a structure to JSON text. Members are sorted by name, which for a list is the order of its elements.
 pub(super) fn to_json(kind: Kind, value: &[u8]) -> Vec<u8> {
     let mut all: Vec<_> = members(value).flatten().collect();
     all.sort_unstable_by_key(|member| member.name);
@@ -51,7 +53,7 @@ pub(super) fn to_json(kind: Kind, value: &[u8]) -> Vec<u8> {
     json.into_bytes()
 }
 
-/// JSON has no infinite numbers: those are strings.
+/// Converts a score to JSON. Infinite scores become strings, because JSON numbers cannot represent them.
 fn score_json(value: &[u8]) -> Value {
     let score = Score::from_bytes(value).map_or(0.0, Score::get);
     match score as i64 {
@@ -60,12 +62,12 @@ fn score_json(value: &[u8]) -> Value {
     }
 }
 
-/// Why a JSON text is not the value of a structure.
+/// The reason why JSON text cannot be converted to a structure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StructureFault {
-    /// It does not have the form of this kind, or it has no members.
+    /// The JSON does not have the form that this kind requires, or it has no members.
     Form,
-    /// Its members take more than [`STRUCTURE_BYTES_MAX`].
+    /// The encoded members exceed [`STRUCTURE_BYTES_MAX`].
     TooLarge,
 }
 
@@ -80,7 +82,7 @@ pub(super) fn from_json(kind: Kind, json: &[u8]) -> Result<Vec<u8>, StructureFau
     }
 }
 
-/// Appends the members of a JSON array or object to the value of a structure.
+/// A serde visitor that encodes the elements of a JSON array or object as the members of a structure.
 struct Packer {
     kind: Kind,
     value: Vec<u8>,
@@ -122,7 +124,7 @@ impl<'a> Visitor<'a> for &mut Packer {
             match self.kind {
                 Kind::Hash => self.add(&bytes(&name), &bytes(&fields.next_value::<String>()?))?,
                 Kind::SortedSet => {
-                    // Read as text: serde_json's own numbers are not always the nearest.
+                    // Parse the score from its text, because serde_json does not always round to the nearest `f64`.
                     let score = fields.next_value::<&RawValue>()?.get().trim_matches('"').parse().ok();
                     let score = score.and_then(Score::new).ok_or_else(|| Error::custom("a score is needed"))?;
                     self.add(&bytes(&name), &score.to_bytes())?;

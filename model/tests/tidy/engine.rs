@@ -1,20 +1,20 @@
-//! The folders of the node's engine need only those before them, and none of its files needs another that needs it.
+//! Checks that each folder of the engine depends only on lower layers, and that its files have no dependency cycles.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
 use super::root;
 
-/// From the ground up. Files beside them may use all.
+/// The engine's folders, lowest layer first. Files outside these folders may use all of them.
 const FOLDERS: [&str; 8] = ["records", "policy", "table", "eviction", "replication", "operations", "walks", "tiers"];
 
-/// Modules of the crate that lie below all of these folders.
+/// The modules that form a layer below all of `FOLDERS`.
 const BELOW: [&str; 2] = ["replica", "seal"];
 
 fn is_below(path: &str) -> bool {
     path.split("::").next().is_some_and(|first| BELOW.contains(&first))
 }
 
-/// Code without comments and tests, by the path of its module below the engine.
+/// The code of each engine module without comments and tests, by module path.
 type Files = BTreeMap<String, String>;
 
 fn files() -> Files {
@@ -39,7 +39,7 @@ fn collect(folder: &Path, path: &str, files: &mut Files) {
     }
 }
 
-/// The paths of a tree of imports.
+/// Expands a nested `use` tree into full paths.
 fn expand(tree: &str, prefix: &str, paths: &mut Vec<String>) {
     let (mut depth, mut from) = (0, 0);
     for (at, c) in tree.char_indices().chain([(tree.len(), ',')]) {
@@ -62,7 +62,7 @@ fn expand(tree: &str, prefix: &str, paths: &mut Vec<String>) {
     }
 }
 
-/// The file of the engine that an import names; `None`: it is of something else.
+/// Returns the engine module that an import refers to, or `None` if it is outside the checked modules.
 fn imported(files: &Files, module: &str, path: &str) -> Option<String> {
     let mut target = match path.strip_prefix("crate::") {
         Some(path) if is_below(path) => return None,
@@ -81,7 +81,8 @@ fn imported(files: &Files, module: &str, path: &str) -> Option<String> {
     Some(target)
 }
 
-/// Per file the others that it needs: whose items it imports, and whose methods it calls on an engine, a shard or itself.
+/// Returns the dependencies of each module: the modules from which it imports, and those whose methods it calls on
+/// `self`, `shard` or `engine`.
 fn needs(files: &Files) -> BTreeMap<&str, Vec<(String, String)>> {
     let mut methods = BTreeMap::<&str, Vec<&str>>::new();
     for (module, code) in files {
@@ -129,7 +130,7 @@ fn the_folders_of_the_engine_need_only_those_before_them() {
 fn no_file_of_the_engine_needs_another_that_needs_it() {
     let files = files();
     let mut left = needs(&files);
-    // What needs nothing that is left goes, and what nothing needs, until only circles are.
+    // Repeatedly remove the modules that have no dependents or no dependencies. Any that remain contain a cycle.
     loop {
         let before = left.len();
         let needed: Vec<String> = left.values().flatten().map(|(other, _)| other.clone()).collect();

@@ -1,10 +1,11 @@
-//! Dependencies point downward: raft, node, router -> rpc -> model; node and router never meet.
+//! Checks that crates depend only on lower layers (raft, node, router → rpc → model), and that node and router are
+//! independent.
 
 use std::{collections::BTreeSet, fs};
 
 use super::root;
 
-/// Names of everything that a member depends on, in any kind of dependency table.
+/// Returns the names of a workspace member's dependencies, including dev and build dependencies.
 fn dependencies(member: &str) -> BTreeSet<String> {
     let path = root().join(member).join("Cargo.toml");
     let text = fs::read_to_string(&path).unwrap_or_else(|fault| panic!("{}: {fault}", path.display()));
@@ -15,13 +16,13 @@ fn dependencies(member: &str) -> BTreeSet<String> {
             let header = header.trim_end_matches(']');
             let (_, last) = header.rsplit_once('.').unwrap_or(("", header));
             in_table = last.ends_with("dependencies") && header != "workspace.dependencies";
-            // `[dependencies.name]`
+            // A header of the form `[dependencies.name]` also declares a dependency.
             if let Some((_, name)) = header.split_once("dependencies.").filter(|_| !header.starts_with("workspace")) {
                 names.insert(name.to_owned());
             }
         } else if let Some((key, value)) = line.split_once('=').filter(|_| in_table && !line.starts_with('#')) {
             names.insert(key.split('.').next().unwrap_or(key).trim().to_owned());
-            // `alias = { package = "name" }`
+            // A renamed dependency has the form `alias = { package = "name" }`.
             let package = value.split_once("package").and_then(|(_, rest)| rest.split('"').nth(1));
             names.extend(package.map(str::to_owned));
         }

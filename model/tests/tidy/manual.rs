@@ -1,10 +1,10 @@
-//! Links of the manual lead somewhere, and so does what code and deployment files cite of it.
+//! Checks that the manual's links resolve, and that the pages and headings which other files cite exist.
 
 use std::{fs, path::Path};
 
 use super::{files::files, root};
 
-/// Folders of the repository that the manual speaks of.
+/// The top-level folders whose paths are checked when the manual mentions them.
 const FOLDERS: [&str; 9] = ["model", "rpc", "raft", "node", "router", "src", "tests", "checker", "deploy"];
 
 #[test]
@@ -32,7 +32,8 @@ fn every_file_that_the_manual_names_is_there() {
     for page in files(&root(), &["md"]) {
         let text = fs::read_to_string(&page).expect("a page can be read");
         let is_path = |name: &&str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-./".contains(&byte));
-        // Between every other pair of backticks, and those of a block come in threes.
+        // After splitting at backticks, every second piece is code. Fences have three backticks, so they preserve that
+        // alternation.
         for name in text.split('`').skip(1).step_by(2).filter(is_path) {
             let folder = name.split_once('/').map(|(folder, _)| folder);
             if folder.is_some_and(|folder| FOLDERS.contains(&folder)) {
@@ -86,7 +87,7 @@ fn has_heading(page: &Path, wanted: &str) -> bool {
         || text.lines().filter_map(|line| line.strip_prefix('#')).any(|heading| anchor(heading) == wanted)
 }
 
-/// What links call a heading.
+/// Returns the link anchor of a heading.
 fn anchor(heading: &str) -> String {
     let text = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
     text.chars().filter(|letter| letter.is_alphanumeric() || "-_".contains(*letter)).collect()

@@ -1,4 +1,5 @@
-//! The shape of the workspace: who may depend on what, how long a file may be, and that the manual hangs together.
+//! Checks the structure of the workspace: the dependencies between crates and modules, the length of files, and the
+//! manual's links.
 
 mod engine;
 mod files;
@@ -7,7 +8,7 @@ mod manual;
 
 use std::path::{Path, PathBuf};
 
-/// The folder of the workspace.
+/// Returns the root folder of the workspace.
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the package lives in a folder of the workspace").to_owned()
 }

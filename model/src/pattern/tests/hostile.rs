@@ -1,9 +1,10 @@
-//! Patterns made to burn time. Steps are counted, never milliseconds.
+//! Tests with patterns that are designed to be slow. They count automaton steps instead of time, so they are
+//! deterministic.
 
 use super::{PATTERN_BYTES_MAX, pattern};
 use crate::key::KEY_BYTES_LIMIT;
 
-/// Word steps that the longest pattern may cost on a key: 17 words a character.
+/// Returns the maximum number of automaton steps for `key`: 17 words per character.
 fn allowed(key: &str) -> usize {
     key.chars().count() * (PATTERN_BYTES_MAX / 64 + 1)
 }

@@ -1,4 +1,4 @@
-//! Tests of patterns: Python's answers, a naive matcher, hostile input.
+//! Tests of patterns: against Python's `fnmatch`, against a naive matcher, and with hostile input.
 
 mod hostile;
 mod naive;

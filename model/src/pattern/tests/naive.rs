@@ -1,10 +1,10 @@
-//! A matcher that is slow and obviously right: a table of which beginnings of the pattern match which of the key.
+//! Compares the real matcher with a slow, recursive one that is obviously correct.
 
 use proptest::{collection::vec, prelude::*, sample::select};
 
 use super::pattern;
 
-/// Follows the definition, character by character; independent of the real parser.
+/// Matches by backtracking, directly from the definition. It shares no code with the real parser.
 fn naive(pattern: &[char], key: &[char]) -> bool {
     match pattern {
         [] => key.is_empty(),
@@ -18,7 +18,8 @@ fn naive(pattern: &[char], key: &[char]) -> bool {
     }
 }
 
-/// The inside of a class and what follows it, if it is closed.
+/// Splits off a character class, and returns its contents and the rest of the pattern. Returns `None` if it is not
+/// closed.
 fn class(rest: &[char]) -> Option<(&[char], &[char])> {
     let skip = usize::from(rest.first() == Some(&'!'));
     let skip = skip + usize::from(rest.get(skip) == Some(&']'));
@@ -40,7 +41,7 @@ fn in_plain_set(set: &[char], c: char) -> bool {
     !set.is_empty() && (set[0] == c || in_plain_set(&set[1..], c))
 }
 
-/// Few characters, so that patterns and keys meet.
+/// Generates strings from a small alphabet, so that patterns often match keys.
 fn text(alphabet: &'static [char], length: std::ops::Range<usize>) -> impl Strategy<Value = String> {
     vec(select(alphabet), length).prop_map(|chars| chars.into_iter().collect())
 }
@@ -81,7 +82,7 @@ proptest! {
     fn long_patterns_cross_the_words_of_the_automaton(
         head in text(&['a', '?', 'b'], 50..140), tail in text(&['a', '?', '*'], 0..4), cut in 0..140_usize,
     ) {
-        // Keys that follow the pattern, and the same with one character changed.
+        // Check a key that is derived from the pattern, and the same key with one character changed.
         let text = head.clone() + &tail;
         let key: String = head.chars().map(|c| if c == '?' { 'x' } else { c }).collect();
         let mut changed: Vec<char> = key.chars().collect();

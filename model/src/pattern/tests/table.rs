@@ -1,4 +1,4 @@
-//! What Python 3.11's `fnmatch.fnmatchcase` says.
+//! Compares the matcher with the results of Python 3.11's `fnmatch.fnmatchcase`.
 
 use super::Pattern;
 
@@ -8,7 +8,7 @@ const KEYS: &[&str] = &[
     "xuser:1", "üb", "日本", "^", "a*b",
 ];
 
-/// Pattern, and which of the keys it matches.
+/// Each pattern, with the entries of `KEYS` that it matches.
 const MATCHES: &[(&str, &[&str])] = &[
     (
         "*",

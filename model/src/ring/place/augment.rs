@@ -1,22 +1,22 @@
-//! Room by exchange: when every node that a range could use is full, one of them hands another range on, and so on along
-//! the shortest chain that ends at a node with room (an augmenting path of bipartite matching).
+//! Places a replica when every eligible node is full. One of those nodes passes another replica on, and so on, along
+//! the shortest chain that ends at a node below its cap. This is an augmenting path in bipartite matching.
 //!
-//! Without regard for zones a chain always exists. Let `M` be the caps of all members, `P(S)` the ranges whose primary is
-//! in a set `S` of `s` nodes. By max-flow min-cut all copies fit unless some `S` has `M(all) - M(S) < ranges * (copies - s)`;
-//! but `M(all) >= ranges * copies`, and no cap is above `ranges`, so `M(S) <= ranges * s`.
+//! If zones are ignored, such a chain always exists. Let `M(S)` be the sum of the replica caps of a set `S` of `s`
+//! nodes. By max-flow min-cut, all replicas fit unless some `S` has `M(all) - M(S) < ranges * (copies - s)`. That is
+//! impossible, because `M(all) >= ranges * copies`, and no cap exceeds `ranges`, so `M(S) <= ranges * s`.
 
 use std::collections::VecDeque;
 
 use super::copies::CopyAssignment;
 
-/// Whether the zone rule holds for an exchange.
+/// Whether an exchange must keep each range's replicas in different zones.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Zones {
     Apart,
     Ignored,
 }
 
-/// Gives `range` one more owner by an exchange; false when there is none.
+/// Adds a replica to `range` by moving other replicas along an augmenting path. Returns false if there is no such path.
 pub(super) fn exchange(assignment: &mut CopyAssignment<'_>, range: usize, zones: Zones) -> bool {
     let Some(chain) = Search::new(assignment, zones).run(range) else { return false };
     let mut node = chain.end;
@@ -33,7 +33,8 @@ pub(super) fn exchange(assignment: &mut CopyAssignment<'_>, range: usize, zones:
     true
 }
 
-/// A chain, read from its end: node, who gave it which range, who gave that one which range, …
+/// An augmenting path that is followed backwards from `end`. `given_by[node]` is the node that passes a replica to
+/// `node`, and that replica's range.
 struct Chain {
     end: usize,
     given_by: Vec<Option<(usize, usize)>>,
@@ -42,7 +43,7 @@ struct Chain {
 struct Search<'a, 'b> {
     assignment: &'a CopyAssignment<'b>,
     zones: Zones,
-    /// Per node the ranges of which it is a copy, not the primary.
+    /// For each node, the ranges of which it is a non-primary replica.
     copies_of: Vec<Vec<usize>>,
     seen: Vec<bool>,
     given_by: Vec<Option<(usize, usize)>>,
@@ -79,7 +80,7 @@ impl<'a, 'b> Search<'a, 'b> {
         end.map(|end| Chain { end, given_by: self.given_by })
     }
 
-    /// Looks at all nodes that could take a range from `giver`; the first that has room.
+    /// Visits the nodes that could take over one of `giver`'s replicas, and returns the first that is below its cap.
     fn pass_on(&mut self, giver: usize, except: usize) -> Option<usize> {
         let assignment = self.assignment;
         for range in std::mem::take(&mut self.copies_of[giver]).into_iter().filter(|range| *range != except) {
@@ -94,7 +95,7 @@ impl<'a, 'b> Search<'a, 'b> {
         None
     }
 
-    /// Notes how `node` was reached; true when it has room.
+    /// Records how the search reached `node`, and returns whether the node is below its cap.
     fn visit(&mut self, node: usize, given_by: Option<(usize, usize)>) -> bool {
         self.seen[node] = true;
         self.given_by[node] = given_by;

@@ -1,4 +1,4 @@
-//! What a placement is computed from; nodes go by their place in the sorted list of candidates.
+//! The inputs of a placement. Nodes are identified by their index in the list of candidates, which is sorted by id.
 
 use crate::{
     ids::RangeId,
@@ -12,33 +12,33 @@ use crate::{
 pub(super) struct Board {
     pub(super) table: Table,
     pub(super) quotas: Vec<Quota>,
-    /// Per node its zone.
+    /// The zone index of each node.
     pub(super) zones: Vec<usize>,
     pub(super) zone_count: usize,
     pub(super) range_bits: u8,
-    /// Owners that each range gets; at most the number of nodes.
+    /// The number of replicas per range, which is at most the number of nodes.
     pub(super) copies: usize,
-    /// Per range the owners that it had and that still exist.
+    /// The previous replicas of each range that are still on candidate nodes.
     pub(super) previous: Option<Vec<Vec<usize>>>,
 }
 
-/// Which nodes a step may turn to.
+/// The nodes that a rebalancing step may choose from.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reach {
-    /// Nodes that hold a copy of the range already: nothing has to move.
+    /// Nodes that already hold a replica of the range, so that no data has to move.
     Holders,
-    /// Nodes that come before the present one on the circle: where the ring wants the range.
+    /// Nodes that precede the current one in the range's ring walk, which consistent hashing prefers.
     Before,
-    /// All.
+    /// All nodes.
     Anywhere,
 }
 
-/// A threshold of load.
+/// One of the two thresholds in a node's quota.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Bound {
-    /// The fair share.
+    /// The node's fair share, rounded down.
     Floor,
-    /// The most that is allowed.
+    /// The node's maximum load.
     Cap,
 }
 
@@ -51,27 +51,27 @@ impl Board {
         self.quotas.len()
     }
 
-    /// All nodes clockwise from the start of a range.
+    /// Returns all nodes in clockwise order from the start of `range`.
     pub(super) fn walk(&self, range: usize) -> Walk<'_> {
         self.table.walk(range_start(RangeId(range as u16), self.range_bits))
     }
 
-    /// What the range had before, the primary first.
+    /// Returns the range's previous replicas, with the primary first.
     pub(super) fn previous(&self, range: usize) -> &[usize] {
         self.previous.as_ref().map_or(&[], |previous| &previous[range])
     }
 
-    /// The zone rule: as many zones as owners, or all zones there are.
+    /// Returns whether `owners` satisfy the zone rule: they are all in different zones, or they cover every zone.
     pub(super) fn is_spread(&self, owners: &[usize]) -> bool {
         self.are_spread(owners.iter().copied())
     }
 
-    /// The zone rule for `owners` with one more.
+    /// Returns whether `owners` satisfy the zone rule after `more` is added.
     pub(super) fn is_spread_with(&self, owners: &[usize], more: usize) -> bool {
         self.are_spread(owners.iter().copied().chain([more]))
     }
 
-    /// The zone rule for `owners` with `new` in the place of `old`.
+    /// Returns whether `owners` satisfy the zone rule after `new` replaces `old`.
     pub(super) fn is_spread_after(&self, owners: &[usize], old: usize, new: usize) -> bool {
         self.are_spread(owners.iter().map(|owner| if *owner == old { new } else { *owner }))
     }

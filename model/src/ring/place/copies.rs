@@ -1,4 +1,4 @@
-//! The owners of every range beside its primary.
+//! Assigns the non-primary replicas of every range.
 
 use super::{
     augment,
@@ -6,11 +6,11 @@ use super::{
 };
 use crate::ring::quota::Quota;
 
-/// After so many ranges for which no exchange keeps the zones apart, exchanges for the sake of zones are given up: the
-/// weights do not allow it, and each search costs a look at everything.
+/// The number of failed searches for a zone-preserving exchange after which no more are tried. Such failures mean that
+/// the weights do not allow the zone rule, and each search scans the whole placement.
 const ZONE_SEARCHES_MAX: usize = 64;
 
-/// Per range its owners, the given primary first. No node is above `members_cap`.
+/// Returns the replicas of each range, starting with its given primary. No node exceeds its `members_cap`.
 pub(super) fn assign(board: &Board, primaries: &[usize]) -> Vec<Vec<usize>> {
     let owners = primaries.iter().map(|primary| vec![*primary]).collect();
     let mut assignment = CopyAssignment { board, owners, load: vec![0; board.nodes()], failed_zone_searches: 0 };
@@ -27,7 +27,7 @@ pub(super) fn assign(board: &Board, primaries: &[usize]) -> Vec<Vec<usize>> {
     assignment.owners
 }
 
-/// The owners so far, and how many ranges each node holds.
+/// An assignment in progress: the replicas of each range, and the number of replicas on each node.
 pub(super) struct CopyAssignment<'a> {
     pub(super) board: &'a Board,
     pub(super) owners: Vec<Vec<usize>>,
@@ -36,13 +36,15 @@ pub(super) struct CopyAssignment<'a> {
 }
 
 impl CopyAssignment<'_> {
-    /// Earlier owners stay as long as they keep the zones apart; there may be one too many where the primary is new.
+    /// Keeps the previous replicas as far as the zone rule allows. A range whose primary is new may then have one
+    /// replica too many.
     fn keep(&mut self) {
         for range in 0..self.owners.len() {
             let primary = self.owners[range][0];
             let others = || self.board.previous(range).iter().copied().filter(move |node| *node != primary);
             let all: Vec<_> = [primary].into_iter().chain(others()).collect();
-            // Where all together are apart, their order is of no importance.
+            // If the complete set satisfies the zone rule, keep all of it, even if a prefix alone would violate the
+            // rule.
             let all_fit = self.board.is_spread(&all);
             for node in others() {
                 if all_fit || self.board.is_spread_with(&self.owners[range], node) {
@@ -52,7 +54,8 @@ impl CopyAssignment<'_> {
         }
     }
 
-    /// Where there are too many owners, the one that is most above its share goes.
+    /// Removes surplus replicas. It preserves the zone rule if possible, and prefers the node that is furthest above
+    /// its fair share.
     fn shrink(&mut self) {
         for range in 0..self.owners.len() {
             while self.owners[range].len() > self.board.copies {
@@ -68,7 +71,8 @@ impl CopyAssignment<'_> {
         }
     }
 
-    /// Nodes above their cap let go of copies; a node's primaries alone never exceed it.
+    /// Removes non-primary replicas from nodes that exceed their cap. That suffices, because a node's primaries alone
+    /// never exceed it.
     fn trim(&mut self) {
         for range in (0..self.owners.len()).rev() {
             for at in (1..self.owners[range].len()).rev() {
@@ -90,7 +94,7 @@ impl CopyAssignment<'_> {
         }
     }
 
-    /// One more owner for a range: with the zones apart if the caps allow it at all, else without.
+    /// Adds one replica to `range`. It satisfies the zone rule if the caps allow that, and otherwise ignores zones.
     fn add_one(&mut self, range: usize) {
         if let Some(node) = self.apart(range) {
             return self.add(range, node);
@@ -112,7 +116,8 @@ impl CopyAssignment<'_> {
         }
     }
 
-    /// The first node on the circle with room that keeps the zones apart; on top of an earlier placement an owed one.
+    /// Returns the first node in the ring walk that is below its cap and satisfies the zone rule. If there is a
+    /// previous placement, nodes below their fair share are preferred.
     fn apart(&self, range: usize) -> Option<usize> {
         let bounds: &[Bound] = if self.board.previous.is_some() { &[Bound::Floor, Bound::Cap] } else { &[Bound::Cap] };
         let first_below = |bound: &Bound| {
@@ -124,7 +129,7 @@ impl CopyAssignment<'_> {
         bounds.iter().find_map(first_below)
     }
 
-    /// Nodes below their share take copies from nodes above theirs, where the zones allow it.
+    /// Moves replicas from nodes above their fair share to nodes below theirs, where the zone rule allows it.
     fn settle(&mut self) {
         for reach in [Reach::Before, Reach::Anywhere] {
             for range in 0..self.owners.len() {

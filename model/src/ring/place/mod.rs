@@ -1,11 +1,14 @@
-//! From nodes and quotas to owners.
+//! Assigns the replicas of every range to nodes, within the nodes' quotas.
 //!
-//! 1. *Keep*: what the previous placement says, as far as the nodes are still there.
-//! 2. *Fill*: what has no owner goes clockwise to the first node below its cap.
-//! 3. *Settle*: nodes below their fair share take from nodes above theirs, nodes above their cap give away.
+//! 1. *Keep* the previous placement's replicas on nodes that are still candidates.
+//! 2. *Fill* each missing replica with the first node clockwise that is below its cap.
+//! 3. *Settle* the balance: nodes below their fair share take replicas from nodes above theirs, and nodes above their
+//!    cap give replicas away.
 //!
-//! First for the primaries, then for the other copies. So a join moves what the new node is due and hardly more, a leave
-//! moves what the leaver had, and placing again with the same nodes moves nothing.
+//! These steps run first for the primaries and then for the other replicas. So a join moves little more than the new
+//! node's share, a leave moves only the leaving node's replicas, and placing again with the same nodes moves nothing.
+//!
+//! Reading order: `board` → `primaries` → `copies` → `augment`.
 
 mod augment;
 mod board;
@@ -18,32 +21,33 @@ use self::board::Board;
 use super::{quota::quotas, table::Table};
 use crate::ids::NodeId;
 
-/// A node that may own ranges.
+/// A node on which ranges may be placed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// The node.
+    /// The node's id.
     pub id: NodeId,
-    /// Share of the ranges relative to the others; 0: it gets none.
+    /// The node's share of the ranges relative to other nodes. A node with weight 0 gets none.
     pub weight: u32,
-    /// Failure domain; nodes with the same text (also with none) share it.
+    /// The node's failure domain. Nodes with the same string, including the empty one, are in the same zone.
     pub zone: String,
 }
 
-/// Owners of every range.
+/// The nodes that should hold each range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placement {
-    /// Per range its owners, the primary first; as many as there are copies, or as there are candidates with a weight.
+    /// The replicas of each range, with the primary first. There are fewer than requested if too few candidates have a
+    /// positive weight.
     pub owners: Vec<Vec<NodeId>>,
-    /// True when some range has fewer zones than it could have, because the caps left no other choice: a zone whose share
-    /// of the weight is below 1/copies cannot hold a copy of every range.
+    /// Whether the caps forced some range into fewer zones than it could otherwise span. A zone with less than `1 /
+    /// copies` of the total weight cannot hold a replica of every range.
     pub zone_rule_relaxed: bool,
 }
 
-/// Places `2^range_bits` ranges (1 to 16) with `copies` owners each.
+/// Places `2^range_bits` ranges with `copies` replicas each. `range_bits` must be 1 to 16.
 ///
-/// Deterministic: equal arguments give equal owners on every machine; the order of `nodes` is of no importance, and a
-/// repeated id counts once. No node ever exceeds its [`Quota`](super::Quota). `previous` is the placement to stay close
-/// to; one of another length is ignored.
+/// The result is the same on every machine and for any order of `nodes`, and a repeated id counts once. No node exceeds
+/// its [`Quota`](super::Quota). The result stays close to `previous`, which is ignored if it has a different number of
+/// ranges.
 pub fn place(
     nodes: &[Candidate],
     range_bits: u8,
@@ -77,7 +81,8 @@ pub fn place(
     Placement { owners, zone_rule_relaxed }
 }
 
-/// `owners` by their places in `ids`, without those that are no candidates any more and without repetitions.
+/// Converts the node ids in `owners` to indexes into `ids`, dropping duplicates and nodes that are no longer
+/// candidates.
 fn indexed(owners: &[Vec<NodeId>], ids: &[NodeId]) -> Vec<Vec<usize>> {
     let of_range = |owners: &Vec<NodeId>| {
         let mut places = Vec::with_capacity(owners.len());

@@ -1,9 +1,9 @@
-//! One primary for every range.
+//! Assigns the primary of every range.
 
 use super::board::{Board, Bound, Reach};
 use crate::ring::quota::Quota;
 
-/// Per range its primary. No node is above `primaries_cap`, and none below `primaries_floor`.
+/// Returns the primary of each range. Every node ends up between its `primaries_floor` and its `primaries_cap`.
 pub(super) fn assign(board: &Board) -> Vec<usize> {
     let kept = (0..board.ranges()).map(|range| board.previous(range).first().copied());
     let mut seats = Seats { board, of: kept.collect(), load: vec![0; board.nodes()] };
@@ -22,9 +22,11 @@ struct Seats<'a> {
 }
 
 impl Seats<'_> {
-    /// Ranges without a primary take the first node on the circle that has room. The caps add up to at least all ranges,
-    /// so there is always one. On top of an earlier placement, nodes that are owed something come first: what they get
-    /// now need not be moved to them in the end.
+    /// Gives each range without a primary the first node in its ring walk that is below its cap. One always exists,
+    /// because the caps add up to at least the number of ranges.
+    ///
+    /// If there is a previous placement, nodes below their fair share are preferred, which saves moving primaries to
+    /// them later.
     fn fill(&mut self) {
         let bounds: &[Bound] = if self.board.previous.is_some() { &[Bound::Floor, Bound::Cap] } else { &[Bound::Cap] };
         for range in 0..self.of.len() {
@@ -37,10 +39,11 @@ impl Seats<'_> {
         }
     }
 
-    /// The owed take from those above their cap first, then from those above their share; then the rest above a cap moves.
+    /// Balances the primaries. Nodes below their floor take ranges first from nodes above their cap, and then from
+    /// nodes above their floor. Finally, any remaining excess over a cap is moved.
     ///
-    /// It ends settled: were a node still owed after the widest sweep, another would be above its share (the shares add
-    /// up to at most all ranges), would have been so at each of its ranges, and would have given one away.
+    /// No node is below its floor afterwards. The floors add up to at most the number of ranges, so another node would
+    /// have to be above its floor, and the widest sweep would have moved one of that node's ranges.
     fn settle(&mut self) {
         for donors in [Bound::Cap, Bound::Floor] {
             for reach in [Reach::Holders, Reach::Before, Reach::Anywhere] {
@@ -52,7 +55,8 @@ impl Seats<'_> {
         }
     }
 
-    /// Every range of a node above `donors` goes to a node below `takers` within `reach`, if there is one.
+    /// Moves primaries from nodes above the `donors` threshold to nodes within `reach` that are below the `takers`
+    /// threshold.
     fn sweep(&mut self, donors: Bound, takers: Bound, reach: Reach) {
         if !(0..self.load.len()).any(|node| self.is_below(node, takers)) {
             return;

@@ -19,7 +19,7 @@ fn check(tree: &Tree, model: &Model) {
     }
 }
 
-/// Nodes that are updated in place must have the counts and keys that new ones would have.
+/// Asserts that nodes which were updated in place have the same counts and keys as freshly built ones.
 fn check_summaries(node: &Node) {
     let new = Node::new(node.entries.clone(), node.children.clone());
     assert_eq!((node.members, node.bytes), (new.members, new.bytes));

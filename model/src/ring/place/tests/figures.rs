@@ -1,11 +1,12 @@
-//! Balance and movement in numbers. `cargo test figures -- --nocapture` prints the tables.
+//! Measures the balance of placements and the number of replicas that move. `cargo test figures -- --nocapture` prints
+//! the tables.
 
 use super::*;
 
 const BITS: u8 = 10;
 const RANGES: f64 = 1024.0;
 
-/// Load of the busiest node over the fair load.
+/// Returns the busiest node's load divided by the fair load, for primaries and for all replicas.
 fn busiest(nodes: &[Candidate], placement: &Placement, copies: usize) -> (f64, f64) {
     let fair = RANGES / nodes.len() as f64;
     let most = |load: &dyn Fn(NodeId) -> u64| nodes.iter().map(|node| load(node.id)).max().unwrap() as f64;
@@ -31,7 +32,7 @@ fn figures_of_balance_and_movement_stay_close_to_the_ideal() {
             let fewer: Vec<_> = nodes.iter().filter(|node| node.id != NodeId(2)).cloned().collect();
             let left = place(&fewer, BITS, copies, SEED, Some(&placement.owners));
             assert_sound(&fewer, BITS, copies, &left);
-            // With as many copies as nodes nothing can replace what the leaver held.
+            // If every node holds every range, no remaining node can take over the leaving node's replicas.
             let leave_ideal = if fewer.len() < copies { 0 } else { members(&placement, NodeId(2)) };
             let leave = moved(&placement, &left);
 

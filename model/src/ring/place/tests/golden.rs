@@ -1,10 +1,10 @@
-//! Placements that must never change: running clusters would move their ranges on an upgrade.
+//! Golden placements. They must never change, or running clusters would move their ranges after an upgrade.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::*;
 
-/// One number for a whole placement.
+/// Returns a hash of the whole placement.
 fn fold(placement: &Placement) -> u64 {
     placement.owners.iter().flatten().fold(0, |fold, id| xxh3_64_with_seed(&id.0.to_le_bytes(), fold))
 }

@@ -1,4 +1,4 @@
-//! Tests of the placement: rules, golden numbers, figures of balance and movement, properties.
+//! Tests of placement: its rules, golden results, measurements of balance and movement, and properties.
 
 mod figures;
 mod golden;
@@ -17,7 +17,7 @@ fn node(id: u64, weight: u32, zone: &str) -> Candidate {
     Candidate { id: NodeId(id), weight, zone: zone.to_owned() }
 }
 
-/// Plain nodes with the ids 1 to `count`.
+/// Returns nodes with the ids 1 to `count`, the default weight and no zone.
 fn plain(count: u64) -> Vec<Candidate> {
     (1..=count).map(|id| node(id, 100, "")).collect()
 }
@@ -30,13 +30,13 @@ fn members(placement: &Placement, id: NodeId) -> u64 {
     placement.owners.iter().filter(|owners| owners.contains(&id)).count() as u64
 }
 
-/// Copies that have to be filled to get from one placement to the other.
+/// Returns the number of replicas that must be filled to get from one placement to the other.
 fn moved(from: &Placement, to: &Placement) -> u64 {
     let new = |(old, new): (&Vec<NodeId>, &Vec<NodeId>)| new.iter().filter(|id| !old.contains(id)).count() as u64;
     from.owners.iter().zip(&to.owners).map(new).sum()
 }
 
-/// The candidates that count, each with its quota.
+/// Returns the candidates with a positive weight, each with its quota.
 fn with_quotas(nodes: &[Candidate], bits: u8, copies: usize) -> Vec<(Candidate, Quota)> {
     let mut nodes: Vec<_> = nodes.iter().filter(|node| node.weight > 0).cloned().collect();
     nodes.sort_by_key(|node| node.id);
@@ -45,7 +45,7 @@ fn with_quotas(nodes: &[Candidate], bits: u8, copies: usize) -> Vec<(Candidate, 
     nodes.into_iter().zip(quotas).collect()
 }
 
-/// Checks everything that holds for every placement.
+/// Asserts the invariants that every placement must satisfy.
 fn assert_sound(nodes: &[Candidate], bits: u8, copies: usize, placement: &Placement) {
     let quotas = with_quotas(nodes, bits, copies);
     let owners = copies.clamp(1, quotas.len().max(1)).min(quotas.len());

@@ -15,7 +15,8 @@ fn nodes() -> impl Strategy<Value = Vec<Candidate>> {
         })
 }
 
-/// By max-flow over zones: the zone rule can hold iff what every zone may hold at once suffices.
+/// Returns whether the caps allow each range's replicas to be in different zones. By max-flow, they do exactly if the
+/// zones' caps, each limited to the number of ranges, add up to all replicas.
 fn zones_can_hold(nodes: &[Candidate], bits: u8, copies: usize) -> bool {
     let ranges = 1_u64 << bits;
     let quotas = with_quotas(nodes, bits, copies);
@@ -64,7 +65,7 @@ proptest! {
 
     #[test]
     fn zones_are_kept_apart_whenever_two_copies_can_be(nodes in nodes(), bits in 4..8_u8, seed: u64) {
-        // Three zones at least, so that the primaries, which are placed first, cannot force the issue.
+        // Require three zones. With two, the primaries, which are placed first, could make the zone rule impossible.
         let zones: std::collections::BTreeSet<_> =
             nodes.iter().filter(|node| node.weight > 0).map(|node| node.zone.as_str()).collect();
         if zones.len() >= 3 && zones_can_hold(&nodes, bits, 2) {
