@@ -1,4 +1,4 @@
-//! `apikeys` and `audit`.
+//! The `apikeys` and `audit` commands.
 
 use reqwest::Method;
 use serde::Deserialize;
@@ -12,10 +12,10 @@ use crate::{
     terminal::print_note,
 };
 
-/// What fits on a line of the list; `-o json` has all of it.
+/// The columns of the API key table. `-o json` shows all fields.
 const COLUMNS: &[&str] = &["id", "name", "scopes", "namespaces", "key_patterns", "expires_at", "last_used"];
 
-/// An entry of the audit log, as far as a line shows it.
+/// The fields of an audit log entry that the table shows.
 #[derive(Deserialize)]
 struct Entry {
     at: String,
@@ -70,7 +70,7 @@ pub(super) async fn audit(arguments: &AuditArgs, client: &Client) -> Result<(), 
     })
 }
 
-/// `max_items 10000 > 7, default_ttl 3600 > 60`.
+/// Formats changes as, for example, `max_items 10000 > 7, default_ttl 3600 > 60`.
 fn changes(changes: &[Change]) -> String {
     let change = |change: &Change| {
         let shown = |text: &Option<String>| match text.as_deref() {
@@ -83,7 +83,7 @@ fn changes(changes: &[Change]) -> String {
     changes.iter().map(change).collect::<Vec<_>>().join(", ")
 }
 
-/// The key on standard output; that its text comes once only, on standard error.
+/// Prints a new API key to standard output, and the warning that its secret is shown only once to standard error.
 fn show_key(answer: &Answer, client: &Client) -> Result<(), Failure> {
     client.show(answer, || {
         print_note(&answer.message());

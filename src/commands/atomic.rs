@@ -1,4 +1,4 @@
-//! `incr`, `getset` and `touch`.
+//! The `incr`, `getset` and `touch` commands.
 
 use reqwest::Method;
 use serde_json::json;
@@ -22,7 +22,7 @@ pub(super) async fn incr(arguments: &IncrArgs, client: &Client) -> Result<(), Fa
     client.show(&answer, || Ok(answer.field("value")?.get().to_owned()))
 }
 
-/// Prints the value that was replaced; nothing if there was none.
+/// Stores a value and prints the one that it replaced, if any.
 pub(super) async fn getset(arguments: &SetArgs, client: &Client) -> Result<(), Failure> {
     let answer = call(client, "/api/cache/getset", &arguments.key, set::body(arguments)?).await?;
     if client.output == Output::Json {
@@ -32,7 +32,7 @@ pub(super) async fn getset(arguments: &SetArgs, client: &Client) -> Result<(), F
     before.and_then(|item| item.get("value").map(bare)).map_or(Ok(()), |value| print_line(&value))
 }
 
-/// Says that it was done. No item is [`Failure::NotFound`].
+/// Sets an item's TTL. Returns [`Failure::NotFound`] if the key does not exist.
 pub(super) async fn touch(arguments: &TouchArgs, client: &Client) -> Result<(), Failure> {
     let TouchArgs { key, ttl, target } = arguments;
     let body = given(json!({"ttl": ttl, "backend": target.backend}));

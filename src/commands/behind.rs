@@ -1,4 +1,4 @@
-//! `write-behind`.
+//! The `write-behind` command, which shows pending writes and handles dead letters.
 
 use reqwest::Method;
 
@@ -37,7 +37,7 @@ async fn show(path: &Path, (rows, columns): (&str, &[&str]), client: &Client) ->
     })
 }
 
-/// Does it to the refused items, or to the one of `key`. If that is none of them, it is [`Failure::NotFound`].
+/// Replays or drops all dead letters, or only that of `key`. Returns [`Failure::NotFound`] if `key` has none.
 async fn change(
     (method, letters): (Method, Path),
     key: Option<&str>,

@@ -1,6 +1,7 @@
-//! `bench`: how much the cluster does for callers on this machine, one kind of request after the other.
+//! The `bench` command, which measures throughput and latency from this machine, for one kind of request at a time.
 //!
-//! The work of this program is in the figures, too: where it takes all of its machine, several of them get more out of a cluster.
+//! The results include the client's own overhead. If it saturates its machine, several instances are needed to saturate
+//! the cluster.
 
 use std::{
     sync::Arc,
@@ -24,12 +25,12 @@ use crate::{
     output::{print_line, table},
 };
 
-/// What is measured, by the last part of the path.
+/// The requests to measure, named by the last segment of their path.
 const MEASURED: [&str; 4] = ["set", "get", "set-batch", "get-batch"];
-/// For how long items outlive the run if they cannot be removed, in seconds.
+/// The seconds by which the items' TTL outlasts the run, so that they expire if the cleanup fails.
 const TTL_BEYOND: u64 = 60;
 
-/// What all callers share.
+/// The state that all concurrent callers share.
 struct Work {
     client: Client,
     arguments: BenchArgs,
@@ -37,15 +38,15 @@ struct Work {
     value: String,
 }
 
-/// How one kind of request went.
+/// The results for one kind of request.
 struct Figures {
     request: &'static str,
     items_per_second: f64,
-    /// Microseconds of each request.
+    /// The latency of each request, in microseconds.
     times: Histogram<u64>,
 }
 
-/// Stores items, asks for them as often as it goes, and removes them again, also when it is interrupted.
+/// Stores the test items, measures each kind of request, and removes the items again, even after Ctrl-C.
 pub(super) async fn bench(arguments: &BenchArgs, client: &Client) -> Result<(), Failure> {
     let run: u64 = rand::random();
     let work = Arc::new(Work {
@@ -121,7 +122,7 @@ impl Work {
         self.keys.len().min(self.arguments.batch as usize)
     }
 
-    /// Makes one request. An item that is refused is a failure; one that is gone is none, because a full cache throws some out.
+    /// Sends one request. A rejected item is an error. A miss is not, because a full cache evicts items.
     async fn call(&self, request: &str, keys: &[String]) -> Result<(), Failure> {
         let path = Path::new(&format!("/api/cache/{request}"));
         let backend = self.arguments.target.backend.as_deref();
@@ -150,7 +151,7 @@ impl Work {
 }
 
 impl Figures {
-    /// Microseconds that half of the requests took at most, 99 % of them, and all.
+    /// Returns the p50, p99 and maximum latency, in microseconds.
     fn times_us(&self) -> [u64; 3] {
         [self.times.value_at_quantile(0.5), self.times.value_at_quantile(0.99), self.times.max()]
     }
@@ -167,7 +168,7 @@ impl Figures {
     }
 }
 
-/// To three digits, without an upper bound.
+/// Creates an auto-resizing histogram with three significant digits.
 fn histogram() -> Histogram<u64> {
     Histogram::new(3).expect("it may have up to five digits")
 }

@@ -1,4 +1,4 @@
-//! `certs`: an authority and the certificates of nodes and routers, in a folder. Needs no router.
+//! The `certs` command, which creates a CA and the certificates of nodes and routers in a folder. It needs no router.
 
 mod authority;
 mod files;
@@ -19,10 +19,10 @@ use crate::{
     output::print_line,
 };
 
-/// Folder of the first router certificate, which all routers may share.
+/// The folder of the first router certificate, which all routers may share.
 const ROUTER: &str = "router";
 
-/// Makes what was asked for. Nothing that exists is overwritten, but by `renew`.
+/// Runs a `certs` subcommand. Only `renew` overwrites existing files.
 pub(crate) fn certs(command: CertsCommand) -> Result<(), Failure> {
     match command {
         CertsCommand::Init { nodes, cluster, options } => init(&nodes, &cluster, &options)?,
@@ -77,7 +77,7 @@ fn issue(
     print_line(&format!("{}: all that a {role} of {} needs", folder.display(), authority.cluster())).map_err(shown)
 }
 
-/// New keys as well: what leaked is worth nothing once it expired.
+/// Reissues all certificates with new private keys, so that a leaked key is useless once its certificate expires.
 fn renew(options: &CertsOptions) -> anyhow::Result<()> {
     let authority = open(&options.dir)?;
     for pair in pairs(&options.dir)? {
@@ -94,7 +94,7 @@ fn shown(_: Failure) -> anyhow::Error {
     anyhow::anyhow!("the output cannot be written")
 }
 
-/// `*.nodes.example` is kept in `nodes.example`.
+/// Returns the folder name for a host's certificate. For example, `*.nodes.example` is stored in `nodes.example`.
 fn folder_name(host: &str) -> String {
     host.trim_start_matches("*.").replace(':', "-")
 }

@@ -1,4 +1,7 @@
-//! `cluster`: state, changes, configuration and namespaces.
+//! The `cluster` command: status, membership changes, configuration and namespaces.
+//!
+//! This file dispatches the subcommands and implements those for settings, configuration and quotas. Reading order:
+//! this file → `status` → `plan` → `nodes` → `wait` → `recovery`.
 
 mod nodes;
 mod plan;
@@ -28,7 +31,7 @@ use crate::{
     units::{parse_seconds, parse_size},
 };
 
-/// Fields that a PATCH takes.
+/// The configuration fields that `cluster config set` accepts.
 const FIELDS: &[&str] = &[
     "strategy",
     "max_memory",
@@ -40,7 +43,7 @@ const FIELDS: &[&str] = &[
     "lfu_aging",
     DEFAULT,
 ];
-/// The one that is the cluster's.
+/// The only field that applies to the whole cluster instead of one namespace and backend.
 const DEFAULT: &str = "default_backend";
 
 pub(super) async fn run(command: ClusterCommand, client: &Client) -> Result<(), Failure> {
@@ -78,7 +81,7 @@ pub(super) async fn run(command: ClusterCommand, client: &Client) -> Result<(), 
     }
 }
 
-/// Shows the settings of the copies, or changes those that are given.
+/// Shows the replication settings, or changes those that are given.
 async fn settings(arguments: &SettingsArgs, client: &Client) -> Result<(), Failure> {
     let answer = match given(json!(arguments)) {
         none if none == "{}" => client.call(Method::GET, &status::path()).await?,
@@ -110,7 +113,8 @@ async fn change(fields: &[(String, String)], backend: Option<&str>, client: &Cli
     client.show(&answer, || {
         let mut shown = answer.object("config")?;
         if fields.iter().any(|(name, _)| name == DEFAULT) {
-            // It belongs to no backend. Alone, it changed nothing of the one that the answer is about.
+            // The default backend is not part of any backend's configuration. If only that was changed, show nothing
+            // else.
             if fields.len() == 1 {
                 shown.0.clear();
             }
@@ -120,7 +124,7 @@ async fn change(fields: &[(String, String)], backend: Option<&str>, client: &Cli
     })
 }
 
-/// `name=value` pairs as a JSON object; the router checks the values.
+/// Converts `name=value` pairs into a JSON object. The router validates the values.
 fn patch(fields: &[(String, String)]) -> Result<String, Failure> {
     let unknown: Vec<_> = fields.iter().map(|(name, _)| name.as_str()).filter(|name| !FIELDS.contains(name)).collect();
     if !unknown.is_empty() {
@@ -140,7 +144,8 @@ fn patch(fields: &[(String, String)]) -> Result<String, Failure> {
     serde_json::to_string(&body).map_err(|error| Failure::Failed(error.into()))
 }
 
-/// The JSON of one field. The API takes only plain numbers and lower-case names, so units and letter case are resolved here.
+/// Converts one field's value to JSON. The API accepts only plain numbers and lower-case names, so units and letter
+/// case are resolved here.
 fn field_value(name: &str, text: &str) -> Result<Box<RawValue>, Failure> {
     let lower_case = text.to_ascii_lowercase();
     if let Ok(raw) = serde_json::from_str::<&RawValue>(&lower_case) {

@@ -1,6 +1,7 @@
-//! `doctor`: asks everything that runs how it is, compares the answers, and says what to change.
+//! The `doctor` command, which checks the health of the routers and nodes, compares them, and suggests fixes.
 //!
-//! What a process knows of itself and its machine is in its `/health`. Here is what shows only from outside.
+//! Each process reports its own problems in `/health`. This module adds the checks that work only from outside:
+//! reachability, clock skew and mixed versions.
 
 mod settings_file;
 
@@ -24,29 +25,29 @@ use crate::{
     settings::ENV_FILE,
 };
 
-/// Longest wait for one process.
+/// The timeout for one process's health response.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-/// Seconds that clocks may be apart.
+/// The maximum tolerated clock skew, in seconds.
 const APART_MAX: f64 = 2.0;
 
-/// Something that was looked at.
+/// The result of checking one router or node, the cluster as a whole, or a settings file.
 #[derive(Debug, Default, Serialize)]
 struct Place {
     name: String,
-    /// Of its program; `None`: it did not answer, or is no program.
+    /// The process's release, or `None` if it did not respond or the checked item is not a process.
     version: Option<String>,
-    /// What has to change there.
+    /// The problems found, each with its suggested fix.
     changes: Vec<String>,
-    /// Whether it responded, and does not lack the state of a cluster.
+    /// Whether the process responded and has the state of a cluster.
     #[serde(skip)]
     knows_cluster: bool,
 }
 
-/// What routers and nodes say of themselves.
+/// The `/health` response of a router or node.
 #[derive(Deserialize)]
 struct Health {
     version: String,
-    /// Of nodes only.
+    /// The node id. Routers have none.
     node: Option<u64>,
     #[serde(default)]
     checks: Vec<Check>,
@@ -61,14 +62,15 @@ struct Check {
     detail: String,
 }
 
-/// Prints what it finds. Anything that has to change is [`Failure::No`].
+/// Runs all checks and prints the results. Returns [`Failure::No`] if any problem was found.
 pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Global) -> Result<(), Failure> {
     let urls: Vec<_> = [&global.url].into_iter().chain(&arguments.places).collect();
     let http = http_client(global, global.ca_file.is_some() || urls.iter().any(|url| url.starts_with("https:")))?;
     let look = async |url: &&String| Place::new(shown(url), ask(&http, url).await);
     let mut places = join_all(urls.iter().map(look)).await;
     let mut ranges = None;
-    // If the first router does not respond or knows no cluster, it says so already, and there is nobody to ask for the nodes.
+    // The list of nodes comes from the first router. If it is down or has no cluster, its own result already reports
+    // that.
     if places[0].knows_cluster {
         let cluster: Result<Status, _> =
             client.call(Method::GET, &status::path()).await.and_then(|answer| shapes::read(&answer));
@@ -79,7 +81,7 @@ pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Glo
         }
         places.push(whole(cluster, &places));
     }
-    // Not the environment: there, a key is also what commands show.
+    // Check only the settings file, not the environment, where `CACHE_API_KEY` may be this client's own credential.
     let file = global.env_file.as_deref().or_else(|| Some(Path::new(ENV_FILE)).filter(|file| file.is_file()));
     if let Some(file) = file {
         let mut changes = settings_file::check(file, ranges, global).await;
@@ -99,7 +101,7 @@ pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Glo
     }
 }
 
-/// Asks a node at its health port, which speaks TLS if it was told to.
+/// Checks a node at its health port, trying plain HTTP first and then TLS.
 async fn look_at_node(http: &reqwest::Client, node: &Node) -> Place {
     let address = &node.addresses.health;
     let asked = match ask(http, &format!("http://{address}")).await {
@@ -117,7 +119,7 @@ async fn look_at_node(http: &reqwest::Client, node: &Node) -> Place {
     place
 }
 
-/// Explains why the health `address` of a node that is up did not lead to it.
+/// Explains why a live node could not be reached at its health `address`.
 fn why_unreachable(address: &str, is_other_node: bool) -> &'static str {
     let is_loopback = address.parse::<SocketAddr>().is_ok_and(|address| address.ip().is_loopback());
     if is_loopback || address.starts_with("localhost:") {
@@ -130,13 +132,14 @@ fn why_unreachable(address: &str, is_other_node: bool) -> &'static str {
     }
 }
 
-/// The cluster as its router shows it, and what all `places` together tell.
+/// Checks the cluster as a whole: the status that its router reports, and whether all checked processes have the same
+/// version.
 fn whole(cluster: Result<Status, Failure>, places: &[Place]) -> Place {
     let mut changes = match cluster {
         Ok(status) => {
             let is_full = status.ranges.full == status.ranges.total;
             let ranges = (!is_full).then(|| format!("ranges  {}", status::ranges(&status.ranges)));
-            // Their lines are laid out as columns.
+            // Collapse the padding with which `cluster status` aligns these lines.
             let troubles = ranges.into_iter().chain(status::troubles(&status));
             troubles.map(|trouble| trouble.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
         }
@@ -150,7 +153,8 @@ fn whole(cluster: Result<Status, Failure>, places: &[Place]) -> Place {
     Place { name: "the cluster".to_owned(), changes, ..Place::default() }
 }
 
-/// What a process says of itself, and how many seconds its clock is ahead of this one; else why it does not.
+/// Fetches a process's `/health`. Returns it with the seconds by which that process's clock is ahead of the local one,
+/// or an error message.
 async fn ask(http: &reqwest::Client, url: &str) -> Result<(Health, f64), String> {
     let begin = OffsetDateTime::now_utc();
     let answer = http.get(format!("{url}/health")).timeout(WAIT_MAX).send().await;
@@ -163,7 +167,8 @@ async fn ask(http: &reqwest::Client, url: &str) -> Result<(Health, f64), String>
     Ok((health, ahead))
 }
 
-/// As much as is certain: an answer tells whole seconds, and was some time on its way.
+/// Returns the smallest clock skew that is consistent with the `Date` header, which has whole seconds and was delayed
+/// in transit.
 fn ahead(answer: &Response, begin: OffsetDateTime) -> Option<f64> {
     let there = OffsetDateTime::parse(answer.headers().get(DATE)?.to_str().ok()?, &Rfc2822).ok()?;
     let behind = (begin - there).as_seconds_f64() - 1.0;

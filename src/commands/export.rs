@@ -1,4 +1,4 @@
-//! `export`: streams to a file or to standard output, and tells a whole export from a broken one.
+//! The `export` command, which streams items to a file or to standard output, and checks that the export is complete.
 
 use std::{
     fs::File,
@@ -26,7 +26,7 @@ use crate::{
     terminal::{Escaping, print_note},
 };
 
-/// The last line of an export is kept to be judged; it holds the coverage and is short.
+/// The number of bytes kept from the end of an export. They are enough for its closing line, which holds the coverage.
 const TAIL_BYTES_MAX: usize = 64 * 1024;
 
 pub(super) async fn export(arguments: &ExportArgs, client: &Client, namespace: Option<&str>) -> Result<(), Failure> {
@@ -52,7 +52,8 @@ pub(super) async fn export(arguments: &ExportArgs, client: &Client, namespace: O
     }
 }
 
-/// Whether an export holds any items, according to the count at its end. Returns `None` if the file is cut off or cannot be read.
+/// Returns whether an export holds any items, according to the count at its end, or `None` if the file is truncated or
+/// cannot be read.
 fn has_items(path: &FilePath) -> Option<bool> {
     let (mut file, mut end) = (File::open(path).ok()?, Vec::new());
     file.seek(SeekFrom::Start(file.metadata().ok()?.len().saturating_sub(TAIL_BYTES_MAX as u64))).ok()?;
@@ -63,7 +64,7 @@ fn has_items(path: &FilePath) -> Option<bool> {
     fields.get("coverage").and(fields.number("total_items")).map(|items| items > 0)
 }
 
-/// Writes an export. A file gets its name only when the export is complete.
+/// Writes an export. A file is renamed to its final name only when the export is complete.
 async fn write(file: &FilePath, arguments: &ExportArgs, client: &Client) -> Result<(), Failure> {
     let path = Path::new("/api/cache/export")
         .query("format", Some(word(&arguments.format)))
@@ -108,7 +109,8 @@ impl Target {
         }
     }
 
-    /// Flushes the output. A complete export gets its name. One that the router could not complete keeps the suffix `.partial`.
+    /// Flushes the output. A complete export is renamed to its final name, and an incomplete one keeps the suffix
+    /// `.partial`.
     fn finish(self, is_complete: bool) -> Result<(), Failure> {
         match self {
             Self::Stdout(mut out) => return out.flush().map_err(Failure::of_output),
@@ -129,7 +131,7 @@ fn unwritable(path: &FilePath) -> String {
     format!("{} cannot be written", path.display())
 }
 
-/// The end of what was received.
+/// The last bytes received, and the number of lines so far.
 #[derive(Debug, Default)]
 struct Tail {
     bytes: Vec<u8>,
@@ -144,7 +146,7 @@ impl Tail {
         self.bytes.drain(..excess);
     }
 
-    /// Whether the export came to its end and covers the whole cluster.
+    /// Checks that the export is not truncated and covers the whole cluster.
     fn verdict(&self, format: ExportFormat) -> Result<(), Failure> {
         let text = String::from_utf8_lossy(&self.bytes);
         let text = text.trim_end();
@@ -152,7 +154,8 @@ impl Tail {
             ExportFormat::Ndjson => {
                 let last = text.rsplit('\n').next().unwrap_or_default();
                 let fields: Fields<'_> = serde_json::from_str(last).map_err(|_| broken())?;
-                // An item has a key; what closes the export has the coverage.
+                // Only the closing line has a `coverage` field. Without it, the last line is an item and the export is
+                // truncated.
                 fields.get("coverage").ok_or_else(broken)?;
                 gap(&fields)
             }
@@ -167,7 +170,8 @@ impl Tail {
     }
 }
 
-/// Coverage and completeness stand behind the items, at the end of the document.
+/// Returns the coverage gap of a JSON export, if any. `coverage` and `complete` follow the items, at the end of the
+/// document.
 fn gap_at_end(text: &str) -> Result<Option<String>, Failure> {
     if !text.ends_with('}') {
         return Err(broken());

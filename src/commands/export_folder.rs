@@ -1,4 +1,5 @@
-//! Exports or backups in a folder: named by a prefix and the time, so that they sort by age, and the oldest can go.
+//! A folder of exports or backups. Files are named by a prefix and a timestamp, so that they sort by age and the oldest
+//! can be deleted.
 
 use std::{
     fs, io,
@@ -15,15 +16,15 @@ use crate::{
     terminal::print_note,
 };
 
-/// Length of a time such as `20270131T235959Z`, which stands behind the namespace.
+/// The length of the timestamp in a file name, such as `20270131T235959Z`.
 const STAMP_BYTES: usize = 16;
-/// A new file is named after any file whose time is at most this many seconds ahead of the clock.
+/// How many seconds ahead of the clock to look for existing files, so that a new file's name sorts after theirs.
 const SECONDS_AHEAD_MAX: u64 = 60;
 
 #[derive(Debug)]
 pub(super) struct ExportFolder {
     folder: PathBuf,
-    /// The namespace of exports, or `ringhold` for backups.
+    /// The start of each file name: the namespace for exports, or `ringhold` for backups.
     prefix: String,
     suffix: String,
 }
@@ -38,7 +39,8 @@ impl ExportFolder {
         Self { folder: folder.to_owned(), prefix: "ringhold".to_owned(), suffix: ".backup".to_owned() }
     }
 
-    /// A new file's name. If others were written in this second, it takes a later second than theirs, so that it sorts as the newest.
+    /// Returns the name for a new file. If others were written in the same second, it uses a later second, so that it
+    /// sorts as the newest.
     pub(super) fn unused_file(&self, now: OffsetDateTime) -> PathBuf {
         let file = |seconds| self.new_file(now + Duration::from_secs(seconds));
         let mut seconds = (0..SECONDS_AHEAD_MAX).rfind(|seconds| file(*seconds).exists()).unwrap_or(0);
@@ -64,10 +66,11 @@ impl ExportFolder {
         self.folder.join(format!("{}-{stamp}{}", self.prefix, self.suffix))
     }
 
-    /// Removes all but the newest `count` files, and what was left of exports that broke off.
+    /// Deletes all but the newest `count` files, and the partial files of failed exports.
     ///
-    /// The file that was just `written` always stays. So does the newest file that holds items, because a cache that has lost its items
-    /// produces empty files. `has_items` returns `None` for a file that it cannot read, which then stays until a newer one holds items.
+    /// The file that was just `written` always stays. So does the newest file that holds items, because a cache that
+    /// has lost its items produces empty files. `has_items` returns `None` for a file that it cannot read, which then
+    /// stays until a newer one holds items.
     pub(super) fn keep(
         &self,
         count: Option<u32>,
@@ -95,7 +98,8 @@ impl ExportFolder {
         Ok(remove().with_context(|| format!("old files in {} cannot be removed", self.folder.display()))?)
     }
 
-    /// Exports by age, the oldest first. Other files are nobody's business here.
+    /// Returns the files with this folder's prefix, a timestamp and `suffix`, oldest first. All other files are
+    /// ignored.
     fn files(&self, suffix: &str) -> io::Result<Vec<PathBuf>> {
         let mut files = Vec::new();
         for entry in fs::read_dir(&self.folder)? {
@@ -111,7 +115,7 @@ impl ExportFolder {
     }
 }
 
-/// The newest export of a namespace in a folder, of either format.
+/// Returns the newest export of a namespace in a folder, in either format.
 pub(super) fn newest(folder: &Path, namespace: Option<&str>) -> Result<PathBuf, Failure> {
     let both = [ExportFormat::Json, ExportFormat::Ndjson].map(|format| ExportFolder::new(folder, namespace, format));
     let files = both.iter().map(|exports| exports.files(&exports.suffix)).collect::<io::Result<Vec<_>>>();

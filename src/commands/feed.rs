@@ -1,4 +1,4 @@
-//! Reads files and standard input, whole or as a stream with flat memory.
+//! Reads a file or standard input, either whole or as a stream in constant memory.
 
 use std::{
     borrow::Cow,
@@ -15,9 +15,10 @@ use tokio::sync::mpsc;
 
 use crate::failure::Failure;
 
-/// Bytes of one piece; few enough that a slow receiver costs no memory, many enough that a fast one is not held up.
+/// The size of one chunk in bytes: small enough to buffer for a slow receiver, and large enough to keep up with a fast
+/// one.
 const PIECE_BYTES: usize = 64 * 1024;
-/// Pieces that may wait; a full queue holds the reader.
+/// The maximum number of queued chunks. A full queue blocks the reading thread.
 const PIECES_WAITING_MAX: usize = 4;
 
 pub(super) struct Source {
@@ -26,7 +27,7 @@ pub(super) struct Source {
 }
 
 impl Source {
-    /// A file, or standard input for `-`.
+    /// Opens a file, or standard input for `-`.
     pub(super) fn open(path: &Path) -> Result<Self, Failure> {
         if path.as_os_str() == "-" {
             return Ok(Self { reader: Box::new(io::stdin()), size: None });
@@ -36,24 +37,25 @@ impl Source {
         Ok(Self { reader: Box::new(file), size })
     }
 
-    /// A source of unknown size.
+    /// Wraps a reader of unknown size.
     pub(super) fn of_stream(reader: impl Read + Send + 'static) -> Self {
         Self { reader: Box::new(reader), size: None }
     }
 
-    /// Reads `first` and then the rest.
+    /// Returns a reader that yields `first` and then the rest of the source.
     pub(super) fn into_reader(self, first: Vec<u8>) -> impl Read + Send {
         io::Cursor::new(first).chain(self.reader)
     }
 
-    /// The first piece, shorter than a whole one only at the end.
+    /// Reads the first chunk, which is short only if the source ends there.
     pub(super) fn first_piece(&mut self) -> io::Result<Vec<u8>> {
         let mut piece = Vec::with_capacity(PIECE_BYTES);
         self.reader.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut piece)?;
         Ok(piece)
     }
 
-    /// `first` and then the rest, read by a thread of its own that ends with the source, or with the stream.
+    /// Returns a stream that yields `first` and then the rest of the source. A dedicated thread reads until the source
+    /// ends or the stream is dropped.
     pub(super) fn into_stream(
         self,
         first: Vec<u8>,
@@ -62,7 +64,7 @@ impl Source {
         let mut reader = self.reader;
         thread::Builder::new().name("read".to_owned()).spawn(move || {
             let mut piece = Ok(first);
-            // Ends behind an empty piece or a failure, and when nobody listens.
+            // Stop at the end of the input, at an error, or when the stream has been dropped.
             while piece.as_ref().is_ok_and(|bytes| !bytes.is_empty()) {
                 if sender.blocking_send(piece).is_err() {
                     return;
@@ -91,7 +93,8 @@ fn read_piece(reader: &mut impl Read) -> io::Result<Vec<u8>> {
     }
 }
 
-/// The last line of a file, unless that is long or no text.
+/// Returns the last line of a file, truncated to the size of one chunk. Returns `None` if it is not UTF-8 or cannot be
+/// read.
 pub(super) fn last_line(path: &Path) -> Option<String> {
     let mut file = File::open(path).ok().filter(|file| file.metadata().is_ok_and(|known| known.is_file()))?;
     let length = file.metadata().ok()?.len();

@@ -1,4 +1,4 @@
-//! `stats` and `analytics`.
+//! The `stats` and `analytics` commands.
 
 use reqwest::Method;
 
@@ -12,7 +12,7 @@ use crate::{
     units::bytes,
 };
 
-/// Figures that fit on a line of the table of nodes; `-o json` has all of them.
+/// The columns of the per-node statistics table. `-o json` shows all fields.
 const NODE_COLUMNS: &[&str] = &[
     "node",
     "state",
@@ -30,7 +30,7 @@ pub(super) async fn stats(arguments: &StatsArgs, client: &Client) -> Result<(), 
         return print_line(answer.text());
     }
     print_line(&describe(&answer.object("statistics")?))?;
-    // Routers of earlier releases do not send it.
+    // Routers of earlier releases do not report the capacity.
     if let Ok(capacity) = answer.object("capacity") {
         print_line(&format!("\n{}", capacity_text(&capacity)))?;
     }

@@ -1,4 +1,5 @@
-//! `health`: asks a node or router itself, so that an image needs no other program for its health check.
+//! The `health` command, which probes a node or router, so that a container image needs no other program for its health
+//! check.
 
 use std::time::Duration;
 
@@ -12,10 +13,11 @@ use crate::{
     terminal::print_note,
 };
 
-/// Where a node of this machine tells its health.
+/// The default health URL of a node on this machine.
 const NODE: &str = "http://127.0.0.1:7480";
 
-/// Asks the places in order; the first that listens decides. An answer that is no success is [`Failure::No`].
+/// Probes the URLs in order, and reports the first one that accepts a connection. An HTTP error status becomes
+/// [`Failure::No`].
 pub(super) async fn health(arguments: &HealthArgs, global: &Global) -> Result<(), Failure> {
     let usual = [NODE.to_owned(), global.url.clone()];
     let places = if arguments.places.is_empty() { &usual[..] } else { &arguments.places };

@@ -1,4 +1,5 @@
-//! `import`: streams a file or standard input to the router, which reads items. The rows of a table are turned into items on the way.
+//! The `import` command, which streams items from a file or standard input to the router. With `--key`, it first
+//! converts the rows of a CSV or JSON table into items.
 //!
 //! Reading order: `format` → `text` → `items` → `json_rows` → `quotes` → `csv_rows` → `rows`.
 
@@ -32,7 +33,7 @@ use crate::{
     terminal::print_note,
 };
 
-/// The type of items that stand one a line.
+/// The content type for one JSON item per line.
 const NDJSON: &str = "application/x-ndjson";
 
 pub(super) async fn import(arguments: &ImportArgs, client: &Client, namespace: Option<&str>) -> Result<(), Failure> {
@@ -74,7 +75,7 @@ fn unreadable(file: &FilePath, error: std::io::Error) -> anyhow::Error {
     anyhow::Error::new(error).context(format!("{} cannot be read", file.display()))
 }
 
-/// Sends the `first` piece of a source, and then the rest.
+/// Uploads the already read `first` chunk, followed by the rest of the source.
 async fn upload(
     arguments: &ImportArgs,
     client: &Client,
@@ -94,7 +95,7 @@ async fn upload(
     answer
 }
 
-/// Fails if the file was cut off, or if any of its items was rejected.
+/// Fails if the file was truncated, or if any of its items was rejected.
 fn check(answer: &Answer, file: &FilePath) -> Result<(), Failure> {
     let fields = answer.fields();
     if fields.get("is_cut").is_some_and(|is_cut| is_cut.get() == "true") {
@@ -119,8 +120,8 @@ fn check(answer: &Answer, file: &FilePath) -> Result<(), Failure> {
     }
 }
 
-/// What closes an export whose items do not say when they were made, as the first release wrote it. Sent ahead of them it tells the
-/// router, for which what has expired meanwhile is not new.
+/// Returns the closing line of an export from the first release, whose items lack `exported_at`. It is sent ahead of
+/// the items to give the router the export time, so that items which have expired since are not revived.
 fn closing_line(file: &FilePath, first: &[u8]) -> Option<String> {
     let begin = String::from_utf8_lossy(first.split(|byte| *byte == b'\n').next()?);
     let item = serde_json::from_str::<Fields<'_>>(&begin).ok()?;
@@ -148,7 +149,8 @@ fn summary(answer: &Answer) -> String {
     format!("{text}\n\n{}", table(&["item", "key", "reason"], errors.iter().map(row).collect()))
 }
 
-/// An export in one document has its items under `data`; one item a line has nothing of the kind in its first line.
+/// Detects the format from the first chunk. It is NDJSON if the first line is a complete object without `data`, the
+/// field in which a JSON export keeps its items.
 fn content_type(first: &[u8]) -> &'static str {
     let text = String::from_utf8_lossy(first);
     let line = text.trim_start().split('\n').next().unwrap_or_default();
@@ -156,7 +158,7 @@ fn content_type(first: &[u8]) -> &'static str {
         .ok()
         .and_then(Fields::of)
         .is_some_and(|line| line.get("data").is_none());
-    // A line longer than the piece is an item as well, if it begins like one.
+    // If the first line is longer than the chunk, treat it as NDJSON if it begins like an item.
     let begins_as_item = !text.contains('\n') && text.trim_start().starts_with("{\"key\"");
     if is_line || begins_as_item { NDJSON } else { "application/json" }
 }

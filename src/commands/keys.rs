@@ -1,4 +1,4 @@
-//! `keys`.
+//! The `keys` command, which lists one page of keys or scans all of them.
 
 use anyhow::Context;
 use reqwest::Method;
@@ -14,7 +14,7 @@ use crate::{
 };
 
 const COLUMNS: &[&str] = &["key", "data_type", "size", "ttl", "access_count", "last_accessed", "created_at"];
-/// Keys in a page of a walk; the most that the API gives.
+/// The page size for `--all`, which is the largest that the API allows.
 const WALK_PAGE: u32 = 1_000;
 
 pub(super) async fn keys(arguments: &KeysArgs, client: &Client) -> Result<(), Failure> {

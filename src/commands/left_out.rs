@@ -1,4 +1,4 @@
-//! Tells the users of the partial ways to save data what those leave out, and that `backup` and `restore` cover everything.
+//! Notes that tell users what `export` and `import` leave out, and that `backup` and `restore` cover everything.
 
 use std::{fs::File, io::Read, path::Path as FilePath};
 
@@ -14,10 +14,11 @@ use crate::{
     terminal::print_note,
 };
 
-/// Other namespaces that are listed by name.
+/// The maximum number of other namespaces that a note lists by name.
 const NAMED_MAX: usize = 10;
 
-/// Names the other backends and namespaces that hold items, as far as the caller's credential shows them.
+/// Prints what an export has left out, naming the other backends and namespaces that hold items and that the caller may
+/// see.
 pub(super) async fn note_export(arguments: &ExportArgs, client: &Client, namespace: Option<&str>) {
     let holding = |row: &Fields<'_>, kind: &str, name: &str| {
         let items = row.number("total_items").filter(|items| *items > 0)?;

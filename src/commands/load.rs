@@ -1,4 +1,5 @@
-//! `get --or-run`: what is missing is loaded by a command. One caller runs it, whichever router it asks, and the others wait.
+//! `get --or-run`: on a miss, loads the value by running a shell command. Only the caller that gets the claim runs it,
+//! and the others wait, whichever routers they use.
 
 use std::process::{Command, Stdio};
 
@@ -17,14 +18,14 @@ use crate::{
     terminal::print_note,
 };
 
-/// Prints a value that is there, or what the command prints.
+/// Prints the cached value. On a miss, runs `command`, and stores and prints its output.
 pub(super) async fn get(arguments: &GetArgs, command: &str, client: &Client) -> Result<(), Failure> {
     if is_dots(&arguments.key) {
         return Err(Failure::usage("the keys \".\" and \"..\" cannot stand in a URL; use `get` and `set` with them"));
     }
     let backend = arguments.target.backend.as_deref();
     let path = Path::new("/api/cache/get").segment(&arguments.key).query("backend", backend);
-    // Well within the time that the client waits for an answer.
+    // Ask the router to wait for at most half the client's timeout, so that its response arrives in time.
     let path =
         path.query("lease", Some(arguments.lease)).query("wait", Some(client.timeout.as_millis().min(60_000) / 2));
     let token = loop {
@@ -33,9 +34,9 @@ pub(super) async fn get(arguments: &GetArgs, command: &str, client: &Client) -> 
             return show(arguments, &answer.fields(), client.output);
         }
         match answer.fields().get("token") {
-            // Another caller runs it still.
+            // Another caller still holds the claim, so ask again.
             Some(token) if token.get() == RawValue::NULL.get() => {}
-            // Routers of the last release know no leases.
+            // Routers of the previous release do not support claims and send no token.
             token => break token.and_then(|token| serde_json::from_str::<String>(token.get()).ok()),
         }
     };
@@ -57,7 +58,7 @@ pub(super) async fn get(arguments: &GetArgs, command: &str, client: &Client) -> 
     print(&value, client.output)
 }
 
-/// Releases the lease, so that the next caller need not wait for its end. Does nothing if the lease has ended already.
+/// Releases the claim, so that the next caller need not wait for it to expire. Does nothing if it has already expired.
 async fn release(arguments: &GetArgs, token: Option<&str>, client: &Client) {
     let Some(token) = token else { return };
     let backend = arguments.target.backend.as_deref();
@@ -66,7 +67,7 @@ async fn release(arguments: &GetArgs, token: Option<&str>, client: &Client) {
     let _ = client.answer(request.timeout(client.timeout)).await;
 }
 
-/// What a command prints, without the end of its last line.
+/// Runs a shell command and returns its standard output, without trailing newlines.
 fn printed_by(command: &str) -> Result<String, Failure> {
     let mut shell = Command::new("sh");
     let output = shell.args(["-c", command]).stdin(Stdio::inherit()).stderr(Stdio::inherit()).output();

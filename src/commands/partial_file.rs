@@ -37,7 +37,7 @@ impl PartialFile {
         Ok(Self { file, path: path.to_owned(), deletes_on_drop: true })
     }
 
-    /// Writes the file to disk and gives it its final name.
+    /// Syncs the file to disk and renames it to its final name.
     pub(super) fn publish(&mut self) -> io::Result<()> {
         self.file.sync_all()?;
         fs::rename(temporary_name(&self.path), &self.path)?;
@@ -68,7 +68,8 @@ fn temporary_name(path: &Path) -> PathBuf {
     path.with_added_extension("partial")
 }
 
-/// Tries to lock a file. Some network file systems have no locks, and the file is then written without one.
+/// Tries to lock a file, and returns whether another process holds the lock. Some network file systems have no locks,
+/// and the file is then written without one.
 fn is_locked_by_another(file: &File) -> bool {
     matches!(file.try_lock(), Err(TryLockError::WouldBlock))
 }

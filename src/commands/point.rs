@@ -1,4 +1,4 @@
-//! `get` and `delete`.
+//! The `get` and `delete` commands.
 
 use reqwest::Method;
 use serde_json::{json, value::RawValue};
@@ -11,7 +11,7 @@ use crate::{
     output::{describe, print_line},
 };
 
-/// Prints a value, or the item. A miss is [`Failure::NotFound`].
+/// Prints a key's value, or with `--full` the whole item. A miss is [`Failure::NotFound`].
 pub(super) async fn get(arguments: &GetArgs, client: &Client) -> Result<(), Failure> {
     let backend = arguments.target.backend.as_deref();
     if is_dots(&arguments.key) {
@@ -38,7 +38,7 @@ pub(super) fn show(arguments: &GetArgs, answer: &Fields<'_>, output: Output) -> 
     }
 }
 
-/// Prints a value.
+/// Prints a value in the selected output format.
 pub(super) fn print(value: &RawValue, output: Output) -> Result<(), Failure> {
     match output {
         Output::Json => print_line(value.get()),
@@ -50,12 +50,12 @@ fn value<'a>(item: &Fields<'a>) -> &'a RawValue {
     item.get("value").unwrap_or(RawValue::NULL)
 }
 
-/// A string as its text, so that `get` gives what `set` took; anything else as JSON.
+/// Formats a string without quotes, so that `get` prints what `set` was given, and any other value as JSON.
 pub(super) fn bare(value: &RawValue) -> String {
     serde_json::from_str::<String>(value.get()).unwrap_or_else(|_| value.get().to_owned())
 }
 
-/// Removes keys one after the other. Those that were not there are [`Failure::NotFound`], once the others are gone.
+/// Deletes the keys one by one. If any did not exist, returns [`Failure::NotFound`] after deleting the others.
 pub(super) async fn delete(arguments: &DeleteArgs, client: &Client) -> Result<(), Failure> {
     let mut missing = Vec::new();
     for key in &arguments.keys {
@@ -86,8 +86,9 @@ async fn delete_one(key: &str, backend: Option<&str>, client: &Client) -> Result
     client.call(Method::DELETE, &path).await
 }
 
-/// No URL can end in these segments, escaped or not: URLs are normalised before they are sent (WHATWG URL, "double-dot
-/// path segment"). Bodies and patterns can hold them, and a dot has no meaning in a pattern.
+/// Returns whether a key is `.` or `..`. These cannot be URL path segments, even when escaped, because URLs are
+/// normalised before they are sent (WHATWG URL, "double-dot path segment"). They must be sent in a body or as a
+/// pattern, where a dot is literal.
 pub(super) fn is_dots(key: &str) -> bool {
     matches!(key, "." | "..")
 }

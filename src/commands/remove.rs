@@ -1,4 +1,4 @@
-//! `clear` and `invalidate`.
+//! The `clear` and `invalidate` commands.
 
 use std::borrow::Cow;
 
@@ -22,7 +22,7 @@ pub(super) async fn clear(arguments: &ClearArgs, client: &Client) -> Result<(), 
     show(&client.call(Method::POST, &path).await?, client)
 }
 
-/// Clears every backend, which the API does one by one. One that fails does not keep the others from it.
+/// Clears every configured backend, with one API call each. A failure on one backend does not stop the others.
 async fn clear_everywhere(path: &Path, client: &Client) -> Result<(), Failure> {
     let (mut answers, mut outcome) = (Vec::new(), Ok(()));
     for backend in Backend::ALL {
@@ -35,7 +35,7 @@ async fn clear_everywhere(path: &Path, client: &Client) -> Result<(), Failure> {
     let count: u64 = answers.iter().filter_map(|answer| answer.fields().number("deleted_count")).sum();
     match client.output {
         Output::Table => print_line(&removed(count)),
-        // The answer about one of them, with the count of all.
+        // Print the first backend's response, with its count replaced by the total.
         Output::Json => {
             let own = |(name, value): &(Cow<'_, str>, &RawValue)| match name.as_ref() {
                 "deleted_count" => format!("\"{name}\":{count}"),

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::{failure::Failure, signals::Signals};
 
-/// After a failure, the next run of a series begins no later than this.
+/// The longest delay between the start of a failed run and its retry.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
 /// Runs `work`, or drops it and returns `None` on SIGINT, SIGTERM or SIGHUP.

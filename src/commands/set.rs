@@ -1,4 +1,4 @@
-//! `set`, and the body that `getset` shares with it.
+//! The `set` command, and the request body that it shares with `getset` and `get --or-run`.
 
 use std::borrow::Cow;
 
@@ -15,7 +15,7 @@ use crate::{
     fields::Fields,
 };
 
-/// Body of a set request; what was not given is left out, so that the API's defaults hold.
+/// The body of a set request. Options that were not given are omitted, so that the API's defaults apply.
 #[derive(Debug, Serialize)]
 struct Body<'a> {
     key: &'a str,
@@ -61,7 +61,7 @@ pub(super) fn body(arguments: &SetArgs) -> Result<String, Failure> {
     serde_json::to_string(&body).map_err(|error| Failure::Failed(error.into()))
 }
 
-/// The body that stores what a command has loaded for `get`.
+/// Builds the body that stores the value loaded by `get --or-run`, conditional on the claim's token.
 pub(super) fn loaded(arguments: &GetArgs, value: &RawValue, token: Option<&str>) -> Result<String, Failure> {
     let body = Body {
         key: &arguments.key,
@@ -77,7 +77,7 @@ pub(super) fn loaded(arguments: &GetArgs, value: &RawValue, token: Option<&str>)
     serde_json::to_string(&body).map_err(|error| Failure::Failed(error.into()))
 }
 
-/// JSON as it stands if it is JSON, else a string.
+/// Returns `text` unchanged if it is valid JSON and `is_string` is false, and otherwise as a JSON string.
 pub(super) fn value(text: &str, is_string: bool) -> Result<Box<RawValue>, Failure> {
     if !is_string && let Ok(raw) = serde_json::from_str::<&RawValue>(text) {
         return Ok(raw.to_owned());
@@ -85,7 +85,7 @@ pub(super) fn value(text: &str, is_string: bool) -> Result<Box<RawValue>, Failur
     to_raw_value(text).map_err(|error| Failure::Failed(error.into()))
 }
 
-/// `metadata` with the tags in it, its other fields untouched.
+/// Merges the tags into the given metadata object, leaving its other fields unchanged.
 fn metadata(given: Option<&str>, tags: &[String]) -> Result<Option<Box<RawValue>>, Failure> {
     let fields: Fields<'_> = match given {
         Some(text) => serde_json::from_str(text).map_err(|error| {

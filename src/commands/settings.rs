@@ -1,4 +1,4 @@
-//! `settings`: what counts, and where it comes from. Needs no router.
+//! The `settings` command, which shows the effective value and the source of each setting. It needs no router.
 
 use serde_json::json;
 
@@ -10,7 +10,7 @@ use crate::{
     terminal::print_note,
 };
 
-/// Prints every setting, then says what is wrong or without effect.
+/// Prints every setting, and then any errors or warnings about them.
 pub(crate) fn show(given: &Given, output: Output) -> Result<(), Failure> {
     let rows = VARIABLES.iter().map(|variable| {
         let (value, origin) = given.get(variable);
@@ -26,7 +26,7 @@ pub(crate) fn show(given: &Given, output: Output) -> Result<(), Failure> {
             table(&["variable", "value", "origin", "meaning"], cells.collect())
         }
     });
-    // Invalid settings decide the exit code, even if the reader of the table has gone.
+    // Invalid settings determine the exit code, even if standard output was closed early.
     let settings = build(given).map_err(|faults| Failure::Usage(faults.into()))?;
     for warning in settings.warnings {
         print_note(&format!("warning: {warning}"));

@@ -1,4 +1,4 @@
-//! The commands against a server that records what it is asked and answers what it is told.
+//! Tests the commands against a mock HTTP server that records requests and sends canned responses.
 
 use std::{
     ffi::OsString,
@@ -10,10 +10,10 @@ use std::{
 use super::*;
 use crate::cli::parse;
 
-/// Answers one request after the other, each on a connection of its own.
+/// A mock server that sends its canned responses in order, one per connection.
 struct Canned {
     url: String,
-    /// Head and body of each request.
+    /// The server thread, which returns the head and body of each request.
     seen: JoinHandle<Vec<String>>,
 }
 
@@ -27,7 +27,7 @@ impl Canned {
         Self { url, seen }
     }
 
-    /// Runs a command line against it; gives how it ended and the requests.
+    /// Runs a command line against the server. Returns the command's result and the requests that it made.
     fn run(self, line: &[&str]) -> (Result<(), Failure>, Vec<String>) {
         let ended = run_at(&self.url, line);
         (ended, self.seen.join().unwrap())
@@ -43,7 +43,7 @@ fn run_at(url: &str, line: &[&str]) -> Result<(), Failure> {
 fn serve(listener: &TcpListener, status: u16, body: &str) -> String {
     let (mut stream, _) = listener.accept().unwrap();
     let request = read_request(&stream);
-    // A body that ends early is one shorter than announced.
+    // A body ending in `<cut>` simulates a truncated response by announcing one byte too many.
     let length = body.len() + if body.ends_with("<cut>") { 1 } else { 0 };
     write!(stream, "HTTP/1.1 {status} X\r\ncontent-length: {length}\r\nconnection: close\r\n\r\n{body}").unwrap();
     request

@@ -1,4 +1,4 @@
-//! `warm`: many values from one JSON object, in batches that the API takes.
+//! The `warm` command, which stores the keys and values of one JSON object in batches.
 
 mod copy;
 
@@ -17,9 +17,9 @@ use crate::{
     terminal::print_note,
 };
 
-/// Values in one call; the API's default limit is 1,000.
+/// The maximum number of items per request. The API's default limit is 1,000.
 const BATCH_ITEMS_MAX: usize = 500;
-/// Bytes in one call, unless a single value is larger; the API's default limit is 8 MiB.
+/// The maximum bytes per request, unless a single value is larger. The API's default limit is 8 MiB.
 const BATCH_BYTES_MAX: usize = 4 << 20;
 const FAILURES_SHOWN_MAX: usize = 10;
 
@@ -66,7 +66,7 @@ async fn store(file: &FilePath, arguments: &WarmArgs, client: &Client) -> Result
     if failed == 0 { Ok(()) } else { Err(Failure::failed(format!("{failed} items could not be stored"))) }
 }
 
-/// Whether it is an export of either form, or another list of items, whose fields are no keys.
+/// Returns whether the text is an export or another list of items, instead of an object that maps keys to values.
 fn holds_items(text: &str) -> bool {
     let first = serde_json::Deserializer::from_str(text).into_iter::<&RawValue>().next().and_then(Result::ok);
     let Some(first) = first else { return false };
@@ -84,7 +84,7 @@ fn is_failed(result: &Fields<'_>) -> bool {
     result.get("success").is_some_and(|success| success.get() == "false")
 }
 
-/// The items as JSON objects small enough for a call each.
+/// Splits the items into JSON objects that each fit into one request.
 fn batches(items: &Fields<'_>) -> Vec<String> {
     let mut batches = Vec::new();
     let mut batch = String::new();

@@ -1,4 +1,4 @@
-//! `watch`: prints the event stream, and resumes it when its connection breaks.
+//! The `watch` command, which prints the event stream and resumes it when the connection breaks.
 
 use std::time::Duration;
 
@@ -14,9 +14,9 @@ use crate::{
     terminal::print_note,
 };
 
-/// A stream that is silent for this long has missed three heartbeats.
+/// The silence after which the client reconnects, because it has missed three heartbeats.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-/// No line of the stream is longer: a key has at most 4,096 bytes.
+/// An upper bound on the size of one event in bytes, given that a key has at most 4,096.
 const LINE_BYTES_MAX: usize = 64 * 1024;
 
 pub(super) async fn watch(arguments: &WatchArgs, client: &Client) -> Result<(), Failure> {
@@ -45,7 +45,7 @@ pub(super) async fn watch(arguments: &WatchArgs, client: &Client) -> Result<(), 
 #[derive(Debug)]
 struct Printer {
     output: Output,
-    /// The number of changes after which to stop.
+    /// The number of changes still to print before exiting, if `--count` was given.
     remaining: Option<u64>,
     /// The id of the last complete event.
     last_id: String,
@@ -59,7 +59,8 @@ impl Default for Printer {
 }
 
 impl Printer {
-    /// Prints the events of one connection. Returns true once there have been enough, and false if the connection ends before.
+    /// Prints the events of one connection. Returns true once `--count` is reached, and false if the connection ends
+    /// first.
     async fn follow(&mut self, mut response: Response) -> Result<bool, Failure> {
         let mut pending = Vec::new();
         while let Ok(Ok(Some(chunk))) = timeout(SILENCE_MAX, response.chunk()).await {
@@ -83,7 +84,7 @@ impl Printer {
         Ok(false)
     }
 
-    /// Takes note of an event, and returns its line of output if it has one.
+    /// Updates the state for one event, and returns its line of output if it has one.
     fn line(&mut self, event: &str) -> Option<String> {
         let field = |name: &str| event.lines().find_map(|line| line.strip_prefix(name)).map(str::trim_start);
         field("id:").into_iter().for_each(|id| id.clone_into(&mut self.last_id));

@@ -1,4 +1,4 @@
-//! The first pass of a restore: verifies the whole backup, and adds up how much room its items need.
+//! The first pass of a restore: verifies the whole backup, and adds up the capacity that its items need.
 
 use std::collections::BTreeMap;
 
@@ -19,35 +19,37 @@ pub(super) struct Contents {
     pub(super) spaces: BTreeMap<Space, Demand>,
 }
 
-/// The items of one space.
+/// The capacity that the items of one space need.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Demand {
-    /// All of them, expired ones included.
+    /// The number of items, including expired ones.
     pub(super) items: u64,
-    /// Live items that are lost if a node evicts them, and the bytes that they count against `max_memory`.
+    /// The number of live items that are lost if a node evicts them, and the bytes that they count against
+    /// `max_memory`.
     pub(super) evictable: u64,
     pub(super) evictable_bytes: u64,
-    /// Live write-through and write-behind items. An eviction drops only their values from memory.
+    /// The number of live write-through and write-behind items. An eviction drops only their values from memory.
     pub(super) tiered: u64,
-    /// Items that do not expire soon.
+    /// The number of items that are expected to outlive the restore; see [`LASTING`].
     pub(super) lasting: u64,
     /// The size of the largest live value that is not a structure.
     pub(super) largest_value: u64,
 }
 
-/// The fields of an exported item that matter here.
+/// The fields of an exported item that the capacity check needs.
 #[derive(Deserialize)]
 struct Item<'a> {
     strategy: &'a str,
     ttl: Option<i64>,
-    /// The first release does not export this, so its TTLs count from the start of the backup.
+    /// The time at which the item was exported. The first release omits it, and its TTLs then count from the start of
+    /// the backup.
     exported_at: Option<&'a str>,
     size: u64,
     structure: Option<IgnoredAny>,
     stale_ttl: Option<IgnoredAny>,
 }
 
-/// Reads the backup to its end.
+/// Reads and verifies the whole backup, and returns its cluster state and the size of each space.
 pub(super) async fn verify(reader: &mut Reader, header: &Header) -> anyhow::Result<Contents> {
     let (state, now) = (reader.state()?, OffsetDateTime::now_utc());
     let bar = progress::bytes("verify", Some(reader.size));
@@ -64,7 +66,7 @@ pub(super) async fn verify(reader: &mut Reader, header: &Header) -> anyhow::Resu
             }
         }
         bar.set_position(reader.offset);
-        // Lets the caller notice a signal.
+        // Yield, so that the caller can handle a stop signal.
         tokio::task::yield_now().await;
     };
     bar.finish_and_clear();

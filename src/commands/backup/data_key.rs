@@ -1,4 +1,5 @@
-//! The key that encrypts one backup file. Only the nodes can wrap and unwrap it, so no backup job needs their encryption key.
+//! The data key that encrypts one backup file. The nodes wrap and unwrap it, so a backup job never needs their
+//! encryption key.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use reqwest::Method;
@@ -14,12 +15,12 @@ use crate::{
     failure::Failure,
 };
 
-/// Whether encryption is on for any namespace and backend.
+/// Returns whether a backup must be encrypted, because encryption is on for at least one namespace and backend.
 pub(super) fn is_needed(state: &ClusterState) -> bool {
     state.configs.values().any(|record| record.config.encryption_enabled)
 }
 
-/// Draws a new data key, and has the cluster wrap it.
+/// Generates a random data key, and asks the cluster to wrap it.
 pub(super) async fn create(api: &Retrying, state: &ClusterState) -> Result<(DataKey, WrappedKey), Failure> {
     if state.level < FeatureLevel::V3 {
         return Err(Failure::failed("encryption is on, and backups can be encrypted only once all nodes are upgraded"));
@@ -30,9 +31,9 @@ pub(super) async fn create(api: &Retrying, state: &ClusterState) -> Result<(Data
     Ok((DataKey::new(&key), serde_json::from_str(answer.text()).map_err(anyhow::Error::new)?))
 }
 
-/// Has the cluster unwrap the data key of a backup.
+/// Asks the cluster to unwrap the data key of a backup.
 pub(super) async fn unwrap(api: &Retrying, wrapped: &WrappedKey) -> Result<DataKey, Failure> {
-    // A wrong URL or API key must not be reported as a missing encryption key.
+    // Make an ordinary call first, so that a wrong URL or API key is not reported as a missing encryption key.
     source::state(api).await?;
     let (path, body) = (Path::new("/api/cluster/backup/unwrap-key"), json!({"wrapped_key": wrapped.wrapped_key}));
     let answer = api.call(Method::POST, DEFAULT_NAMESPACE, &path, Some(&body)).await.map_err(|failure| {

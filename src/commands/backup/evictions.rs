@@ -1,4 +1,5 @@
-//! Counts the items that a restore evicts. The imports' own counts would miss those that one namespace pushes out of another.
+//! Counts the items that a restore evicts. The counts in the import responses would miss items that one namespace
+//! evicts from another.
 
 use std::collections::BTreeMap;
 
@@ -14,14 +15,14 @@ use crate::{
     failure::Failure,
 };
 
-/// The eviction counters of the spaces that hold items or will get some.
+/// The initial eviction counters of the spaces that hold items or will receive some.
 pub(super) struct Evictions(Vec<Watched>);
 
 struct Watched {
     space: Space,
     counter: u64,
-    /// The number of items that it should hold at the end. It is set if the counter may include values that only left memory, as those
-    /// of write-through and write-behind items do.
+    /// The number of items that the space should hold at the end. It caps the count where the eviction counter may
+    /// include values that only left memory, as those of write-through and write-behind items do.
     expected: Option<u64>,
 }
 
@@ -39,7 +40,7 @@ impl Evictions {
         Ok(Self(watched))
     }
 
-    /// The number of items that were evicted since [`Evictions::watch`].
+    /// Returns the number of items evicted since [`Evictions::watch`].
     pub(super) async fn count(&self, api: &Retrying) -> Result<u64, Failure> {
         let mut total = 0;
         for Watched { space, counter: before, expected } in &self.0 {

@@ -17,24 +17,24 @@ use crate::{
     fields::Fields,
 };
 
-/// Rejected items that are reported by name.
+/// The maximum number of rejected items that are reported individually.
 const ERRORS_MAX: usize = 10;
 
-/// The outcomes of a backup's items.
+/// The number of a backup's items with each outcome.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Counts {
     pub(crate) restored_count: u64,
-    /// Their keys existed, and the conflict rule is `skip`.
+    /// The items whose keys already existed, with the conflict rule `skip`.
     pub(super) skipped_count: u64,
     pub(crate) expired_count: u64,
     pub(super) failed_count: u64,
-    /// Items that were evicted meanwhile, whether they were the backup's or the cluster's.
+    /// The items evicted during the restore, whether they came from the backup or were already in the cluster.
     pub(crate) evicted_count: u64,
     /// The first rejected items, each with the reason.
     pub(super) errors: Vec<String>,
 }
 
-/// Imports the items of the spaces in `contents`, and passes over any others.
+/// Imports the items of the spaces in `contents`, and skips all others.
 pub(super) async fn load(
     api: &Retrying,
     reader: &mut Reader,
@@ -56,8 +56,8 @@ pub(super) async fn load(
     Ok(counts)
 }
 
-/// Puts a block between two closing lines of an export. The first one dates the items that lack `exported_at`. Without the second one,
-/// the router would take the block for a cut file.
+/// Wraps a block in two copies of an export's closing line. The first provides the time for items that lack
+/// `exported_at`. Without the second, the router would treat the block as a truncated file.
 fn as_export(lines: &[u8], header: &Header) -> Vec<u8> {
     let items = lines.iter().filter(|byte| **byte == b'\n').count();
     let closing = json!({"total_items": items, "coverage": {}, "complete": true, "exported_at": header.created_at});
@@ -65,7 +65,7 @@ fn as_export(lines: &[u8], header: &Header) -> Vec<u8> {
     [closing.as_bytes(), lines, closing.as_bytes()].concat()
 }
 
-/// Imports one block. It is sent again as a whole if any of its items met a failover.
+/// Imports one block. The whole block is retried if any of its items failed transiently, as in a failover.
 async fn import(
     api: &Retrying,
     space: &Space,
@@ -98,7 +98,7 @@ async fn import(
     Ok(())
 }
 
-/// Returns the first failure of an item that a retry may store.
+/// Returns the error of the first item that failed transiently, if any.
 fn transient_failure(answer: &Answer) -> Result<Option<Failure>, Failure> {
     let is_transient = |item: &&Fields<'_>| {
         let code = item.get("error").and_then(Fields::of).and_then(|error| error.text("code"));

@@ -65,7 +65,8 @@ pub(super) async fn backup(arguments: &BackupArgs, client: &Client, namespace: O
     let interrupted = || Err(Failure::failed("interrupted; no backup was written"));
     match every {
         Some(every) if path.is_dir() => {
-            // After a restart of everything the cache is empty. A backup at once would become the newest, and push out a good one.
+            // Wait until the next backup is due. After a full restart the cache is empty, and an immediate backup would
+            // push out a good one.
             let first = folder.age_of_newest().map_or(Duration::ZERO, |age| every.saturating_sub(age));
             if !first.is_zero() {
                 print_note(&format!("the next backup is due in {}", units::span(first.as_secs())));
@@ -78,7 +79,7 @@ pub(super) async fn backup(arguments: &BackupArgs, client: &Client, namespace: O
     }
 }
 
-/// Whether a backup holds any items. Returns `None` if the file is damaged or cannot be read.
+/// Returns whether a backup holds any items, or `None` if the file is damaged or cannot be read.
 fn has_items(file: &Path) -> Option<bool> {
     Reader::open(file).and_then(|(reader, _)| reader.has_items()).ok()
 }
@@ -95,7 +96,8 @@ pub(super) async fn restore(
     let rules = Rules { on_conflict, allows_eviction: allow_eviction, skips_missing_backends: skip_missing_backends };
     let prepared = Restore::prepare(&api, &file, rules).await;
     let mut restore = prepared.map_err(|failure| failure.about("nothing was changed"))?;
-    // Before the first change, so that an interrupted restore has named the API keys too.
+    // Print the plan before the first change, so that even an interrupted restore has listed the API keys that it
+    // revives.
     unless_reader_gone(print_plan(&restore, &file, dry_run, client.output))?;
 
     let counts = if dry_run { None } else { Some(run(&mut restore).await?) };
@@ -137,7 +139,7 @@ async fn run(restore: &mut Restore<'_>) -> Result<Counts, Failure> {
     outcome.map_err(|failure| failure.about("the restore is incomplete; repeat it with --on-conflict skip or replace"))
 }
 
-/// A closed standard output, as after `| head`, must neither stop a restore nor hide its failure.
+/// Ignores a closed standard output, as after `| head`, which must neither stop a restore nor hide its failure.
 fn unless_reader_gone(printed: Result<(), Failure>) -> Result<(), Failure> {
     if matches!(printed, Err(Failure::ReaderGone)) { Ok(()) } else { printed }
 }
@@ -206,7 +208,7 @@ fn summary(counts: &Counts, items: u64) -> String {
 }
 
 impl Counts {
-    /// Fails if items are missing from the cluster that should be there.
+    /// Fails if any item was rejected, or was evicted although evictions are not allowed.
     pub(crate) fn check(&self, allows_eviction: bool) -> Result<(), Failure> {
         if self.failed_count > 0 {
             let (items, first) = (counted(self.failed_count, "item"), self.errors.join("\n  "));
@@ -223,7 +225,7 @@ impl Counts {
     }
 }
 
-/// A number with its noun, in the plural if needed.
+/// Formats a count with its noun, in the plural if needed.
 pub(crate) fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -25,10 +25,10 @@ use crate::{
 
 const CHOOSE: &str = "give --on-conflict skip to keep existing items, or --on-conflict replace to overwrite them";
 
-/// How to restore.
+/// The options of a restore.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rules {
-    /// `None` refuses a cluster that holds items.
+    /// How to handle existing keys. With `None`, the restore fails if the cluster holds any items.
     pub(crate) on_conflict: Option<Conflict>,
     pub(crate) allows_eviction: bool,
     /// Whether to restore the rest if a backend that has items in the backup is not configured or does not respond.
@@ -57,7 +57,7 @@ pub(super) struct RestoredKey {
 }
 
 impl<'a> Restore<'a> {
-    /// Verifies the whole file, and checks that the cluster can take it.
+    /// Verifies the whole file, and checks that the cluster has the backends and the capacity for it.
     pub(crate) async fn prepare(api: &'a Retrying, path: &FilePath, rules: Rules) -> Result<Self, Failure> {
         let (mut reader, header) = Reader::open(path)?;
         if let Some(wrapped) = &header.encryption {
@@ -96,7 +96,8 @@ impl<'a> Restore<'a> {
                 demand.largest_value, target.max_value_size
             ));
         }
-        // In an empty cluster, a key that exists when its turn comes was written during the restore, and is newer.
+        // The cluster was empty, so any key that exists later was written during the restore and is newer than the
+        // backup's.
         let conflict = rules.on_conflict.unwrap_or(Conflict::Skip);
         Ok(Self { api, reader, header, contents, target, plan, conflict, leaves_out_items })
     }
@@ -115,7 +116,7 @@ impl<'a> Restore<'a> {
             load(self.api, &mut self.reader, &self.header, &self.contents, self.conflict).await
         };
         let loaded = loaded.await;
-        // Also after a failure, so that no namespace is left without its quota.
+        // Run the final steps even after a failure, so that no namespace is left without its quota.
         let finished = make(self.api, &self.plan.after).await;
         let mut counts = loaded?;
         finished?;
@@ -129,12 +130,12 @@ impl<'a> Restore<'a> {
         make(self.api, &self.plan.after).await
     }
 
-    /// The differences between the restored cluster and the backup.
+    /// Returns warnings about the ways in which the restored cluster will differ from the backup.
     pub(crate) fn warnings(&self) -> &[String] {
         &self.plan.warnings
     }
 
-    /// Whether no value is too large for the router.
+    /// Returns whether all values are within the router's size limit.
     pub(super) fn takes_all_values(&self) -> bool {
         self.contents.spaces.values().all(|demand| demand.largest_value <= self.target.max_value_size)
     }
@@ -165,7 +166,7 @@ async fn make(api: &Retrying, steps: &[Step]) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Refuses a cluster that holds items, and backends that hold another cluster's.
+/// Fails if the cluster holds items, or if a backend holds another cluster's items.
 async fn check_empty(api: &Retrying, held: &[SpaceSize], contents: &Contents) -> Result<(), Failure> {
     if let Some(first) = held.first() {
         let items = super::counted(held.iter().map(|size| size.items).sum(), "item");

@@ -21,12 +21,14 @@ use crate::{
     fields::Fields,
 };
 
-/// A block ends with the line that reaches either limit. A restore imports one block per request, which must take only seconds.
+/// The size in bytes and the number of items at which a block is closed. A restore imports one block per request, which
+/// must take only seconds.
 const BLOCK_BYTES: usize = 2 << 20;
 const BLOCK_ITEMS: u64 = 2_000;
-/// Longest line of an export. The JSON of the largest item is shorter.
+/// The maximum length of an export line, in bytes. The JSON of the largest item is shorter.
 const LINE_BYTES_MAX: usize = 500 << 20;
-/// How often the export of one space may break off after it has made progress, and get a whole timeout for its retries again.
+/// The maximum number of times that the retry timeout of one space's export is reset because the export made progress
+/// before it failed.
 const FRESH_STARTS_MAX: u32 = 20;
 
 /// The result of a backup.
@@ -74,7 +76,8 @@ pub(crate) async fn save(api: &Retrying, path: &FilePath, backends: &[Backend]) 
     })
 }
 
-/// Appends the items of a space and returns their number. An export that fails or is incomplete is discarded and begun again.
+/// Appends the items of a space and returns their number. An export that fails or is incomplete is discarded and
+/// retried.
 async fn save_space(api: &Retrying, writer: &mut Writer, space: &Space, bar: &ProgressBar) -> Result<u64, Failure> {
     let (mark, position, mut retries) = (writer.mark(), bar.position(), api.retries());
     let mut fresh_starts = 0;
@@ -83,7 +86,8 @@ async fn save_space(api: &Retrying, writer: &mut Writer, space: &Space, bar: &Pr
             Ok(items) => return Ok(items),
             Err(setback) => setback,
         };
-        // An export can take longer than the timeout. If it has written a block, the previous failure is over.
+        // An export can outlast the retry timeout. If this attempt wrote a block, the cluster had recovered, so the
+        // timeout starts anew.
         if bar.position() > position && fresh_starts < FRESH_STARTS_MAX {
             (retries, fresh_starts) = (api.retries(), fresh_starts + 1);
         }
@@ -113,14 +117,15 @@ fn broken() -> Setback {
     Setback::Transient(Failure::failed(message))
 }
 
-/// Cuts an export into blocks of whole lines. The newest line is held back, because the last one closes the export and is no item.
+/// Splits an export into blocks of whole lines. The newest line is held back, because the last line closes the export
+/// and is not an item.
 #[derive(Debug, Default)]
 struct Lines {
     buffer: Vec<u8>,
     /// The offset of the newest line in `buffer`, and the number of lines before it.
     newest: usize,
     held: u64,
-    /// Items in all blocks so far, the unwritten one included.
+    /// The number of items in all blocks so far, including the unwritten one.
     items: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Reads what a running cluster has: its replicated state, and the number of items in each namespace and backend.
+//! Queries a running cluster for its replicated state and for the number of items in each namespace and backend.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use reqwest::Method;
@@ -11,10 +11,10 @@ use crate::{
     fields::Fields,
 };
 
-/// The items of a cluster.
+/// A cluster's backends and the sizes of its spaces.
 #[derive(Debug, Default)]
 pub(super) struct Inventory {
-    /// The backends that the nodes have.
+    /// The backends that are configured on the nodes.
     pub(super) backends: Vec<Backend>,
     /// The spaces that hold items, those in memory first.
     pub(super) spaces: Vec<SpaceSize>,
@@ -26,8 +26,8 @@ pub(super) async fn state(api: &Retrying) -> Result<ClusterState, Failure> {
     Ok(ClusterState::from_saved(&saved).map_err(anyhow::Error::new)?)
 }
 
-/// Fails if the cluster has lost items between two states, or is another cluster by now. Listings do not show that: a range that was
-/// reset counts as complete.
+/// Fails if any range was reset between two states, or if they belong to different clusters. Listings cannot detect
+/// such a loss, because a range that was reset is reported as complete.
 pub(super) fn check_no_loss(before: &ClusterState, after: &ClusterState) -> Result<(), Failure> {
     let reset = before.ranges.iter().zip(&after.ranges).filter(|(then, now)| then.resets != now.resets).count();
     match reset {
@@ -44,7 +44,8 @@ pub(super) fn check_no_loss(before: &ClusterState, after: &ClusterState) -> Resu
 pub(super) async fn inventory(api: &Retrying, state: &ClusterState, wanted: &[Backend]) -> Result<Inventory, Failure> {
     let mut inventory = Inventory { backends: wanted.to_vec(), spaces: Vec::new() };
     for namespace in state.namespaces.values().map(|namespace| &namespace.name) {
-        // Statistics give the sizes. They cannot give the counts, because they leave out what a rebuild of the index has not found yet.
+        // The statistics provide the memory sizes but not the item counts, because they omit rows that a running index
+        // rebuild has not found yet.
         let usage = api.call(Method::GET, namespace, &Path::new("/api/cache/analytics/backends"), None).await?;
         let usage = usage.list("backends")?;
         for &backend in wanted {
@@ -78,7 +79,7 @@ pub(super) async fn count(api: &Retrying, space: &Space) -> Result<Option<u64>, 
     }
 }
 
-/// Whether a backend is configured and cannot list its items. This does not wait for it to recover.
+/// Returns whether a backend is configured but cannot list its items. Does not wait for it to recover.
 pub(crate) async fn is_down(api: &Retrying, backend: Backend) -> Result<bool, Failure> {
     let (space, mut retries) = (Space::of_default(backend), api.retries());
     loop {
@@ -104,7 +105,7 @@ pub(super) fn check_coverage(fields: &Fields<'_>) -> Result<(), Setback> {
     Err(Setback::Transient(Failure::failed(message)))
 }
 
-/// Returns a number that the response must have.
+/// Returns a required numeric field of a response.
 pub(super) fn number(answer: &Answer, name: &str) -> Result<u64, Failure> {
     answer.field(name)?.get().parse().map_err(|_| Failure::failed(format!("{name} in the response is not a number")))
 }

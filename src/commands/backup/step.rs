@@ -1,4 +1,5 @@
-//! One change of the configuration in a restore. It can be tried on a copy of the replicated state, and made through the API.
+//! One configuration change of a restore. It can be simulated on a copy of the replicated state, or applied through the
+//! API.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use reqwest::Method;
@@ -19,7 +20,7 @@ use crate::{
     failure::Failure,
 };
 
-/// An idempotent change.
+/// An idempotent configuration change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// Creates a namespace if necessary, and sets its quota and reservation.
@@ -46,7 +47,7 @@ pub(super) enum Step {
 }
 
 impl Step {
-    /// Applies the step to a copy of the state, by the rules that the cluster will apply.
+    /// Applies the step to a copy of the state, using the same state machine as the cluster.
     pub(super) fn simulate(&self, state: &mut ClusterState) -> Result<(), Rejection> {
         let apply = |state: &mut ClusterState, command| {
             state.apply(state.applied + 1, &Proposal { request: RequestId::default(), command }).map(drop)
@@ -74,7 +75,7 @@ impl Step {
         apply(state, command)
     }
 
-    /// Makes the change in the cluster.
+    /// Applies the step to the cluster through the API.
     pub(super) async fn make(&self, api: &Retrying) -> Result<(), Failure> {
         let (method, path, mut body) = match self {
             Self::Namespace { name, quota, reservation } => {

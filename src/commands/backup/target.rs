@@ -1,4 +1,4 @@
-//! Finds out what a restore must know about the cluster that it goes into.
+//! Inspects the target cluster of a restore.
 
 use reqwest::Method;
 use ringhold_model::{FeatureLevel, cluster::ClusterState, config::Backend, key::DEFAULT_NAMESPACE};
@@ -13,11 +13,11 @@ use crate::{
     failure::Failure,
 };
 
-/// The cluster that is restored into.
+/// The state, contents and limits of the target cluster.
 #[derive(Debug)]
 pub(super) struct Target {
     pub(super) state: ClusterState,
-    /// The backends that the nodes have, and those among them that do not respond.
+    /// The backends that are configured on the nodes, and those among them that do not respond.
     pub(super) backends: Vec<Backend>,
     pub(super) down: Vec<Backend>,
     /// The spaces that hold items, on the backends that respond.
@@ -31,11 +31,11 @@ pub(super) struct Target {
 /// The importance of a backend to a restore, which decides whether the restore waits for it to respond.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Importance {
-    /// It waits, and then fails.
+    /// The restore waits for the backend, and fails if it stays down.
     Required,
-    /// It waits, and then goes on without the backend.
+    /// The restore waits for the backend, and continues without it if it stays down.
     Wanted,
-    /// It goes on at once.
+    /// The restore does not wait for the backend.
     Unused,
 }
 
@@ -57,7 +57,8 @@ pub(super) async fn inspect(api: &Retrying, importance: impl Fn(Backend) -> Impo
         if is_down { &mut down } else { &mut counted }.push(backend);
     }
     let inventory = source::inventory(api, &state, &counted).await?;
-    // Ranges that a restart of the cluster has reset by now are no loss for this restore.
+    // Read the state again, so that ranges reset by an earlier cluster restart do not count as lost during this
+    // restore.
     let state = source::state(api).await?;
     let caller = api.call(Method::GET, DEFAULT_NAMESPACE, &Path::new("/api/whoami"), None).await?;
     let preview = Path::new("/api/cache/import/preview");
@@ -73,7 +74,8 @@ pub(super) async fn inspect(api: &Retrying, importance: impl Fn(Backend) -> Impo
     })
 }
 
-/// A cluster that is still forming has no plan, and does not know its feature level yet.
+/// Waits until the cluster has formed, and returns its state. Before that, it has no plan and does not know its feature
+/// level.
 async fn formed_state(api: &Retrying) -> Result<ClusterState, Failure> {
     let mut retries = api.retries();
     loop {

@@ -1,4 +1,4 @@
-//! Signs certificates that say whom they are for.
+//! The cluster's certificate authority. It signs certificates whose SPIFFE URI names the cluster and the holder's role.
 
 use std::net::IpAddr;
 
@@ -14,17 +14,17 @@ use x509_parser::{extensions::GeneralName, pem::parse_x509_pem};
 use super::files::Identified;
 
 const AUTHORITY_DAYS: u32 = 3_650;
-/// Certificates are good from a little earlier on, for those whose clocks are behind.
+/// How far certificates are backdated, to allow for clocks that are behind.
 const EARLIER: Duration = Duration::hours(1);
 
-/// Who vouches for the members of a cluster.
+/// A cluster's CA, ready to sign certificates.
 pub(super) struct Authority {
     issuer: Issuer<'static, KeyPair>,
     cluster: String,
 }
 
 impl Authority {
-    /// A new one. It vouches for itself.
+    /// Creates a self-signed CA certificate and its key.
     pub(super) fn make(cluster: &str) -> anyhow::Result<Identified> {
         let mut params = params(&format!("Ringhold authority of {cluster}"), AUTHORITY_DAYS);
         params.subject_alt_names = vec![uri(&format!("spiffe://{cluster}"))?];

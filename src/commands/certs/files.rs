@@ -1,9 +1,9 @@
-//! Certificates and their keys as files:
+//! Stores certificates and their private keys in this layout:
 //!
 //! ```text
-//! ca.crt  ca.key                       the authority
-//! NAME/tls.crt  NAME/tls.key           what one process shows, and nothing that another one does
-//! NAME/ca.crt                          whom it believes
+//! ca.crt  ca.key                       the CA
+//! NAME/tls.crt  NAME/tls.key           the certificate and key of one node or router
+//! NAME/ca.crt                          a copy of the CA certificate, for verifying peers
 //! ```
 
 use std::{
@@ -17,7 +17,7 @@ use anyhow::Context;
 
 use crate::commands::partial_file::{PRIVATE, PartialFile};
 
-/// A certificate and its private key, PEM.
+/// A certificate and its private key, in PEM format.
 pub(super) struct Identified {
     pub(super) certificate: String,
     pub(super) key: String,
@@ -28,7 +28,7 @@ pub(super) struct Pair {
     pub(super) key: PathBuf,
 }
 
-/// What the authority of a folder has signed.
+/// Returns the paths of all node and router certificates in the subfolders of `folder`.
 pub(super) fn pairs(folder: &Path) -> anyhow::Result<Vec<Pair>> {
     let entries = fs::read_dir(folder).with_context(|| format!("{} cannot be read", folder.display()))?;
     let mut found = Vec::new();
@@ -47,7 +47,7 @@ impl Pair {
         Self { certificate: folder.join("ca.crt"), key: folder.join("ca.key") }
     }
 
-    /// Of a process that gets this folder.
+    /// Returns the paths in the folder of one node or router.
     pub(super) fn in_folder(folder: PathBuf) -> Self {
         Self { certificate: folder.join("tls.crt"), key: folder.join("tls.key") }
     }
@@ -65,13 +65,14 @@ impl Pair {
         write_together(&[others, &[(&self.key, &made.key), (&self.certificate, &made.certificate)]].concat())
     }
 
-    /// Writes both; whoever reads one meanwhile gets it whole.
+    /// Replaces both files, each atomically, so that a concurrent reader never sees a partial file.
     pub(super) fn replace(&self, made: &Identified) -> anyhow::Result<()> {
         write_together(&[(&self.key, &made.key), (&self.certificate, &made.certificate)])
     }
 }
 
-/// Readable by its owner alone, who stays the same: processes in containers are others than who renews.
+/// Atomically writes a file that only its owner can read. An existing file keeps its owner, because containers often
+/// run as another user than the one who renews certificates.
 pub(in crate::commands) fn write(path: &Path, text: &str) -> anyhow::Result<()> {
     write_together(&[(path, text)])
 }

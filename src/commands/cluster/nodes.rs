@@ -1,4 +1,4 @@
-//! `cluster nodes`, `drain`, `remove`, `weight`, `safe-to-stop`.
+//! The `cluster nodes`, `drain`, `remove`, `weight` and `safe-to-stop` commands.
 
 use reqwest::Method;
 use serde_json::Value;
@@ -15,7 +15,7 @@ use crate::{
     output::{escaped, list, print_line},
 };
 
-/// What fits on a line of the list of nodes; `-o json` has all of it.
+/// The columns of the node table. `-o json` shows all fields.
 const COLUMNS: &[&str] = &[
     "id",
     "state",
@@ -38,7 +38,7 @@ pub(super) async fn nodes(client: &Client) -> Result<(), Failure> {
     }
 }
 
-/// Changes a node, and shows what has to move for it. `what` ends the path.
+/// Sends a change for one node, and shows the resulting data moves. `what` is the suffix of the URL path.
 pub(super) async fn change(
     (method, node, what): (Method, u64, &str),
     body: Value,
@@ -48,7 +48,7 @@ pub(super) async fn change(
     plan::show(&client.call_with(method, &path, body.to_string()).await?, client)
 }
 
-/// Tells whether a node may be stopped; no is a failure, so that scripts can ask.
+/// Reports whether a node is safe to stop. If it is not, the exit code is 1, so that scripts can test it.
 pub(super) async fn safe_to_stop(node: u64, client: &Client) -> Result<(), Failure> {
     let answer = client.call(Method::GET, &Path::new(&format!("/api/cluster/nodes/{node}/safe-to-stop"))).await?;
     answer.warn_of_gap();

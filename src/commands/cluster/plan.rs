@@ -1,4 +1,4 @@
-//! `cluster plan`, `apply`, `pause`, `resume`, `cancel`.
+//! The `cluster plan`, `apply`, `pause`, `resume` and `cancel` commands.
 
 use std::fmt::Write;
 
@@ -32,7 +32,7 @@ pub(super) async fn moves(verb: &str, client: &Client) -> Result<(), Failure> {
     show(&client.call(Method::POST, &Path::new("/api/cluster").segment(verb)).await?, client)
 }
 
-/// A change as the API takes it; without options it is empty.
+/// Builds the request body for a change. It is an empty object if no options are given.
 fn body(change: &ChangeArgs) -> String {
     let weights: Map<_, _> = change.weights.iter().map(|(node, weight)| (node.to_string(), json!(weight))).collect();
     given(json!({
@@ -97,7 +97,7 @@ fn moves_text(plan: &Plan) -> String {
     format!("{} replicas to create, about {} keys and {}{at_least}:\n{rows}", plan.ranges, plan.keys, bytes(plan.bytes))
 }
 
-/// Who gives up its place; nobody, where there is one copy more.
+/// Formats the source node of a move. `None` means that the replica is an additional one and replaces none.
 fn node(from: Option<u64>) -> String {
     from.map_or_else(|| "(new)".to_owned(), |node| node.to_string())
 }

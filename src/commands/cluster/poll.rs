@@ -1,4 +1,4 @@
-//! Looking at the cluster again and again.
+//! Polls the cluster status.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use crate::{
     failure::Failure,
 };
 
-/// Failures in a row that are borne: the router may be restarting, or the cluster electing a leader.
+/// The number of consecutive failures at which polling gives up. Fewer are tolerated, because the router may be
+/// restarting or the cluster electing a leader.
 const FAILURES_MAX: u32 = 5;
 
 pub(super) struct Poll<'c> {
@@ -20,12 +21,12 @@ pub(super) struct Poll<'c> {
 }
 
 impl<'c> Poll<'c> {
-    /// Looks at once, and then after each `every`.
+    /// Creates a poll whose first request is immediate, and whose later ones each wait for `every`.
     pub(super) fn new(client: &'c Client, every: Duration) -> Self {
         Self { client, every, is_first: true }
     }
 
-    /// The next look. Fails when several in a row do.
+    /// Returns the next status. Fails after [`FAILURES_MAX`] consecutive errors.
     pub(super) async fn next(&mut self) -> Result<Answer, Failure> {
         let mut failures = 0;
         loop {

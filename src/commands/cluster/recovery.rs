@@ -1,4 +1,5 @@
-//! `cluster backup`, `restore` and `recover`: what a cluster agreed on outlives the machines that agreed.
+//! The `cluster backup`, `restore` and `recover` commands, which preserve the replicated state when its machines are
+//! lost.
 
 use std::{fs, io::ErrorKind, path::Path};
 
@@ -21,8 +22,8 @@ use crate::{
     terminal::print_note,
 };
 
-/// Saves what the cluster agreed on. The file appears under its name only when it is whole, and for its owner alone: it holds hashes of
-/// API keys.
+/// Saves the replicated state. The file is written atomically, and only its owner can read it, because it holds the
+/// hashes of API keys.
 pub(super) async fn backup(file: &Path, client: &Client) -> Result<(), Failure> {
     let answer = client.call(Method::GET, &ApiPath::new("/api/cluster/backup")).await?;
     let state = state_in(answer.text())?;
@@ -42,7 +43,7 @@ pub(super) fn restore(arguments: &RestoreArgs) -> Result<(), Failure> {
     print_line(&format!("{} holds {known}.\n{}", arguments.data.display(), next_steps(begun)))
 }
 
-/// Writes the data folder. If that fails, as on a full disk, a folder that was missing or empty is left without files.
+/// Writes the data folder. If that fails, as on a full disk, a folder that was missing or empty is emptied again.
 fn restore_or_clean_up(arguments: &RestoreArgs, state: ClusterState) -> Result<Begun, RecoveryError> {
     let data = &arguments.data;
     let was_empty = fs::read_dir(data)
@@ -53,14 +54,14 @@ fn restore_or_clean_up(arguments: &RestoreArgs, state: ClusterState) -> Result<B
         matches!(restored, Err(RecoveryError::NotEmpty(_) | RecoveryError::Identity(IdentityError::Locked(_))));
     if was_empty && restored.is_err() && !is_taken {
         for path in fs::read_dir(data).into_iter().flatten().flatten().map(|entry| entry.path()) {
-            // The error of the restore is the one to report.
+            // Ignore cleanup errors, so that the restore's own error is reported.
             let _ = if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) };
         }
     }
     restored
 }
 
-/// Has a node go on alone, when that is confirmed; else tells what it would mean.
+/// Turns a surviving node into a new single-node cluster. Without `--yes`, it only explains what would be lost.
 pub(super) async fn recover(arguments: &RecoverArgs) -> Result<(), Failure> {
     let survivor = Survivor::open(&arguments.data).map_err(failed)?;
     let (node, others) = (survivor.node(), others(&survivor));
@@ -115,7 +116,7 @@ fn about(state: &ClusterState) -> String {
     )
 }
 
-/// The state in the answer of `GET /api/cluster/backup`.
+/// Decodes the cluster state from the response of `GET /api/cluster/backup`.
 fn state_in(text: &str) -> Result<ClusterState, Failure> {
     let fields: Fields<'_> = serde_json::from_str(text).context("this is no backup of a cluster")?;
     let state = fields.text("state").context("this is no backup of a cluster")?;

@@ -1,4 +1,4 @@
-//! Answers as the router gives them, by the names that they have here.
+//! The router's typed cluster responses, re-exported under shorter names.
 
 use serde::de::DeserializeOwned;
 
@@ -9,7 +9,7 @@ pub(in crate::commands) use ringhold_router::rest::render::{
 
 use crate::{client::Answer, failure::Failure};
 
-/// Reads an answer; one of another shape comes from a router of another version.
+/// Deserialises a response. If that fails, the error suggests that the router has another version.
 pub(in crate::commands) fn read<T: DeserializeOwned>(answer: &Answer) -> Result<T, Failure> {
     serde_json::from_str(answer.text()).map_err(|error| {
         Failure::failed(format!(

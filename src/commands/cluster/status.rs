@@ -1,4 +1,4 @@
-//! `cluster status`: the state of the cluster for people, once or again and again.
+//! The `cluster status` command, which prints the state of the cluster once or repeatedly.
 
 use std::{
     fmt::Write,
@@ -22,20 +22,20 @@ use crate::{
     units::{bytes, span, span_or_dash},
 };
 
-/// Most fills that are listed; the sums tell of the others.
+/// The maximum number of running fills that are listed. The totals include the others.
 const FILLS_SHOWN_MAX: usize = 20;
-/// A router reports its readiness without asking any node.
+/// The timeout for `/readyz`. It is short because a router responds without asking any node.
 const READINESS_TIMEOUT: Duration = Duration::from_secs(1);
-/// Clears the terminal and goes to its upper left corner.
+/// The escape sequence that clears the terminal and moves the cursor to its top left corner.
 const CLEAR: &str = "\x1b[2J\x1b[H";
 
 pub(in crate::commands) fn path() -> Path {
     Path::new("/api/cluster")
 }
 
-/// Shows the state; with `--watch` until it is ended, or the router cannot be reached for a while.
+/// Prints the status. With `--watch`, it refreshes until it is interrupted or the router stays unreachable.
 pub(super) async fn status(arguments: &StatusArgs, client: &Client) -> Result<(), Failure> {
-    // Who did not answer is in the table.
+    // No coverage warning is needed, because the table shows which nodes did not respond.
     let show = |answer: &Answer| client.show(answer, || shapes::read(answer).map(|status| text(&status)));
     if !arguments.watch {
         return match client.call(Method::GET, &path()).await {
@@ -57,7 +57,7 @@ pub(super) async fn status(arguments: &StatusArgs, client: &Client) -> Result<()
     }
 }
 
-/// Asks the router why it has no cluster to show. `None` if it has one, or does not say.
+/// Asks the router why it has no cluster state. Returns `None` if it has one, or gives no reason.
 async fn why_no_cluster(client: &Client) -> Option<String> {
     let request = client.request(Method::GET, &Path::new("/readyz?verbose")).timeout(READINESS_TIMEOUT);
     let readiness: Value = request.send().await.ok()?.json().await.ok()?;
@@ -89,7 +89,7 @@ fn head(status: &Status) -> String {
     lines.into_iter().chain(troubles(status)).collect::<Vec<_>>().join("\n")
 }
 
-/// What a person may have to see to.
+/// Returns a line for each problem that may need an operator's attention.
 pub(in crate::commands) fn troubles(status: &Status) -> Vec<String> {
     let mut lines = Vec::new();
     let down = status.nodes.iter().filter(|node| node.state == "down");
@@ -136,7 +136,8 @@ pub(in crate::commands) fn ranges(ranges: &Ranges) -> String {
 
 fn nodes(nodes: &[Node]) -> String {
     let yes_or_no = |is_so: bool| if is_so { "yes" } else { "no" }.to_owned();
-    // Every cluster has one; a router that has just met a silent node knows none.
+    // Every cluster has a voter. If none is listed, the router could not get that information from a node, so show it
+    // as unknown.
     let knows_voters = nodes.iter().any(|node| node.is_voter);
     let row = |node: &Node| {
         vec![
@@ -214,7 +215,7 @@ fn transfers(status: &Status) -> String {
     text
 }
 
-/// What is left to move, in one line.
+/// Summarises the remaining data moves in one line.
 pub(super) fn progress(transfers: &Transfers, is_paused: bool) -> String {
     let paused = if is_paused { "; moves are PAUSED" } else { "" };
     if transfers.ranges_left == 0 {

@@ -1,4 +1,4 @@
-//! Waiting until the cluster has done what was asked, with a line that shows how it goes.
+//! Implements `--wait`: polls until the cluster has finished a change, and shows the progress.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{client::Client, commands::progress::bar, failure::Failure, output::print_line};
 
-/// Between two looks.
+/// The interval between two polls.
 const EVERY: Duration = Duration::from_millis(500);
 
 pub(super) async fn until_reached(client: &Client) -> Result<(), Failure> {
@@ -41,7 +41,7 @@ enum Step {
 }
 
 impl Step {
-    /// Paused moves would be waited for in vain.
+    /// Returns the outcome of one poll. Fails if moves are paused, because the wait would never end.
     fn of(is_done: bool, status: &Status, what: String) -> Result<Self, Failure> {
         match (is_done, status.settings.moves_paused) {
             (true, _) => Ok(Self::Done),

@@ -12,7 +12,8 @@ use crate::{
     settings::{DEFAULT_BACKEND, FieldValues, Given, InitialSettings, RANGES, build},
 };
 
-/// Returns the faults of `file`, or else its warnings. `ranges` is the cluster's number of ranges, or `None` if no cluster responded.
+/// Returns the errors in `file`, or its warnings if it has no errors. `ranges` is the cluster's number of ranges, or
+/// `None` if no cluster responded.
 pub(super) async fn check(file: &Path, ranges: Option<usize>, global: &Global) -> Vec<String> {
     let mut given = Given::default();
     let settings = match given.add_file(file).and_then(|()| build(&given)) {

@@ -1,7 +1,8 @@
-//! Reads CSV as spreadsheets save it. Each row is stored as an object of strings, so that `007` and long numbers stay as they are.
+//! Reads CSV as spreadsheets save it. Each row is stored as an object of strings, so that `007` and long numbers are
+//! preserved.
 //!
-//! The header is the row that has the columns of the key template, which also tells the separator. No type is guessed from what a cell
-//! looks like, and nothing above the header is skipped unless it is a title.
+//! The header is the row that contains the columns of the key template, and finding it also determines the separator.
+//! Types are never inferred from cells, and only title rows above the header are skipped.
 
 use std::{
     collections::HashSet,
@@ -20,14 +21,14 @@ use super::{
 
 /// The separators that are recognised without `--separator`.
 const SEPARATORS: &[u8] = b",;\t|";
-/// The header is looked for in so many rows.
+/// The number of leading rows that are searched for the header.
 const HEADER_ROWS_MAX: usize = 20;
 
 /// The separator of a CSV file, and the position of its header.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Layout {
     separator: u8,
-    /// The rows above the header, not counting empty lines.
+    /// The number of rows above the header, not counting empty lines.
     rows_above: usize,
 }
 
@@ -59,7 +60,7 @@ pub(super) fn layout(start: &[u8], columns: &[String], separator: Option<u8>) ->
     };
     let headers =
         tables.iter().filter_map(|(separator, rows)| Some((*separator, rows, rows.iter().position(is_header)?)));
-    // Among equals `max_by_key` takes the last, and the comma is to win.
+    // On a tie `max_by_key` returns the last element, so reverse the order to prefer the comma.
     let Some((separator, rows, rows_above)) = headers.rev().max_by_key(|(_, rows, at)| filled(&rows[*at])) else {
         let firsts =
             tables.iter().filter_map(|(separator, rows)| Some((*separator, rows.iter().find(|row| filled(row) > 0)?)));
@@ -87,7 +88,7 @@ pub(super) fn layout(start: &[u8], columns: &[String], separator: Option<u8>) ->
     Ok(Layout { separator, rows_above })
 }
 
-/// Converts the rows, and returns a sentence that says what was taken for the header.
+/// Converts the rows into items. Returns a note for the user that says which line was used as the header.
 pub(super) fn convert(text: impl Read, layout: Layout, position: &Position, items: &mut Items<'_>) -> Result<String> {
     let parser = parser(Recorder { text, recorded: Vec::new() }, layout.separator);
     let mut rows = Rows { parser, separator: layout.separator, position };
@@ -104,11 +105,11 @@ pub(super) fn convert(text: impl Read, layout: Layout, position: &Position, item
     let places: Option<Vec<usize>> =
         items.template.columns().iter().map(|column| find_column(&names, column)).collect();
     let places = places.ok_or_else(|| anyhow!("the header in line {header_line} is too long"))?;
-    // Files that people type have `id, name` for `id,name`.
+    // Hand-written files often have a space after each separator, as in `id, name`.
     let is_spaced = width > 1 && header[1..width].iter().all(|name| name.starts_with(' '));
     let mut total_line = None;
     while let Some((line, mut cells)) = rows.next()? {
-        // Files that were joined repeat their header.
+        // Skip empty rows, and the repeated headers of concatenated files.
         if filled(&cells) == 0 || cells == header {
             continue;
         }
@@ -182,7 +183,8 @@ impl<R: Read> Rows<'_, R> {
         Ok(Some((line, cells.map_err(|_| anyhow!("line {line} is not UTF-8; save the file as \"CSV UTF-8\""))?)))
     }
 
-    /// Skips a row above the header. A title of one line is free text, but one of several lines may have swallowed rows.
+    /// Skips a row above the header. A one-line title is free text. A multi-line one has its quoting checked, because a
+    /// stray quote may have swallowed rows.
     fn skip_title(&mut self) -> Result<()> {
         self.parser.read_byte_record(&mut ByteRecord::new())?;
         let recorded = std::mem::take(&mut self.parser.get_mut().recorded);
@@ -199,7 +201,8 @@ fn without_outer_line_breaks(recorded: &[u8]) -> &[u8] {
     text.strip_suffix(b"\r").unwrap_or(text)
 }
 
-/// Keeps the bytes that the parser has read. They are exactly those of one row, because the text gives at most one line per read.
+/// A reader that records the bytes that the parser consumes. They are exactly those of one row, because the underlying
+/// reader returns at most one line per read.
 struct Recorder<R> {
     text: R,
     recorded: Vec<u8>,

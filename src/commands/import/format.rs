@@ -1,4 +1,4 @@
-//! Recognises files that `import` cannot read by their first bytes, and says what to do with them.
+//! Recognises unsupported file formats by their first bytes, and tells the user how to convert them.
 
 use std::path::Path;
 
@@ -6,16 +6,16 @@ use ringhold_model::text::{self, Decoder};
 
 use crate::failure::Failure;
 
-/// Says how to import a table.
+/// The hint that explains how to import a table.
 pub(super) const ROWS_ADVICE: &str =
     "if the file holds the rows of a table, say how to make their keys, such as --key 'user:{id}'";
 
-/// The name of a file in messages.
+/// Returns the name of the input for error messages.
 pub(super) fn name(file: &Path) -> String {
     if file.as_os_str() == "-" { "standard input".into() } else { file.display().to_string() }
 }
 
-/// Checks the `first` piece of a file. `has_rows` says whether it is read as a table.
+/// Fails if the `first` chunk shows an unsupported format. `has_rows` says whether the file is read as a table.
 pub(super) fn check(file: &Path, first: &[u8], has_rows: bool) -> Result<(), Failure> {
     let is_piped = file.as_os_str() == "-";
     let mut decoder = Decoder::default();

@@ -1,4 +1,4 @@
-//! Writes rows as the lines of an import, each under the key that the template gives it.
+//! Writes table rows as NDJSON items, with keys generated from the template.
 
 use std::{
     collections::HashMap,
@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::cli::KeyTemplate;
 
-/// The keys of this many rows are remembered, to find rows that would overwrite each other.
+/// The maximum number of keys remembered to detect rows that would overwrite each other.
 const KEYS_REMEMBERED: usize = 1_000_000;
 
 /// The output of a conversion. Each item is on the line of its row, so the router's errors name the lines of the file.
@@ -19,11 +19,11 @@ pub(super) struct Items<'a> {
     pub(super) template: &'a KeyTemplate,
     ttl: Option<u64>,
     out: &'a mut dyn Write,
-    /// The lines that have been written.
+    /// The number of lines written so far.
     lines: u64,
     pub(super) count: u64,
     hasher: RandomState,
-    /// The line of each key, by its hash.
+    /// The line on which each key first appeared, by the key's hash.
     seen: HashMap<u64, u64>,
 }
 
@@ -58,14 +58,14 @@ impl<'a> Items<'a> {
     }
 }
 
-/// Finds the column that a template names. Letter case counts only if it has to.
+/// Finds the column that a template names: an exact match, or else the only case-insensitive one.
 pub(super) fn find_column(names: &[&str], wanted: &str) -> Option<usize> {
     let mut similar = (0..names.len()).filter(|at| names[*at].trim().to_lowercase() == wanted.to_lowercase());
     let only_similar = similar.next().filter(|_| similar.next().is_none());
     names.iter().position(|name| name.trim() == wanted).or(only_similar)
 }
 
-/// Lists the first names for a message.
+/// Formats column names for a message, truncating long names and long lists.
 pub(super) fn listed(names: &[&str]) -> String {
     const NAMES_MAX: usize = 12;
     const CHARACTERS_MAX: usize = 40;

@@ -1,4 +1,4 @@
-//! Reads rows that are JSON objects: one after another, or in a list. Each is stored as it is written.
+//! Reads rows that are JSON objects, either concatenated or in an array. Each row is stored as it is written.
 
 use std::{fmt, io::Read};
 
@@ -33,7 +33,7 @@ pub(super) fn convert(text: impl Read, is_list: bool, position: &Position, items
 struct Rows<'a, 'b> {
     position: &'a Position,
     items: &'a mut Items<'b>,
-    /// Kept here, because the parser would add its own position to it.
+    /// The error of a rejected row. It bypasses the parser, which would append its own position to the message.
     failure: Option<anyhow::Error>,
 }
 
@@ -59,11 +59,11 @@ impl Rows<'_, '_> {
                 "null" => String::new(),
                 text if text.starts_with('"') => serde_json::from_str(text)?,
                 text if text.starts_with(['{', '[']) => bail!("line {line}: {column:?} must be a string or a number"),
-                // A number keeps all its digits.
+                // Use a number's raw text, so that it keeps all its digits.
                 text => text.to_owned(),
             });
         }
-        // In JSON, a line break can only be white space.
+        // A line break in JSON can only be whitespace, so it is safe to replace.
         let value = row.get().replace(['\r', '\n'], " ");
         self.items.add(line, &cells.iter().map(String::as_str).collect::<Vec<_>>(), &value)
     }

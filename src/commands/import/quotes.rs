@@ -16,7 +16,8 @@ enum State {
     AfterQuote,
 }
 
-/// Fails if a quoted cell is not closed, or has text after its closing quote. `text` begins with a row, in line `first_line`.
+/// Fails if a quoted cell is not closed, or has text after its closing quote. `text` must start at the beginning of a
+/// row, on line `first_line`.
 pub(super) fn check(text: &[u8], separator: u8, first_line: u64) -> Result<()> {
     let line = |at: usize| first_line + line_breaks(&text[..at]);
     let (mut state, mut opened_at) = (State::CellStart, 0);

@@ -20,13 +20,14 @@ use crate::{
     failure::Failure,
 };
 
-/// A conversion that runs beside the upload. Its result is a note for the user, if it has one.
+/// A conversion thread that runs concurrently with the upload. Its result is an optional note for the user.
 pub(super) struct Conversion(JoinHandle<Result<Option<String>>>);
 
 impl Conversion {
-    /// Starts to convert `source`, whose `first` bytes have been read, and returns the source of the items.
+    /// Starts converting `source`, whose `first` bytes have already been read. Also returns a source that yields the
+    /// resulting items.
     ///
-    /// A regular file is checked to its end first, so that nothing of a faulty one is stored.
+    /// A regular file is validated completely first, so that nothing is stored from a malformed one.
     pub(super) fn start(
         file: &Path,
         (source, first): (Source, Vec<u8>),
@@ -49,7 +50,7 @@ impl Conversion {
         Ok((Self(thread), Source::of_stream(items)))
     }
 
-    /// Returns the result. The source of the items must have been read to its end.
+    /// Joins the thread and returns its result. The items must have been read to their end.
     pub(super) fn finish(self) -> Result<Option<String>, Failure> {
         Ok(self.0.join().map_err(|_| Failure::failed("the rows could not be read"))??)
     }

@@ -1,4 +1,4 @@
-//! Reads a file as UTF-8, whichever way it was saved, and keeps track of the line.
+//! Decodes a file to UTF-8 from whichever encoding it was saved in, and tracks the line number.
 
 use std::{
     cell::Cell,
@@ -8,26 +8,26 @@ use std::{
 use ringhold_model::text::Decoder;
 
 const PIECE_BYTES: usize = 64 * 1024;
-/// The longest row. Without a limit, a quote that is never closed would pull the rest of the file into memory.
+/// The maximum size of a row, in bytes. Without a limit, an unclosed quote would pull the rest of the file into memory.
 const ROW_BYTES_MAX: usize = 64 << 20;
 
-/// How far a [`Text`] has been read.
+/// The read position of a [`Text`].
 #[derive(Debug, Default)]
 pub(super) struct Position {
     line: Cell<u64>,
-    /// The bytes of the current row so far, and the line of its first one.
+    /// The number of bytes read of the current row, and the line on which it began.
     row_bytes: Cell<usize>,
     row_line: Cell<u64>,
 }
 
 impl Position {
-    /// Ends a row, and returns the line on which it began, given the text that it spans.
+    /// Ends the current row, whose content is `text`, and returns the line on which it began.
     pub(super) fn end_row(&self, text: &[u8]) -> u64 {
         self.row_bytes.set(0);
         self.line().saturating_sub(line_breaks(text)).max(1)
     }
 
-    /// The line of the last byte that was read, from 1.
+    /// Returns the line number of the last byte read, starting at 1.
     pub(super) const fn line(&self) -> u64 {
         self.line.get()
     }
@@ -39,9 +39,10 @@ pub(super) fn line_breaks(text: &[u8]) -> u64 {
     text.iter().enumerate().filter(is_break).count() as u64
 }
 
-/// Returns at most one line per read, so that a parser with a buffer is never ahead of its row.
+/// A decoding reader that returns at most one line per read, so that a buffering parser never reads past its current
+/// row.
 pub(super) struct Text<'a, R> {
-    /// `None` at its end.
+    /// The underlying reader, or `None` once it is exhausted.
     source: Option<R>,
     decoder: Decoder,
     decoded: Vec<u8>,
@@ -62,7 +63,7 @@ impl<'a, R: Read> Text<'a, R> {
         }
     }
 
-    /// Returns the next bytes without consuming them. They are empty only at the end.
+    /// Returns the next bytes without consuming them. The slice is empty only at the end of the input.
     pub(super) fn peek(&mut self) -> io::Result<&[u8]> {
         while self.at == self.decoded.len()
             && let Some(source) = &mut self.source

@@ -1,7 +1,7 @@
-//! Finds the databases of a server that hold keys, and checks that a scan has listed those keys.
+//! Finds the databases of a source server that hold keys, and counts their keys to verify a scan.
 //!
-//! `INFO keyspace` alone is not enough: a user may not be allowed to run it, and some servers leave it empty. So each database is
-//! selected and looked at too.
+//! `INFO keyspace` alone is not enough: the user may not be allowed to run it, and some servers leave it empty. So each
+//! database is also selected and probed.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{cli::Doubt, failure::Failure};
 
-/// The most databases that are tried one by one.
+/// The maximum number of databases that are probed one by one.
 const DATABASES_MAX: u32 = 1_024;
 /// The number of databases that Redis has by default. They are all tried, even if the user may not select some of them.
 const DATABASES_USUAL: u32 = 16;
@@ -30,7 +30,8 @@ pub(super) struct Database {
     pub(super) hashes_with_field_ttls: Option<u64>,
 }
 
-/// Returns the databases that hold keys, or just the database `only` if it holds any. `keyspace` is that section of `INFO`.
+/// Returns the databases that hold keys, or just the database `only` if it holds any. `keyspace` is the reply to `INFO
+/// keyspace`.
 pub(super) async fn find(
     server: &mut Connection,
     keyspace: &Info,
@@ -78,7 +79,7 @@ pub(super) async fn find(
     Ok(found)
 }
 
-/// Whether an error of `SELECT` says that the database does not exist.
+/// Returns whether an error reply to `SELECT` means that the database does not exist.
 fn is_past_the_last(error: &str) -> bool {
     let error = error.to_lowercase();
     ["out of range", "invalid db index", "invalid database index", "cluster mode"]
@@ -86,7 +87,8 @@ fn is_past_the_last(error: &str) -> bool {
         .any(|part| error.contains(part))
 }
 
-/// Describes the selected database, unless it is empty. A server that is still loading its data refuses the scan, which fails the copy.
+/// Describes the selected database, or returns `None` if it is empty. A server that is still loading its data rejects
+/// the scan, which fails the migration.
 async fn inspect(server: &mut Connection, keyspace: &Info, number: u32) -> Result<Option<Database>, Failure> {
     let reply = server.call(cmd("SCAN").arg(0).arg("COUNT").arg(1)).await?;
     let (cursor, names) = scan_page(reply).ok_or_else(|| server.unexpected())?;
@@ -108,14 +110,15 @@ async fn inspect(server: &mut Connection, keyspace: &Info, number: u32) -> Resul
 /// The number of keys that a scan must list if nothing is written meanwhile.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Census {
-    /// The keys without a TTL. The others are still counted for a while after they have expired.
+    /// The number of keys without a TTL. Keys with one are excluded, because Redis still counts them for a while after
+    /// they expire.
     pub(super) lasting_keys: u64,
     /// Counters that change with every write, so that two censuses are equal only if the server was idle between them.
     writes: [Option<u64>; 3],
 }
 
 impl Census {
-    /// Returns `None` if `INFO` lacks the numbers.
+    /// Reads the counts of one database. Returns `None` if `INFO` lacks them.
     pub(super) async fn take(server: &mut Connection, number: u32) -> Result<Option<Self>, Failure> {
         let keyspace = Info::read(server, "keyspace").await?.unwrap_or_default();
         let persistence = Info::read(server, "persistence").await?.unwrap_or_default();

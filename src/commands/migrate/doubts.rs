@@ -1,4 +1,4 @@
-//! Collects the reasons to doubt that every key of the source was seen.
+//! Collects *doubts*: reasons why the migration may have missed some of the source's keys.
 
 use std::collections::BTreeSet;
 

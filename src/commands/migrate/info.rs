@@ -1,4 +1,4 @@
-//! Reads and parses `INFO` and `HELLO`, in which a server describes itself.
+//! Reads and parses a source server's replies to `INFO` and `HELLO`.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Turns a key of the source into a line of an import, or says why it cannot be one.
+//! Converts a source key into an import line, or reports why it cannot be copied.
 
 use std::time::{Duration, Instant};
 
@@ -16,10 +16,10 @@ use crate::units;
 /// The longest TTL that a node keeps: 34 years. The Redis port caps longer ones too.
 const TTL_MAX: Duration = Duration::from_millis((1 << 40) - 1);
 
-/// Why a key is not copied.
+/// The reason why a key is not copied.
 #[derive(Clone, Debug)]
 pub(super) enum Problem {
-    /// It has expired or was deleted since it was listed, which is no failure.
+    /// The key has expired or was deleted since it was listed, which is not an error.
     Gone,
     Database(u32),
     Type(String),
@@ -27,17 +27,17 @@ pub(super) enum Problem {
     /// The list changed between its pages in every attempt to read it.
     ListChanged,
     KeyTooLong,
-    /// It has a value or member of more than so many bytes.
+    /// A value or member exceeds this limit, in bytes.
     ValueTooLarge(u64),
     StructureTooLarge,
     Refused(Refusal),
     UnexpectedReply,
-    /// Ringhold has rejected it, with these words if it gave any.
+    /// Ringhold has rejected the item, with this error message if there was one.
     Rejected(Option<String>),
 }
 
 impl Problem {
-    /// The reason, which is the same for all keys with this problem.
+    /// Returns a description that is the same for all keys with this problem, so that they can be grouped by it.
     pub(super) fn reason(&self) -> String {
         match self {
             Self::Gone => "it no longer exists".into(),
@@ -65,12 +65,12 @@ impl Problem {
         }
     }
 
-    /// Whether the key was replaced by one of another type after its type was looked up.
+    /// Returns whether the key was replaced by one of another type after its type was looked up.
     pub(super) fn is_type_change(&self) -> bool {
         matches!(self, Self::Refused(refusal) if refusal.code == "WRONGTYPE")
     }
 
-    /// The details of the problem that are specific to this key, if there are any.
+    /// Returns the details that are specific to this key, if there are any.
     pub(super) fn detail(&self) -> Option<String> {
         match self {
             Self::Refused(refusal) => Some(refusal.to_string()),
@@ -89,11 +89,11 @@ impl From<Refusal> for Problem {
 /// The value of a key, collected from one reply or from many pages.
 #[derive(Debug)]
 pub(super) struct Content {
-    /// [`Kind::Bytes`] for any string.
+    /// The data type. All strings have [`Kind::Bytes`].
     kind: Kind,
-    /// A string, or the members of a structure.
+    /// The string's bytes, or the encoded members of a structure.
     bytes: Vec<u8>,
-    /// The place of a list's next element.
+    /// The position of a list's next element.
     position: Position,
     value_bytes_max: u64,
 }
@@ -129,7 +129,7 @@ impl Content {
         if self.bytes.len() as u64 > STRUCTURE_BYTES_MAX { Err(Problem::StructureTooLarge) } else { Ok(()) }
     }
 
-    /// Keeps one of each member, because a scan may return a member several times.
+    /// Removes duplicate members, because a scan may return a member several times.
     pub(super) fn deduplicate(&mut self) {
         let mut all: Vec<_> = members(&self.bytes).flatten().collect();
         all.sort_unstable_by_key(|member| member.name);
@@ -139,7 +139,7 @@ impl Content {
         self.bytes = bytes;
     }
 
-    /// Makes the item of a key for which `PTTL` has returned `ttl_ms` at the time `read_at`.
+    /// Builds the item for a key whose `PTTL` was `ttl_ms` at the time `read_at`.
     pub(super) fn into_item(self, key: &[u8], ttl_ms: i64, read_at: Instant) -> Result<Item, Problem> {
         let expires_at = match u64::try_from(ttl_ms) {
             _ if self.kind.is_structure() && self.bytes.is_empty() => return Err(Problem::Gone),
@@ -164,9 +164,9 @@ fn score(text: &[u8]) -> Result<Score, Problem> {
 /// A key that is ready to be imported.
 #[derive(Debug)]
 pub(super) struct Item {
-    /// Its JSON, up to the TTL.
+    /// The item's JSON, without the TTL field and the closing brace.
     fields: Vec<u8>,
-    /// By this machine's monotonic clock, so that neither a wait nor a difference between clocks changes the TTL.
+    /// The expiry time on the local monotonic clock, so that neither a delay nor clock skew extends the TTL.
     expires_at: Option<Instant>,
 }
 
@@ -175,7 +175,8 @@ impl Item {
         self.fields.len()
     }
 
-    /// Appends its line, with the TTL that is left at `now`. Returns false, and appends nothing, if it has expired.
+    /// Appends the item's NDJSON line, with the TTL that is left at `now`. Returns false, and appends nothing, if it
+    /// has expired.
     pub(super) fn write(&self, out: &mut Vec<u8>, now: Instant) -> bool {
         let end = match self.expires_at.map(|at| at.saturating_duration_since(now).as_millis()) {
             Some(0) => return false,

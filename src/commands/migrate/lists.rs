@@ -1,8 +1,9 @@
-//! Reads a large list exactly, although it may be in use.
+//! Reads a consistent snapshot of a large list, although clients may be changing it.
 //!
-//! A list is paged by index, so a push or pop at its head shifts every later page. A read-only user can neither lock nor watch the key.
-//! So each page repeats the last element of the previous one, and the list is read a second time and compared. The second reading stops
-//! where the first one found the end, so elements that are appended meanwhile do not count as a change.
+//! A list is paged by index, so a push or pop at its head shifts every later page. A read-only user can neither lock
+//! nor watch the key. So each page repeats the last element of the previous one, and the list is read a second time and
+//! compared. The second pass stops where the first one ended, so elements that are appended meanwhile do not count as a
+//! change.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -17,10 +18,10 @@ use super::{
 };
 use crate::failure::Failure;
 
-/// How often a list is read before it is reported as changing.
+/// The number of attempts to read a list before it is reported as changing.
 const ATTEMPTS_MAX: u32 = 3;
-/// A list that has changed is read with a single command if it takes at most this much memory at the source, and has at most this many
-/// elements. That command blocks the source for some tens of milliseconds.
+/// The maximum memory use at the source, and the maximum number of elements, of a changing list that is retried with a
+/// single `LRANGE`. That command blocks the source for some tens of milliseconds.
 const AT_ONCE_BYTES_MAX: u64 = 8 << 20;
 const AT_ONCE_ELEMENTS_MAX: u64 = 250_000;
 
@@ -58,7 +59,7 @@ async fn read_twice(
     throttle: &mut Throttle,
     content: &mut Content,
 ) -> Result<Result<(), Problem>, Failure> {
-    // A list that grows faster than it is read must not be followed for ever.
+    // Cap the length, so that a list that grows faster than it is read is not followed forever.
     let elements_max = size.members.saturating_mul(2).saturating_add(PAGE_MEMBERS);
     let first = match pass(values, name, (size, elements_max), throttle, |page| content.extend(page)).await? {
         Ok(first) if first.elements < elements_max => first,

@@ -70,7 +70,7 @@ pub(super) async fn migrate(arguments: &MigrateArgs, client: &Client, namespace:
     report.check(arguments.allow_eviction, &doubts).and(printed)
 }
 
-/// Says on standard error what is about to be read, and where it goes.
+/// Prints to standard error which databases will be read, and the namespace that each maps to.
 fn announce(source: &Source, survey: &Survey, sizes: &BTreeMap<u32, u64>, target: &Target<'_>) {
     let cluster = match survey.slots.primaries().len() {
         0 => String::new(),
@@ -108,7 +108,7 @@ async fn copy(
         batches,
         doubts: &mut *doubts,
     };
-    // It owns the scanner, so that the channel closes when the last database has been read.
+    // This future owns the scanner, so that the channel closes when the last database has been read.
     let read = async move {
         for database in &survey.databases {
             scanner.scan(database, target.namespaces.contains_key(&database.number)).await?;

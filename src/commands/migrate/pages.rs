@@ -1,16 +1,17 @@
-//! Decides how many members of a large structure the next command asks for.
+//! Chooses the page size for reading a large structure, so that replies stay small.
 
 use ringhold_model::value::Kind;
 
-/// The size that the replies of one round trip should not exceed.
+/// The target maximum size of one round trip's replies, in bytes.
 pub(super) const REPLY_BYTES: u64 = 1 << 20;
-/// The most members that one command asks for.
+/// The maximum number of members in one page.
 pub(super) const PAGE_MEMBERS: u64 = 1_000;
-/// The members of a page whose size cannot be predicted.
+/// The number of members in a page whose size in bytes cannot be predicted.
 const CAUTIOUS_MEMBERS: u64 = 16;
-/// The bytes that Redis needs for a list element besides its content, at most.
+/// The maximum overhead of a list element in Redis, in bytes.
 const ELEMENT_OVERHEAD: u64 = 11;
-/// A list gets cautious pages while this many of its unread bytes are not explained by the size of the elements that were just read.
+/// A list is read in small pages while its unread bytes exceed the prediction from the last page by more than this,
+/// because large elements may follow.
 const UNEXPLAINED_BYTES_MAX: u64 = 8 << 20;
 
 /// The size of a structure.
@@ -22,12 +23,12 @@ pub(super) struct Size {
 }
 
 impl Size {
-    /// Whether one command may read the whole structure.
+    /// Returns whether the whole structure can be read with one command.
     pub(super) fn is_small(self) -> bool {
         self.members <= self.average_page()
     }
 
-    /// The members that fill a reply, if they all have the same size.
+    /// Returns the number of average-sized members that fit into one reply.
     fn average_page(self) -> u64 {
         self.bytes.map_or(CAUTIOUS_MEMBERS, |bytes| members_that_fit(bytes, self.members))
     }
@@ -37,16 +38,16 @@ fn members_that_fit(bytes: u64, members: u64) -> u64 {
     (REPLY_BYTES / (bytes / members.max(1)).max(1)).clamp(1, PAGE_MEMBERS)
 }
 
-/// Adapts the pages of one structure to the members that have been read.
+/// Adapts the page size for one structure to the members read so far.
 ///
-/// A scan returns members in the order of their hashes, so each page predicts the next. A list can have all its large elements in one
-/// place. They show as bytes of `MEMORY USAGE` that the elements so far do not explain.
+/// A scan returns members in the order of their hashes, so each page predicts the next. A list can have all its large
+/// elements in one place. They show up as bytes of `MEMORY USAGE` that the elements so far do not account for.
 #[derive(Debug)]
 pub(super) struct Pager {
     is_list: bool,
     whole: Size,
     unread: Size,
-    /// The members of the next page.
+    /// The number of members to request in the next page.
     pub(super) count: u64,
 }
 
@@ -60,7 +61,7 @@ impl Pager {
         }
     }
 
-    /// Takes note of a page with so many members and bytes.
+    /// Records a page with this many members and bytes, and computes the size of the next one.
     pub(super) fn advance(&mut self, members: u64, bytes: u64) {
         if members == 0 {
             return;
@@ -86,7 +87,8 @@ impl Pager {
 mod tests {
     use super::*;
 
-    /// Returns the bytes of each page of a list that consists of runs of so many elements with so many bytes.
+    /// Simulates reading a list and returns the bytes of each page. `runs` describes the list as (element count,
+    /// element size) pairs.
     fn pages(runs: &[(usize, u64)], is_measured: bool) -> Vec<u64> {
         let elements: Vec<u64> = runs.iter().flat_map(|&(count, bytes)| vec![bytes; count]).collect();
         let bytes = is_measured.then(|| elements.iter().map(|bytes| bytes + 2).sum());

@@ -1,4 +1,4 @@
-//! Checks that a replica holds the data of its primary, and keeps holding it while it is read.
+//! Checks that a source which is a Redis replica is in sync with its primary, and stays so while it is read.
 
 use std::time::{Duration, Instant};
 
@@ -12,11 +12,11 @@ use crate::{cli::Doubt, failure::Failure};
 /// How often the replication state is read during a scan.
 const CHECK_EVERY: Duration = Duration::from_millis(100);
 
-/// The replication state of one server. It is read on the connection that reads the keys, because a load balancer may lead another
-/// connection to another replica.
+/// The replication state of one server. It is read on the connection that reads the keys, because a load balancer may
+/// route another connection to another replica.
 #[derive(Debug)]
 pub(super) struct Replication {
-    /// `None` if the server refuses `INFO`.
+    /// The last reply to `INFO replication`, or `None` if the server refuses `INFO`.
     last: Option<Info>,
     checked_at: Instant,
 }
@@ -60,7 +60,8 @@ impl Replication {
 const DISCONNECTED: &str =
     "the source is a replica that is not connected to its primary, so its keys may be old or incomplete";
 
-/// Says why the keys of a server may have been outdated or replaced between two readings of `INFO replication`.
+/// Returns the reason why a server's keys may have been stale or replaced between two replies to `INFO replication`, if
+/// there is one.
 fn interruption(before: &Info, now: &Info) -> Option<&'static str> {
     match now.get("master_link_status") {
         _ if before.get("role") != now.get("role") => Some("the source changed its role while it was read"),
@@ -73,8 +74,11 @@ fn interruption(before: &Info, now: &Info) -> Option<&'static str> {
     }
 }
 
-/// A replica does not count its full synchronisations, but each one starts a new backlog. Otherwise the first byte of the backlog moves
-/// only when the backlog is full. After a partial synchronisation with a new primary, the previous replication id is the second one.
+/// Returns whether a replica has done a full synchronisation between two replies to `INFO replication`.
+///
+/// A replica does not count these, but each one starts a new backlog, whose first byte otherwise moves only when the
+/// backlog is full. A new replication id also indicates one, unless the previous id has become `master_replid2`, as
+/// after a partial synchronisation with a new primary.
 fn has_resynchronised(before: &Info, now: &Info) -> bool {
     let has_changed = |field| before.get(field) != now.get(field);
     let size = before.number("repl_backlog_size").min(now.number("repl_backlog_size"));
@@ -108,7 +112,7 @@ mod tests {
         ] {
             assert_eq!(interruption(&before, &now).is_some(), is_interrupted, "{now:?}");
         }
-        // A primary draws a new replication id when its first replica connects.
+        // A primary generates a new replication id when its first replica connects.
         let primary = |id| Info::parse(&format!("role:master\nmaster_replid:{id}"));
         assert_eq!(interruption(&primary("a"), &primary("b")), None);
     }

@@ -1,4 +1,4 @@
-//! Counts what became of the keys, and prints it.
+//! Counts the outcomes of the keys, and prints the final report.
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use serde_json::{Value, json};
 use super::{doubts::Doubts, item::Problem, room::Room, survey::Survey};
 use crate::{commands::backup::counted, failure::Failure};
 
-/// The keys that are named for each problem.
+/// The number of example keys shown for each problem.
 const EXAMPLES_MAX: usize = 3;
-/// More lists are named, because the user has to find the writers of each.
+/// The number of changing lists shown. It is higher, because the user has to find the writers of each.
 const CHANGING_LISTS_NAMED_MAX: usize = 1_000;
-/// Longer keys are shortened.
+/// The length in bytes to which keys are truncated in the report.
 const KEY_BYTES_SHOWN: usize = 80;
 
-/// The keys that have one problem.
+/// The number of keys with the same problem, and some examples.
 #[derive(Debug, Default)]
 struct Group {
     count: u64,
@@ -26,14 +26,14 @@ struct Group {
 pub(super) struct Report {
     is_dry_run: bool,
     pub(super) copied: u64,
-    /// Their keys existed, and the conflict rule is `skip`.
+    /// The keys that already existed, with the conflict rule `skip`.
     pub(super) skipped: u64,
-    /// They expired or were deleted at the source during the copy.
+    /// The keys that expired or were deleted at the source during the copy.
     pub(super) expired: u64,
     pub(super) evicted: u64,
-    /// Only a dry run fills it.
+    /// The capacity that the keys need. Only a dry run computes it.
     pub(super) room: Room,
-    /// By reason.
+    /// The keys that were not copied, grouped by reason.
     problems: BTreeMap<String, Group>,
 }
 
@@ -60,7 +60,7 @@ impl Report {
         }
     }
 
-    /// Counts rejected keys that a response did not name.
+    /// Counts rejected keys that the import response did not list individually.
     pub(super) fn add_rejected(&mut self, count: u64) {
         if count > 0 {
             self.problems.entry(Problem::Rejected(None).reason()).or_default().count += count;
@@ -75,7 +75,7 @@ impl Report {
         self.room.tightest().iter().all(|limit| limit.fits())
     }
 
-    /// Fails if a key was not copied, would not be, or may have been missed.
+    /// Fails if any key was not copied (or in a dry run would not be), or may have been missed.
     pub(super) fn check(&self, allows_eviction: bool, doubts: &Doubts) -> Result<(), Failure> {
         let mut faults = Vec::new();
         if self.failed() > 0 {
@@ -119,7 +119,7 @@ impl Report {
         text
     }
 
-    /// `is_complete` says whether the copy ran to its end.
+    /// Returns the report as JSON. `is_complete` says whether the copy ran to its end.
     pub(super) fn to_json(&self, survey: &Survey, doubts: &Doubts, is_complete: bool) -> Value {
         let problem =
             |(reason, group): (_, &Group)| json!({"reason": reason, "count": group.count, "examples": group.examples});

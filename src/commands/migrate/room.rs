@@ -1,4 +1,4 @@
-//! Adds up the room that the previews of all batches need, and compares it with the limits.
+//! Adds up the capacity that the import previews of all batches need, and compares it with the limits.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +32,7 @@ impl Limit {
         (self.used + self.needed) as f64 / self.usable.max(1) as f64
     }
 
-    /// Says how full the limit will be, and how to raise it if that is too full.
+    /// Describes how full the limit will be, and how to raise it if the items do not fit.
     pub(super) fn describe(&self) -> String {
         let Self { name, namespace, backend, node, .. } = self;
         let amount = |count: u64| if name == "max_memory" { units::bytes(count) } else { count.to_string() };
@@ -46,7 +46,7 @@ impl Limit {
             "{name}{place} is {}: node {node} would hold {total} of the {usable} that it can",
             amount(self.setting)
         );
-        // A quarter more leaves room for growth.
+        // Suggest 25 % more than is needed, to allow for growth.
         let enough = (self.setting as f64 * self.fullness() * 1.25).ceil() as u64;
         let enough = if name == "max_memory" { format!("{}MiB", enough.div_ceil(1 << 20)) } else { enough.to_string() };
         let backend = if backend == "memory" { String::new() } else { format!(" --backend {backend}") };
@@ -75,7 +75,7 @@ impl Room {
         }
     }
 
-    /// Returns each setting at the node where it is tightest.
+    /// Returns each limit as it applies on its fullest node.
     pub(super) fn tightest(&self) -> Vec<&Limit> {
         let order = |one: &&Limit, other: &&Limit| {
             other.fits().cmp(&one.fits()).then(one.fullness().total_cmp(&other.fullness()))

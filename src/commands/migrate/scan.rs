@@ -1,4 +1,4 @@
-//! Walks through the databases of the source, and passes their keys on in batches of bounded size.
+//! Scans the source's databases, and sends their keys to the importer in batches of bounded size.
 
 use std::time::{Duration, Instant};
 
@@ -18,14 +18,14 @@ use super::{
 };
 use crate::{cli::Doubt, failure::Failure};
 
-/// How often a key is read if it keeps changing its type.
+/// The maximum number of attempts to read a key that keeps changing its type.
 const ATTEMPTS_MAX: u32 = 5;
-/// A batch is passed on when it has reached any of these.
+/// A batch is sent when it reaches this many keys, this many bytes or this age.
 const BATCH_KEYS: usize = 1_000;
 const BATCH_BYTES: usize = 2 << 20;
 const BATCH_AGE: Duration = Duration::from_secs(1);
 
-/// Keys of one database.
+/// A batch of keys from one database.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     pub(super) database: u32,
@@ -37,7 +37,7 @@ pub(super) struct Batch {
     begun: Option<Instant>,
 }
 
-/// Reads the source.
+/// The reading half of a migration.
 pub(super) struct Scanner<'a> {
     pub(super) source: &'a Source,
     pub(super) pattern: Option<&'a str>,
@@ -76,7 +76,7 @@ impl Scanner<'_> {
             let reply = values.server.call(&scan).await?;
             let (next, names) = scan_page(reply).ok_or_else(|| values.server.unexpected())?;
             listed += names.len() as u64;
-            // The keys that do not match the pattern cost the source time too.
+            // Keys that do not match the pattern also cost the source time, so they count against the rate limit.
             let examined = u32::try_from(names.len()).unwrap_or(u32::MAX).max(if next == 0 { 0 } else { step });
             self.throttle.admit(examined).await;
             if has_namespace {

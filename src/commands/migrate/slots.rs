@@ -12,7 +12,7 @@ use super::{
 use crate::{cli::Doubt, failure::Failure};
 
 const SLOTS: u16 = 16_384;
-/// The slots that are probed in one round trip.
+/// The number of slots that are probed in one round trip.
 const PROBES_MAX: usize = 1_000;
 
 /// Consecutive hash slots with the same primary.
@@ -21,11 +21,11 @@ struct Range {
     first: u16,
     last: u16,
     primary: Address,
-    /// Nodes may know each other by different addresses, but agree on the ids.
+    /// The primary's node id. Nodes may know each other by different addresses, but agree on the ids.
     node_id: Option<String>,
 }
 
-/// The slots as one node listed them. It is empty unless the source is a cluster.
+/// The slot ranges as one node listed them. The list is empty unless the source is a cluster.
 #[derive(Debug, Default)]
 pub(super) struct Slots(Vec<Range>);
 
@@ -39,7 +39,7 @@ impl Slots {
                 return None;
             };
             let [host, Value::Int(port), rest @ ..] = &primary[..] else { return None };
-            // A node without an announced host is reached like the node that was asked.
+            // A node without an announced host has the same host as the node that was asked.
             let host = text(host).filter(|host| !host.is_empty()).unwrap_or_else(|| server.address.host.clone());
             let slot = |number: &i64| u16::try_from(*number).ok().filter(|number| *number < SLOTS);
             let primary = Address { host, port: u16::try_from(*port).ok()? };

@@ -40,7 +40,7 @@ pub(super) struct Source {
     /// The database that the URL names.
     pub(super) database: Option<u32>,
     login: RedisConnectionInfo,
-    /// `None` without TLS.
+    /// The TLS certificates, or `None` for a plain connection.
     certificates: Option<TlsCertificates>,
     timeout: Duration,
 }
@@ -72,7 +72,7 @@ impl Source {
         let login = RedisConnectionInfo::default().set_skip_set_lib_name();
         let login = match (user, password) {
             (Some(user), Some(password)) => login.set_username(user).set_password(password),
-            // As for redis-cli, a single word before the host is the password.
+            // As in redis-cli, a single word before the `@` is the password.
             (Some(password), None) | (None, Some(password)) => login.set_password(password),
             (None, None) => login,
         };
@@ -110,7 +110,7 @@ impl Source {
 
 fn certificates(arguments: &MigrateArgs) -> Result<TlsCertificates, Failure> {
     let read = |setting, path: &Path, has_key: bool| -> anyhow::Result<Vec<u8>> {
-        // These explain what is wrong with a file better than the client library does.
+        // Parse the file here first, because these errors are clearer than the client library's.
         let file = PemFile { setting, path };
         file.certificates()?;
         if has_key {
@@ -124,10 +124,10 @@ fn certificates(arguments: &MigrateArgs) -> Result<TlsCertificates, Failure> {
     Ok(TlsCertificates { client_tls, root_cert })
 }
 
-/// An error reply.
+/// An error reply from the source.
 #[derive(Clone, Debug)]
 pub(super) struct Refusal {
-    /// Its first word, such as `NOPERM`.
+    /// The error code, such as `NOPERM`.
     pub(super) code: String,
     pub(super) text: String,
 }
@@ -150,7 +150,7 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// Returns one reply for each command.
+    /// Sends a pipeline and returns one reply for each command.
     pub(super) async fn pipeline(&mut self, commands: &Pipeline) -> Result<Vec<Reply>, Failure> {
         if commands.is_empty() {
             return Ok(Vec::new());
@@ -168,7 +168,7 @@ impl Connection {
         Ok(values.into_iter().map(reply).collect())
     }
 
-    /// Sends a command that the server may refuse.
+    /// Sends a command, and returns an error reply as a value instead of failing.
     pub(super) async fn try_call(&mut self, command: &Cmd) -> Result<Reply, Failure> {
         let reply = self.pipeline(Pipeline::new().add_command(command.clone())).await?.pop();
         match reply.ok_or_else(|| self.unexpected())? {
@@ -180,7 +180,7 @@ impl Connection {
         }
     }
 
-    /// Sends a command without which the copy cannot go on.
+    /// Sends an essential command. An error reply fails the migration.
     pub(super) async fn call(&mut self, command: &Cmd) -> Result<Value, Failure> {
         let reply = self.try_call(command).await?;
         reply.map_err(|refusal| Failure::failed(format!("the source {} replied: {refusal}", self.address)))
@@ -193,7 +193,7 @@ impl Connection {
 
 /// Explains a failed connection. `opened_with_tls` is `None` once the server has replied on it.
 fn explain(error: &RedisError, address: &Address, opened_with_tls: Option<bool>) -> Failure {
-    // The server's own words are left out, because some servers repeat the arguments of AUTH.
+    // Omit the server's own message, because some servers repeat the arguments of AUTH in it.
     if error.kind() == ErrorKind::AuthenticationFailed {
         return Failure::failed(format!("the source {address} did not accept the user name or password"));
     }

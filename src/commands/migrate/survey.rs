@@ -1,6 +1,7 @@
-//! Finds out which servers and databases the source has, and which commands its clients use.
+//! Discovers the source's servers and databases, and which commands its clients use.
 //!
-//! Only `SCAN` and the reads of keys are essential. Whatever stays unknown because the source refuses other commands becomes a doubt.
+//! Only `SCAN` and the commands that read keys are essential. If the source refuses others, the resulting uncertainty
+//! is recorded as a doubt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,10 +15,12 @@ use super::{
 };
 use crate::{cli::Doubt, failure::Failure};
 
-/// Commands with which operators, replicas, cluster clients and `migrate` itself look after a Redis server. No application misses them.
+/// The administrative commands that operators, replicas, cluster clients and `migrate` itself send. They are not
+/// reported as missing, because applications do not need them.
 const HOUSEKEEPING: &str = "acl asking bgrewriteaof bgsave cluster config debug failover hpttl lastsave latency memory module \
     monitor psync readonly readwrite replconf replicaof restore-asking save shutdown slaveof slowlog sync";
-/// Subcommands that Ringhold knows only in the form that turns their feature off.
+/// Subcommands that Ringhold accepts only with the argument that selects the default behaviour, such as `CLIENT REPLY
+/// ON`.
 const ONLY_OFF: [&str; 1] = ["client|reply"];
 /// Commands that move keys between the nodes of a cluster. Their calls reveal a resharding that began and ended during the copy.
 const RESHARDING: [&str; 2] = ["restore-asking", "cluster|setslot"];
@@ -28,7 +31,7 @@ pub(super) struct Survey {
     /// The databases that hold keys.
     pub(super) databases: Vec<Database>,
     pub(super) slots: Slots,
-    /// The calls of each command that Ringhold lacks.
+    /// The number of calls of each command that Ringhold lacks.
     pub(super) missing_commands: BTreeMap<String, u64>,
     pub(super) warnings: BTreeSet<String>,
     /// `INFO commandstats` of each server before the copy.

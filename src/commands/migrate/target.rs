@@ -44,7 +44,7 @@ struct Rejected {
 }
 
 impl Rejected {
-    /// Whether the item met a failover, so that a retry may store it.
+    /// Returns whether the item failed transiently, as in a failover, so that a retry may store it.
     fn is_transient(&self) -> bool {
         let code = Fields::of(&self.error).and_then(|error| error.text("code"));
         matches!(code.as_deref(), Some("unavailable" | "outcome_unknown" | "deadline_passed"))
@@ -58,7 +58,7 @@ struct Preview {
     limits: Vec<Limit>,
 }
 
-/// The cluster that is copied into.
+/// The Ringhold cluster that the keys are copied into.
 pub(super) struct Target<'a> {
     api: Retrying,
     arguments: &'a MigrateArgs,
@@ -123,7 +123,7 @@ impl<'a> Target<'a> {
                 Err(setback) => retries.pause(setback).await?,
             }
         };
-        // A repeated batch skips the keys that an earlier attempt has stored.
+        // A retried batch skips the keys that an earlier attempt has stored, so count those as copied.
         report.copied += outcome.successful_count + outcome.skipped_count.min(stored_earlier);
         report.skipped += outcome.skipped_count.saturating_sub(stored_earlier);
         report.expired += outcome.expired_count + expired;

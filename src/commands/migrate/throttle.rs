@@ -1,12 +1,12 @@
-//! Spreads the reads from the source over time.
+//! Rate-limits the reads from the source.
 
 use std::{num::NonZeroU32, time::Duration};
 
 use tokio::time::{Instant, sleep_until};
 
-/// The keys that one `SCAN` looks at, unless the rate is low.
+/// The `COUNT` of one `SCAN`, unless the rate limit is low.
 const SCAN_KEYS: u32 = 500;
-/// With a low rate, a second's keys are read in this many steps.
+/// With a low rate limit, each second's keys are read in this many steps.
 const STEPS_PER_SECOND: u32 = 10;
 
 /// Limits the keys per second. Time that was spent waiting for something else is not made up for with a burst.
@@ -21,12 +21,12 @@ impl Throttle {
         Self { rate, last: Instant::now() }
     }
 
-    /// The number of keys to read at once.
+    /// Returns the number of keys to read at once.
     pub(super) fn step(&self) -> u32 {
         self.rate.map_or(SCAN_KEYS, |rate| (rate.get() / STEPS_PER_SECOND).clamp(1, SCAN_KEYS))
     }
 
-    /// Waits until so many more keys may be read.
+    /// Waits until this many more keys may be read.
     pub(super) async fn admit(&mut self, keys: u32) {
         if let Some(rate) = self.rate {
             self.last = (self.last + Duration::from_secs(keys.into()) / rate.get()).max(Instant::now());

@@ -20,28 +20,29 @@ use super::{
 };
 use crate::failure::Failure;
 
-/// The assumed size of a member, if the source refuses `MEMORY USAGE`.
+/// The assumed size of a member in bytes, if the source refuses `MEMORY USAGE`.
 const MEMBER_BYTES_GUESS: u64 = 4_096;
 
-/// A key with its item, or with the reason why it has none.
+/// A key with its converted item, or with the reason why it cannot be copied.
 pub(super) type Found = (Vec<u8>, Result<Item, Problem>);
 
-/// A key whose value can be read.
+/// A key whose type and size have been looked up.
 #[derive(Debug)]
 pub(super) struct Key {
     name: Vec<u8>,
     kind: Kind,
-    /// The estimated size of its value.
+    /// The estimated size of the value, in bytes.
     pub(super) bytes: u64,
-    /// The size of a structure that is too large for one command.
+    /// The size of the structure, if it is too large to read with one command.
     pub(super) large: Option<Size>,
 }
 
-/// A connection with a selected database.
+/// Reads values over a connection with a selected database.
 pub(super) struct Values {
     pub(super) server: Connection,
     pub(super) value_bytes_max: u64,
-    /// Whether `INFO` says that no hash has TTLs on its fields. That counts only if the user may not run `HPTTL`.
+    /// Whether `INFO` reports that no hash has TTLs on its fields. It is relied on only if the user may not run
+    /// `HPTTL`.
     counts_no_field_ttls: bool,
     checks_field_ttls: bool,
 }
@@ -56,7 +57,8 @@ impl Values {
         if database.number > 0 {
             server.call(cmd("SELECT").arg(database.number)).await?;
         }
-        // The error of an unknown command repeats its arguments. The client library could not parse one with a binary key.
+        // Probe with a fixed key. An unknown-command error repeats its arguments, and the client library cannot parse
+        // one with a binary key.
         let probe = server.try_call(cmd("HPTTL").arg("ringhold-probe").arg("FIELDS").arg(1).arg("field")).await?;
         let is_unknown = probe.is_err_and(|refusal| {
             let text = refusal.to_string().to_lowercase();
@@ -166,7 +168,8 @@ impl Values {
         Ok(members.map(|members| Size { members, bytes: bytes.ok() }))
     }
 
-    /// Reads a hash, set or sorted set. A scan returns every member that exists from its beginning to its end.
+    /// Reads a hash, set or sorted set with a scan, which returns every member that exists for the whole duration of
+    /// the scan.
     async fn scan_members(
         &mut self,
         Key { name, kind, .. }: &Key,
@@ -225,15 +228,15 @@ impl Values {
     }
 }
 
-/// Returns the command that measures a structure. By default it samples only five members, which may be much smaller than the rest.
-/// With these samples it is exact for every structure that can be read whole. A list is always measured exactly, which is cheap because
-/// Redis visits only its blocks.
+/// Returns the `MEMORY USAGE` command for a structure. By default Redis samples only five members, which may be much
+/// smaller than the rest. With this many samples the result is exact for every structure that can be read whole. A list
+/// is always measured exactly, which is cheap because Redis visits only its blocks.
 fn memory_usage(name: &[u8], kind: Kind) -> Cmd {
     let samples = if kind == Kind::Sequence { 0 } else { PAGE_MEMBERS };
     cmd("MEMORY").arg("USAGE").arg(name).arg("SAMPLES").arg(samples).take()
 }
 
-/// Returns the kind for a reply to `TYPE`, and the command that tells the length of such a key.
+/// Returns the kind for a reply to `TYPE`, and the command that returns the length of such a key.
 fn kind_of(name: &[u8], reply: Reply) -> Result<(Kind, &'static str), Problem> {
     let Value::SimpleString(type_name) = reply? else { return Err(Problem::UnexpectedReply) };
     match type_name.as_str() {

@@ -1,4 +1,4 @@
-//! `warm --from`: the router copies, and tells how far it is.
+//! `warm --from`: the router copies the items of one backend to another, and streams its progress as JSON lines.
 
 use reqwest::Method;
 
@@ -19,9 +19,9 @@ pub(super) async fn copy(source: &str, arguments: &WarmArgs, client: &Client) ->
         .query("pattern", arguments.pattern.as_deref())
         .query("items_per_second", arguments.per_second);
     let mut response = client.patiently(|| 0, client.open(client.request(Method::POST, &path))).await?;
-    // How many there are is known with the first line.
+    // The total is not known until the first progress line arrives.
     let bar = progress::bar(Some(0), "warm {wide_bar} {human_pos}/{human_len} items {per_sec} {eta} left");
-    // The line that is being received; in the end the last one.
+    // Holds the line being received, and after the loop the last line, which has the result.
     let mut line = Vec::new();
     while let Some(piece) = client.next_piece(&mut response).await? {
         for byte in piece.as_ref() {

@@ -1,12 +1,15 @@
-//! The backup file, which docs/backup.md specifies.
+//! The backup file format, which docs/backup.md specifies.
 //!
 //! ```text
 //! file  = "ringhold backup 1\n"  header  state  items*  end
 //! block = kind  length  !length  payload  checksum
 //! ```
 //!
-//! Each checksum covers the one before it, so a block that is changed, missing, repeated or moved is noticed, and a cut file lacks its end
-//! block. Every payload but the header's is compressed, and then encrypted if the header has a wrapped data key.
+//! Each checksum covers the previous one, so a changed, missing, repeated or moved block is detected, and a truncated
+//! file lacks its end block. Every payload except the header's is compressed, and then encrypted if the header has a
+//! wrapped data key.
+//!
+//! Reading order: this file → `writer` → `reader`.
 
 mod reader;
 #[cfg(test)]
@@ -28,9 +31,9 @@ pub(super) use self::{
 /// The first bytes of every backup. The format version and a line feed follow.
 pub(in crate::commands) const MAGIC: &str = "ringhold backup ";
 const VERSION: u32 = 1;
-/// Bytes of a block before its payload.
+/// The size of a block's kind and two length fields, in bytes.
 const HEAD_BYTES: usize = 9;
-/// Largest payload, compressed or not. It leaves room for the JSON of the largest item.
+/// The maximum size of a payload in bytes, compressed or not. It is enough for the JSON of the largest item.
 const PAYLOAD_BYTES_MAX: usize = 1 << 30;
 
 const HEADER: u8 = b'H';
@@ -43,9 +46,9 @@ type Checksum = [u8; 32];
 /// The first block, which is never encrypted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Header {
-    /// When the backup began, as in RFC 3339.
+    /// The time at which the backup began, in RFC 3339 format.
     pub(super) created_at: String,
-    /// The release that wrote it.
+    /// The Ringhold release that wrote the backup.
     pub(super) release: String,
     pub(super) encryption: Option<WrappedKey>,
 }
@@ -53,9 +56,9 @@ pub(super) struct Header {
 /// The file's data key, encrypted with the nodes' encryption key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct WrappedKey {
-    /// In base64.
+    /// The encrypted data key, in base64.
     pub(super) wrapped_key: String,
-    /// Empty if the encryption key has no id.
+    /// The id of the encryption key that wrapped it, or empty if that key has no id.
     pub(super) encryption_key_id: String,
 }
 
@@ -68,19 +71,19 @@ pub(super) struct Space {
 }
 
 impl Space {
-    /// The namespace `default` on this backend.
+    /// Returns the space of the namespace `default` on this backend.
     pub(super) fn of_default(backend: Backend) -> Self {
         Self { backend, namespace: ringhold_model::key::DEFAULT_NAMESPACE.to_owned() }
     }
 }
 
-/// How much a space holds. The end block lists one for each space with items.
+/// The size of one space. The end block lists one for each space with items.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SpaceSize {
     #[serde(flatten)]
     pub(super) space: Space,
     pub(super) items: u64,
-    /// Bytes that count against `max_memory`, without replicas; an estimate.
+    /// The estimated bytes that count against `max_memory`, not including replicas.
     pub(super) memory: u64,
 }
 
@@ -110,7 +113,7 @@ fn associated_data(previous: &Checksum, kind: u8) -> Vec<u8> {
     [&previous[..], &[kind]].concat()
 }
 
-/// Writes a backend as the API spells it.
+/// Serialises a backend by its name in the API.
 mod word {
     use ringhold_model::config::Backend;
     use serde::{Deserialize, Deserializer, Serializer, de::Error};

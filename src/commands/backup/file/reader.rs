@@ -1,4 +1,4 @@
-//! Reads a backup block by block, and returns nothing that has not passed its checksum.
+//! Reads a backup block by block, and verifies each block's checksum before returning its data.
 
 use std::{
     fs::{self, File},
@@ -15,7 +15,7 @@ use super::{
     VERSION, associated_data, checksum,
 };
 
-/// The first line is shorter than this.
+/// An upper bound on the length of the file's first line, in bytes.
 const FIRST_LINE_BYTES_MAX: u64 = 32;
 
 /// An open backup.
@@ -25,15 +25,15 @@ pub(in super::super) struct Reader {
     pub(in super::super) size: u64,
     pub(in super::super) offset: u64,
     previous: Checksum,
-    /// The offset and the previous checksum of the state block.
+    /// The offset of the state block and the checksum before it, for rewinding.
     start: (u64, Checksum),
-    /// Must be set before the first block of an encrypted backup is read.
+    /// The data key. It must be set before any block after the header of an encrypted backup is read.
     pub(in super::super) key: Option<DataKey>,
 }
 
-/// A block after the state.
+/// One of the blocks that follow the state block.
 pub(in super::super) enum Part {
-    /// Lines of an export.
+    /// The items of one space, as NDJSON export lines.
     Items(Space, Vec<u8>),
     End(Vec<SpaceSize>),
 }
@@ -59,7 +59,7 @@ impl Reader {
         Ok((reader, header))
     }
 
-    /// Goes back to the beginning and reads the state. [`Reader::next`] then returns the first items.
+    /// Rewinds and reads the cluster state. [`Reader::next`] then returns the first block of items.
     pub(in super::super) fn state(&mut self) -> anyhow::Result<ClusterState> {
         self.rewind()?;
         match self.unpacked()? {
@@ -83,7 +83,8 @@ impl Reader {
         part.ok_or_else(|| self.damaged("a block has an unknown form"))
     }
 
-    /// Reads the rest of the file, and returns whether it has any items. The kinds of blocks and their checksums need no data key.
+    /// Reads the rest of the file, and returns whether it has any items. This needs no data key, because block kinds
+    /// and checksums are not encrypted.
     pub(in super::super) fn has_items(mut self) -> anyhow::Result<bool> {
         let mut has_items = false;
         loop {
@@ -127,7 +128,7 @@ impl Reader {
     fn block(&mut self) -> anyhow::Result<(u8, Vec<u8>)> {
         let head = self.bytes(HEAD_BYTES)?;
         let number = |at: usize| u32::from_le_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
-        // The length is checked by itself, because memory is allocated for it before the checksum can be.
+        // The length has its own check, because the payload is allocated before the checksum can be verified.
         if number(1) != !number(5) || number(1) as usize > PAYLOAD_BYTES_MAX {
             return Err(self.damaged("the length of a block is wrong"));
         }
@@ -154,7 +155,8 @@ impl Reader {
     }
 }
 
-/// Returns the first line of a backup in the known format, or says what the file is instead.
+/// Returns the first line if it is that of a supported backup, and otherwise a description of what the file seems to
+/// be.
 fn first_line(first: &[u8]) -> Result<&[u8], String> {
     let line = first.split_inclusive(|byte| *byte == b'\n').next().unwrap_or_default();
     let version = str::from_utf8(line).ok().and_then(|line| line.strip_prefix(MAGIC)?.strip_suffix('\n'));

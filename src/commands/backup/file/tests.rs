@@ -26,7 +26,7 @@ fn write(path: &Path, key: Option<u8>) -> Vec<u8> {
     fs::read(path).unwrap()
 }
 
-/// Returns the lines of a whole backup.
+/// Reads a whole backup and returns its item lines.
 fn read(path: &Path, key: Option<u8>) -> Result<Vec<u8>, String> {
     let read = || {
         let (mut reader, _) = Reader::open(path)?;

@@ -68,7 +68,7 @@ impl Writer {
         truncated.map(drop).with_context(|| self.unwritable())
     }
 
-    /// Writes the end block and gives the file its name. Returns its size in bytes.
+    /// Writes the end block and renames the file to its final name. Returns its size in bytes.
     pub(in super::super) fn finish(mut self, spaces: &[SpaceSize]) -> anyhow::Result<u64> {
         self.packed(END, &serde_json::to_vec(spaces)?)?;
         self.partial.publish().with_context(|| self.unwritable())?;
@@ -79,7 +79,8 @@ impl Writer {
         ensure!(plain.len() <= PAYLOAD_BYTES_MAX / 2, "an item is too large for a backup");
         let mut payload = lz4_flex::compress_prepend_size(plain);
         if let Some(DataKey(key)) = &self.key {
-            // Not a counter, because `truncate` makes the writer encrypt other bytes at the same position.
+            // The nonce is random, not a counter, because after `truncate` other bytes are encrypted at the same
+            // position.
             let nonce: [u8; NONCE_LEN] = rand::random();
             let bound_to = Aad::from(associated_data(&self.end.checksum, kind));
             key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), bound_to, &mut payload)

@@ -1,6 +1,6 @@
-//! Answers of a router, as the tests of the commands get them.
+//! Sample router responses for the tests of the commands.
 
-/// `GET /api/cluster` while a copy is being filled.
+/// The response of `GET /api/cluster` while a replica is being filled.
 pub(in crate::commands) const STATUS: &str = r#"{"success": true, "cluster": "5d1f0c3a9b7e4286", "leader": 1, "term": 3,
     "version": 42, "feature_level": 4, "last_log": 42, "voters": [1], "learners": [2], "gone": [], "nodes": [
     {"id": 1, "state": "active", "membership": "active", "is_alive": true, "has_lease": true, "since_ms": 120,
@@ -21,7 +21,7 @@ pub(in crate::commands) const STATUS: &str = r#"{"success": true, "cluster": "5d
      "rehome_after_s": 60, "reset_after_s": 30},
     "coverage": {"nodes": 2, "nodes_total": 2, "ranges": 8, "ranges_total": 8}, "complete": true}"#;
 
-/// The answer of plan, apply and changes of nodes.
+/// The response of `plan`, `apply` and the changes to a node.
 pub(in crate::commands) const PLAN: &str = r#"{"success": true, "message": "What the change would move; nothing was changed",
     "node": {"id": 1, "membership": "leaving"}, "plan": {"is_reached": false, "is_paused": false,
     "zone_rule_relaxed": false, "ranges": 3, "keys": 1480, "bytes": 592000, "seconds_at_least": 2,

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use super::*;
 use crate::cli::{Command, parse};
 
-/// Converts a file with these options of `import`, and returns each item with its line.
+/// Converts a file with these `import` options, and returns each item with its line number.
 fn converted(options: &[&str], file: impl AsRef<[u8]>) -> Result<Vec<(usize, Value)>, String> {
     let words: Vec<_> = ["ringhold", "import", "-"].iter().chain(options).map(Into::into).collect();
     let Some(Command::Import(arguments)) = parse(&words).map_err(|error| error.to_string())?.command else { panic!() };
@@ -174,7 +174,7 @@ fn a_wide_header_takes_linear_time() {
     assert!(wide < 100.0 * narrow, "{narrow} s for 1,000 columns, and {wide} s for 30,000");
 }
 
-/// Converts arbitrary bytes. They are either refused, or become lines of JSON.
+/// Converts arbitrary bytes, and checks that they are either rejected or become valid JSON lines.
 fn any_table(input: &[u8]) {
     static ARGUMENTS: LazyLock<ImportArgs> = LazyLock::new(|| {
         let words = ["ringhold", "import", "-", "--key", "{id}"].map(Into::into);
