@@ -1,9 +1,10 @@
-//! Tells the binary of a release which commit it is made from, and the tests which programs are installed, so that those which need a missing
-//! one are shown as ignored, with the reason. With `RINGHOLD_REQUIRE_TOOLS=1`, none is ignored, and a missing program fails its tests.
+//! Adds the commit to the version of a release build, and detects which external programs are installed. Tests that
+//! need a missing program are shown as ignored, with the reason. With `RINGHOLD_REQUIRE_TOOLS=1` none is ignored, and a
+//! missing program fails its tests.
 //!
-//! Cargo compiles the package again whenever this script runs, and it runs the script at every build if a watched path does not exist. So
-//! only existing paths are watched. `PATH` is not watched either, because it differs between a terminal and an editor. `.ci/rebuild` checks
-//! both.
+//! Cargo recompiles the package whenever this script runs, and it runs the script at every build if a
+//! `rerun-if-changed` path does not exist. So only existing paths are registered. `PATH` is not registered either,
+//! because it differs between a terminal and an editor. `.ci/rebuild` checks both.
 
 use std::{
     env, fs,
@@ -25,14 +26,16 @@ const PROGRAMS: [(&str, &str); 11] = [
     ("haproxy", "has_haproxy"),
 ];
 
-/// Changes whenever apt installs or removes a package. On other systems, `touch build.rs` makes the tests notice a new program.
+/// A file that changes whenever apt installs or removes a package. On other systems, `touch build.rs` makes the tests
+/// notice a new program.
 const PACKAGE_DATABASE: &str = "/var/lib/dpkg/status";
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-env-changed=RINGHOLD_VERSION");
     let is_release = env::var("PROFILE").as_deref() == Ok("release");
-    // A development build would be compiled again after each commit.
+    // Only release builds include the commit, because a development build would otherwise be recompiled after each
+    // commit.
     if is_release && env::var_os("RINGHOLD_VERSION").is_none() {
         tell_commit();
     }
@@ -67,14 +70,14 @@ fn watch(file: &str) {
     }
 }
 
-/// Adds the commit to the version, unless the sources are a part of some other repository, or of none.
+/// Adds the commit to the version, if the package is the root of a Git repository.
 fn tell_commit() {
     let git = |asked: &str| {
         let output = Command::new("git").arg("rev-parse").args(asked.split(' ')).output().ok()?;
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
     if let (Some(""), Some(commit)) = (git("--show-prefix").as_deref(), git("--short=9 HEAD")) {
-        // The reflog changes with every commit, but a clone may be configured to keep none.
+        // Register `HEAD` as well as the reflog, which changes with every commit but may be disabled in a clone.
         for file in ["--git-path logs/HEAD", "--git-path HEAD"].into_iter().filter_map(git) {
             watch(&file);
         }

@@ -1,5 +1,5 @@
-//! What the engine does in the background, and what it does to reads beside it: a million items that expire in the same
-//! second, and walks over a million keys.
+//! Measures the engine's background work and its effect on concurrent reads: expiring a million items in the same
+//! second, and scanning a million keys.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering::SeqCst},
@@ -18,12 +18,12 @@ use crate::{
 };
 
 const ROUNDS: u64 = 5;
-/// Keys that are read; they do not expire.
+/// The number of keys that the readers use. They never expire.
 const READ: usize = 50_000;
-/// Looks at slots in one step of the engine, and in one hold of a lock.
+/// The number of slots that the engine examines in one maintenance step, and while it holds a lock once.
 const LOOKS_PER_STEP: f64 = 4_096.0;
 const LOOKS_PER_HOLD: f64 = 160.0;
-/// Reads without anything beside them.
+/// The number of reads in the baseline, which runs without background work.
 const READS_ALONE: usize = 500_000;
 const FAR: Now = Now { mono_ms: 3_600_000, wall_ms: 1_700_000_000_000 };
 
@@ -62,7 +62,7 @@ pub fn measure() -> Result<()> {
     Ok(())
 }
 
-/// Wall milliseconds of one walk, by pages as a router asks for them.
+/// Scans all keys in pages, as a router would, and returns the elapsed milliseconds.
 fn scan(cache: &Ringhold) -> f64 {
     let began = Instant::now();
     let (mut next, selection) = (Some(0), cache.everything());
@@ -75,7 +75,7 @@ fn scan(cache: &Ringhold) -> f64 {
     began.elapsed().as_secs_f64() * 1_000.0
 }
 
-/// Reads random keys while `beside` runs in another thread; median and 99.9th percentile of their times in nanoseconds.
+/// Reads random keys while `beside` runs in another thread. Returns the p50 and p99.9 latency in nanoseconds.
 fn reads(cache: &Ringhold, kept: &[[u8; 16]], seed: u64, is_alone: bool, beside: impl FnOnce() + Send) -> (u64, u64) {
     let is_over = AtomicBool::new(false);
     let mut times = Vec::new();
@@ -85,7 +85,7 @@ fn reads(cache: &Ringhold, kept: &[[u8; 16]], seed: u64, is_alone: bool, beside:
             is_over.store(true, SeqCst);
         });
         let mut dice = Dice::new(seed);
-        // Only what was read while the other thread worked counts, unless it has nothing to do.
+        // Measure only while the other thread is working, except for the baseline, which does a fixed number of reads.
         while !is_over.load(SeqCst) || times.is_empty() || (is_alone && times.len() < READS_ALONE) {
             let key = &kept[dice.roll() as usize % kept.len()];
             let began = Instant::now();

@@ -1,30 +1,30 @@
-//! The caches under one interface. What each is asked to do is what a user of it would write.
+//! A common interface for the compared caches. Each adapter uses its cache as an ordinary user would.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-/// Bytes of a key.
+/// A 16-byte key.
 pub type Key = [u8; 16];
 
 /// A bounded cache shared by threads.
 pub trait Cache: Send + Sync {
-    /// Reads; returns the length of the value, so that it is looked at.
+    /// Reads a key. Returns the length of its value, so that the read is not optimised away.
     fn get(&self, key: &Key) -> Option<usize>;
-    /// Writes.
+    /// Stores a value.
     fn insert(&self, key: &Key, value: &[u8]);
-    /// Items it holds.
+    /// Returns the number of stored items.
     fn len(&self) -> usize;
-    /// Reads many at once; returns how many were there. Only where the cache has such a call.
+    /// Reads a batch of keys and returns the number of hits, or `None` if the cache has no batch API.
     fn get_many(&self, _keys: &[&Key]) -> Option<usize> {
         None
     }
 }
 
-/// A name and how to make one for so many items.
+/// A cache's name, and a constructor that takes its capacity in items.
 pub type Maker = (&'static str, fn(usize) -> Arc<dyn Cache>);
 
-/// All that are compared.
+/// All compared caches.
 pub const ALL: &[Maker] = &[
     ("ringhold", |items| Arc::new(crate::ringhold::Ringhold::new(items))),
     ("quick_cache", |items| Arc::new(Quick(quick_cache::sync::Cache::new(items)))),

@@ -1,15 +1,15 @@
-//! Keys, values and the order in which they are asked for, the same for every cache.
+//! Generates the keys, values and access order, which are the same for every cache.
 
 use crate::caches::Key;
 
-/// Distinct keys.
+/// The number of distinct keys.
 pub const KEYS: usize = 1_000_000;
-/// Bytes of a value, at least; up to seven more, by key.
+/// The minimum size of a value in bytes. Each key adds up to seven more.
 const VALUE_BYTES: usize = 96;
-/// Exponent of the distribution of Zipf.
+/// The exponent of the Zipf distribution.
 const SKEW: f64 = 0.99;
 
-/// The key of a number: sixteen digits in no order.
+/// Returns the key with this number: sixteen scrambled digits.
 pub fn key(number: usize) -> Key {
     let mut key = *b"0000000000000000";
     let mut rest = mixed(number as u64);
@@ -23,12 +23,12 @@ pub fn key(number: usize) -> Key {
     key
 }
 
-/// JSON text of the value of a key.
+/// Returns the value for the key with this number, as JSON text.
 pub fn value(number: usize) -> Vec<u8> {
     vec![b'1'; VALUE_BYTES + number % 8]
 }
 
-/// A generator of numbers, seeded (splitmix64).
+/// A seeded random number generator (splitmix64).
 pub struct Dice(u64);
 
 impl Dice {
@@ -46,7 +46,7 @@ impl Dice {
     }
 }
 
-/// Numbers of keys as Zipf has them: the most frequent one is anywhere.
+/// Returns `count` key numbers with a Zipf distribution. The popular keys are scattered over the key space.
 pub fn zipf(count: usize, seed: u64) -> Vec<u32> {
     let mut sums = Vec::with_capacity(KEYS);
     let mut sum = 0.0;
@@ -63,7 +63,7 @@ pub fn zipf(count: usize, seed: u64) -> Vec<u32> {
     (0..count).map(draw).collect()
 }
 
-/// All numbers of keys, in no order.
+/// Returns all key numbers in random order.
 pub fn shuffled(seed: u64) -> Vec<u32> {
     let mut all: Vec<u32> = (0..KEYS as u32).collect();
     let mut dice = Dice::new(seed);

@@ -1,11 +1,13 @@
-//! Measures the engine beside other caches and writes the table of `docs/benchmarks.md`.
+//! Benchmarks the engine against other caches, and writes the table in `docs/benchmarks.md`.
 //!
-//! `cargo run --release --manifest-path benches/engine/Cargo.toml -- docs/benchmarks.md` replaces the table between that file's markers;
-//! without a file, the table is printed. `--only NAME` measures one cache, `--row TEXT` only the rows that begin with that text, and
-//! `--runs N` sets the number of runs (5).
+//! `cargo run --release --manifest-path benches/engine/Cargo.toml -- docs/benchmarks.md` replaces the table between
+//! that file's markers; without a file, the table is printed. `--only NAME` measures one cache, `--row TEXT` only the
+//! rows that begin with that text, and `--runs N` sets the number of runs (5).
 //!
-//! Three options measure something else instead: `--background` how expiry and scans of a million items slow down reads, `--roles N` how
-//! long a change of roles or strategy takes with N items, and `--structures` the cost of one member in small and large structures.
+//! Three options run other benchmarks instead:
+//! - `--background`: how much the expiry and scanning of a million items slow down reads.
+//! - `--roles N`: how long a change of primaries or of the eviction policy takes with N items.
+//! - `--structures`: the cost of accessing one member in small and large structures.
 
 mod background;
 mod caches;

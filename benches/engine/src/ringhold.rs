@@ -1,6 +1,8 @@
-//! The engine, used as a router uses it: a frame of operations in, outcomes out. The hash of the key is computed here, because
-//! the others hash as well. A frame holds one operation, except in batches; the time is read once for 64 frames, as under load
-//! a node's worker reads it once for all that it finds waiting.
+//! The adapter for Ringhold's engine, which calls it as a node does, with one request frame at a time.
+//!
+//! Hashing the key is included, because the other caches hash too. A frame holds one operation, except in batches. The
+//! clocks are read once per 64 frames, because a loaded node's worker reads them once for all the frames that are
+//! waiting.
 
 use std::{
     cell::Cell,
@@ -25,11 +27,11 @@ const EPOCH: Epoch = Epoch(5);
 const SEED: u64 = 42;
 const RANGE_BITS: u8 = 10;
 
-/// Frames for one reading of the clocks.
+/// The number of frames between two readings of the clocks.
 const FRAMES_PER_READING: u64 = 64;
 
 thread_local! {
-    /// What a router's worker keeps: its run, its operations so far, frames so far, the time as last read.
+    /// The state of the simulated router worker: its id, its operation and frame counts, and the cached time.
     static WORKER: Cell<Worker> = const { Cell::new(Worker { router: 1, ops: 0, frames: 0, now: Now { mono_ms: 0, wall_ms: 0 } }) };
 }
 
@@ -41,12 +43,13 @@ struct Worker {
     now: Now,
 }
 
-/// Makes the thread a worker of its own; `ops` is above all that a former one of this number used.
+/// Makes this thread a separate router worker. `ops` must exceed all operation ids that an earlier worker with this
+/// number has used.
 pub fn become_worker(number: u64, ops: u64) {
     WORKER.set(Worker { router: number + 1, ops, frames: 0, now: Now::default() });
 }
 
-/// An engine that leads all ranges, without copies.
+/// An engine that is the primary of all ranges, with no other replicas.
 pub struct Ringhold {
     engine: Engine,
     origin: Instant,
@@ -120,7 +123,7 @@ impl Cache for Ringhold {
     }
 }
 impl Ringhold {
-    /// Writes a record that lives so long.
+    /// Stores a value with the given TTL.
     pub fn insert_for(&self, key: &Key, value: &[u8], ttl: Ttl) {
         let worker = self.worker(true);
         let n = worker.ops;
@@ -130,7 +133,7 @@ impl Ringhold {
         assert!(matches!(executed.outcomes[0], Outcome::Stored { .. }), "{:?}", executed.outcomes[0]);
     }
 
-    /// Does one operation on a key that is text; `action` is given its number.
+    /// Runs one operation on a key. `action` receives the operation id.
     pub fn do_one<'a>(&self, key: &'a str, action: impl FnOnce(u64) -> Action<'a>) -> Outcome {
         let worker = self.worker(true);
         let op = PointOp { hash: key_hash(SEED, NAMESPACE, key), epoch: EPOCH, key, action: action(worker.ops) };
@@ -138,12 +141,12 @@ impl Ringhold {
         executed.outcomes.pop().expect("one operation has one outcome")
     }
 
-    /// The engine.
+    /// Returns the underlying engine.
     pub fn engine(&self) -> &Engine {
         &self.engine
     }
 
-    /// Everything in the namespace.
+    /// Returns a selection of all items in the namespace.
     pub fn everything(&self) -> Selection<'static> {
         let range = |id: u16| RangeRef { range: RangeId(id), epoch: EPOCH };
         let ranges = (0..1u16 << RANGE_BITS).map(range).collect();
@@ -151,7 +154,7 @@ impl Ringhold {
     }
 }
 
-/// A state in which this node leads all ranges.
+/// Returns a cluster state in which this node is the primary of all ranges.
 pub fn state(max_items: u64) -> ClusterState {
     let member = Member { node: ME, membership: MembershipId(EPOCH.0) };
     let range = RangeRecord { epoch: EPOCH, primary: Some(ME), in_sync: vec![member], pending: None, resets: 0 };

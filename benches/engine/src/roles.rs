@@ -1,4 +1,5 @@
-//! How long a node takes to act by a state in which everything changes hands, or its strategy: for longer than a lease lasts it must not.
+//! Measures how long the engine takes to apply a cluster state that changes the primary of every range, or the eviction
+//! policy. This must take less time than a lease lasts.
 
 use std::time::Instant;
 
@@ -14,10 +15,10 @@ use crate::{
     ringhold::{ME, NAMESPACE, Ringhold, state},
 };
 
-/// Nodes in turn as primary of all ranges, with the epochs.
+/// The sequence of epochs, each with the node that becomes the primary of all ranges.
 const TURNS: [(u64, NodeId); 4] = [(20, NodeId(2)), (30, ME), (40, NodeId(2)), (50, ME)];
 
-/// Prints how long each state takes with so many items, and what is left to do in the background.
+/// Prints how long each state change takes with this many items, and how long its remaining background work takes.
 pub fn measure(items: u32) {
     let limit = 2 * u64::from(items);
     let cache = Ringhold::new(limit as usize);

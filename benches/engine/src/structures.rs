@@ -1,4 +1,5 @@
-//! What a change and a read of one member cost, by how many members the structure has: it should hardly matter.
+//! Measures the cost of changing and reading one member in structures of different sizes. The size should make little
+//! difference.
 
 use std::hint::black_box;
 
@@ -16,11 +17,12 @@ use crate::{
 };
 
 const LENGTHS: [u32; 4] = [100, 1_000, 10_000, 100_000];
-/// Operations of one measurement.
+/// The number of operations per measurement.
 const OPS: u32 = 200_000;
 const RUNS: usize = 5;
 
-/// Prints processor nanoseconds an operation, the least of some runs, and how much more the longest costs than the shortest.
+/// Prints the CPU nanoseconds per operation, as the best of several runs, and the ratio between the largest and the
+/// smallest structure.
 pub fn measure() {
     println!("| one member of | {} | longest / shortest |", LENGTHS.map(|length| length.to_string()).join(" | "));
     println!("|---|{}---|", "---|".repeat(LENGTHS.len()));
@@ -37,7 +39,7 @@ fn row(title: &str, op: impl Fn(usize, u32)) {
     for _ in 0..RUNS {
         for (at, least) in least.iter_mut().enumerate() {
             let start = thread_cpu_ns();
-            // Neighbours in number are none in the structure.
+            // Consecutive member numbers are not adjacent in the structure, so the accesses are scattered.
             (0..OPS).for_each(|n| op(at, n));
             *least = least.min((thread_cpu_ns() - start) as f64 / f64::from(OPS));
         }

@@ -1,4 +1,4 @@
-//! The least cost of every work, as a table of Markdown.
+//! Collects the best result of each workload, and formats the results as a Markdown table.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
@@ -9,7 +9,7 @@ use crate::work::{Cost, Work};
 const BEGIN: &str = "<!-- measured: begin -->";
 const END: &str = "<!-- measured: end -->";
 
-/// The least of all runs.
+/// The lowest cost over all runs, by workload, thread count and cache.
 #[derive(Default)]
 pub struct Table(BTreeMap<(Work, usize, &'static str), Cost>);
 
@@ -20,7 +20,7 @@ impl Table {
         least.wall = least.wall.min(cost.wall);
     }
 
-    /// A row for each work and number of threads; processor and wall nanoseconds an operation.
+    /// Formats one row per workload and thread count. Each cell has the CPU and wall-clock nanoseconds per operation.
     pub fn to_markdown(&self, caches: &[&'static str]) -> String {
         let mut text =
             format!("| work | threads | {} |\n|---|---|{}\n", caches.join(" | "), "---|".repeat(caches.len()));
@@ -38,7 +38,7 @@ impl Table {
     }
 }
 
-/// Puts a table between the markers of a file.
+/// Replaces the text between a file's markers with the table.
 pub fn write_into(file: &str, table: &str) -> Result<()> {
     let old = std::fs::read_to_string(file).with_context(|| format!("cannot read {file}"))?;
     let begin = old.find(BEGIN).with_context(|| format!("{file} has no line {BEGIN}"))? + BEGIN.len();

@@ -1,4 +1,4 @@
-//! What is done with a cache, and how its cost is taken.
+//! The benchmark's workloads, and the measurement of their cost.
 
 use std::{
     sync::{Arc, Barrier},
@@ -13,23 +13,23 @@ use crate::{
     ringhold::become_worker,
 };
 
-/// Operations of one measurement, of all threads.
+/// The number of operations per measurement, summed over all threads.
 const OPS: usize = 1_000_000;
-/// Threads that share the operations.
+/// The thread counts to measure. The threads share the operations.
 pub const THREADS: [usize; 3] = [1, 2, 8];
-/// Keys of one batch.
+/// The number of keys in one batch.
 const BATCH: usize = 100;
 
-/// Nanoseconds an operation.
+/// The cost of one operation, in nanoseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct Cost {
-    /// Processor time of the threads, over all operations.
+    /// The CPU time of all threads, divided by the number of operations.
     pub cpu: f64,
-    /// Time from the first operation to the last, over all operations.
+    /// The wall-clock time of the slowest thread, divided by the number of operations.
     pub wall: f64,
 }
 
-/// What is measured, in the order in which it is done.
+/// The workloads, in the order in which they run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Work {
     Fill,
@@ -45,9 +45,9 @@ pub enum Work {
 }
 
 impl Work {
-    /// With room for all keys, after [`Work::Fill`].
+    /// The workloads that run after [`Work::Fill`], on a cache that holds all keys.
     const LARGE: &[Self] = &[Self::Get, Self::Mix, Self::HotKey, Self::BatchHot, Self::BatchSpread];
-    /// With room for a tenth, after [`Work::InsertSmall`].
+    /// The workloads that run after [`Work::InsertSmall`], on a cache that holds a tenth of the keys.
     const SMALL: &[Self] = &[Self::GetSmall, Self::MixSmall, Self::AsideSmall];
 
     pub fn title(self) -> &'static str {
@@ -65,13 +65,14 @@ impl Work {
         }
     }
 
-    /// More threads than processors are only of interest where all want the same.
+    /// Returns whether this workload is selected by `row` and runs with this many threads. Only the hot-key workload
+    /// runs with more threads than cores.
     fn is_for(self, threads: usize, row: &str) -> bool {
         self.title().starts_with(row) && (threads <= 2 || self == Self::HotKey)
     }
 }
 
-/// Keys and orders, made once.
+/// The precomputed keys, values and access orders.
 pub struct Inputs {
     keys: Vec<Key>,
     values: Vec<Vec<u8>>,
@@ -98,7 +99,7 @@ impl Inputs {
     }
 }
 
-/// Does the works whose titles begin with `row` with caches of one make; `report` is called with each.
+/// Runs the workloads whose titles begin with `row` on one kind of cache, and calls `report` with each result.
 pub fn measure(
     maker: &Maker,
     threads: usize,
@@ -129,7 +130,7 @@ pub fn measure(
 struct Run<'a> {
     threads: usize,
     inputs: &'a Arc<Inputs>,
-    /// Works done so far.
+    /// The number of workloads run so far.
     number: u64,
 }
 
@@ -180,8 +181,8 @@ impl Run<'_> {
         Some(cost)
     }
 
-    /// Does an operation for every place from 0 to `OPS`, the threads taking turns in blocks. The operation says whether it
-    /// found what had to be there.
+    /// Times `op` for every index in `0..OPS`, giving each thread one contiguous block. `op` returns false if it missed
+    /// a key that must exist.
     fn timed(&mut self, cache: &Arc<dyn Cache>, op: impl Fn(&Inputs, &dyn Cache, usize) -> bool + Sync) -> Cost {
         self.number += 1;
         let barrier = Barrier::new(self.threads);
@@ -210,7 +211,7 @@ impl Run<'_> {
     }
 }
 
-/// Processor time of this thread so far.
+/// Returns the CPU time that this thread has used, in nanoseconds.
 pub fn thread_cpu_ns() -> u64 {
     let time = clock_gettime(ClockId::ThreadCPUTime);
     time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64

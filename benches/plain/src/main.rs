@@ -1,9 +1,10 @@
-//! The yardstick of the benchmark: one plain axum process that answers the same bytes as a Ringhold router.
+//! The baseline for the HTTP benchmark: a plain axum server that sends the same responses as a Ringhold router.
 //!
-//! It does what a careful hand would: values stay raw, answers are rendered when an item is stored and only looked up and
-//! copied when it is read. It has no cluster, no limits, no expiry, no statistics and no validation beyond the parser's.
+//! It is written as a careful developer would write it: values stay raw, and each response is rendered when its item is
+//! stored, so a read only looks it up and copies it. It has no cluster, limits, expiry or statistics, and no validation
+//! beyond the parser's.
 //!
-//! `plain_axum ADDRESS`: fill it through its own `POST /api/cache/set-batch`.
+//! Run it as `plain_axum ADDRESS`, and fill it through its own `POST /api/cache/set-batch`.
 
 use std::{
     collections::HashMap,
