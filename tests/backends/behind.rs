@@ -1,4 +1,5 @@
-//! `write_behind`: memory and journals first, the backend later, whatever happens to either.
+//! Tests `write_behind`: writes go to memory and the journals first and reach the backend later, despite failures of
+//! nodes or of the backend.
 
 use std::{
     collections::BTreeMap,
@@ -21,12 +22,12 @@ use crate::{
     tiers::through,
 };
 
-/// Items that wait when nodes are killed: 50,000 in the long version.
+/// Returns the number of items that are waiting to be flushed when nodes are killed.
 fn many() -> usize {
     if std::env::var_os("RINGHOLD_LONG").is_some() { 50_000 } else { 2_000 }
 }
 
-/// A cluster whose memory is written behind to this backend.
+/// Starts a cluster whose `memory` backend writes behind to `store`.
 async fn behind(nodes: usize, settings: Settings, store: Backend) -> Cluster {
     let cluster = start(nodes, through(settings, store)).await;
     let config = json!({"strategy": "write_behind", "max_items": 0, "max_memory": 0});
@@ -38,7 +39,7 @@ async fn status(api: &Api) -> Value {
     api.get("/api/cache/write-behind").await.ok()
 }
 
-/// Waits until backends have all.
+/// Waits until all pending writes have been flushed to the backend.
 async fn written(api: &Api) {
     wait::until("the backend to have all", async || {
         let status = status(api).await;
@@ -53,7 +54,7 @@ async fn rows_written(api: &Api) -> u64 {
     backends.iter().filter_map(|backend| backend["written_items"].as_u64()).sum()
 }
 
-/// What the server has of an item of memory.
+/// Returns the value that the Redis server stores for a key of the `memory` backend.
 fn there(server: &Server, key: &str) -> Option<Value> {
     let told = server.ask(&format!("GET ringhold:default@memory:{key}\r\n"))?;
     let row: Value = serde_json::from_str(told.split_once("\r\n")?.1).ok()?;
@@ -95,7 +96,7 @@ async fn postgres_that_is_written_behind_serves_the_api_and_survives_the_loss_of
 async fn many_writes_of_a_key_become_few_and_the_last_one_stays() {
     let server = Server::redis().await;
     let cluster = behind(2, server.settings.clone(), Backend::Redis).await;
-    // While a range changes hands, nobody counts what waits of it.
+    // Wait for all handovers, because no node counts a range's pending writes while it changes its primary.
     cluster.settled().await;
     let api = cluster.api();
     for n in 0..100 {
@@ -105,7 +106,7 @@ async fn many_writes_of_a_key_become_few_and_the_last_one_stays() {
     assert_eq!(there(&server, "k"), Some(json!(99)));
     let rows = rows_written(&api).await;
     assert!(rows < 50, "{rows} rows for 100 writes");
-    // In a batch too: what is written while it runs is what it has come to.
+    // Writes of one key within a batch are coalesced too.
     let items: Vec<Value> = (100..200).map(|n| json!({"key": "k", "value": n})).collect();
     api.post("/api/cache/set-batch", &json!(items)).await.ok();
     written(&api).await;
@@ -153,7 +154,7 @@ async fn nothing_is_lost_when_all_nodes_are_killed_with_all_that_the_backend_lac
     has_all(&server, &expected);
 }
 
-/// Writes every key twice while the server stands still. Returns what was acknowledged last.
+/// Pauses the server and writes every key twice. Returns the last acknowledged value of each key.
 async fn fill_while_away(server: &Server, api: &Api) -> BTreeMap<String, Value> {
     server.pause();
     let mut expected = BTreeMap::new();
@@ -231,7 +232,7 @@ async fn what_a_backend_refuses_holds_up_nothing_and_is_replayed_and_dropped() {
     let server = Server::memcached().await;
     let cluster = behind(2, server.settings.clone(), Backend::Memcached).await;
     let api = cluster.api();
-    // With what a row says besides it is more than memcached takes.
+    // Together with the row's metadata, this value exceeds memcached's limit of 1 MiB.
     let large = "x".repeat(1_048_500);
     set(&api, "memory", json!({"key": "large", "value": large})).await;
     set(&api, "memory", json!({"key": "small", "value": 1})).await;

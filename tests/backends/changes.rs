@@ -1,4 +1,4 @@
-//! `incr`, `getset` and `touch` where a backend keeps the value.
+//! Tests `incr`, `getset` and `touch` on items whose value is in an external backend.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ use crate::{
     servers::Server,
 };
 
-/// All that the API says of them, as in memory.
+/// Checks that these operations behave on `backend` as they do in memory.
 pub async fn change_items(api: &Api, backend: &str) {
     let call = async |path: &str, mut body: Value| {
         body["backend"] = json!(backend);
@@ -56,7 +56,7 @@ pub async fn change_items(api: &Api, backend: &str) {
     assert_eq!(load().await["cache_item"]["value"], "loaded");
     call("set", json!({"key": "dear", "value": "late", "if_version": token})).await.refused(409, "condition_not_met");
 
-    // A row that ended at its first time would be missing soon.
+    // If the touch did not extend the row's own TTL, the row would disappear after two seconds.
     let touched = wait::until("a touch in time", async || {
         let begin = Instant::now();
         set(api, backend, json!({"key": "brief", "value": {"kept": true}, "ttl": 2})).await;
@@ -84,10 +84,11 @@ async fn an_increment_whose_node_was_lost_before_the_table_had_it_is_counted_onc
         PointResult::Counted { value, .. } => *value,
         other => panic!("no sum: {other:?}"),
     };
-    // Each has a number of its own: a range that has both keys would take the second write for the first one sent again.
+    // Each write has its own operation id. Otherwise a range that has both keys would treat the second write as a retry
+    // of the first.
     for (n, key, is_read_first) in [(5, "unread", false), (6, "read", true)] {
         set(&api, "redis", json!({"key": key, "value": 41})).await;
-        // What the lost node did: the row, and no more.
+        // Simulate a primary that wrote the row and crashed before it replicated the write.
         lose_increment(&*driver, key, n).await;
         if is_read_first {
             assert_eq!(item(&api, "redis", key).await.expect("it is there")["value"], 42);
@@ -103,7 +104,7 @@ async fn an_increment_whose_node_was_lost_before_the_table_had_it_is_counted_onc
     }
 }
 
-/// Writes the row of an increment to 42 by the router 99.
+/// Writes the row that router 99's operation `n` would leave after incrementing the key to 42.
 async fn lose_increment(driver: &dyn Driver, key: &str, n: u64) {
     let key = RowKey { namespace: "default".into(), key: key.into() };
     let body: Bytes = driver.get(std::slice::from_ref(&key)).await.unwrap().remove(0).expect("a row");

@@ -1,4 +1,4 @@
-//! Backends through whole clusters, as a client sees them, and what stands in the backend meanwhile.
+//! Tests each backend through a whole cluster: the behaviour that clients see, and the rows that the backend stores.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -15,12 +15,13 @@ use crate::{
     servers::Server,
 };
 
-/// A cluster whose nodes reach the servers.
+/// Starts a cluster with the given backend settings.
 pub async fn start(nodes: usize, backends: Settings) -> Cluster {
     Cluster::start_with(Options { nodes, backends, ..Options::default() }).await
 }
 
-/// The same for tests in which no server is away: a slow one, whose disk has much to do, is waited for.
+/// Like [`start`], with long timeouts, so that a server with a busy disk does not count as down. For tests without
+/// outages.
 pub async fn start_patient(nodes: usize, backends: Settings) -> Cluster {
     let backends = Settings { answer_max: Duration::from_secs(15), ..backends };
     let router = |router: &mut ringhold_router::Options| router.request_timeout = Duration::from_secs(20);
@@ -38,14 +39,14 @@ async fn redis_serves_the_api() {
     let there = server.ask("GET ringhold:default:seen\r\n").unwrap();
     assert!(there.contains("\"value\":\"by a person\""), "{there}");
     api.delete("/api/cache/delete/seen?backend=redis").await.ok();
-    // Where a call was given up shortly before, a note that it was removed stands there for a while.
+    // The row may be a tombstone rather than absent, if a call to the backend timed out shortly before.
     let there = server.ask("GET ringhold:default:seen\r\n").unwrap();
     assert!(!there.contains("by a person"), "{there}");
     set(&api, "redis", json!({"key": "brief", "value": 1, "ttl": 1_000})).await;
     let ttl = server.ask("TTL ringhold:default:brief\r\n").unwrap();
     let seconds: u64 = ttl.trim_start_matches(':').trim_end().parse().unwrap();
     assert!((900..=1_000).contains(&seconds), "{ttl}");
-    // What a clear makes invisible goes from the server too.
+    // A clear also deletes the rows from the server eventually.
     api.post("/api/cache/clear?backend=redis", &json!({})).await.ok();
     wait::until("the server to be empty", async || {
         (server.ask("DBSIZE\r\n").as_deref() == Some(":0\r\n")).then_some(())
@@ -128,7 +129,8 @@ async fn postgres_serves_the_api_and_its_items_survive_the_loss_of_a_node_and_a_
     survives(cluster, "database").await;
 }
 
-/// Writes, kills a node, writes on, gives the node back, stops another in good order: every acknowledged item is read.
+/// Checks that every acknowledged item stays readable while one node is killed and restarted, and another is stopped
+/// gracefully.
 pub async fn survives(mut cluster: Cluster, backend: &str) {
     cluster.settled().await;
     let (api, raw) = (cluster.api(), cluster.api().in_namespace("bytes"));
@@ -150,7 +152,7 @@ pub async fn survives(mut cluster: Cluster, backend: &str) {
 
 pub async fn write(api: &Api, backend: &str, expected: &mut BTreeMap<String, Value>, word: &str, count: usize) {
     for n in 0..count {
-        // Some are new, some overwrite.
+        // Some of these keys are new, and others overwrite earlier writes.
         let (key, value) = (format!("k{}", n * 3), json!(format!("{word} {n}")));
         let body = json!({"key": key, "value": value, "backend": backend});
         wait::until("the write to be acknowledged", async || {
@@ -233,7 +235,7 @@ pub async fn batches(api: &Api, backend: &str) {
     let items: Vec<Value> = (0..200).map(|n| json!({"key": format!("b{n}"), "value": n, "backend": backend})).collect();
     let mut items = items;
     items.push(json!({"key": "b7", "value": "last", "backend": backend}));
-    // Each file is synced, which takes its time on a busy disk.
+    // The `file` backend gets smaller batches, because it syncs each file, which is slow on a busy disk.
     for items in items.chunks(if backend == "file" { 20 } else { 201 }) {
         let stored = api.post("/api/cache/set-batch", &json!(items)).await.ok();
         assert_eq!(stored["successful_count"], items.len(), "{stored}");

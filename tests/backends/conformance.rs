@@ -1,4 +1,4 @@
-//! One suite for every driver.
+//! The conformance suite that every backend driver must pass.
 
 use bytes::Bytes;
 use ringhold_model::{ClusterId, Epoch, Version, value::Kind};
@@ -10,7 +10,7 @@ use serde_json::value::RawValue;
 
 use crate::{harness::wait, servers::Server};
 
-/// Whether a driver can tell its rows.
+/// Whether a driver can list its rows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Lists {
     Yes,
@@ -31,7 +31,7 @@ async fn sqlite_keeps_rows() {
     assert!(folder.path().join("a folder?#100%/%41/cache.db").exists(), "it is where it was asked for");
 }
 
-/// The first version read `%20` in the path as a space, and left its database there.
+/// Release `1168c6a` decoded `%20` in the path as a space, so an existing database may have that file name.
 #[tokio::test]
 async fn sqlite_goes_on_with_a_file_under_a_name_that_was_read_otherwise() {
     let folder = tempfile::tempdir().unwrap();
@@ -72,7 +72,7 @@ async fn memcached_keeps_rows() {
     refuses_what_is_too_large(&driver).await;
 }
 
-/// Of 2 MiB, because that is what these servers take at most.
+/// Checks that a row of 2 MiB, which is above the test servers' limit, is rejected without failing its batch.
 async fn refuses_what_is_too_large(driver: &dyn Driver) {
     let (large, small) = (key("large", "large"), key("large", "small"));
     let rows = [row(&large, stamp(1, 1), &"x".repeat(2 << 20), None), row(&small, stamp(1, 2), "v", None)];

@@ -1,4 +1,4 @@
-//! Database servers, each with a folder that is made for it, and run as the user that its package has for it.
+//! Starts PostgreSQL and MariaDB servers, each in a new data folder and as its package's system user.
 
 use std::{
     fs,
@@ -19,7 +19,7 @@ impl Server {
             &["-D", "data", "-U", "postgres", "-A", "trust", "--no-sync", "--locale=C", "-E", "UTF8"],
         );
         let port = server.address.port().to_string();
-        // All that it syncs would only hold up the tests: no machine is lost here.
+        // `-F` turns fsync off, which would only slow the tests down: they never lose the OS's page cache.
         server.arguments(&["-D", "data", "-p", &port, "-h", "127.0.0.1", "-k", "", "-F", "-c", "shared_buffers=8MB"]);
         server.settings = database_at(format!("postgres://postgres@{}/postgres", server.address));
         server.farewell = Signal::QUIT;
@@ -27,7 +27,7 @@ impl Server {
         server
     }
 
-    /// Has the server do something, as its first user.
+    /// Runs an SQL statement as the PostgreSQL superuser.
     pub fn tell_postgres(&self, statement: &str) {
         let (host, port) = (self.address.ip().to_string(), self.address.port().to_string());
         let arguments = ["-h", &host, "-p", &port, "-U", "postgres", "-v", "ON_ERROR_STOP=1", "-c", statement];
@@ -55,7 +55,8 @@ impl Server {
         let port = format!("--port={}", server.address.port());
         server.arguments(&["--no-defaults", &format!("--datadir={folder}/data"), &port, "--bind-address=127.0.0.1"]);
         server.arguments(&[&format!("--socket={folder}/socket"), &format!("--init-file={folder}/begin.sql"), small]);
-        // With 2 it loses nothing when it is killed, and does not wait for the disk as with 1.
+        // With a flush setting of 2, MariaDB loses nothing when it is killed, but does not wait for the disk as it does
+        // with 1.
         server.arguments(&["--skip-name-resolve", "--innodb-flush-log-at-trx-commit=2", "--max-allowed-packet=2M"]);
         server.arguments(more);
         server.settings = database_at(format!("mysql://ringhold:s3cret@{}/cache", server.address));
@@ -63,7 +64,7 @@ impl Server {
         server
     }
 
-    /// Gives the folder to this user, if it is ours to give: neither server runs as root.
+    /// If the tests run as root, makes `user` own the folder and run the server, because neither database runs as root.
     pub fn own(&mut self, user: &str) {
         if !getuid().is_root() {
             return;
@@ -77,14 +78,14 @@ impl Server {
         self.owner = Some(owner);
     }
 
-    /// Runs a program that makes the data folder, or changes what is in it.
+    /// Runs a setup tool in the server's folder, as the server's user.
     fn make(&self, program: &Path, arguments: &[&str]) {
         let done = command(program, self.folder.path(), self.owner).args(arguments).status();
         assert!(done.as_ref().is_ok_and(|status| status.success()), "{}: {done:?}", program.display());
     }
 }
 
-/// Debian keeps the programs of each version in a folder of its own.
+/// Returns the path of a PostgreSQL program. Debian installs each version in its own folder, outside `PATH`.
 fn postgres_program(name: &str) -> PathBuf {
     let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten().map(|entry| entry.path());
     let programs = versions.map(|folder| folder.join("bin").join(name)).filter(|program| program.is_file());

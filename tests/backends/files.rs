@@ -1,4 +1,4 @@
-//! What a crash or a bad disk may make of files.
+//! Tests the `file` backend against crashes and damaged files.
 
 use std::{env, fs, path::PathBuf, process::Command};
 
@@ -6,7 +6,7 @@ use ringhold_node::backend::{Driver, Put, file::Files};
 
 use crate::conformance::{key, row, stamp};
 
-/// The only row's file.
+/// Returns the file of the only row below `root`.
 pub fn file_of_the_row(root: &std::path::Path) -> PathBuf {
     let folders = fs::read_dir(root).unwrap().map(|entry| entry.unwrap().path());
     let mut files = folders.filter(|path| !path.ends_with("damaged")).flat_map(|folder| fs::read_dir(folder).unwrap());
@@ -49,7 +49,7 @@ async fn rows_outlive_the_process_and_nothing_leaves_the_folder() {
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1);
 }
 
-/// Set in the child: its folder.
+/// The environment variable that passes the backend's folder to the child process.
 const CHILD: &str = "RINGHOLD_TEST_REMOVES_IN";
 
 #[test]
@@ -86,7 +86,7 @@ fn a_new_folder_and_a_removal_are_on_the_disk_before_they_are_answered() {
     assert!(after.into_iter().any(|line| line.contains("fsync(") && line.contains("/rows/")), "{trace}");
 }
 
-/// Not a test of its own: what the traced process runs.
+/// The body of the child process that the test above runs under `strace`. It does nothing when run as a test.
 #[tokio::test]
 async fn child_that_removes_a_row() {
     let Some(folder) = env::var_os(CHILD) else { return };

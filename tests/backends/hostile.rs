@@ -1,4 +1,5 @@
-//! Keys and times to live that break out of a protocol, a path or a clock where somebody forgot them.
+//! Keys and TTLs that would break a backend's protocol, path handling or time arithmetic if a driver did not escape or
+//! convert them.
 
 use ringhold_node::backend::{DatabaseSettings, Driver, Settings, file::Files};
 use serde_json::{Value, json};
@@ -35,7 +36,7 @@ const KEYS: &[&str] = &[
     "-1",
 ];
 
-/// Beyond 30 days memcached takes seconds for a date; the last is the longest that the API takes.
+/// The TTLs to test. memcached treats a TTL above 30 days as a timestamp, and the last value is the API's maximum.
 const TTLS: &[u64] = &[0, 2_592_000, 2_592_001, 315_360_000];
 
 #[tokio::test]
@@ -100,7 +101,7 @@ async fn withstands(api: &Api, backend: &str) {
     assert_eq!(found(&json!(["ttl 0"])).await[0]["value"], 1, "what was refused changed nothing");
 }
 
-/// Somebody with access to the folder must not lead the node to other files.
+/// A symbolic link that is planted in the backend's folder must not give access to other files.
 #[tokio::test]
 async fn a_link_in_the_place_of_a_row_leads_nowhere() {
     let folder = tempfile::tempdir().unwrap();

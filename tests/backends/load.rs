@@ -1,4 +1,4 @@
-//! Databases that cut connections, die, take no writes and come back while clients write.
+//! Databases that drop connections, crash, become read-only and recover while clients write.
 
 use std::{
     process::Command,
@@ -16,19 +16,19 @@ use crate::{
     servers::Server,
 };
 
-/// Keys that are written at the same time.
+/// The number of concurrent writers, each with its own key.
 const WRITERS: usize = 6;
 
-/// Ends the connections of all others.
+/// The statement that terminates all other client connections of PostgreSQL.
 const CUT_OFF: &str = "SELECT pg_terminate_backend(pid) FROM pg_stat_activity \
     WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()";
 
-/// What a client knows of its key.
+/// A writer's record of the values that it has written to its key.
 #[derive(Clone, Copy, Debug)]
 struct Written {
     /// The last value that was acknowledged.
     acknowledged: u64,
-    /// The last one that was sent.
+    /// The last value that was sent.
     sent: u64,
 }
 
@@ -53,7 +53,7 @@ async fn a_postgres_under_load_loses_nothing_acknowledged_whatever_happens_to_it
     };
     let (written, ()) = tokio::join!(write(&api, &is_over), disturb);
     hold(&api, &written).await;
-    // A primary that became a copy, or a disk that is full, takes no writes; what is there is read.
+    // A read-only database, such as a demoted primary, rejects writes but must still serve reads.
     sql(&server, "ALTER SYSTEM SET default_transaction_read_only = on");
     sql(&server, "SELECT pg_reload_conf()");
     let refused = wait::until("the database to take no writes", async || {
@@ -89,7 +89,8 @@ async fn a_mariadb_under_load_loses_nothing_acknowledged_when_it_hangs_and_dies(
     hold(&api, &written).await;
 }
 
-/// Writes rising numbers to each key until `is_over`. Every answer comes in time, and is an acknowledgement or names the backend.
+/// Writes increasing numbers to each key until `is_over` is set. Every response must arrive in time, and be a success,
+/// 503 or 504.
 async fn write(api: &Api, is_over: &AtomicBool) -> Vec<Written> {
     let writer = |number: usize| async move {
         let mut written = Written { acknowledged: 0, sent: 0 };
@@ -103,7 +104,7 @@ async fn write(api: &Api, is_over: &AtomicBool) -> Vec<Written> {
                 written.acknowledged = written.sent;
             } else {
                 assert!(matches!(answer.status, 503 | 504), "{}", answer.text);
-                // A client that is refused waits.
+                // Back off after an error, as a real client would.
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         }
@@ -112,7 +113,7 @@ async fn write(api: &Api, is_over: &AtomicBool) -> Vec<Written> {
     join_all((0..WRITERS).map(writer)).await
 }
 
-/// Each key has what was acknowledged last, or something sent later.
+/// Checks that each key has its last acknowledged value, or one that was sent later.
 async fn hold(api: &Api, written: &[Written]) {
     for (number, written) in written.iter().enumerate() {
         assert!(written.acknowledged > 0, "{written:?}");
@@ -122,7 +123,7 @@ async fn hold(api: &Api, written: &[Written]) {
     }
 }
 
-/// Waits until the backend takes a write.
+/// Waits until the backend accepts a write again.
 async fn acknowledged_again(api: &Api) {
     wait::until("a write to be acknowledged", async || {
         let body = json!({"key": "probe", "value": 1, "backend": "database"});

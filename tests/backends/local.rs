@@ -1,4 +1,4 @@
-//! Backends on the nodes' own disks: every node keeps the values of what it holds, whatever becomes of one disk.
+//! Backends on the nodes' own disks. Each replica stores its own rows, so items survive the failure of one disk.
 
 use std::{
     collections::BTreeMap,
@@ -24,25 +24,25 @@ fn files() -> Settings {
     Settings { file: Some("cache".into()), ..Settings::default() }
 }
 
-/// The folder of a node's rows.
+/// Returns the folder of a node's `file` backend.
 fn disk(cluster: &Cluster, node: usize) -> PathBuf {
     cluster.folder().join(format!("node-{node}")).join("cache")
 }
 
-/// The files of rows in such a folder.
+/// Returns the paths of the rows in a `file` backend's folder.
 fn rows(disk: &Path) -> Vec<PathBuf> {
     let folders = fs::read_dir(disk).unwrap().map(|entry| entry.unwrap().path());
     let folders = folders.filter(|path| path.is_dir() && !path.ends_with("damaged"));
     folders.flat_map(|folder| fs::read_dir(folder).unwrap()).map(|entry| entry.unwrap().path()).collect()
 }
 
-/// From now on no file can be made, as on a full disk, and what is there can be read.
+/// Simulates a full disk: creating files fails from now on, but existing rows stay readable.
 fn fill(disk: &Path) {
     fs::rename(disk.join("damaged"), disk.join("aside")).unwrap();
     fs::write(disk.join("damaged"), "in the way").unwrap();
 }
 
-/// There is room again.
+/// Undoes [`fill`].
 fn free(disk: &Path) {
     fs::remove_file(disk.join("damaged")).unwrap();
     fs::rename(disk.join("aside"), disk.join("damaged")).unwrap();
@@ -61,7 +61,8 @@ async fn sqlite_survives_the_loss_of_a_node_and_a_move_there_and_back() {
 
 #[tokio::test]
 async fn what_one_disk_refuses_or_loses_is_served_all_the_same() {
-    // A busy machine must not take a node out while the only other copy is on the disk that this test empties.
+    // The long lease keeps a busy machine from excluding a node while the only other replica is on the disk that this
+    // test empties.
     let node = |node: &mut ringhold_node::Options| node.timings.lease = Duration::from_secs(8);
     let cluster = Cluster::start_with(Options { backends: files(), node, ..Options::default() }).await;
     cluster.settled().await;
@@ -90,13 +91,13 @@ async fn what_one_disk_refuses_or_loses_is_served_all_the_same() {
     free(&disk);
     healthy(&api).await;
 
-    // Somebody removes everything from the disk: the others have it, when all are there.
+    // Delete all rows from one disk. Once the cluster has settled, other replicas have every value.
     cluster.settled().await;
     rows(&disk).iter().for_each(|row| fs::remove_file(row).unwrap());
     all_there(&api, "file", &expected).await;
 }
 
-/// One unreadable file must not make all rows of its node count as none: the sweep would delete the others.
+/// One unreadable file must not invalidate the node's other rows, which the sweep would then delete as orphans.
 #[tokio::test]
 async fn a_file_that_the_disk_lost_is_the_only_one_missing_after_a_restart_of_all_nodes() {
     let mut cluster = start(1, files()).await;
@@ -106,7 +107,7 @@ async fn a_file_that_the_disk_lost_is_the_only_one_missing_after_a_restart_of_al
     }
     cluster.nodes[0].kill();
     let disk = disk(&cluster, 0);
-    // One of the two that say which ranges the node holds is lost too.
+    // Also damage one of the two ledger rows, which list the node's ranges.
     for text in ["\"k7\"", "\"ranges\""] {
         let is_it = |path: &&PathBuf| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).contains(text);
         let lost = rows(&disk).iter().find(is_it).expect("its row").clone();
@@ -120,7 +121,8 @@ async fn a_file_that_the_disk_lost_is_the_only_one_missing_after_a_restart_of_al
     }
 }
 
-/// Which ranges a node holds is written down again once the disk takes it. Otherwise nothing on it counts after the restart.
+/// The node rewrites its ledger of ranges once the disk has space again. Without the ledger, none of its rows would be
+/// valid after a restart.
 #[tokio::test]
 async fn items_outlive_a_disk_that_was_full_when_the_cluster_changed() {
     let mut cluster = start(1, files()).await;
@@ -147,7 +149,7 @@ async fn a_write_that_the_only_disk_refuses_is_not_acknowledged() {
     set(&api, "file", json!({"key": "other", "value": 1})).await;
     let others = rows(&disk);
     set(&api, "file", json!({"key": "k", "value": 1})).await;
-    // The row's folder alone, so that a look at the disk does not notice before the write.
+    // Block only this row's folder, so that the disk's health check does not notice the problem before the write does.
     let row = rows(&disk).into_iter().find(|path| !others.contains(path)).expect("its row");
     let (folder, aside) = (row.parent().unwrap(), disk.join("aside"));
     fs::rename(folder, &aside).unwrap();
@@ -160,7 +162,7 @@ async fn a_write_that_the_only_disk_refuses_is_not_acknowledged() {
     set(&api, "file", json!({"key": "k", "value": 3})).await;
 }
 
-/// With one copy, too, an invalidation is answered only when its rows are gone.
+/// Also checks that, even with a single replica, a removal is acknowledged only after its rows have been deleted.
 #[tokio::test]
 async fn rows_without_an_item_are_swept_and_those_of_a_former_run_count() {
     let mut cluster = start(1, files()).await;
@@ -168,11 +170,11 @@ async fn rows_without_an_item_are_swept_and_those_of_a_former_run_count() {
     for n in 0..20 {
         set(&api, "file", json!({"key": format!("k{n}"), "value": "from before the restart, and long enough"})).await;
     }
-    // Two more say which ranges the node holds.
+    // Two additional rows are the ledger, which lists the node's ranges.
     let disk = disk(&cluster, 0);
     assert_eq!(rows(&disk).len(), 22, "a write is on the disk when it is answered");
     cluster.nodes[0].kill();
-    // As if the node had crashed between the two.
+    // Plant an orphan: a row that no item of this cluster refers to.
     let files = Files::new(&disk).unwrap();
     let nobodys = key("default", "nobodys");
     files.put(&[row(&nobodys, stamp(1, 1), "of another cluster", None)]).await.unwrap();

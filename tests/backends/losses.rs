@@ -1,4 +1,4 @@
-//! What servers do by themselves, or are configured to do, that may cost nobody a row.
+//! Server behaviour and configurations that must not lose or hide rows, such as restarts, locales, poolers and limits.
 
 use std::{collections::BTreeSet, fs, process::Command};
 
@@ -11,7 +11,7 @@ use crate::{
     servers::{Server, database_at, redis_at},
 };
 
-/// Rows `first..last` of a namespace, each with a value of so many bytes.
+/// Returns the rows with the given numbers in a namespace, each with a value of `bytes` bytes.
 fn rows(namespace: &str, numbers: std::ops::Range<u64>, bytes: usize) -> Vec<Row> {
     let row = |n| row(&key(namespace, &format!("k{n}")), stamp(1, n + 1), &"v".repeat(bytes), None);
     numbers.map(row).collect()
@@ -25,7 +25,8 @@ async fn a_walk_through_redis_leaves_nothing_out_when_it_starts_again() {
     walks_on_after_a_restart(&*driver, &mut server).await;
 }
 
-/// Each process of Redis has an order of its own for what it holds.
+/// Checks that a scan misses no row when Redis restarts in the middle of it, although each Redis process orders its
+/// keys differently.
 pub async fn walks_on_after_a_restart(driver: &dyn Driver, server: &mut Server) {
     let rows = rows("walk", 0..3_000, 1);
     driver.put(&rows).await.unwrap();
@@ -50,7 +51,8 @@ pub async fn walks_on_after_a_restart(driver: &dyn Driver, server: &mut Server) 
     assert!(missing.is_empty(), "{} of {} are missing: {missing:?}", missing.len(), rows.len());
 }
 
-/// As in Danish, where `aa` comes after `z`, though not as slow to make: here all letters are in the opposite order.
+/// Lua compares strings by the server's locale: in Danish, `aa` sorts after `z`. The test uses a small locale with
+/// reversed letters, which is faster to build.
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn redis_compares_rows_alike_in_every_language() {
@@ -60,7 +62,7 @@ async fn redis_compares_rows_alike_in_every_language() {
     let language =
         format!("LC_CTYPE\nEND LC_CTYPE\nLC_COLLATE\norder_start forward\n{letters}order_end\nEND LC_COLLATE\n");
     fs::write(folder.join("language"), language).unwrap();
-    // It warns of all that such a language lacks, and makes it.
+    // `localedef` warns about the missing categories, but still creates the locale.
     let made = Command::new("localedef").args(["-c", "-i", "language", "./xx_XX"]).current_dir(&folder).output();
     assert!(folder.join("xx_XX/LC_COLLATE").exists(), "{made:?}");
     let program = server.program.display().to_string();
@@ -93,7 +95,7 @@ async fn a_walk_through_redis_does_without_the_right_to_ask_which_process_it_is(
     walks_on_after_a_restart(&driver, &mut server).await;
 }
 
-/// In transaction mode it may give each transaction another process of the server.
+/// In transaction mode, PgBouncer may run each transaction on a different server connection.
 #[tokio::test]
 #[cfg_attr(not(all(has_postgres, has_pgbouncer)), ignore = "PostgreSQL or PgBouncer is not installed")]
 async fn postgres_is_reached_through_pgbouncer_in_transaction_mode() {
@@ -157,14 +159,14 @@ async fn memcached_without_room_keeps_what_it_has() {
     let server = Server::memcached_with(&["-m", "2", "-M"]).await;
     let driver = server.driver();
     let mut number = 0;
-    // Until nothing of that size fits any more.
+    // Fill memcached until it rejects rows of this size.
     while !driver.put(&rows("default", number..number + 100, 500)).await.unwrap().iter().any(is_refused) {
         number += 100;
     }
     let there = rows("default", 0..50, 500);
     let keys: Vec<_> = there.iter().map(|row| row.key.clone()).collect();
     let newer: Vec<Row> = keys.iter().map(|key| row(key, stamp(7, 7), &"w".repeat(500), Some(60_000))).collect();
-    // The room of one that goes is taken by the next.
+    // Overwrites can fail too. A rejected one must leave the old row in place.
     let puts = driver.put(&newer).await.unwrap();
     assert!(puts.iter().any(is_refused), "{puts:?}");
     let found = driver.get(&keys).await.unwrap();
@@ -181,7 +183,7 @@ fn is_refused(put: &Put) -> bool {
 #[tokio::test]
 #[cfg_attr(not(has_memcached), ignore = "memcached is not installed")]
 async fn memcached_may_allow_few_connections() {
-    // Half of what a node would have, besides those that it has for itself.
+    // Apart from memcached's own descriptors, this limit allows about half of the connections that a node would open.
     let server = Server::memcached_with(&["-c", "20"]).await;
     let (driver, rows) = (server.driver(), rows("default", 0..200, 1_000));
     let puts = rows.iter().map(|row| driver.put(std::slice::from_ref(row)));

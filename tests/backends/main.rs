@@ -1,4 +1,5 @@
-//! Backends outside, against real servers that the tests start: each driver alone, and through whole clusters.
+//! Tests the external backends against real servers that the tests start: each driver alone, and through whole
+//! clusters.
 
 #![expect(unreachable_pub, reason = "the harness is shared by several crates of tests")]
 #![expect(clippy::unwrap_used, reason = "it is a test that ends where a driver fails")]

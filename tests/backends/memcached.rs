@@ -1,4 +1,4 @@
-//! Several memcached servers, one of which dies.
+//! Tests several memcached servers, one of which fails.
 
 use futures_util::future::join_all;
 use ringhold_model::config::Backend;
@@ -49,7 +49,7 @@ async fn a_server_that_dies_takes_only_its_own_items_along() {
     degraded(&api, "memcached").await;
     let found = api.post("/api/cache/get-batch?backend=memcached", &json!(keys)).await;
     assert_eq!(found.json()["found_count"], there.len(), "{}", found.text);
-    // Those that come together share a call.
+    // Concurrent deletes are batched into one backend call, but only those for the dead server may fail.
     let deletes = keys.iter().map(async |key| api.delete(&format!("/api/cache/delete/{key}?backend=memcached")).await);
     for (key, answer) in keys.iter().zip(join_all(deletes).await) {
         assert_eq!(answer.status, if there.contains(&key) { 200 } else { 503 }, "{key}: {}", answer.text);

@@ -1,4 +1,4 @@
-//! Backends that are away, die, hang and come back.
+//! Backends that are unreachable at the start, crash, hang and recover.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use crate::{
     servers::{Server, redis_at},
 };
 
-/// Longest time that a request may take here: its deadline, and what a busy machine adds.
+/// The longest time that a request may take in these tests: its timeout, plus a margin for busy machines.
 pub const ANSWER_MAX: Duration = Duration::from_secs(10);
 
 async fn health(api: &Api) -> Value {
@@ -22,12 +22,13 @@ pub async fn healthy(api: &Api) {
     wait::until("health to be `healthy`", async || (health(api).await["status"] == "healthy").then_some(())).await;
 }
 
-/// Waits until health says that the backend is the matter.
+/// Waits until `/health` reports `degraded` because of this backend.
 pub async fn degraded(api: &Api, backend: &str) {
     degraded_at(api, backend, 1).await;
 }
 
-/// The same, as seen by so many nodes: one that does not know yet finds out by a write, which may be done for all it knows.
+/// Like [`degraded`], but waits until `nodes` nodes report the outage. A node that has not noticed it yet would fail a
+/// write with an unknown outcome.
 pub async fn degraded_at(api: &Api, backend: &str, nodes: usize) {
     wait::until("health to be `degraded` by the backend", async || {
         let health = health(api).await;
@@ -39,7 +40,7 @@ pub async fn degraded_at(api: &Api, backend: &str, nodes: usize) {
     .await;
 }
 
-/// A write that is refused because of the backend, in time.
+/// Asserts that a write is rejected in time, with a 503 that names the backend.
 pub async fn refused(api: &Api, backend: &str) {
     let start = Instant::now();
     let answer = api.post("/api/cache/set", &json!({"key": "new", "value": 2, "backend": backend})).await;

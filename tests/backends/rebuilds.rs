@@ -47,7 +47,7 @@ async fn no_replica_reports_a_miss_before_its_range_is_rebuilt() {
     for key in &keys {
         assert!(item(&api, "memory", key).await.is_some(), "{key}");
     }
-    // Replicas answer misses again once they have their range's mark.
+    // Replicas report misses again once they have received the marker that their range's rebuild is complete.
     let nodes: Vec<_> = cluster.nodes.iter().map(|node| Direct::to(node.rpc)).collect();
     wait::until("both replicas to report a true miss", async || {
         let state = cluster.state();

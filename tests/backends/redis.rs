@@ -1,4 +1,4 @@
-//! Redis with TLS, as a cluster, and behind sentinels.
+//! Tests the Redis backend with TLS, as a Redis Cluster, and behind Sentinel.
 
 use std::{fs, time::Duration};
 
@@ -16,7 +16,7 @@ use crate::{
     servers::{Server, redis_at},
 };
 
-/// After which a node gives a call up.
+/// The timeout of a node's calls to the backend.
 const CALL_MAX: Duration = Duration::from_secs(2);
 
 #[tokio::test]
@@ -27,7 +27,7 @@ async fn redis_with_tls_keeps_rows_and_has_to_show_who_it_is() {
     let folder = server.folder.path().to_owned();
     fs::write(folder.join("cert.pem"), cert.pem()).unwrap();
     fs::write(folder.join("key.pem"), signing_key.serialize_pem()).unwrap();
-    // As editors on Windows save it.
+    // Save the CA file with a byte order mark and CRLF, as Windows editors do.
     let saved = format!("\u{feff}{}", cert.pem().replace('\n', "\r\n"));
     fs::write(folder.join("authorities.pem"), saved).unwrap();
     let port = server.address.port().to_string();
@@ -39,7 +39,7 @@ async fn redis_with_tls_keeps_rows_and_has_to_show_who_it_is() {
     server.settings.redis = Some(settings);
     server.restart().await;
     conforms(&*server.driver(), Lists::Yes).await;
-    // The system's authorities do not know it.
+    // Without the CA file, the server's certificate is not trusted.
     let stranger = Redis::new(&redis_at(&url).redis.unwrap()).unwrap();
     assert!(matches!(stranger.check().await, Err(Error::Down(_))), "{:?}", stranger.check().await);
 }
@@ -48,7 +48,7 @@ async fn redis_with_tls_keeps_rows_and_has_to_show_who_it_is() {
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn a_redis_cluster_keeps_rows_wherever_their_slots_are() {
     let servers = cluster(&[]).await;
-    // One of them is enough to find the others.
+    // The driver discovers the other servers from one address.
     let driver = servers[0].driver();
     conforms(&*driver, Lists::Yes).await;
     let rows: Vec<_> = (0..100).map(|n| row(&key("spread", &format!("k{n}")), stamp(1, n + 1), "v", None)).collect();
@@ -65,7 +65,7 @@ async fn a_walk_through_a_redis_cluster_leaves_nothing_out_when_a_server_starts_
     let mut servers = cluster(&[]).await;
     let driver = servers[1].driver();
     walks_on_after_a_restart(&*driver, &mut servers[0]).await;
-    // While a server is away, nobody can tell what there is.
+    // While a server is down, a scan must fail instead of returning a partial list.
     servers[0].kill();
     wait::until("it to be missed", async || driver.scan("walk", None, 10).await.is_err().then_some(())).await;
 }
@@ -188,22 +188,23 @@ async fn a_server_of_a_redis_cluster_that_dies_takes_only_its_own_items_along() 
         join_all(keys.iter().map(|key| read(key))).await.into_iter().all(|answered| answered == status)
     };
     wait::until("it to be known who is away", async || all(&there, 200).await.then_some(())).await;
-    // More than it takes for a server that is alone to be left alone.
+    // These failures would be enough to open the circuit breaker of a single server, but the other servers must stay
+    // usable.
     assert!(all(&lost, 503).await && all(&there, 200).await);
 }
 
-/// One with no slots yet, and its port for the others.
+/// Starts a Redis Cluster member without slots. Returns it with its cluster bus port.
 fn member(more: &[&str]) -> (Server, u16) {
     let bus = free_address().port();
     let mut server = Server::redis_with(&["--cluster-enabled", "yes", "--cluster-port", &bus.to_string()]);
-    // A handshake that takes longer is forgotten.
+    // Redis abandons a handshake that takes longer than this timeout, so it is long while the cluster forms.
     server.arguments(&["--cluster-node-timeout", "15000"]);
     server.arguments(more);
     server.start();
     (server, bus)
 }
 
-/// Three servers with a third of the slots each.
+/// Starts a Redis Cluster of three servers, each with a third of the slots.
 async fn cluster(more: &[&str]) -> Vec<Server> {
     let mut members = Vec::new();
     for slots in ["0 5460", "5461 10922", "10923 16383"] {
@@ -216,7 +217,7 @@ async fn cluster(more: &[&str]) -> Vec<Server> {
         told(&members[0].0, &format!("CLUSTER MEET 127.0.0.1 {} {bus}", server.address.port())).await;
     }
     for (server, _) in &members {
-        // Each has to know both others: who does not is alone when the one dies that knows them all.
+        // Each server must know both others, or it would be isolated when the one that introduced them is killed.
         wait::until("the cluster to be whole", async || {
             let info = server.ask("CLUSTER INFO\r\n")?;
             (info.contains("cluster_state:ok") && info.contains("cluster_size:3")).then_some(())

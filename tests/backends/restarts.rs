@@ -1,4 +1,4 @@
-//! All nodes stop and start again: what a backend holds is there as it was, and nothing that went comes back.
+//! Restarts of all nodes: the items in a backend survive unchanged, and removed items do not come back.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -15,9 +15,9 @@ use crate::{
     tiers::{configure, through},
 };
 
-/// Keys that are written at the same time.
+/// The number of concurrent writers, each with its own key.
 const WRITERS: u64 = 8;
-/// How often all nodes are killed.
+/// The number of times that all nodes are killed.
 const ROUNDS: usize = 3;
 
 #[tokio::test]
@@ -27,7 +27,7 @@ async fn redis_items_outlive_all_nodes() {
     outlive(start(3, server.settings.clone()).await, "redis").await;
 }
 
-/// While the nodes look through it.
+/// Redis restarts while the nodes are scanning it to rebuild their index.
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn redis_items_outlive_all_nodes_also_when_redis_starts_again_just_then() {
@@ -35,7 +35,8 @@ async fn redis_items_outlive_all_nodes_also_when_redis_starts_again_just_then() 
     let mut server = Server::redis().await;
     let mut cluster = start(3, server.settings.clone()).await;
     let api = cluster.api();
-    // So that what no item names is removed soon.
+    // The short cleanup interval makes the sweep delete orphans soon, so that a row missed by the rebuild would be
+    // lost.
     api.patch("/api/cache/config?backend=redis", &json!({"max_items": 0, "cleanup_interval": 1})).await.ok();
     for first in (0..ITEMS).step_by(1_000) {
         let items: Vec<Value> =
@@ -59,7 +60,7 @@ async fn redis_items_outlive_all_nodes_also_when_redis_starts_again_just_then() 
     wait::until("the nodes to look for waste", async || {
         let scans = server.ask("INFO commandstats\r\n")?;
         let calls = scans.split_once("cmdstat_scan:calls=")?.1.split(',').next()?.parse::<usize>().ok()?;
-        // More than one look of each needs.
+        // Wait for more `SCAN` calls than one full sweep by each node needs.
         (calls > 3 * 2 * ITEMS / 256).then_some(())
     })
     .await;
@@ -118,7 +119,8 @@ async fn nothing_acknowledged_is_lost_or_undone_when_all_nodes_are_killed_under_
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]
 async fn memory_that_never_had_anything_in_its_store_does_without_it_after_a_restart_of_all_nodes() {
     let mut server = Server::redis().await;
-    // Of several, one that is back much earlier takes ranges over of which it does not know what they had.
+    // Use one node: of several, one that restarts much earlier would take over ranges without knowing whether they had
+    // rows in the store.
     let mut cluster = start(1, through(server.settings.clone(), Backend::Redis)).await;
     let api = cluster.api();
     set(&api, "memory", json!({"key": "k", "value": 1})).await;
@@ -132,17 +134,18 @@ async fn memory_that_never_had_anything_in_its_store_does_without_it_after_a_res
     .await;
     set(&api, "memory", json!({"key": "k", "value": 2})).await;
     assert_eq!(item(&api, "memory", "k").await.expect("it is there")["value"], 2);
-    // A removal everywhere says what it lacks, which can be left out.
+    // An invalidation across all backends fails and names the unavailable backend, which the caller can then exclude.
     let answer = api.post("/api/cache/invalidate", &json!({"pattern": "other"})).await;
     let refused = answer.refused(503, "incomplete");
     assert!(refused["detail"].as_str().is_some_and(|detail| detail.contains("redis")), "{refused}");
-    // For some seconds after the restart rows of memory might still come to its store.
+    // For some seconds after a restart, delayed rows could still reach the store, so the invalidation has to be
+    // retried.
     wait::until("memory alone to do it", async || {
         let answer = api.post("/api/cache/invalidate", &json!({"pattern": "other", "backend": "memory"})).await;
         (answer.status == 200).then_some(())
     })
     .await;
-    // One item is enough to make a difference.
+    // After a single write-through item, a restart must read the store.
     server.restart().await;
     healthy(&api).await;
     set(&api, "memory", json!({"key": "own", "value": 3, "strategy": "write_through"})).await;
@@ -166,7 +169,7 @@ async fn nothing_that_was_overwritten_or_deleted_comes_back_from_a_store_that_wa
     let mut done = Vec::new();
     for key in keys {
         let mut last = 0;
-        // As often as a client would that was told nothing.
+        // Retry once, as a client would after an error.
         for _ in 0..2 {
             last = api.post("/api/cache/set", &json!({"key": key, "value": "new", "strategy": "lru"})).await.status;
         }
@@ -185,7 +188,7 @@ async fn nothing_that_was_overwritten_or_deleted_comes_back_from_a_store_that_wa
     assert_eq!(item(&api, "memory", "written").await.expect("nothing took its place")["value"], "old");
 }
 
-/// A cluster whose memory writes through.
+/// Starts a cluster whose `memory` backend writes through to the store.
 pub async fn in_tiers(settings: Settings) -> Cluster {
     let cluster = start(3, settings).await;
     configure(&cluster.api(), "memory", json!({})).await;
@@ -202,7 +205,7 @@ async fn nothing_acknowledged_is_lost_or_undone_when_all_nodes_are_killed_under_
     killed_under_load(start(3, on_disk("database")).await, "database").await;
 }
 
-/// On each node's own.
+/// Returns the settings for a backend on each node's own disk.
 fn on_disk(backend: &str) -> Settings {
     let database = (backend == "database").then(|| DatabaseSettings::Sqlite("cache.db".into()));
     Settings { database, file: (backend == "file").then(|| "cache".into()), ..Settings::default() }
@@ -245,7 +248,8 @@ pub async fn restart_all(cluster: &mut Cluster) {
     cluster.wait_healthy().await;
 }
 
-/// Items in all shapes, and all ways for them to go; then the nodes are killed, and later stopped in good order.
+/// Stores items of all kinds and removes some in every possible way. Then checks them after killing all nodes, and
+/// again after stopping them gracefully.
 pub async fn outlive(mut cluster: Cluster, backend: &str) {
     let (api, other) = (cluster.api(), cluster.api().in_namespace("other"));
     let before = fill(&api, &other, backend).await;
@@ -253,7 +257,7 @@ pub async fn outlive(mut cluster: Cluster, backend: &str) {
     let bytes = raw.import_bytes(backend).await;
     kill_all(&mut cluster);
     restart_all(&mut cluster).await;
-    // Some at once, whether the index is whole or not; then all.
+    // Use some keys immediately, while the index may still be rebuilding, and then check all of them.
     let again = json!({"key": "there", "value": 2, "if_absent": true, "backend": backend});
     assert_eq!(api.post("/api/cache/set", &again).await.status, 409, "a condition sees it");
     compare(&api, &other, backend, &before).await;
@@ -261,7 +265,7 @@ pub async fn outlive(mut cluster: Cluster, backend: &str) {
     healthy(&api).await;
     let keys = api.get(&format!("/api/cache/keys?limit=1000&backend={backend}")).await.ok();
     assert_eq!(keys["total_keys"], 102, "{keys}");
-    // The index is as good as the first one.
+    // The rebuilt index supports tags, overwrites and increments as the original did.
     let gone = api.post("/api/cache/invalidate", &json!({"tags": ["even"], "backend": backend})).await.ok();
     assert_eq!(gone["deleted_count"], 50);
     set(&api, backend, json!({"key": "k1", "value": "newer"})).await;
@@ -277,7 +281,7 @@ pub async fn outlive(mut cluster: Cluster, backend: &str) {
     assert_eq!(item(&api, backend, "k3").await.expect("it is there")["value"], "3, with a text that is not short");
 }
 
-/// Returns the item `there`.
+/// Stores and removes the test's items. Returns the item with the key `there`.
 async fn fill(api: &Api, other: &Api, backend: &str) -> Value {
     for n in 0..100 {
         let tags = json!({"tags": [if n % 2 == 0 { "even" } else { "odd" }]});
@@ -327,7 +331,7 @@ async fn compare(api: &Api, other: &Api, backend: &str, before: &Value) {
     assert_eq!(item(other, backend, "k2").await.expect("it is there")["value"], "after the clear");
 }
 
-/// What a key may show: what the last acknowledged write made of it, and what those after it may have.
+/// The values that a key may have: that of its last acknowledged write, and those of later unacknowledged writes.
 type Possible = Vec<Option<u64>>;
 
 pub async fn killed_under_load(mut cluster: Cluster, backend: &str) {
@@ -356,12 +360,12 @@ pub async fn killed_under_load(mut cluster: Cluster, backend: &str) {
     }
 }
 
-/// Above all that was written before.
+/// Returns a number above all values that were written before.
 fn first(possible: &Possible) -> u64 {
     possible.iter().flatten().max().map_or(1, |last| last + 1_000)
 }
 
-/// Rising numbers, and a deletion now and then.
+/// Writes increasing numbers to a key, with occasional deletes, until `is_over` is set.
 async fn write(api: &Api, backend: &str, key: usize, mut possible: Possible, is_over: &AtomicBool) -> Possible {
     for n in first(&possible).. {
         if is_over.load(Relaxed) {

@@ -1,4 +1,4 @@
-//! What stands in a backend when values are compressed and encrypted.
+//! Checks what a backend stores when values are compressed and encrypted.
 
 use std::{fs, path::Path};
 
@@ -79,7 +79,7 @@ async fn files_hold_no_value() {
     assert!(files > 0, "there is a row");
 }
 
-/// Shows every file below `folder`.
+/// Calls `see` with the contents of every file below `folder`.
 fn look(folder: &Path, see: &mut impl FnMut(&[u8])) {
     for entry in fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();

@@ -1,4 +1,4 @@
-//! Real servers on ports and in folders of their own; they end with the value.
+//! Real backend servers, each with its own port and folder. Dropping a server stops it.
 
 use std::{
     fs,
@@ -18,23 +18,23 @@ use tempfile::TempDir;
 
 use crate::harness::{process::free_address, wait};
 
-/// A server that runs, or was killed and may run again at the same place.
+/// A server process, either running or killed. It can be restarted with the same address and folder.
 #[derive(Debug)]
 pub struct Server {
     pub program: PathBuf,
     pub arguments: Vec<String>,
-    /// Whom it runs as, and who owns its folder; `None`: whoever runs the tests.
+    /// The user that runs the server and owns its folder, or `None` for the current user.
     pub owner: Option<Owner>,
-    /// How a node reaches it.
+    /// The backend settings with which a node connects to the server.
     pub settings: Settings,
     pub address: SocketAddr,
-    /// What ends it without leaving anything behind.
+    /// The signal that stops the server without leaving processes or shared memory behind.
     pub farewell: Signal,
     pub child: Option<Child>,
     pub folder: TempDir,
 }
 
-/// A user and a group.
+/// A user id and a group id.
 pub type Owner = (u32, u32);
 
 impl Server {
@@ -44,7 +44,7 @@ impl Server {
         server
     }
 
-    /// Empty, with more arguments than needed, and not started.
+    /// Configures an empty Redis server with the extra arguments `more`, without starting it.
     pub fn redis_with(more: &[&str]) -> Self {
         let mut server = Self::new("redis-server");
         let port = server.address.port().to_string();
@@ -61,7 +61,7 @@ impl Server {
     pub async fn memcached_with(more: &[&str]) -> Self {
         let mut server = Self::new("memcached");
         let port = server.address.port().to_string();
-        // As root it wants to be told whom to run as; others it does not ask.
+        // memcached requires `-u` when it runs as root, and ignores it otherwise.
         server.arguments(&["-p", &port, "-l", "127.0.0.1", "-U", "0", "-u", "root", "-t", "1"]);
         server.arguments(more);
         server.settings = Settings { memcached: vec![server.address.to_string()], ..Settings::default() };
@@ -69,7 +69,7 @@ impl Server {
         server
     }
 
-    /// Not started, with an address and a folder.
+    /// Creates a server with a free address and a temporary folder, without starting it.
     pub fn new(program: impl Into<PathBuf>) -> Self {
         Self {
             program: program.into(),
@@ -87,7 +87,7 @@ impl Server {
         self.arguments.extend(more.iter().map(ToString::to_string));
     }
 
-    /// What a node would use to talk to it.
+    /// Returns the driver that a node would use for this server.
     pub fn driver(&self) -> Box<dyn Driver> {
         match &self.settings {
             Settings { redis: Some(redis), .. } => Box::new(Redis::new(redis).expect("a place")),
@@ -96,14 +96,14 @@ impl Server {
         }
     }
 
-    /// Starts it and waits until it serves. What it kept in memory is gone.
+    /// Starts the server and waits until it responds. Data that it had only in memory is gone.
     pub async fn restart(&mut self) {
         self.start();
         let driver = self.driver();
         wait::until("the server to serve", async || driver.check().await.ok()).await;
     }
 
-    /// Starts it.
+    /// Starts the server without waiting for it.
     pub fn start(&mut self) {
         assert!(self.child.is_none(), "it runs already");
         let mut command = command(&self.program, self.folder.path(), self.owner);
@@ -111,7 +111,7 @@ impl Server {
         self.child = Some(command.args(&self.arguments).spawn().unwrap_or_else(missing));
     }
 
-    /// Ends it without a word, with all that it holds in memory.
+    /// Kills the server and its child processes with SIGKILL.
     pub fn kill(&mut self) {
         let all = self.signal(Signal::STOP);
         let Some(mut child) = self.child.take() else { return };
@@ -119,7 +119,8 @@ impl Server {
             let _ = kill_process(*process, Signal::KILL);
         }
         child.wait().expect("it ends");
-        // Others may reap its children later; what they held is free when they have no program any more.
+        // Another process may reap the children much later. Their ports and files are free once their `/proc/<pid>/exe`
+        // is gone.
         let begin = Instant::now();
         while all.iter().any(|process| fs::read_link(format!("/proc/{}/exe", process.as_raw_nonzero())).is_ok()) {
             assert!(begin.elapsed() < wait::PATIENCE, "its children do not end");
@@ -127,7 +128,7 @@ impl Server {
         }
     }
 
-    /// Stops it from doing anything, while its connections stay.
+    /// Pauses the server with SIGSTOP. Its connections stay open.
     pub fn pause(&self) {
         self.signal(Signal::STOP);
     }
@@ -136,10 +137,10 @@ impl Server {
         self.signal(Signal::CONT);
     }
 
-    /// To it and to what it has started: some have a process for each connection.
+    /// Sends a signal to the server and its children, since some servers fork for each connection. Returns their pids.
     fn signal(&self, signal: Signal) -> Vec<Pid> {
         let main = Pid::from_child(self.child.as_ref().expect("it runs"));
-        // First, so that it starts no more of them.
+        // Signal the parent first, so that it forks no more children.
         let _ = kill_process(main, signal);
         let id = main.as_raw_nonzero();
         let children = fs::read_to_string(format!("/proc/{id}/task/{id}/children")).unwrap_or_default();
@@ -151,7 +152,7 @@ impl Server {
         all
     }
 
-    /// What it says to a command, as far as it comes in one piece; `None`: it does not serve.
+    /// Sends a raw command and returns the first chunk of the reply, or `None` if the server does not respond.
     pub fn ask(&self, command: &str) -> Option<String> {
         let mut stream = TcpStream::connect(self.address).ok()?;
         stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
@@ -167,7 +168,7 @@ impl Drop for Server {
         if self.child.is_none() {
             return;
         }
-        // A stopped process takes no other signal than the last one.
+        // A paused process handles no signal except SIGKILL, so resume it first.
         self.go_on();
         let Some(mut child) = self.child.take() else { return };
         let _ = kill_process(Pid::from_child(&child), self.farewell);
@@ -180,22 +181,22 @@ impl Drop for Server {
     }
 }
 
-/// A node's settings for Redis.
+/// Returns a node's backend settings for the Redis server at `url`.
 pub fn redis_at(url: &str) -> Settings {
     let redis = RedisSettings { url: url.into(), db: 0, password: None, ca_file: None };
     Settings { redis: Some(redis), ..Settings::default() }
 }
 
-/// A node's settings for a database server.
+/// Returns a node's backend settings for the database server at `url`.
 pub fn database_at(url: String) -> Settings {
     Settings { database: Some(DatabaseSettings::Server(url)), ..Settings::default() }
 }
 
-/// A program that is run in `folder`, and says nothing.
+/// Builds a command that runs in `folder` as `owner`, with its output discarded.
 pub fn command(program: &Path, folder: &Path, owner: Option<Owner>) -> Command {
     let mut command = Command::new(program);
     command.current_dir(folder).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    // A MariaDB that starts removes the temporary tables of all others that share the place for them.
+    // A starting MariaDB deletes the temporary tables of all servers that share its `TMPDIR`.
     command.env("TMPDIR", folder);
     if let Some((user, group)) = owner {
         command.uid(user).gid(group);

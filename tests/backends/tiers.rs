@@ -1,4 +1,4 @@
-//! `write_through`: items in memory and in a backend, whichever it is and wherever its rows lie.
+//! Tests `write_through`, which keeps items both in memory and in a backend, with shared and node-local backends.
 
 use std::collections::BTreeMap;
 
@@ -18,18 +18,18 @@ fn sqlite() -> Settings {
     Settings { database: Some(DatabaseSettings::Sqlite("cache.db".into())), ..Settings::default() }
 }
 
-/// The same settings with one of the backends as the store of what memory writes through.
+/// Returns `settings` with `write_store` as the backend that `memory` writes through to.
 pub fn through(settings: Settings, write_store: Backend) -> Settings {
     Settings { write_store, ..settings }
 }
 
-/// All writes to a backend go through it from now on.
+/// Switches a backend's strategy to `write_through`, together with the other changes in `patch`.
 pub async fn configure(api: &Api, backend: &str, mut patch: Value) {
     patch["strategy"] = json!("write_through");
     api.patch(&format!("/api/cache/config?backend={backend}"), &patch).await.ok();
 }
 
-/// Writes many more items than memory may hold, and reads all of them, some twice.
+/// Writes many more items than fit in memory, and reads all of them, some twice.
 async fn outgrows_memory(api: &Api, backend: &str) {
     configure(api, backend, json!({"max_items": 20})).await;
     let (mut expected, text) = (BTreeMap::new(), "a value that is longer than what stands for it".repeat(20));

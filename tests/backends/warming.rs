@@ -1,4 +1,4 @@
-//! Items of one backend are copied into another.
+//! Tests warming, which copies the items of one backend into another.
 
 use reqwest::Method;
 use ringhold_node::backend::Settings;
@@ -13,7 +13,7 @@ async fn warm(api: &Api, query: &str) -> Answer {
     api.send(api.request(Method::POST, &format!("/api/cache/warm/file?{query}"))).await
 }
 
-/// The lines of the answer.
+/// Parses the lines of an NDJSON response.
 fn lines(answer: &Answer) -> Vec<Value> {
     assert_eq!(answer.status, 200, "{}", answer.text);
     answer.text.lines().map(|line| serde_json::from_str(line).expect("a line of JSON")).collect()
