@@ -1,4 +1,5 @@
-//! Authentication in the real binary: keys by the command line, and secrets that are nowhere to be found afterwards.
+//! Authentication in the real binary: API keys are managed from the command line, and no secret ends up in logs or data
+//! files.
 
 use std::{fs, path::Path};
 
@@ -10,10 +11,10 @@ use crate::{
     harness::{client::Api, process::command},
 };
 
-/// A text that stands nowhere else.
+/// The bootstrap API key. Like the constants below, it is a unique text that the test can search for.
 const FIRST_KEY: &str = "canary-of-the-first-key";
 const JWT_SECRET: &str = "canary-of-the-secret-that-signs-tokens";
-/// A credential that is wrong, and the value of an item.
+/// An invalid credential and, below, the value of an item.
 const GUESS: &str = "rh_0123456789abcdef_canary-of-a-guess";
 const VALUE: &str = "canary-of-a-value";
 
@@ -81,12 +82,12 @@ async fn keys_are_made_and_ended_by_command_and_no_secret_is_left_anywhere() {
     }
 }
 
-/// What of a key is secret.
+/// Returns the secret part of an API key.
 fn secret(key: &str) -> &str {
     key.splitn(3, '_').nth(2).expect("mark, id and secret")
 }
 
-/// Files below `folder` with these bytes: logs, what was printed, and all data.
+/// Returns the files below `folder` that contain `bytes`. The folder holds the logs, the output and all data.
 fn holding(folder: &Path, bytes: &[u8]) -> Vec<String> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder).expect("a folder").flatten() {

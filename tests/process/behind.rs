@@ -1,4 +1,5 @@
-//! `write_behind` with real crashes: what a backend lacks is in the memory and in the journals of the nodes that are left.
+//! Tests `write_behind` with real crashes: writes that the backend lacks survive in the memory and journals of the
+//! remaining nodes.
 
 use std::{
     collections::BTreeMap,
@@ -15,7 +16,7 @@ use crate::{
     outside::{Killed, memcached},
 };
 
-/// Items that wait when nodes are killed: 50,000 in the long version.
+/// Returns the number of items that are waiting to be flushed when nodes are killed.
 fn many() -> usize {
     if std::env::var_os("RINGHOLD_LONG").is_some() { 50_000 } else { 3_000 }
 }
@@ -57,7 +58,7 @@ fn signal(server: &Killed, signal: Signal) {
     kill_process(Pid::from_child(&server.0), signal).expect("it runs");
 }
 
-/// Writes every key twice. Returns what was acknowledged last.
+/// Writes every key twice. Returns the last acknowledged value of each key.
 async fn write(api: &Api, word: &str) -> BTreeMap<String, Value> {
     let (mut written, begin) = (BTreeMap::new(), Instant::now());
     for round in 0..2 {
@@ -76,13 +77,14 @@ async fn write(api: &Api, word: &str) -> BTreeMap<String, Value> {
     written
 }
 
-/// Waits until nothing is to be written any more, and reads all from the server itself.
+/// Waits until all pending writes are flushed, and then checks every value directly on the memcached server.
 async fn has_all(api: &Api, url: &str, written: &BTreeMap<String, Value>, when: &str) {
     let begin = Instant::now();
     wait::until("the backend to have all", async || {
         let answer = api.get("/api/cache/write-behind").await;
         let status = (answer.status == 200).then(|| answer.json())?;
-        // One that was killed is missed, but leads nothing any more.
+        // Check the coverage of ranges, not of nodes: a killed node is missing, but is no longer the primary of any
+        // range.
         let is_told = status["coverage"]["ranges"] == status["coverage"]["ranges_total"];
         (is_told && status["waiting_items"] == 0).then_some(())
     })
@@ -91,7 +93,7 @@ async fn has_all(api: &Api, url: &str, written: &BTreeMap<String, Value>, when: 
     let address = url.trim_start_matches("memcached://");
     let mut server = BufReader::new(TcpStream::connect(address).expect("it serves"));
     for (key, value) in written {
-        // In one piece, which is answered at once.
+        // Send the command in a single write, so that Nagle's algorithm does not delay it.
         let question = format!("get ringhold:default@memory:{key}\r\n");
         server.get_mut().write_all(question.as_bytes()).expect("it listens");
         let mut head = String::new();

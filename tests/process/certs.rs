@@ -1,4 +1,4 @@
-//! `ringhold certs`: what it makes, and what it leaves alone.
+//! Tests `ringhold certs`: the files that it creates, and those that it must not overwrite.
 
 use std::{
     fs,
@@ -25,7 +25,7 @@ fn refused(folder: &Path, line: &str, code: i32, reason: &str) {
     assert!(output.status.code() == Some(code) && said.contains(reason), "{line}: {said}");
 }
 
-/// Hosts of a certificate, sorted.
+/// Returns the sorted host names and addresses in a certificate.
 fn hosts(certificate: &Path) -> Vec<String> {
     let (_, pem) = parse_x509_pem(&fs::read(certificate).expect("it is there")).expect("PEM");
     let parsed = pem.parse_x509().expect("a certificate");
@@ -62,7 +62,7 @@ fn certificates_are_made_and_renewed_and_nothing_else_is_overwritten() {
     refused(here, "node node-3", 1, "exists");
 
     let before = fs::read(file("node-3/tls.crt")).expect("a certificate");
-    // A container's process reads it, and root renews it.
+    // When root renews a key that belongs to a container's user, the key must keep its owner.
     let (holder, is_root) = (10_001, rustix::process::getuid().is_root());
     if is_root {
         chown(file("node-3/tls.key"), Some(holder), Some(holder)).expect("root may");

@@ -26,7 +26,7 @@ impl Cli<'_> {
         command(self.folder, arguments).env("RINGHOLD_URL", self.url).output().expect("the binary starts")
     }
 
-    /// With something on standard input.
+    /// Runs a command with `input` on its standard input.
     fn fed(&self, arguments: &[&str], input: &str) -> Output {
         let mut child = command(self.folder, arguments)
             .env("RINGHOLD_URL", self.url)
@@ -39,20 +39,20 @@ impl Cli<'_> {
         child.wait_with_output().expect("it ends")
     }
 
-    /// What a command that succeeds prints.
+    /// Runs a command that must succeed, and returns its standard output.
     #[track_caller]
     fn ok(&self, arguments: &[&str]) -> String {
         succeeded(arguments, &self.run(arguments))
     }
 
-    /// What it prints as JSON.
+    /// Runs a command with `-o json` and parses its output.
     #[track_caller]
     fn json(&self, arguments: &[&str]) -> Value {
         let printed = self.ok(&[&["-o", "json"], arguments].concat());
         serde_json::from_str(&printed).unwrap_or_else(|error| panic!("{arguments:?}: {error}: {printed}"))
     }
 
-    /// What it says when it fails, and its exit code.
+    /// Runs a command that must exit with `code`, and returns its standard error.
     #[track_caller]
     fn fails(&self, code: i32, arguments: &[&str]) -> String {
         let output = self.run(arguments);
@@ -103,7 +103,7 @@ fn values(cli: &Cli<'_>) {
     assert!(item["expires_at"].as_str() > item["created_at"].as_str(), "{item}");
     assert!(cli.ok(&["get", "greeting", "--full"]).contains("data_type"));
 
-    // Number text and the order of fields come back as they went in.
+    // The text of numbers and the order of fields are preserved.
     cli.ok(&["set", "number", "1.50"]);
     assert_eq!(cli.ok(&["get", "number"]), "1.50\n");
     cli.ok(&["set", "object", r#"{"z":1,"a":12345678901234567890}"#]);
@@ -150,7 +150,7 @@ fn atomic(cli: &Cli<'_>) {
     cli.ok(&["delete", "n", "m"]);
 }
 
-/// Many ask for what only one of them computes.
+/// Checks that of several concurrent `get --or-run` calls, only one computes the value.
 fn one_load(cli: &Cli<'_>) {
     let load = "echo run >> runs; sleep 1; echo '{\"n\":7}'";
     let mut ask = command(cli.folder, &["get", "report", "--or-run", load, "--ttl", "60"]);
@@ -352,7 +352,7 @@ fn help_is_there_for_every_command_with_examples_and_exit_codes() {
     assert!(cli.ok(&["--version"]).starts_with("ringhold "));
 }
 
-/// Names below `Commands:` of a help page.
+/// Returns the subcommands that a help page lists under `Commands:`.
 fn commands_in(help: &str) -> impl Iterator<Item = &str> {
     let list = help.split("Commands:\n").nth(1).unwrap_or_default().split("\n\n").next().unwrap_or_default();
     list.lines()

@@ -1,4 +1,4 @@
-//! The console in a real browser, against three nodes. What is checked is in `tests/console`.
+//! Tests the console in a real browser, against three nodes. The checks are the scripts in `tests/console`.
 
 use std::process::Command;
 
@@ -33,7 +33,7 @@ async fn a_million_keys_are_browsed_while_others_are_served() {
     run("million", vec![fleet.routers()[0].url.clone()]).await;
 }
 
-/// Runs one of the scripts.
+/// Runs a Python script from `tests/console` and asserts that it succeeds.
 async fn run(script: &str, arguments: Vec<String>) {
     let script = format!("{}/tests/console/{script}.py", env!("CARGO_MANIFEST_DIR"));
     let running = move || Command::new("python3").arg(script).args(arguments).output();

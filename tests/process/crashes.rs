@@ -1,4 +1,4 @@
-//! Crashes while the others go on.
+//! Crashes of some nodes while the rest of the cluster keeps running.
 
 use std::{
     sync::{
@@ -19,18 +19,20 @@ use crate::{
     harness::{client::Api, wait},
 };
 
-/// The promise is 3 seconds; machines that run tests may be slow and busy.
+/// The time within which a new leader must be elected. The documented bound is 3 seconds, but test machines can be slow
+/// and busy.
 const ELECTION_MAX: Duration = Duration::from_secs(10);
 
 #[tokio::test]
 async fn the_loss_of_the_leader_stops_config_writes_briefly_and_fails_no_request() {
     let mut fleet = Fleet::start().await;
-    // Requests wait for the next primary, on a busy machine for longer than the default lets them.
+    // Requests wait for the new primary, which on a busy machine can take longer than the default timeout.
     let patient = fleet.add_router(&["--cache-request-timeout-ms", "30000"], &[]).await;
     let api = fleet.api_of(patient);
     let leader = fleet.leader().await;
     let keys = fleet.keys_by_owner(5).await;
-    // The first key of each node is this test's own: what the traffic reads back, nobody else writes.
+    // Each node's first key is reserved for this function, because the background traffic must be the only writer of
+    // its keys.
     for keys in &keys {
         api.set(&keys[0], json!("kept")).await;
     }
@@ -63,7 +65,7 @@ async fn the_loss_of_the_leader_stops_config_writes_briefly_and_fails_no_request
     assert_eq!(fleet.errors(), [""; 0]);
 }
 
-/// Reads and writes of given keys, one after the other, that must all succeed.
+/// A background task that writes and reads the given keys in turn. Every request must succeed.
 struct Traffic {
     stop: CancellationToken,
     answered: Arc<AtomicU64>,
@@ -95,7 +97,7 @@ impl Traffic {
         self.answered.load(Relaxed)
     }
 
-    /// How many requests were answered.
+    /// Stops the traffic and returns the number of completed requests.
     async fn stop(self) -> u64 {
         self.stop.cancel();
         self.task.await.expect("no request failed");
@@ -160,7 +162,7 @@ async fn a_configuration_that_was_acknowledged_survives_crashes_of_all_nodes_in_
     assert_eq!(fleet.errors(), [""; 0]);
 }
 
-/// Writes one `default_ttl` after the other until it is stopped.
+/// A background task that sets `default_ttl` to increasing values until it is stopped.
 struct Writer {
     acknowledged: Arc<AtomicU64>,
     stop: CancellationToken,
@@ -192,7 +194,7 @@ impl Writer {
         self.acknowledged.load(Relaxed)
     }
 
-    /// The last one that was acknowledged.
+    /// Stops the writer and returns the last acknowledged value.
     async fn stop(self) -> u64 {
         self.stop.cancel();
         self.task.await.expect("the writer does not panic");

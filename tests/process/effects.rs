@@ -1,7 +1,7 @@
-//! Every setting has its effect in the real binary, given in the environment or as a flag.
+//! Checks that every setting takes effect in the real binary, both as an environment variable and as a flag.
 //!
-//! The same calls are made of three clusters: one with the defaults, and two in which every setting is flipped, once by
-//! environment and once by flag. What each setting changes is written beside it.
+//! The same requests are sent to three clusters: one with the defaults, and two in which every setting is changed, once
+//! through the environment and once through flags. [`flips`] lists the expected observations.
 
 use std::{
     net::{TcpListener, TcpStream},
@@ -22,7 +22,7 @@ use crate::{
     },
 };
 
-/// A setting, another value than its default, and what is seen with the default and with that value.
+/// A setting, a non-default value for it, and the expected observations with the default and with that value.
 struct Flip {
     name: &'static str,
     value: &'static str,
@@ -34,7 +34,7 @@ fn flip(name: &'static str, value: &'static str, default: Value, flipped: Value)
     Flip { name, value, default, flipped }
 }
 
-/// The order is that of [`observe`].
+/// Returns the settings to test, in the same order as [`observe`].
 fn flips() -> Vec<Flip> {
     let refused = |status: u16, code: &str| json!([200, status, code]);
     let served = || json!([200, 200, null]);
@@ -55,7 +55,7 @@ fn flips() -> Vec<Flip> {
         flip("CACHE_PERFORMANCE_TRACKING", "false", json!([true, true]), json!([false, true])),
         flip("CACHE_METRICS_ENABLED", "false", json!([200, 200]), json!([404, 404])),
         flip("CACHE_CONSOLE_ENABLED", "false", json!(200), json!(404)),
-        // Routers log requests unless told not to, `ringhold dev` only when told to.
+        // Access logging is on by default in a router, but off by default in `ringhold dev`.
         flip("CACHE_ACCESS_LOG_ENABLED", "true", json!(false), json!(true)),
     ]
 }
@@ -88,13 +88,13 @@ fn flag(name: &str, value: &str) -> String {
     format!("--{}={value}", name.to_lowercase().replace('_', "-"))
 }
 
-/// One node is enough.
+/// Starts a development cluster of one node with the given flags and environment.
 async fn start(flags: &[&str], environment: &[(&str, &str)]) -> Dev {
     let arguments = [&["dev", "--nodes", "1", "--port", "0", "--data", "data"], flags].concat();
     Dev::start_with(TempDir::new().expect("a temporary folder"), &arguments, environment).await
 }
 
-/// What a client sees of each setting; the process ends.
+/// Returns what a client observes of each setting, and then stops the process.
 async fn observe(mut dev: Dev) -> Vec<(&'static str, Value)> {
     let api = dev.api();
     let config = api.get("/api/cache/config").await.ok()["config"].clone();
@@ -114,7 +114,7 @@ async fn observe(mut dev: Dev) -> Vec<(&'static str, Value)> {
         ("CACHE_METRICS_ENABLED", metrics(&api).await),
         ("CACHE_CONSOLE_ENABLED", json!(api.get("/console").await.status)),
     ]);
-    // All lines are written when the process ends.
+    // The access log is complete only once the process has exited.
     let request = api.request(Method::GET, "/api/cache/get/k").header("X-Request-Id", "seen-in-the-log");
     api.send(request).await.ok();
     assert_eq!(dev.process.terminate().code(), Some(0));
@@ -122,14 +122,14 @@ async fn observe(mut dev: Dev) -> Vec<(&'static str, Value)> {
     seen
 }
 
-/// Where it listens, and whether it does so at the default address too.
+/// Returns the host that the router listens on, and whether it also listens on the default address.
 fn host(url: &str) -> Value {
     let (host, port) = url.trim_start_matches("http://").rsplit_once(':').expect("a port");
     let port = port.parse().expect("a number");
     json!([host, TcpStream::connect(("127.0.0.1", port)).is_ok()])
 }
 
-/// The limit as configured and as the node acts by it, and what is left of 40 small items.
+/// Returns the configured item limit, the limit that the node applies, and how many of 40 small items it keeps.
 async fn items(api: &Api, config: &Value) -> Value {
     let api = api.in_namespace("items");
     for n in 0..40 {
@@ -139,8 +139,8 @@ async fn items(api: &Api, config: &Value) -> Value {
     json!([config["max_items"], stats["max_items"], stats["total_items"]])
 }
 
-/// The limit as configured and as the node acts by it, and whether the node holds more than 2,000 bytes after five
-/// values of 450.
+/// Returns the configured memory limit, the limit that the node applies, and whether it holds more than 2,000 bytes
+/// after storing five values of 450 bytes.
 async fn memory(api: &Api, config: &Value) -> Value {
     let api = api.in_namespace("memory");
     for n in 0..5 {
@@ -152,11 +152,11 @@ async fn memory(api: &Api, config: &Value) -> Value {
     json!([config["max_memory"], stats["max_memory"], used > 2_000])
 }
 
-/// Of each limit: the answer at the flipped limit, and just beyond it.
+/// For each request limit, returns the responses to a request exactly at the changed limit and to one just above it.
 async fn limits(api: &Api) -> Vec<(&'static str, Value)> {
     let set = async |body: Value| api.post("/api/cache/set", &body).await;
     let key = async |bytes: usize| set(json!({"key": "k".repeat(bytes), "value": 1})).await;
-    // With the quotes.
+    // A string's size includes its two quotes.
     let value = async |bytes: usize| set(json!({"key": "k", "value": "v".repeat(bytes - 2)})).await;
     let ttl = async |seconds: u64| set(json!({"key": "k", "value": 1, "ttl": seconds})).await;
     let batch = async |count: usize| api.post("/api/cache/get-batch", &json!(vec!["k"; count])).await;
@@ -174,7 +174,7 @@ fn bound(within: &Answer, beyond: &Answer) -> Value {
     json!([within.status, beyond.status, beyond.json()["code"]])
 }
 
-/// Whether the default origin, and the flipped one, may call.
+/// Returns whether CORS allows the default origin, and whether it allows the changed one.
 async fn origins(api: &Api) -> Value {
     let mut allowed = Vec::new();
     for origin in ["http://localhost:3000", "https://shop.example"] {
@@ -184,7 +184,7 @@ async fn origins(api: &Api) -> Value {
     json!(allowed)
 }
 
-/// The answers to who calls by `localhost`, and by a name.
+/// Returns the statuses of two requests, with `localhost` and with `name` in the `Host` header.
 async fn called(api: &Api, name: &str, agent: &str) -> Value {
     let mut answers = Vec::new();
     for host in ["localhost", name] {
@@ -194,7 +194,7 @@ async fn called(api: &Api, name: &str, agent: &str) -> Value {
     json!(answers)
 }
 
-/// Whether percentiles are known, and whether counters are.
+/// Returns whether the statistics have latency percentiles, and whether they have counters.
 async fn tracking(api: &Api) -> Value {
     api.value("k").await;
     let statistics = api.get("/api/cache/stats").await.ok();
@@ -206,20 +206,20 @@ async fn tracking(api: &Api) -> Value {
     json!([known > 0, reads.is_some_and(|(hits, misses)| hits + misses > 0)])
 }
 
-/// What `/metrics` answers at the router and at the node.
+/// Returns the status of `/metrics` on the router and on the node.
 async fn metrics(api: &Api) -> Value {
     let node = health_port(api).await;
     assert_eq!(node.get("/livez").await.status, 200);
     json!([api.get("/metrics").await.status, node.get("/metrics").await.status])
 }
 
-/// A client of the only node's health port.
+/// Returns a client for the only node's health port.
 async fn health_port(api: &Api) -> Api {
     let address = api.get("/api/cluster").await.ok()["nodes"][0]["addresses"]["health"].clone();
     Api::new(format!("http://{}", address.as_str().expect("the cluster knows it")))
 }
 
-/// Whether a line of JSON tells of the request.
+/// Returns whether the output has a JSON log line for the request with this id.
 fn is_logged(output: &str, id: &str) -> bool {
     let lines = output.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
     let told: Vec<Value> = lines.filter(|line| line["request_id"] == id).collect();
@@ -263,8 +263,8 @@ async fn a_cache_that_is_full_by_its_number_of_items_says_so_wherever_one_looks(
     .await;
 }
 
-/// Interval of the test below, in seconds, and how long a busy machine may take beyond it. It is the shortest one: nodes
-/// clean about every second whatever the interval, which is a bound, so a longer one would show nothing more.
+/// The cleanup interval of the next test, in seconds; `LATE` is the margin for busy machines. It is the minimum,
+/// because the interval is only an upper bound: nodes clean up about every second anyway.
 const INTERVAL: &str = "1";
 const LATE: Duration = Duration::from_secs(8);
 
@@ -280,20 +280,20 @@ async fn an_expired_item_leaves_the_node_within_the_cleanup_interval() {
         let stored = Instant::now();
         let there = records(&node).await;
         assert!(there == 1 || begin.elapsed() > Duration::from_secs(1), "{there}");
-        // Nobody reads it, so nothing but the cleaning can remove it.
+        // The item is never read, so only the cleanup can remove it.
         wait::until("the cleaning", async || (records(&node).await == 0).then_some(())).await;
         assert!(stored.elapsed() < Duration::from_secs(1 + 1) + LATE, "{:?}", stored.elapsed());
     }
 }
 
-/// How many records the node holds, expired ones included.
+/// Returns the number of records on the node, including expired ones.
 async fn records(node: &Api) -> u64 {
     let metrics = node.get("/metrics").await;
     let line = metrics.text.lines().find_map(|line| line.strip_prefix("ringhold_node_records "));
     line.expect("the node tells it").parse().expect("a number")
 }
 
-/// Deadline of the test below: far below the default of 5 seconds, and its bound too.
+/// The request timeout of the next test. Both it and `ANSWERED_MAX` are below the default of 5 seconds.
 const TIMEOUT_MS: &str = "400";
 const TIMEOUT: Duration = Duration::from_millis(400);
 const ANSWERED_MAX: Duration = Duration::from_secs(4);

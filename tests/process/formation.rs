@@ -1,4 +1,4 @@
-//! Forming a cluster, joining it, and what must not form one.
+//! Forming a cluster, joining one, and the cases in which no cluster may form.
 
 use serde_json::json;
 
@@ -55,7 +55,7 @@ async fn a_fourth_node_joins_a_running_cluster_and_learns_its_configuration() {
         api.set(&format!("k{n}"), n.into()).await;
     }
 
-    // It is told of a follower alone, which must send it on to the leader.
+    // The new node is given only a follower's address, so the follower must redirect it to the leader.
     let follower = (fleet.leader().await + 1) % 3;
     let fourth = fleet.join(&[follower]);
     fleet.wait_ready(fourth).await;
@@ -72,7 +72,7 @@ async fn a_fourth_node_joins_a_running_cluster_and_learns_its_configuration() {
     assert!(nodes.iter().all(|node| node["statistics"]["max_items"] == 77), "{stats}");
     assert_eq!(stats["statistics"]["total_items"], 50, "nothing is lost: {stats}");
     let id = fleet.id_in(&fleet.cluster().await, fourth).expect("the fourth node is active");
-    // The router sees the membership as often as it polls.
+    // The router learns of the new Raft membership only at its next poll.
     let cluster = wait::until("the fourth node to get the log", async || {
         let cluster = fleet.cluster().await;
         let learners = cluster["learners"].as_array()?;
@@ -84,7 +84,7 @@ async fn a_fourth_node_joins_a_running_cluster_and_learns_its_configuration() {
         "an even number of voters: {cluster}"
     );
 
-    // It comes back under its id, without being told of anybody new.
+    // After a restart the node rejoins under the same id, with unchanged flags.
     fleet.kill(&[fourth]);
     fleet.start_nodes(&[fourth]);
     fleet.wait_ready(fourth).await;
@@ -104,7 +104,7 @@ async fn a_wiped_seed_forms_no_cluster_alone_and_rejoins_the_old_one_under_a_new
         assert_eq!(fleet.terminate(number).code(), Some(0));
     }
 
-    // Of the list it was founded with, it alone is there, with an empty folder.
+    // Start only one of the original seeds, with an empty data folder.
     fleet.wipe(0);
     fleet.start_nodes(&[0]);
     wait::until("the wiped seed to be told many times that nobody is there", async || {
@@ -149,7 +149,7 @@ async fn nodes_and_routers_say_when_they_meet_another_cluster() {
     std::fs::rename(&former, &aside).expect("the folder can be moved");
     fleet.wipe(1);
     fleet.wipe(2);
-    // The router meets these two while they are in no cluster.
+    // The router connects to these two nodes while they belong to no cluster.
     fleet.start_nodes(&[0, 1]);
     wait::until("them to wait", async || {
         (fleet.process(0).logged().matches("waiting for seeds").count() >= 2).then_some(())

@@ -1,7 +1,7 @@
-//! Lists of very many keys: what they cost their neighbours, and what they cost once their callers have gone.
+//! Listings of very many keys: their effect on other requests, and their CPU cost after the caller has disconnected.
 //!
-//! The second is a test; the first a long run, which prints its figures: `RINGHOLD_KEYS=5000000 cargo test-slow --test process -- --ignored lists
-//! --nocapture`.
+//! The first is measured by a long run that prints its results: `RINGHOLD_KEYS=5000000 cargo test-slow --test process
+//! -- --ignored lists --nocapture`.
 
 use std::{
     fmt::Write,
@@ -18,14 +18,14 @@ use crate::{
     harness::{client::Api, process::Process},
 };
 
-/// Lists at once.
+/// The number of concurrent listings.
 const CALLERS: usize = 50;
-/// Items of one import.
+/// The number of items per import request.
 const IMPORT: usize = 250_000;
-/// For so long reads and writes are measured.
+/// How long reads and writes are measured in each round.
 const ROUND: Duration = Duration::from_secs(20);
 
-/// Nodes without limits that hold so many keys.
+/// Starts a fleet without limits and stores `keys` keys.
 async fn filled(nodes: usize, keys: usize) -> Fleet {
     let mut fleet = Fleet::prepare(nodes).with_flags(&["--cache-max-items", "0", "--cache-max-memory", "0"]);
     fleet.start_nodes(&(0..nodes).collect::<Vec<_>>());
@@ -44,12 +44,13 @@ async fn filled(nodes: usize, keys: usize) -> Fleet {
     fleet
 }
 
-/// Each `n` another one, so that none is answered by the look of another.
+/// Requests a listing and returns its status. Each `n` gives a different pattern, so that listings cannot share one
+/// scan.
 async fn list(api: &Api, n: usize) -> u16 {
     api.get(&format!("/api/cache/keys?limit=10&pattern=k*{n}*")).await.status
 }
 
-/// Processor time that it has used, in ticks of 10 ms.
+/// Returns the CPU time that a process has used, in ticks of 10 ms.
 fn ticks(process: &Process) -> u64 {
     let stat = fs::read_to_string(format!("/proc/{}/stat", process.id())).expect("the process runs");
     let (_, fields) = stat.rsplit_once(')').expect("the name is in brackets");
@@ -66,7 +67,7 @@ async fn a_list_of_a_caller_that_has_gone_costs_no_processor_time() {
     let start = ticks(node);
     let gone = join_all((0..CALLERS).map(|n| timeout(Duration::from_millis(20), list(&api, n)))).await;
     assert!(gone.iter().filter(|answer| answer.is_err()).count() > CALLERS / 2, "they do not wait");
-    // Whatever is done for them is done before this one, or beside it.
+    // Any work for the disconnected callers is done before this listing ends.
     assert_eq!(list(&api, CALLERS + 1).await, 200);
     let all = ticks(node) - start;
     assert!(all < 10 * one.max(1), "{CALLERS} callers that had gone, and one that waited: {all}; one alone: {one}");
@@ -102,7 +103,7 @@ async fn lists_cost_no_lease_and_no_write() {
     }
 }
 
-/// Reads, writes and first writes to new namespaces, one after the other.
+/// Measures and prints the latency of sequential reads, writes, and first writes to new namespaces.
 async fn neighbours(api: &Api, keys: usize, how: &str) {
     let (start, mut times) = (Instant::now(), [const { Vec::new() }; 3]);
     for n in 0.. {

@@ -1,6 +1,6 @@
-//! Real processes of the real binary: formation, signals, crashes, restarts, settings, the command line.
+//! Tests that run the real binary: cluster formation, signals, crashes, restarts, settings and the command line.
 //!
-//! Every process is ended by its pid when its value is dropped; folders are temporary; no port is fixed.
+//! Each process is killed by its pid when its handle is dropped. All folders are temporary, and no port is fixed.
 
 #[path = "../harness/mod.rs"]
 #[expect(dead_code, unreachable_pub, reason = "the harness serves several suites")]

@@ -1,4 +1,4 @@
-//! The examples of the manual, run as they stand.
+//! Runs the examples in the manual unchanged.
 
 use std::{
     fs,
@@ -25,12 +25,13 @@ async fn the_calls_that_the_manual_shows_are_answered() {
         let script = script.replace("http://localhost:8000", &dev.url);
         let output = Command::new("bash").args(["-euo", "pipefail", "-c", &script]).output().expect("bash is there");
         let printed = String::from_utf8_lossy(&output.stdout);
-        // Every refusal has a code.
+        // Every error response contains a `code` field.
         assert!(output.status.success() && !printed.contains(r#""code":"#), "{script}\n{printed}");
     }
 }
 
-/// The blocks that build, test or start containers are steps of CI. This runs the block for the second terminal, and the commands in the text.
+/// Runs the README's block for the second terminal and the commands in its text. CI has separate steps for the blocks
+/// that build, test or start containers.
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "Redis is not installed")]
 async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
@@ -72,7 +73,7 @@ async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
     let commands: Vec<_> = quoted.filter(|text| text.starts_with("ringhold ")).collect();
     assert!(commands.len() >= 4, "{commands:?}");
     for command in commands {
-        // Commands that take long, start a cluster or need an argument are only parsed.
+        // Commands that are slow, start a cluster or need an argument are run with `--help`, which only parses them.
         let is_run =
             ["invalidate", "cluster config"].iter().any(|name| command.starts_with(&format!("ringhold {name} ")));
         let help = if is_run || command.ends_with("--help") { "" } else { " --help" };
@@ -80,7 +81,8 @@ async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
     }
 }
 
-/// Each language's loader takes a second. With the argument `fail` it fails; with `large` its value is too large for the cache.
+/// The test program for the Python helper. Each language's loader takes a second, fails with the argument `fail`, and
+/// returns a value that is too large for the cache with `large`.
 const PYTHON: &str = r#"
 import sys, time
 def load():
@@ -120,7 +122,7 @@ func main() {
 }
 "#;
 
-/// Writes the helpers of the page as programs, and gives the commands that run them.
+/// Writes the helper functions in `docs/recipes.md` as programs, and returns the commands that run them.
 fn helpers(folder: &Path, url: &str) -> [Vec<&'static str>; 3] {
     let page = include_str!("../../docs/recipes.md").replace("http://localhost:8000", url);
     let block = |language: &str| {
@@ -155,13 +157,13 @@ async fn the_helpers_of_the_manual_cause_one_load() {
         serde_json::from_slice::<serde_json::Value>(&output.stdout).expect("it prints the value")
     };
 
-    // Who cannot load makes way at once.
+    // A loader that fails releases its claim immediately.
     let begin = Instant::now();
     assert!(programs.iter().all(|program| !fail(program).status.success()));
     assert!(begin.elapsed() < Duration::from_secs(20));
     assert_eq!(loads(), "python\njavascript\ngo\n");
 
-    // A loader whose value the cache refuses still returns it, and releases its lease.
+    // A loader whose value the cache rejects still returns the value, and releases its claim.
     for program in &programs {
         let output = start(&[program, &["large"][..]].concat()).wait_with_output().expect("it ends");
         assert_eq!(value(&output)["by"].as_str().map(str::len), Some(1_100_000));
@@ -171,13 +173,13 @@ async fn the_helpers_of_the_manual_cause_one_load() {
         dev.api().send(own.header("If-Match", next["token"].to_string())).await.ok();
     }
 
-    // Of a crowd, one does.
+    // Of many concurrent callers, only one runs its loader.
     let crowd: Vec<_> = programs.iter().cycle().take(12).map(|program| start(program)).collect();
     let told: Vec<_> = crowd.into_iter().map(|one| value(&one.wait_with_output().expect("it ends"))).collect();
     assert_eq!(loads().lines().count(), 7);
     assert!(told.iter().all(|value| *value == json!({"by": loads().lines().last()})), "{told:?}");
 
-    // An old value is better than none.
+    // If the loader fails, the helpers return the stale value.
     let item = json!({"key": "page: 1/ä", "value": {"by": "nobody"}, "ttl": 1, "stale_ttl": 600});
     dev.api().post("/api/cache/set", &item).await.ok();
     wait::until("its time to end", async || dev.api().value("page: 1%2Fä").await.is_none().then_some(())).await;

@@ -1,5 +1,5 @@
-//! Nodes and routers that know each other by certificates, made and renewed by the binary itself. What makes a certificate
-//! good or not is tested in the crate of the connections.
+//! Mutual TLS between nodes and routers, with certificates that the binary creates and renews. Certificate validation
+//! itself is tested in the `rpc` crate.
 
 use std::{
     io::{Read, Write},
@@ -32,7 +32,7 @@ use crate::{
 
 pub(crate) type Environment = Vec<(&'static str, String)>;
 
-/// Settings that name the certificate `name` of the folder `certs`.
+/// Returns the settings that make a process use the certificate `name` in the folder `certs`.
 pub(crate) fn shows(name: &str) -> Environment {
     let file = |part: &str| format!("certs/{name}/{part}");
     vec![
@@ -60,7 +60,7 @@ async fn add_router(fleet: &mut Fleet, environment: &Environment) -> Api {
     api
 }
 
-/// Nodes and a router with certificates.
+/// Starts nodes and a router that use certificates.
 async fn start(nodes: usize) -> Fleet {
     let mut fleet = Fleet::prepare(nodes);
     certs(fleet.folder(), &["init", "127.0.0.1"]);
@@ -72,7 +72,7 @@ async fn start(nodes: usize) -> Fleet {
     fleet
 }
 
-/// Writes and reads until it is told to stop; the number of rounds, all of which were answered rightly.
+/// Writes and reads keys until `stop` is cancelled. Returns the number of rounds, all of which must succeed.
 fn load(api: Api, stop: CancellationToken) -> AbortOnDropHandle<u64> {
     let calls = async move {
         let mut rounds = 0;
@@ -99,7 +99,7 @@ async fn certificates_are_renewed_under_load_and_no_request_fails() {
         wait::until("a node's new certificate", async || renewed(fleet.process(number).logged())).await;
     }
     wait::until("the router's new certificate", async || renewed(fleet.routers()[0].process.logged())).await;
-    // Connections that are opened from now on show the new ones.
+    // New connections use the renewed certificates.
     let second = add_router(&mut fleet, &shows("router")).await;
     second.set("through-both", json!(1)).await;
     set(&mut fleet, 0, &[shows("127.0.0.1"), vec![("RINGHOLD_HEALTH_TLS", "true".into())]].concat());
@@ -164,7 +164,8 @@ async fn restart_each(fleet: &mut Fleet, environment: &Environment) {
     }
 }
 
-/// Calls the control channel of the node at `address`, showing the certificate `name`; `None`: none.
+/// Returns a client for the control channel of the node at `address`. It presents the certificate `name`, if one is
+/// given.
 fn caller(fleet: &Fleet, address: SocketAddr, name: Option<&str>, from: Option<NodeId>) -> Caller {
     let tls = name.map(|name| {
         let path = |file| fleet.folder().join("certs").join(name).join(file);
@@ -186,7 +187,7 @@ async fn strangers_and_replays_are_refused_and_a_router_is_no_node() {
     let fleet = start(1).await;
     let node = fleet.members[0].rpc;
 
-    // What a router said is worth nothing when it is said again.
+    // Replaying a router's recorded traffic must not be accepted.
     let (recorder, said) = record(node);
     let recorded = caller(&fleet, recorder, Some("router"), None);
     watch(&recorded).await.expect("the connection that is recorded works");
@@ -222,7 +223,7 @@ async fn strangers_and_replays_are_refused_and_a_router_is_no_node() {
     let refused = router.call_typed::<_, ProposeReply>(Method::Propose, &request, Deadline::after(PATIENCE)).await;
     assert!(matches!(refused, Err(CallError::Fault(Fault::Unsupported(_)))), "{refused:?}");
 
-    // Who says that it is a node must show that node's certificate.
+    // A peer that claims to be a node must present that node's certificate.
     certs(fleet.folder(), &["node", "node-9"]);
     for name in ["router", "node-9"] {
         let refused = watch(&caller(&fleet, node, Some(name), Some(*id))).await;
@@ -234,7 +235,8 @@ async fn strangers_and_replays_are_refused_and_a_router_is_no_node() {
     assert_eq!(fleet.errors(), [""; 0]);
 }
 
-/// Where one connection to `node` is passed on, and all that its caller says.
+/// Forwards one connection to `node`. Returns the address to connect to, and a thread that yields all bytes that the
+/// client sent.
 fn record(node: SocketAddr) -> (SocketAddr, thread::JoinHandle<Vec<u8>>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let address = listener.local_addr().expect("it is bound");

@@ -1,4 +1,4 @@
-//! Moving in from Redis at full size. `tests/suite/migrate` runs the same steps with fewer keys.
+//! Migration from Redis at full size. `tests/suite/migrate` runs the same steps with fewer keys.
 
 use crate::harness::migration::migrate_back_up_and_restore;
 

@@ -1,6 +1,7 @@
-//! What honest clients notice of others: thousands of slow ones, and a tenant that takes all it can get.
+//! Measures how well-behaved clients are affected by thousands of slow clients, and by a greedy tenant.
 //!
-//! Long runs, which print their figures: `cargo test-slow --test process -- --ignored neighbours --nocapture --test-threads 1`.
+//! These are long runs that print their results: `cargo test-slow --test process -- --ignored neighbours --nocapture
+//! --test-threads 1`.
 
 use std::{
     io::ErrorKind,
@@ -21,16 +22,17 @@ use crate::{
     harness::http::{Connection, bare, json as with_json},
 };
 
-/// Slow connections that are open at once.
+/// The number of slow connections that are open at once.
 const CROWD: usize = 5_000;
-/// Rounds with and without the others, in turn.
+/// The number of rounds with the disturbing clients, and also of those without them.
 const ROUNDS: usize = 5;
-/// Length of each.
+/// The duration of each round.
 const ROUND: Duration = Duration::from_secs(4);
-/// The longest timeout of a slow client: that of a body or an answer, and what the last answer lingers.
+/// The time within which a slow client must be disconnected: the timeout for a body or a response, plus the lingering
+/// close.
 const CLOSED_WITHIN: Duration = Duration::from_secs(45);
 
-/// How a slow client is slow.
+/// The ways in which a client can be slow.
 #[derive(Clone, Copy, Debug)]
 enum Kind {
     Silent,
@@ -44,7 +46,7 @@ enum Kind {
 const KINDS: [Kind; 6] =
     [Kind::Silent, Kind::HalfHead, Kind::DrippingHead, Kind::HalfBody, Kind::DrippingBody, Kind::Deaf];
 
-/// What honest clients saw in one round.
+/// The well-behaved clients' latencies in one round, and the server's CPU time per request.
 #[derive(Clone, Copy, Debug)]
 struct Seen {
     median_us: u64,
@@ -104,7 +106,7 @@ async fn call(address: SocketAddr, request: &[u8]) {
     assert_eq!(reply.status, 200, "{}", reply.text());
 }
 
-/// Rounds without the others and with them, in turn.
+/// Alternates rounds without and with the disturbing clients, and returns both series.
 async fn measured(round: impl AsyncFn(bool) -> Seen) -> [Vec<Seen>; 2] {
     let mut rounds = [Vec::new(), Vec::new()];
     for _ in 0..ROUNDS {
@@ -130,7 +132,7 @@ fn tell(others: &str, [without, with]: [Vec<Seen>; 2]) {
     }
 }
 
-/// Two honest clients, one request at a time each.
+/// Runs two well-behaved clients for one round, each with one request in flight.
 async fn honest(address: SocketAddr, dev: &Dev) -> Seen {
     let (start, before) = (Instant::now(), cpu_us(dev));
     let client = async || {
@@ -156,14 +158,14 @@ async fn honest(address: SocketAddr, dev: &Dev) -> Seen {
     Seen { median_us: times[times.len() / 2], p99_us: times[times.len() * 99 / 100], cpu_us }
 }
 
-/// What the process has used of the processors, to a hundredth of a second.
+/// Returns the CPU time that the process has used, with a resolution of 10 ms.
 fn cpu_us(dev: &Dev) -> u64 {
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", dev.process.id())).expect("it runs");
     let fields = stat.rsplit_once(") ").expect("a name").1.split(' ');
     fields.skip(11).take(2).map(|ticks| ticks.parse::<u64>().expect("a number") * 10_000).sum()
 }
 
-/// Reads, writes and lists as fast as it is let.
+/// Writes large batches as fast as the server allows.
 async fn take_all(address: SocketAddr, number: usize) {
     let mut connection = Connection::open(address).await.expect("connected");
     for turn in 0_usize.. {
@@ -171,21 +173,22 @@ async fn take_all(address: SocketAddr, number: usize) {
         let body = json!((0..100).map(item).collect::<Vec<_>>()).to_string();
         let head = "POST /api/cache/set-batch HTTP/1.1\r\nHost: x\r\nX-Cache-Namespace: greedy\r\nContent-Type: application/json";
         let request = format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-        // Refused or not, it goes on.
+        // The greedy client ignores rejections, and reconnects if its connection is closed.
         if connection.call(request.as_bytes()).await.is_err() {
             connection = Connection::open(address).await.expect("connected");
         }
     }
 }
 
-/// So many slow clients, all kinds alike, each at what makes it slow. Each answers how long it was let live.
+/// Starts `count` slow clients, equally many of each kind. Each task returns how long its connection stayed open.
 async fn gather(address: SocketAddr, count: usize) -> JoinSet<(Kind, Duration)> {
     let mut clients = JoinSet::new();
     for number in 0..count {
         let socket = TcpSocket::new_v4().expect("a socket");
         let from = IpAddr::from([127, 0, 1, (number % 250) as u8 + 1]);
         socket.bind(SocketAddr::new(from, 0)).expect("a port");
-        // So that the deaf ones hold up their answer early, and not megabytes of buffers.
+        // A small receive buffer makes a client that does not read block its response early, without using megabytes of
+        // buffers.
         socket.set_recv_buffer_size(4_096).expect("a small buffer");
         let stream = socket.connect(address).await.expect("connected");
         clients.spawn(dawdle(stream, KINDS[number % KINDS.len()]));
@@ -208,7 +211,7 @@ async fn dawdle(mut stream: TcpStream, kind: Kind) -> (Kind, Duration) {
     let _ = stream.write_all(begin.as_bytes()).await;
     if matches!(kind, Kind::Deaf) {
         let _ = stream.write_all(&bare("GET", "/api/cache/get/large")).await;
-        // What is sent to a closed end comes back as a reset, which the next write sees.
+        // Writing to a closed connection causes a reset, which the next write reports.
         while !matches!(stream.try_write(b" "), Err(error) if error.kind() != ErrorKind::WouldBlock) {
             tokio::time::sleep(Duration::from_millis(500)).await;
         }

@@ -1,4 +1,4 @@
-//! Programs of others that the tests start.
+//! Third-party programs that the tests start.
 
 use std::process::{Child, Command};
 
@@ -14,11 +14,11 @@ impl Drop for Killed {
     }
 }
 
-/// A backend outside, and where it is.
+/// Starts a memcached server. Returns its process and its URL.
 pub(crate) fn memcached() -> (Killed, String) {
     let address = free_address();
     let port = address.port().to_string();
-    // As root it wants to be told whom to run as; others it does not ask.
+    // memcached requires `-u` when it runs as root, and ignores it otherwise.
     let child = Command::new("memcached").args(["-p", &port, "-l", "127.0.0.1", "-U", "0", "-u", "root"]).spawn();
     (Killed(child.expect("memcached is installed")), format!("memcached://{address}"))
 }

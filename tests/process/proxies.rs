@@ -1,4 +1,4 @@
-//! The proxy configurations of the manual, on the real proxies. Only their addresses are replaced.
+//! Runs the manual's proxy configurations on the real proxies. Only their addresses are replaced.
 
 use std::{fs, net::SocketAddr, process::Command};
 
@@ -29,14 +29,14 @@ const KEYS: [&str; 12] = [
     "größe",
 ];
 
-/// The only code block of a language in the manual.
+/// Returns the manual's only code block in the given language.
 fn example(language: &str) -> &'static str {
     let blocks: Vec<_> = MANUAL.split(&format!("```{language}\n")).skip(1).collect();
     assert_eq!(blocks.len(), 1, "each {language} example needs a test");
     blocks[0].split("```").next().unwrap_or_default()
 }
 
-/// Replaces texts, all of which must occur.
+/// Applies the replacements to an example, and asserts that each text to replace occurs in it.
 fn replaced(example: &str, replacements: &[(&str, String)]) -> String {
     replacements.iter().fold(example.to_owned(), |text, (old, new)| {
         assert!(text.contains(old), "the example has no `{old}`");
@@ -118,7 +118,7 @@ async fn the_nginx_example_keeps_keys_and_query_strings_intact() {
     // Slashes need no encoding.
     proxied.set("https://shop.example//a", json!(1)).await;
     assert_eq!(proxied.value("https://shop.example//a").await, Some(json!(1)));
-    // nginx refuses a path that would leave its root, and the manual says so.
+    // nginx rejects a path that would leave its root, as the manual says.
     assert_eq!(proxied.delete(&format!("/api/cache/delete/{}other", encoded(&"../".repeat(5)))).await.status, 400);
     assert_eq!(direct.value("other").await, Some(json!("untouched")));
 }

@@ -1,4 +1,4 @@
-//! What is left when the majority of the voters is lost, or everything but a backup.
+//! Recovery after the loss of a majority of the voters, or of everything except a backup.
 
 use std::{fs, os::unix::fs::PermissionsExt};
 
@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::{fleet::Fleet, harness::process::command};
 
-/// Runs a command in the fleet's folder; what it printed, and what it said to people.
+/// Runs a command in the fleet's folder and asserts its exit code. Returns its standard output and standard error.
 fn run(fleet: &Fleet, code: i32, arguments: &[&str]) -> (String, String) {
     let output = command(fleet.folder(), arguments).output().expect("the binary starts");
     let (printed, said) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));

@@ -1,4 +1,5 @@
-//! Real clients of Redis from PyPI, and the frameworks on top of them, at a cluster of three nodes; see `tests/clients`.
+//! Runs real Redis clients from PyPI, and frameworks that use them, against three nodes. The scripts are in
+//! `tests/clients`.
 
 use std::{
     io::{BufRead, BufReader},
@@ -12,10 +13,10 @@ use crate::{
     outside::Killed,
 };
 
-/// How long clients work while nodes die.
+/// How long the clients run while nodes are killed, in seconds.
 const SECONDS: &str = "20";
 
-/// Two routers that serve clients of Redis.
+/// Starts the nodes and two routers, and returns the addresses of the routers' Redis ports.
 async fn serve(fleet: &mut Fleet) -> Vec<SocketAddr> {
     fleet.start_nodes(&[0, 1, 2]);
     let mut addresses = Vec::new();
@@ -28,7 +29,8 @@ async fn serve(fleet: &mut Fleet) -> Vec<SocketAddr> {
     addresses
 }
 
-/// `RINGHOLD_PYTHON` names a Python that has the packages of `.ci/requirements.txt`.
+/// Starts a script from `tests/clients`. `RINGHOLD_PYTHON` can name a Python that has the packages in
+/// `.ci/requirements.txt`.
 fn python(program: &str, arguments: &[String], output: Stdio) -> Child {
     let python = std::env::var("RINGHOLD_PYTHON").unwrap_or_else(|_| "python3".to_owned());
     let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients").join(program);
@@ -37,7 +39,8 @@ fn python(program: &str, arguments: &[String], output: Stdio) -> Child {
     command.spawn().expect("Python is installed")
 }
 
-/// Waits until a restarted node has its replicas again. The cluster is healthy earlier, when the next crash would still lose data.
+/// Waits until a restarted node has its replicas again. The cluster reports healthy earlier, while another crash would
+/// still lose data.
 async fn wait_refilled(fleet: &Fleet, number: usize) {
     fleet.wait_ready(number).await;
     let started = fleet.ask_node(number, "/health").await.expect("the node runs").json()["applied"].as_u64();

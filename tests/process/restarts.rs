@@ -1,4 +1,4 @@
-//! What stays when nodes end and come back.
+//! Checks which state survives when nodes stop and restart.
 
 use serde_json::json;
 
@@ -31,7 +31,7 @@ async fn a_killed_node_returns_under_its_id_with_the_configuration_and_is_filled
     fleet.wait_settled().await;
     let stats = api.get("/api/cache/stats").await.ok();
     assert_eq!(stats["statistics"]["copy_items"], stats["statistics"]["total_items"], "{stats}");
-    // The configuration acts at the node that returned.
+    // The restarted node applies the cluster's configuration.
     let key = &keys[victim][0];
     assert_eq!(api.set(key, json!("new")).await["ttl"], 77);
     assert_eq!(api.value(key).await, Some(json!("new")));

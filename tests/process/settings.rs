@@ -1,4 +1,4 @@
-//! Settings from files, environment and flags, and what stops the start.
+//! Settings from files, the environment and flags, and the errors that prevent a start.
 
 use std::{
     fs,
@@ -23,7 +23,7 @@ fn said(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-/// The `.env` of the API's own quick start, unchanged.
+/// The `.env` file from the quick start of the original REST API, unchanged.
 const QUICK_START: &str = "\
 CACHE_BACKEND=memory
 CACHE_STRATEGY=lru
@@ -41,7 +41,8 @@ async fn without_arguments_the_quick_start_env_file_starts_a_cluster_and_its_set
     fs::write(folder.path().join(".env"), format!("{QUICK_START}{more}")).expect("written");
     let mut dev = Dev::begin(folder, &[], &[]).await;
     let api = dev.api();
-    // Healthy but for the servers that it names, which need not run here.
+    // All checks must pass except those of the Redis and memcached servers that the file names, which need not be
+    // running.
     wait::until("all that is here to be well, and both servers to be told of", async || {
         let health = api.try_send(api.request(reqwest::Method::GET, "/health")).await.ok()?.json();
         let (outside, here): (Vec<Value>, Vec<Value>) = health["checks"]

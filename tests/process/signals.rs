@@ -1,4 +1,4 @@
-//! Signals: the first one drains, the second one ends at once.
+//! Signal handling: the first signal starts a graceful shutdown, and the second exits immediately.
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
@@ -38,7 +38,7 @@ async fn a_request_whose_body_comes_slowly_is_answered_while_the_process_drains(
 async fn an_export_that_is_being_read_comes_to_its_end_while_the_process_drains() {
     let mut dev = Dev::start(&[]).await;
     let api = dev.api();
-    // More than the sockets between server and reader can hold.
+    // The export must be larger than the socket buffers between the server and the reader.
     let value = "x".repeat(1_000_000);
     for n in 0..40 {
         api.set(&format!("k{n}"), value.as_str().into()).await;
@@ -107,7 +107,7 @@ async fn a_node_and_a_router_that_are_told_to_stop_do_so_without_an_error_and_lo
     let stopped = fleet.leader().await;
     assert_eq!(fleet.terminate(stopped).code(), Some(0));
 
-    // Keys of the others are served, and the others have a leader again.
+    // The remaining nodes serve their keys and elect a new leader.
     for key in (0..3).filter(|number| *number != stopped).flat_map(|number| &keys[number]) {
         api.set(key, json!("served")).await;
         assert_eq!(api.value(key).await, Some(json!("served")));
@@ -141,10 +141,11 @@ async fn a_node_and_a_router_that_are_told_to_stop_do_so_without_an_error_and_lo
 const FIRST_HALF: &str = r#"{"key": "slow", "val"#;
 const SECOND_HALF: &str = r#"ue": "came in two parts"}"#;
 
-/// A request to set a key, of whose body the second half is still to come. The router has begun to read it.
+/// Starts a request to set a key, and sends only the first half of its body. Returns once the router is reading the
+/// body.
 fn half_a_request(url: &str) -> TcpStream {
     let mut stream = TcpStream::connect(url.trim_start_matches("http://")).expect("the router listens");
-    // The first answer on the connection shows that the router reads from it.
+    // A first response shows that the router has accepted the connection.
     stream.write_all(b"GET /livez HTTP/1.1\r\nHost: test\r\n\r\n").expect("the router reads");
     let mut reader = BufReader::new(stream.try_clone().expect("a second handle"));
     read_answer(&mut reader);
@@ -154,7 +155,7 @@ fn half_a_request(url: &str) -> TcpStream {
          Expect: 100-continue\r\n\r\n"
     );
     stream.write_all(head.as_bytes()).expect("the router reads");
-    // It asks for the body, so the request is in flight.
+    // `100 Continue` shows that the request is in flight.
     let mut line = String::new();
     reader.read_line(&mut line).expect("an interim answer");
     assert!(line.contains("100"), "{line}");
@@ -167,7 +168,7 @@ fn answer(stream: TcpStream) -> (String, String) {
     read_answer(&mut BufReader::new(stream))
 }
 
-/// Status line and body.
+/// Reads a response and returns its status line and body.
 fn read_answer(reader: &mut impl BufRead) -> (String, String) {
     let (mut status, mut length) = (String::new(), 0);
     reader.read_line(&mut status).expect("a status line");

@@ -1,4 +1,4 @@
-//! Whoever reaches the internal port and is no part of the cluster.
+//! Connections to the internal RPC port from clients that are not part of the cluster.
 
 use std::{
     io::{ErrorKind, Read, Write},
@@ -24,7 +24,7 @@ async fn strange_bytes_on_the_internal_port_do_no_harm() {
         b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n".to_vec(),
         vec![0; 64],
         vec![0xff; 64],
-        // A frame that announces four gigabytes, one that announces nothing, one that never ends.
+        // Three frames: one that announces four gigabytes, an empty one, and one that is never completed.
         [&u32::MAX.to_be_bytes()[..], &[1; 200]].concat(),
         0_u32.to_be_bytes().to_vec(),
         [&4_000_000_u32.to_be_bytes()[..], &[1; 200]].concat(),
@@ -35,11 +35,11 @@ async fn strange_bytes_on_the_internal_port_do_no_harm() {
         for bytes in &strange {
             held.push(say(*address, bytes));
         }
-        // Connections that say nothing at all.
+        // Also open connections that send nothing.
         held.extend((0..20).map(|_| TcpStream::connect(address).expect("the internal port listens")));
     }
 
-    // With all of them still open, the cluster works.
+    // The cluster must work while all of these connections are still open.
     assert_eq!(api.value("kept").await, Some(json!("value")));
     api.patch("/api/cache/config", &json!({"default_ttl": 12})).await.ok();
     fleet.wait_healthy().await;
@@ -59,7 +59,7 @@ async fn strange_bytes_on_the_internal_port_do_no_harm() {
     );
 }
 
-/// Sends `bytes`; the other side may close before it has them all.
+/// Connects and sends `bytes`. The node may close the connection before it has received them all.
 fn say(address: SocketAddr, bytes: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(address).expect("the internal port listens");
     match stream.write_all(bytes) {

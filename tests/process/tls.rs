@@ -1,4 +1,4 @@
-//! The API over TLS in the real binary: certificates that are changed while it runs, and clients that must bring one.
+//! The REST API over TLS in the real binary: certificate reloads, and required client certificates.
 
 use std::{fs, path::Path};
 
@@ -13,7 +13,7 @@ use crate::harness::{
     wait,
 };
 
-/// A certificate that vouches for itself, and its key; PEM.
+/// A self-signed certificate and its key, in PEM format.
 struct Identified {
     certificate: String,
     key: String,
@@ -26,13 +26,13 @@ fn identity() -> Identified {
 }
 
 impl Identified {
-    /// As a router's files.
+    /// Writes the certificate and key to the files that the router reads.
     fn write(&self, folder: &Path) {
         fs::write(folder.join("cert.pem"), &self.certificate).expect("written");
         fs::write(folder.join("key.pem"), &self.key).expect("written");
     }
 
-    /// A client that trusts nobody else, and shows what it is given.
+    /// Returns a client that trusts only this certificate, and presents `shows` as its own if it is given.
     fn client(&self, shows: Option<&Identified>) -> Client {
         let _ = ringhold_rpc::tls::crypto_provider().install_default();
         let trusted = Certificate::from_pem(self.certificate.as_bytes()).expect("a certificate");
@@ -50,7 +50,7 @@ impl Identified {
 
 const FILES: [(&str, &str); 2] = [("TLS_CERT_FILE", "cert.pem"), ("TLS_KEY_FILE", "key.pem")];
 
-/// A cluster of one node whose API speaks TLS: the process, and where it is.
+/// Starts a cluster of one node whose API uses TLS. Returns the process and its URL.
 async fn start(folder: &Path, environment: &[(&str, &str)]) -> (Process, String) {
     let process =
         Process::start_with("dev", folder, &["dev", "--port", "0", "--nodes", "1", "--data", "data"], environment);
@@ -93,7 +93,7 @@ async fn the_api_speaks_tls_and_takes_a_new_certificate_without_failing_a_reques
     assert_eq!(set.status.code(), Some(0), "{}", String::from_utf8_lossy(&set.stderr));
     assert!(String::from_utf8_lossy(&run(&["get", "k"]).stdout).contains("over-tls"));
 
-    // A connection that is open goes on under the old certificate; new ones get the new one.
+    // An open connection keeps working with the old certificate, and new connections get the new one.
     let kept = Api::through(&url, client);
     new.write(folder.path());
     let fresh = wait::until("the new certificate", async || {
@@ -104,7 +104,7 @@ async fn the_api_speaks_tls_and_takes_a_new_certificate_without_failing_a_reques
     let fresh = Api::through(&url, fresh.await);
     assert_eq!(fresh.get("/livez").await.status, 200);
 
-    // What cannot be used changes nothing.
+    // An invalid certificate file is ignored, and the last valid certificate stays in use.
     fs::write(folder.path().join("cert.pem"), "no certificate").expect("written");
     wait::until("the refusal", async || dev.logged().contains("the new certificate cannot be used").then_some(()))
         .await;
@@ -127,7 +127,7 @@ async fn with_an_authority_of_clients_strangers_are_not_greeted() {
     assert_eq!(dev.terminate().code(), Some(0));
 }
 
-/// Who begins a greeting and does not end it is closed like one who does not end a request's head.
+/// A client that does not finish its TLS handshake is disconnected, like one that does not finish its request headers.
 #[tokio::test]
 async fn a_client_that_does_not_get_on_with_its_greeting_is_closed() {
     let folder = TempDir::new().expect("a temporary folder");
@@ -136,7 +136,7 @@ async fn a_client_that_does_not_get_on_with_its_greeting_is_closed() {
     let (mut dev, url) = start(folder.path(), &FILES).await;
     let address = url.trim_start_matches("https://").replace("localhost", "127.0.0.1");
     let mut stalled = tokio::net::TcpStream::connect(address).await.expect("it listens");
-    // The record of a greeting that is to be 512 bytes long.
+    // Send only the start of a handshake record that announces 512 bytes.
     stalled.write_all(&[22, 3, 1, 2, 0, 1]).await.expect("sent");
     let mut rest = Vec::new();
     let closed = tokio::time::timeout(wait::PATIENCE, stalled.read_to_end(&mut rest)).await;
@@ -144,7 +144,8 @@ async fn a_client_that_does_not_get_on_with_its_greeting_is_closed() {
     assert_eq!(dev.terminate().code(), Some(0));
 }
 
-/// A key comes out on one line of a variable or a web form. One that is damaged is refused, at the start and later, and never shown.
+/// Environment variables and web forms can put a PEM key on one line, which must still work. A damaged key is rejected,
+/// at the start and on reload, and is never logged.
 #[tokio::test]
 async fn a_key_that_lost_its_line_ends_is_read_and_none_is_ever_in_the_log() {
     let folder = TempDir::new().expect("a temporary folder");

@@ -1,4 +1,4 @@
-//! A request is seen in one trace, from the client's span through router and node to the backend.
+//! A request produces one trace, from the client's span through the router and the node to the backend.
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
@@ -27,7 +27,7 @@ async fn a_request_is_one_trace_from_the_client_to_the_backend() {
     let settings = [
         ("OTEL_EXPORTER_OTLP_ENDPOINT", &*collector.url),
         ("OTEL_EXPORTER_OTLP_HEADERS", "X-Tenant=a%20b"),
-        // Meant for another program.
+        // This value is meant for another program's sampler, and must be tolerated.
         ("OTEL_TRACES_SAMPLER_ARG", "endpoint=http://localhost:14250"),
     ];
     for member in &mut fleet.members {
@@ -76,13 +76,13 @@ async fn a_request_is_one_trace_from_the_client_to_the_backend() {
     assert_eq!(fleet.terminate(0).code(), Some(0));
 }
 
-/// What was said about a span.
+/// Returns the value of a span's attribute.
 fn told(span: &Value, name: &str) -> Value {
     let notes = span["attributes"].as_array().expect("a list");
     notes.iter().find(|note| note["key"] == name).expect("it is said")["value"].clone()
 }
 
-/// A collector that keeps the spans of the test's trace, with the service that each came from.
+/// A mock OTLP collector that keeps the spans of the test's trace, each with the service that sent it.
 struct Collector {
     url: String,
     spans: Arc<Mutex<Vec<(Value, Value)>>>,
@@ -94,7 +94,7 @@ impl Collector {
         let url = format!("http://{}", listener.local_addr().expect("it is bound"));
         let spans = Arc::<Mutex<Vec<_>>>::default();
         let kept = spans.clone();
-        // It ends with the test's process.
+        // The thread runs until the test process exits.
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let kept = kept.clone();
@@ -132,7 +132,7 @@ fn keep(kept: &Mutex<Vec<(Value, Value)>>, request: &Value) {
     }
 }
 
-/// Reads one request and says that it was taken; `None`: the connection is over.
+/// Reads one export request, responds with success, and returns its body. Returns `None` when the connection is closed.
 fn answer(mut stream: &TcpStream) -> Option<Value> {
     let mut reader = BufReader::new(stream);
     let (mut first, mut length, mut tenant) = (String::new(), 0, None);

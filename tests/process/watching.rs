@@ -1,4 +1,4 @@
-//! Prometheus itself scrapes a cluster: every query of the dashboards gives data, and every alert fires on its fault.
+//! A real Prometheus scrapes a cluster: every dashboard query returns data, and every alert fires on its fault.
 
 use std::{
     cell::Cell,
@@ -21,7 +21,7 @@ use crate::{
     outside::{Killed, memcached},
 };
 
-/// Alerts of `deploy/prometheus/alerts.yml`.
+/// The names of the alerts in `deploy/prometheus/alerts.yml`.
 const NODE_DOWN: &str = "RingholdNodeDown";
 const ROUTER_DOWN: &str = "RingholdRouterDown";
 const NO_LEADER: &str = "RingholdNoLeader";
@@ -61,7 +61,7 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     let of_routers: Vec<_> = of_routers.iter().map(|(name, value)| (*name, value.as_str())).collect();
     let redis = [free_address(), free_address()];
     for port in redis.map(|address| address.port().to_string()) {
-        // Requests that cannot be served end soon, so that they are seen to fail.
+        // The short timeout makes requests that cannot be served fail soon enough for the alerts.
         fleet.add_router(&["--cache-request-timeout-ms", "500", "--redis-port", &port], &of_routers).await;
     }
     fleet.wait_healthy().await;
@@ -72,7 +72,7 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     for query in queries() {
         prometheus.wait_for(&traffic, &query, |found| !found.is_empty()).await;
     }
-    // Until Prometheus has scraped the leader for the first time, it knows of none.
+    // This alert fires until Prometheus has scraped the leader for the first time.
     prometheus.wait_for(&traffic, r#"ALERTS{alertname="RingholdNoLeader"}"#, <[Value]>::is_empty).await;
     assert_eq!(prometheus.firing().await, BTreeSet::new());
 
@@ -93,7 +93,7 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     prometheus.wait_for_alert(&traffic, BACKEND_DOWN).await;
     prometheus.wait_for_alert(&traffic, BEHIND).await;
 
-    // A limit that the items do not fit in; no node takes more than its limit, so each comes near it.
+    // Set a memory limit that the items exceed, so that every node fills up to it.
     api.patch("/api/cache/config", &json!({"max_memory": 1 << 20})).await.ok();
     for n in 0..1_500 {
         api.set(&format!("large-{n}"), "x".repeat(2_000).into()).await;
@@ -101,7 +101,7 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     prometheus.wait_for_alert(&traffic, MEMORY).await;
     api.patch("/api/cache/config", &json!({"max_memory": 1 << 30})).await.ok();
 
-    // So soon that the test sees it, and not before a node that was killed could have come back.
+    // A short timeout resets the ranges of killed nodes soon enough for the test to see it.
     api.patch("/api/cluster/settings", &json!({"reset_after_s": 1})).await.ok();
     fleet.kill(&[1]);
     prometheus.wait_for_alert(&traffic, NODE_DOWN).await;
@@ -116,7 +116,7 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
 
     let node = fleet.members[0].health;
     assert_eq!(prometheus.fallen("ringhold_", node).await, BTreeSet::new(), "this node has run all the time");
-    // For as long as a node is alone it knows less of the cluster than it did.
+    // A node that restarts alone knows less about the cluster than before, but its cluster counters must not decrease.
     fleet.kill(&[0, 1, 2]);
     fleet.start_nodes(&[0]);
     let is_alone = format!(r#"ringhold_node_ready{{instance="{node}"}} == 0"#);
@@ -127,7 +127,7 @@ async fn every_panel_has_data_and_every_alert_fires_on_its_fault() {
     assert_eq!(prometheus.fallen("ringhold_cluster_", node).await, BTreeSet::new(), "its totals are the cluster's");
 }
 
-/// Requests of all kinds, for as long as somebody waits.
+/// Requests of all kinds, which are sent while the test waits for Prometheus.
 struct Traffic {
     api: Api,
     redis: SocketAddr,
@@ -146,13 +146,13 @@ impl Traffic {
             self.api.request(reqwest::Method::DELETE, &format!("/api/cache/delete/key-{n}")),
         ];
         for request in requests {
-            // They may fail: that is what some alerts are about.
+            // Failures are ignored, because some alerts need them.
             let _ = self.api.try_send(request).await;
         }
         let _ = self.commands().await;
     }
 
-    /// The same by a client of Redis, which makes one mistake each time.
+    /// Sends some Redis commands, one of which is invalid.
     async fn commands(&self) -> io::Result<()> {
         let mut redis = TcpStream::connect(self.redis).await?;
         redis.write_all(["GET key\r\n".repeat(20).as_str(), "GET\r\nQUIT\r\n"].concat().as_bytes()).await?;
@@ -160,7 +160,7 @@ impl Traffic {
     }
 }
 
-/// The queries of all panels.
+/// Returns the queries of all dashboard panels.
 fn queries() -> Vec<String> {
     let mut queries = Vec::new();
     for name in ["ringhold.json", "ringhold-nodes.json"] {
@@ -176,13 +176,13 @@ fn queries() -> Vec<String> {
     queries
 }
 
-/// The names of the alerts in the file.
+/// Returns the names of the alerts in the rules file.
 fn alerts() -> BTreeSet<String> {
     let rules = std::fs::read_to_string(deploy("prometheus/alerts.yml")).expect("the rules are there");
     rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).map(str::to_owned).collect()
 }
 
-/// A Prometheus that looks every second, by the rules of the repository without their patience.
+/// A Prometheus server that scrapes every second and evaluates the repository's rules without their `for` delays.
 struct Prometheus {
     _process: Killed,
     api: Api,
@@ -207,7 +207,7 @@ impl Prometheus {
                 {"job_name": "ringhold-router", "static_configs": [{"targets": routers}]},
             ],
         });
-        // JSON is YAML as well.
+        // JSON is valid YAML.
         std::fs::write(folder.join("prometheus.yml"), config.to_string()).expect("the file can be written");
         let address = free_address();
         let log = std::fs::File::create(folder.join("log")).expect("the file can be made");
@@ -223,7 +223,7 @@ impl Prometheus {
         Self { _process: Killed(child), api: Api::new(format!("http://{address}")) }
     }
 
-    /// The numbers that a query gives now; none while Prometheus does not answer.
+    /// Returns the current results of a query, without NaN values. Returns nothing while Prometheus does not respond.
     async fn ask(&self, query: &str) -> Vec<Value> {
         let request = self.api.request(reqwest::Method::GET, "/api/v1/query").query(&[("query", query)]);
         let Ok(answer) = self.api.try_send(request).await else { return Vec::new() };
@@ -247,7 +247,7 @@ impl Prometheus {
         self.wait_for(traffic, &query, |found| !found.is_empty()).await;
     }
 
-    /// Counters of an instance that fell at any time, of those whose name begins so.
+    /// Returns the counters of an instance whose name begins with `start` and that have ever decreased.
     async fn fallen(&self, start: &str, instance: SocketAddr) -> BTreeSet<String> {
         let known = self.api.get("/api/v1/label/__name__/values").await.ok();
         let known = known["data"].as_array().expect("a list of names").iter().filter_map(Value::as_str);
@@ -268,7 +268,7 @@ impl Prometheus {
         names(&self.ask(r#"ALERTS{alertstate="firing"}"#).await)
     }
 
-    /// Alerts that fired at any time.
+    /// Returns the alerts that have fired at any time.
     async fn seen(&self) -> BTreeSet<String> {
         names(&self.ask(r#"count_over_time(ALERTS{alertstate="firing"}[1h])"#).await)
     }

@@ -1,4 +1,4 @@
-//! Exports, imports, and files that other programs wrote.
+//! Tests `export` and `import`, including files that other programs wrote.
 
 use std::fs;
 
@@ -77,7 +77,7 @@ pub(super) fn of_others(cli: &Cli<'_>) {
     file("latin.json", b"{\n\"a\": \"\xfc\"}");
     assert!(cli.fails(1, &there(&["warm", "latin.json"])).contains("latin.json: line 2 is not UTF-8"));
 
-    // As the first release wrote it: that it is old stands in the last line only.
+    // This is the first release's format, in which only the last line has the time of the export.
     let end =
         r#"{"success":true,"format":"ndjson","exported_at":"2020-01-01T00:00:00.000Z","total_items":1,"coverage":{}}"#;
     file("old.ndjson", format!("{{\"key\":\"old\",\"value\":1,\"ttl\":60}}\n{end}\n").as_bytes());

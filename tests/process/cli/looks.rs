@@ -1,4 +1,4 @@
-//! `doctor` and `bench`.
+//! Tests the commands `doctor` and `bench`.
 
 use std::{
     fs,
@@ -14,7 +14,7 @@ use crate::harness::{process::command, wait};
 
 pub(super) async fn doctor(cli: &Cli<'_>) {
     wait::until("a cluster with nothing to change", async || cli.run(&["doctor"]).status.success().then_some(())).await;
-    // A key that commands show is no setting of this place.
+    // `CACHE_API_KEY` is the client's credential here, so `doctor` must not report it as a local server setting.
     let output = command(cli.folder, &["doctor"]).env("RINGHOLD_URL", cli.url).env("CACHE_API_KEY", "k").output();
     let told = succeeded(&["doctor"], &output.expect("the binary starts"));
     let looked_at = [cli.url, "node 1 at 127.0.0.1:", "node 2 at", "node 3 at", "the cluster"];
@@ -46,7 +46,7 @@ pub(super) async fn doctor(cli: &Cli<'_>) {
     assert!(changes[1].contains(" s behind the one here"), "{told}");
 }
 
-/// The address of something that answers once, like a router of another version whose clock was never set.
+/// Starts a mock that responds once, like a router of another version with a wrong clock. Returns its URL.
 fn router_of_old() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("bound"));
@@ -70,10 +70,11 @@ pub(super) fn bench(cli: &Cli<'_>) {
         let figure = |name: &str| result[name].as_f64().expect("a number");
         let per_request =
             if result["request"].as_str().is_some_and(|name| name.ends_with("batch")) { 10.0 } else { 1.0 };
-        // It ran for a second, and until the last request was answered.
+        // The benchmark ran for one second, plus the time of its last request.
         let least = figure("requests") * per_request / (1.5 + figure("max_us") / 1e6);
         assert!(figure("items_per_second") >= least.floor(), "{told}");
-        // Four callers were busy for a second, and no request took longer than the longest.
+        // Four callers were busy for a second each, so the requests' total time, at most their count times the maximum,
+        // is about four seconds.
         assert!(figure("max_us") * figure("requests") > 3_900_000.0, "{told}");
         assert!(
             figure("p50_us") > 0.0 && figure("p50_us") <= figure("p99_us") && figure("p99_us") <= figure("max_us"),
