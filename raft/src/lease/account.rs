@@ -1,34 +1,35 @@
-//! What the leader knows of one process.
+//! The leader's lease record for one incarnation of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::{Incarnation, NodeId, cluster::Change};
 
-/// By node; its current process.
+/// The account of each node's current incarnation.
 pub(super) type Accounts = BTreeMap<NodeId, Account>;
 
-/// One process. Milliseconds of the leader's clock.
+/// The lease state of one incarnation. Times are in milliseconds on the leader's clock.
 #[derive(Clone, Debug)]
 pub(super) struct Account {
     pub(super) incarnation: Incarnation,
-    /// End of what this leader granted, by its own count; zero: it granted nothing.
+    /// The end of the latest lease that this leader granted, including the clock margin. Zero if it has granted none.
     pub(super) granted_until_ms: u64,
-    /// Until when a lease is to be reckoned with.
+    /// The time until which the leader must assume that the node holds a lease. It also covers a request that is
+    /// admitted but not granted yet, and the grace periods after a node's start and after a pause of the leader.
     pub(super) presumed_until_ms: u64,
-    /// When the last request arrived that was granted.
+    /// The arrival time of the request that was granted last.
     pub(super) renewed_ms: Option<u64>,
     pub(super) is_stopping: bool,
-    /// Whom it says it cannot reach.
+    /// The nodes that this node reports as unreachable.
     pub(super) unreachable: BTreeSet<NodeId>,
-    /// When that report last arrived.
+    /// The time at which `unreachable` was last reported.
     pub(super) reported_ms: u64,
-    /// Members that its ranges wait for.
+    /// The members that this node, as a primary, is waiting for and wants excluded (rule L9).
     pub(super) waits_for: Vec<Change>,
-    /// It is turned away until then.
+    /// The time until which the node is refused a lease, because a removal is waiting for its lease to end.
     pub(super) refused_until_ms: u64,
-    /// It asked this leader for a lease.
+    /// Whether the node has requested a lease from this leader.
     pub(super) has_asked: bool,
-    /// Leases that it said it gave up.
+    /// The number of leases that the node has reported as given up (rule L10).
     pub(super) given_up: u64,
 }
 
@@ -49,7 +50,7 @@ impl Account {
         }
     }
 
-    /// It surely has a lease, by the leader's count.
+    /// Returns whether a lease that this leader granted is still valid on the leader's clock.
     pub(super) const fn holds(&self, now_ms: u64) -> bool {
         now_ms < self.granted_until_ms
     }

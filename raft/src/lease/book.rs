@@ -1,4 +1,8 @@
-//! The leader's side of leases: who holds one, who may get one, and whose has surely ended.
+//! The leader's side of leases: grants them, and tracks when each one has certainly ended.
+//!
+//! A request passes through three calls: [`LeaseBook::take_word`] records the node's reports, [`LeaseBook::admit`]
+//! checks the request, and [`LeaseBook::renew`] grants it once a majority has confirmed the leader. A removal begins
+//! with [`LeaseBook::take_from`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -17,64 +21,69 @@ use super::{
     succession::Succession,
 };
 
-/// A loop that did not run for so long has missed renewals: what seems to be a node's silence may be the leader's own.
+/// The longest normal gap between two calls of [`LeaseBook::look`], in milliseconds. After a longer gap the leader
+/// assumes that it was paused itself, and has missed renewals that the nodes did send.
 const GAP_MAX_MS: u64 = 500;
-/// How finely it is remembered what was applied when, in parts of a lease.
+/// The number of samples of the applied index that are kept per lease duration.
 const HISTORY_PARTS: u64 = 32;
 
-/// How a leadership begins.
+/// The facts that a leader knows when it takes office.
 #[derive(Clone, Debug)]
 pub struct Beginning {
-    /// The leader.
+    /// The leader's own id.
     pub me: NodeId,
-    /// The voters; two sets while both hold.
+    /// The voters: one set, or two during joint consensus.
     pub voters: Vec<BTreeSet<NodeId>>,
-    /// Index of the last entry of its log when this process first saw itself lead (rule L3). The term is no measure: after
-    /// a restart openraft goes on leading in the same one.
+    /// The index of the last log entry when this process first saw itself as the leader (rule L3). The term cannot mark
+    /// that point, because openraft lets a restarted leader continue in the same term.
     pub log_end: u64,
-    /// When.
+    /// The time at which the leadership began.
     pub now_ms: u64,
-    /// Who led before, if nobody hears it any more.
+    /// The previous leader, if it fell silent instead of stepping down.
     pub lost: Option<NodeId>,
 }
 
-/// A request for a lease that may be granted once a majority has confirmed the leader. From its arrival on the node counts as
-/// one that may hold a lease.
+/// A lease request that has passed the first checks, and waits for a majority to confirm the leader (rule L2). From its
+/// arrival on, the leader assumes that the node may hold a lease.
 #[derive(Clone, Copy, Debug)]
 pub struct Admission {
     arrived_ms: u64,
-    /// The node acts by what it has to, as of the arrival. Otherwise the leader did not know enough yet.
+    /// Whether rule L5 was checked on arrival. If the leader had not caught up then (rule L3), the check is made at the
+    /// grant.
     is_checked: bool,
 }
 
-/// An entry under way that takes a role from nodes.
+/// Identifies an in-flight log entry that removes nodes from their ranges. Those nodes get no lease until it is applied
+/// (rule L4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Taking(u64);
 
-/// What one leader knows of leases, from the moment at which it begins to lead until it is deposed; then it is dropped. Knows
-/// no clock: every call says what time it is, on a clock that runs through suspends, and time does not go back.
+/// The lease state of one leadership. It is created when the node becomes the leader, and dropped when the node is
+/// deposed.
 ///
-/// [`look`](Self::look) is to be called several times a second, and before anything is asked.
+/// The book has no clock. Callers pass the time, from a monotonic clock that keeps running while the machine is
+/// suspended. They must call [`look`](Self::look) several times per second, and before each query.
 #[derive(Clone, Debug)]
 pub struct LeaseBook {
     lease_ms: u64,
     beginning: Beginning,
     succession: Succession,
-    /// Last entry of any kind that was applied.
+    /// The index of the last applied log entry, including Raft's own entries.
     log_applied: u64,
     looked_ms: u64,
-    /// When all waits last started anew.
+    /// The time at which the leadership began or the leader last resumed from a pause. Downtime is counted from here at
+    /// the earliest.
     restarted_ms: u64,
     accounts: Accounts,
     arbiter: PartitionArbiter,
     takings: BTreeMap<Taking, (BTreeSet<NodeId>, Option<u64>)>,
     takings_begun: u64,
-    /// `applied` of the state and when it was seen, over a little more than one lease.
+    /// Samples of (time, applied index of the cluster state) that reach back a little more than one lease.
     history: VecDeque<(u64, u64)>,
 }
 
 impl LeaseBook {
-    /// A leadership begins.
+    /// Creates the book for a new leadership.
     pub fn open(lease_ms: u64, beginning: Beginning) -> Self {
         let Beginning { me, voters, now_ms, .. } = beginning.clone();
         Self {
@@ -92,26 +101,31 @@ impl LeaseBook {
         }
     }
 
-    /// What a voter said, this node included, of how long it did not follow an earlier leader (rule L6). It must have been
-    /// in this leader's term when it said so.
+    /// Records for how long a voter, possibly this node, has not heard from the leader of any earlier term (rule L6).
+    /// The voter must have been in this leader's term or a later one when it reported that.
     pub fn heard(&mut self, voter: NodeId, now_ms: u64, silent_ms: u64) {
         self.succession.heard(voter, now_ms, silent_ms);
     }
 
-    /// The leadership's own first entry has this index. It says nothing, and takes the way to a majority and back: what was in the log
-    /// before is what has to be applied (rule L3), unless the log held more behind that entry.
+    /// Records the index of the blank entry with which this leadership began. If the initial log ends with that entry,
+    /// rule L3 does not wait for it: the entry changes nothing, and committing it takes a round trip to a majority.
     pub fn begins_with(&mut self, index: u64) {
         if self.beginning.log_end == index {
             self.beginning.log_end = index.saturating_sub(1);
         }
     }
 
-    /// Voters that should still be asked.
+    /// Returns the voters that have yet to report on earlier leaders. The set is empty once the wait of rule L6 is
+    /// over.
     pub fn unheard(&self, now_ms: u64) -> BTreeSet<NodeId> {
         if now_ms < self.waits_until_ms() { self.succession.unheard() } else { BTreeSet::new() }
     }
 
-    /// Takes in what time it is and what is applied: of all entries of the log, and the state that came of it.
+    /// Advances the book to `now_ms`. `log_applied` is the index of the last applied log entry, and `state` is the
+    /// resulting cluster state.
+    ///
+    /// This detects pauses of the leader, forgets removals that were applied, opens accounts for new incarnations, and
+    /// runs the partition arbiter.
     pub fn look(&mut self, now_ms: u64, log_applied: u64, state: &ClusterState) {
         let gap_ms = now_ms.saturating_sub(self.looked_ms);
         if gap_ms > GAP_MAX_MS.min(self.lease_ms / 2) && !FailPoint::IgnoreStandstill.is_set() {
@@ -126,9 +140,11 @@ impl LeaseBook {
         self.arbiter.judge(&self.accounts, state, now_ms, self.lease_ms);
     }
 
-    /// Takes in what a request tells besides asking; to be called before [`admit`](Self::admit). What the node gave up since the last one has
-    /// ended (rule L10). A node that does not hear the leader gets no lease: it would not know of it, and its roles would wait for its end in
-    /// vain.
+    /// Records the reports that a lease request carries. Call it before [`admit`](Self::admit).
+    ///
+    /// If the node has given up another lease since its last report, its lease ends now (rule L10). A node that has not
+    /// heard from the leader for half a lease is refused: the grant would not reach it, and would only delay the
+    /// failover of its ranges.
     pub fn take_word(&mut self, request: &LeaseRequest, now_ms: u64) -> Result<(), LeaseRefusal> {
         let renewal = &request.renewal;
         let account = self.accounts.get_mut(&renewal.node).filter(|account| account.incarnation == renewal.incarnation);
@@ -145,7 +161,8 @@ impl LeaseBook {
         if !is_heard { Err(LeaseRefusal::Unheard) } else { Ok(()) }
     }
 
-    /// A request arrived. It is refused at once, or waits for a round of Raft that begins after this and confirms the leader.
+    /// Checks a lease request on arrival (rules L4 and L5). An admitted request must then wait for a heartbeat round
+    /// that begins after this call and confirms the leader (rule L2).
     pub fn admit(
         &mut self,
         request: &RenewRequest,
@@ -153,7 +170,7 @@ impl LeaseBook {
         state: &ClusterState,
     ) -> Result<Admission, LeaseRefusal> {
         if self.current(request, state).is_err() {
-            // It may have started since the last look.
+            // The node may have started since the last call of `look`.
             self.follow(now_ms, state);
         }
         let node = self.current(request, state)?;
@@ -176,8 +193,8 @@ impl LeaseBook {
         Ok(Admission { arrived_ms: now_ms, is_checked })
     }
 
-    /// Grants or refuses what was admitted: a majority confirmed the leader in a round that began at `round_ms`. A grant counts
-    /// from when it was asked for, so it may be given late.
+    /// Grants or refuses an admitted request, after a majority has confirmed the leader in a round that began at
+    /// `round_ms` (rule L2). The lease is counted from the request's arrival, so a late grant is safe.
     pub fn renew(
         &mut self,
         request: &RenewRequest,
@@ -191,8 +208,9 @@ impl LeaseBook {
         }
     }
 
-    /// An entry that takes a role from `nodes` is about to be given to Raft: from now on they get no lease (rule L4). Refused
-    /// with the first of them whose lease may still run (rule L1).
+    /// Begins a removal, just before its entry is passed to Raft. From now on `nodes` get no lease (rule L4).
+    ///
+    /// Fails with the first of the nodes that may still hold a lease (rule L1).
     pub fn take_from(&mut self, nodes: BTreeSet<NodeId>, now_ms: u64) -> Result<Taking, NodeId> {
         if let Some(holder) = nodes.iter().find(|id| self.may_hold(**id, now_ms)) {
             return Err(*holder);
@@ -205,37 +223,40 @@ impl LeaseBook {
         Ok(taking)
     }
 
-    /// The entry is in the log, at `index` or before.
+    /// Records that the removal's entry is in the log, at `index` or before. Its nodes can get leases again once
+    /// `index` is applied.
     pub fn placed(&mut self, taking: Taking, index: u64) {
         if let Some((_, place)) = self.takings.get_mut(&taking) {
             *place = Some(index);
         }
     }
 
-    /// The entry will surely never be in the log.
+    /// Cancels a removal whose entry will certainly never be in the log.
     pub fn given_up(&mut self, taking: Taking) {
         self.takings.remove(&taking);
     }
 
-    /// A node is to lose its lease, because it is to be removed: for a little more than a lease from now it gets none.
+    /// Refuses a node's renewals for a little more than one lease, so that its lease expires and the node can be
+    /// removed.
     pub fn turn_away(&mut self, node: NodeId, now_ms: u64) {
         if let Some(account) = self.accounts.get_mut(&node) {
             account.refused_until_ms = now_ms + self.lease_ms * 5 / 4;
         }
     }
 
-    /// Whether everything is applied that the log held when this leader began (rule L3). Before, it may do nothing.
+    /// Returns whether the leader has applied the whole log that it started with. Until then it may not grant or
+    /// propose anything (rule L3).
     pub fn is_caught_up(&self) -> bool {
         self.log_applied >= self.beginning.log_end || FailPoint::LeadBeforeCaughtUp.is_set()
     }
 
-    /// Whether `node` may hold a lease, of this leader or of an earlier one.
+    /// Returns whether `node` may hold a lease from this leader or an earlier one (rules L1 and L6).
     pub fn may_hold(&self, node: NodeId, now_ms: u64) -> bool {
         let presumed = self.accounts.get(&node).map_or(0, |account| account.presumed_until_ms);
         now_ms < presumed.max(self.waits_until_ms())
     }
 
-    /// How everyone stands.
+    /// Returns the lease status of every node at `now_ms`.
     pub fn leases(&self, now_ms: u64) -> Leases {
         let stand = |(id, account): (&NodeId, &Account)| {
             let may_hold = self.may_hold(*id, now_ms);
@@ -282,7 +303,8 @@ impl LeaseBook {
             self.check_acts(request, node, now_ms, state)?;
         }
         if let Some(account) = self.accounts.get_mut(&request.node) {
-            // What it acts by was looked at when it asked. That is worth something only if nothing went on without it since.
+            // The check of rule L5 on arrival is still valid only if the node has counted as a possible lease holder
+            // ever since. Otherwise a removal or a clear may have completed without it.
             let was_reckoned_with = now_ms < account.presumed_until_ms || FailPoint::ForgetAdmissions.is_set();
             if admission.is_checked && !was_reckoned_with {
                 return Err(LeaseRefusal::NoMajority);
@@ -290,7 +312,7 @@ impl LeaseBook {
             if FailPoint::CountLastAnswer.is_set() {
                 (account.granted_until_ms, account.presumed_until_ms) = (0, 0);
             }
-            // Of renewals that overlap, any may be answered last.
+            // Overlapping renewals may be granted in any order, so a grant never shortens the lease.
             account.granted_until_ms = account.granted_until_ms.max(arrived_ms + at_most(self.lease_ms));
             account.presumed_until_ms = account.presumed_until_ms.max(account.granted_until_ms);
             account.renewed_ms = Some(arrived_ms);
@@ -298,7 +320,8 @@ impl LeaseBook {
         Ok(())
     }
 
-    /// It is the current process of a node that is not gone.
+    /// Returns the requesting node, unless it was removed from the cluster or the request is not from its current
+    /// incarnation.
     fn current<'a>(&self, request: &RenewRequest, state: &'a ClusterState) -> Result<&'a Node, LeaseRefusal> {
         let is_current = |node: &&Node| {
             let account = self.accounts.get(&request.node).map(|account| account.incarnation);
@@ -308,7 +331,7 @@ impl LeaseBook {
         state.nodes.get(&request.node).filter(is_current).ok_or(LeaseRefusal::NotCurrent)
     }
 
-    /// Nothing is being taken from it, and nobody wants it to go.
+    /// Refuses a node whose removal is waiting or in flight (rule L4), or that the partition arbiter has chosen.
     fn check_stays(&self, node: NodeId, now_ms: u64) -> Result<(), LeaseRefusal> {
         let is_refused = self.accounts.get(&node).is_some_and(|account| now_ms < account.refused_until_ms);
         let is_taken_from = self.takings.values().any(|(nodes, _)| nodes.contains(&node));
@@ -316,14 +339,16 @@ impl LeaseBook {
         if goes { Err(LeaseRefusal::Leaving) } else { Ok(()) }
     }
 
-    /// It acts by what it has to (rule L5).
+    /// Refuses a node whose data plane has not applied a recent enough cluster state (rule L5).
     ///
-    /// Without a lease: by the last entry that touched it, clears and configs included, because nobody asked it: an entry that
-    /// takes a role from it is given to Raft only while it surely has no lease, and a barrier waits only for nodes that may have
-    /// one. This counts as of its arrival: from then on it may have one, so that both know of it. While its lease runs without
-    /// a gap neither can be; whatever is taken from it then has its own word (a promise, a retirement). So then it only
-    /// has to keep up, within a lease. If it had to act by the very last entry all the time, a cluster in which ranges move
-    /// fast, or one that is cleared all the time, would lose its leases to its own progress.
+    /// A node without a lease must have applied the last entry that concerns it, including clears and configuration
+    /// changes. Those entries did not wait for it: removals are proposed only while a node has no lease, and barriers
+    /// wait only for possible lease holders. The check at the request's arrival suffices, because from then on the node
+    /// counts as a possible holder.
+    ///
+    /// A node whose lease continues without a gap cannot have been bypassed in either way, and loses a role only with
+    /// its own consent (a promise or a retirement). So it only needs the state of one lease ago. Requiring the newest
+    /// entry would cost nodes their leases whenever ranges move quickly or clears are frequent.
     fn check_acts(
         &self,
         request: &RenewRequest,
@@ -345,7 +370,8 @@ impl LeaseBook {
         if FailPoint::ForgetFormerLeases.is_set() { self.beginning.now_ms } else { self.succession.ends_ms() }
     }
 
-    /// Rule L7: what ended, or seemed to, while this leader stood still did not end because of its holder.
+    /// Restarts the expiry timers after the leader was paused. A lease that could not be renewed during the pause is no
+    /// evidence that its holder has failed, so it counts as valid for one more lease duration (rule L7).
     fn start_waits_anew(&mut self, now_ms: u64) {
         let ran_out_ms = self.waits_until_ms();
         for account in self.accounts.values_mut() {
@@ -367,7 +393,8 @@ impl LeaseBook {
         }
     }
 
-    /// Keeps an account of every process. One that has just started gets a lease's time to ask for its first.
+    /// Opens an account for each new incarnation, and drops the accounts of removed nodes. A node that has just started
+    /// has one lease duration to request its first lease before it counts as down.
     fn follow(&mut self, now_ms: u64, state: &ClusterState) {
         let living = |id: &NodeId| state.nodes.get(id).is_some_and(|node| node.state != NodeState::Gone);
         self.accounts.retain(|id, _| living(id));
@@ -377,7 +404,7 @@ impl LeaseBook {
             if known == Some(incarnation) {
                 continue;
             }
-            // Those that were there when this leader began are covered by its own wait.
+            // Incarnations that are older than this leadership are already covered by the wait of rule L6.
             let is_new = known.is_some() || incarnation.0 > self.beginning.log_end;
             let presumed_until_ms = if is_new { now_ms + at_most(self.lease_ms) } else { 0 };
             self.accounts.insert(*id, Account::new(incarnation, presumed_until_ms));

@@ -1,25 +1,28 @@
-//! A voter's side of rule L6: how long ago it last followed a leader of an earlier term.
+//! A voter's side of rule L6: tracks how long ago the voter last heard from the leader of an earlier term.
 
-/// Terms that are told apart; of older ones only the last moment is kept.
+/// The number of terms that are tracked separately. Older terms are merged into one timestamp.
 const TERMS_MAX: usize = 4;
 
-/// When this voter last helped to confirm the leader of each term, itself included. Written before a leader's message is
-/// handled, because what counts is that it may have confirmed a round that had begun by then.
+/// The last time at which this voter may have confirmed the leader of each term, including itself as the leader.
+///
+/// The time is recorded before a leader's message is handled, because handling it may confirm a lease round.
 #[derive(Clone, Debug)]
 pub struct Followed {
-    /// Nothing is known of before; also of terms that were forgotten.
+    /// The time before which nothing is known: the voter's start, or the last message of a term that is no longer
+    /// tracked.
     since_ms: u64,
-    /// Terms, ascending, and the last moment of each.
+    /// Pairs of a term and the time of its leader's last message, in ascending order of terms.
     terms: Vec<(u64, u64)>,
 }
 
 impl Followed {
-    /// A voter whose process began at `now_ms`: what it did before is unknown.
+    /// Creates the record of a voter that started at `now_ms`. It may have followed any leader until then.
     pub const fn since(now_ms: u64) -> Self {
         Self { since_ms: now_ms, terms: Vec::new() }
     }
 
-    /// A message of the leader of `term` arrived, or this voter leads in `term` and begins a round.
+    /// Records that a message from the leader of `term` has arrived, or that this voter leads `term` and is beginning a
+    /// lease round.
     pub fn note(&mut self, term: u64, now_ms: u64) {
         match self.terms.binary_search_by_key(&term, |(known, _)| *known) {
             Ok(at) => self.terms[at].1 = now_ms,
@@ -30,7 +33,8 @@ impl Followed {
         }
     }
 
-    /// How long it did not follow a leader of a term below `term`; since its start if it never did.
+    /// Returns the milliseconds since the voter last heard from a leader of a term below `term`, or since its start if
+    /// it never has.
     pub fn silent_ms(&self, term: u64, now_ms: u64) -> u64 {
         let earlier = self.terms.iter().filter(|(known, _)| *known < term).map(|(_, at)| *at);
         let last = earlier.fold(self.since_ms, u64::max);

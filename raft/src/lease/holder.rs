@@ -1,32 +1,36 @@
-//! A node's side of its lease.
+//! A node's side of its own lease (rules L1 and L10).
 
 use ringhold_model::fail_point::FailPoint;
 
 use super::margin::until_surely;
 
-/// Until when the node may serve (rule L1). Milliseconds are of one clock of the node's, which runs through suspends.
+/// Tracks until when this node may serve (rule L1). Times are in milliseconds on the node's own clock, which must keep
+/// running while the machine is suspended.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Holder {
     until_ms: u64,
     given_up: u64,
 }
 
-/// A request for a lease.
+/// A lease request that the node has sent. A granted lease is counted from the time of sending.
 #[derive(Clone, Copy, Debug)]
 pub struct Asked {
     at_ms: u64,
-    /// Leases that the node had given up by then.
+    /// The number of leases that the node had given up when it sent the request.
     given_up: u64,
 }
 
 impl Holder {
-    /// The node asks for a lease.
+    /// Records that the node is sending a lease request. Pass the result to [`granted`](Self::granted) if the leader
+    /// grants it.
     pub const fn ask(&self, now_ms: u64) -> Asked {
         Asked { at_ms: now_ms, given_up: self.given_up }
     }
 
-    /// The leader granted what was asked for; the word arrived at `arrived_ms`. A grant that was overtaken by a later one takes nothing
-    /// away, and one that was asked for before the node gave its lease up is not taken: it has ended for the leader, too (rule L10).
+    /// Extends the lease after the leader has granted the request `asked`. The response arrived at `arrived_ms`.
+    ///
+    /// A grant that arrives out of order never shortens the lease. A grant is ignored if the node has given up its
+    /// lease since it sent the request, because the leader may already count that lease as ended (rule L10).
     pub fn granted(&mut self, asked: Asked, arrived_ms: u64, lease_ms: u32) {
         if asked.given_up != self.given_up && !FailPoint::TakeLeaseGivenUp.is_set() {
             return;
@@ -38,23 +42,24 @@ impl Holder {
         self.until_ms = self.until_ms.max(until_ms);
     }
 
-    /// The node does without its lease.
+    /// Ends the lease at once, and invalidates the requests that are in flight (rule L10).
     pub const fn give_up(&mut self) {
         self.until_ms = 0;
         self.given_up += 1;
     }
 
-    /// How many leases the node did without so that nobody had to wait for their end.
+    /// Returns how often the node has given up its lease. Each request reports this count, so that the leader need not
+    /// wait for the expiry.
     pub const fn given_up(&self) -> u64 {
         self.given_up
     }
 
-    /// Whether the node may serve at `now_ms`.
+    /// Returns whether the node may serve at `now_ms`.
     pub const fn holds(&self, now_ms: u64) -> bool {
         now_ms < self.until_ms
     }
 
-    /// When the lease ends; 0: there was none.
+    /// Returns the end of the lease, or 0 if the node has never held one or has given it up.
     pub const fn until_ms(&self) -> u64 {
         self.until_ms
     }

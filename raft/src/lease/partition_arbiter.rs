@@ -1,6 +1,8 @@
-//! Arbitrates between nodes that both reach the leader but not each other: one of them loses its lease, or their writes would stall.
+//! Arbitrates between nodes that both reach the leader but not each other. One of them, the *victim*, loses its lease,
+//! because writes to the ranges that they share would otherwise stall.
 //!
-//! The loser keeps its replicas, like any node without a lease (rule L9). A range drops it only when a write needs that.
+//! The victim keeps its replicas, like any node without a lease. A range excludes it only when a request has to wait
+//! for it (rule L9).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,28 +13,31 @@ use super::account::Accounts;
 /// For each node, the nodes that it cannot reach and shares a range with.
 type Reports = BTreeMap<NodeId, BTreeSet<NodeId>>;
 
-/// Decides which nodes get no lease.
+/// Chooses the nodes that get no lease because of a partition between nodes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PartitionArbiter {
-    /// The nodes that would lose by the present reports.
+    /// The nodes that will become victims if the current reports persist.
     suspects: BTreeSet<NodeId>,
-    /// Since when the suspects have been the same.
+    /// The time at which `suspects` last changed.
     since_ms: u64,
     victims: BTreeSet<NodeId>,
 }
 
 impl PartitionArbiter {
-    /// Whether the node gets no lease.
+    /// Returns whether the node is refused a lease because of a partition.
     pub(super) fn is_victim(&self, node: NodeId) -> bool {
         self.victims.contains(&node)
     }
 
-    /// Decides anew. Suspects become victims after a sixth of a lease, in which every node can say whom it cannot reach, and only by
-    /// reports that were repeated in that time: the last report of a node that has crashed stands until its lease ends. A victim is
-    /// released as soon as no report involves it.
+    /// Updates the victims from the nodes' current reports of unreachable peers.
+    ///
+    /// Suspects become victims only after a sixth of a lease, which gives every node time to report. The reports must
+    /// also have been repeated in that time, because the last report of a crashed node remains until its lease ends. A
+    /// victim is released as soon as no report involves it.
     pub(super) fn judge(&mut self, accounts: &Accounts, state: &ClusterState, now_ms: u64, lease_ms: u64) {
         let mut reports = self.reports(accounts, state, now_ms);
-        // A victim has no lease that would end with it.
+        // Reports expire after one lease duration. A victim has no lease, so its last report would otherwise remain
+        // after its crash.
         reports.retain(|by, _| accounts.get(by).is_some_and(|account| now_ms < account.reported_ms + lease_ms));
         self.victims.retain(|id| reports.iter().any(|(by, of)| of.contains(id) || (by == id && !of.is_empty())));
         let suspects = self.choose(&reports);
@@ -49,13 +54,15 @@ impl PartitionArbiter {
         self.victims.clone_from(&self.suspects);
     }
 
-    /// The present victims stay, unless fewer would do: a node that is cut off from all others may report them one by one.
+    /// Returns the nodes that should lose their lease. The current victims are kept unless a smaller set resolves all
+    /// reports, which happens when a node that is cut off from all others reports them one by one.
     fn choose(&self, reports: &Reports) -> BTreeSet<NodeId> {
         let (kept, anew) = (losers(reports, self.victims.clone()), losers(reports, BTreeSet::new()));
         if anew.len() < kept.len() { anew } else { kept }
     }
 
-    /// Only nodes with a lease count, and those that have none because they are victims.
+    /// Collects the reports between nodes that share a range. A report counts if one of the two holds a lease, and the
+    /// other holds a lease or is a victim.
     fn reports(&self, accounts: &Accounts, state: &ClusterState, now_ms: u64) -> Reports {
         let holds = |id: NodeId| accounts.get(&id).is_some_and(|account| account.holds(now_ms));
         let counts = |id: NodeId| holds(id) || self.is_victim(id);
@@ -68,7 +75,7 @@ impl PartitionArbiter {
     }
 }
 
-/// Adds to `losers` until no report is left between the other nodes.
+/// Adds nodes to `losers` until no report remains between the other nodes.
 fn losers(reports: &Reports, mut losers: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     loop {
         let left = reports.iter().filter(|(by, _)| !losers.contains(by)).map(|(by, of)| (*by, of - &losers));
@@ -79,11 +86,11 @@ fn losers(reports: &Reports, mut losers: BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     }
 }
 
-/// The first node whose lease must end, if any: the most reported one.
+/// Returns the next node that must lose its lease, or `None` if there are no reports.
 ///
-/// `reports` holds, of nodes with a lease, which others with a lease each of them cannot reach. Of a node that reports and
-/// one that is reported the latter goes if at least as many report it as the former reports; else the reporter seems to be
-/// the one that is cut off. Where two report each other and both would go by that, the higher id does.
+/// Each report has a loser. It is the reported node if at least as many nodes report it as the reporter cannot reach;
+/// otherwise the reporter is probably the one that is cut off. If two nodes report each other and their reports
+/// disagree on the loser, the higher id loses. Among these losers, the most reported node is returned.
 fn loser(reports: &Reports) -> Option<NodeId> {
     let reported = |id: NodeId| reports.values().filter(|of| of.contains(&id)).count();
     let reporting = |id: NodeId| reports.get(&id).map_or(0, BTreeSet::len);
@@ -110,7 +117,7 @@ fn share_a_range(state: &ClusterState, one: NodeId, other: NodeId) -> bool {
 mod tests {
     use super::*;
 
-    /// `1:23` says that node 1 cannot reach the nodes 2 and 3.
+    /// Returns the loser of the reports in `text`, where `1:23` means that node 1 cannot reach nodes 2 and 3.
     fn of(text: &str) -> Option<u64> {
         let id = |c: char| NodeId(c.to_digit(10).unwrap().into());
         let reports = text.split_whitespace().map(|word| {

@@ -1,4 +1,4 @@
-//! How the nodes stand, at one moment, as the leader sees it.
+//! A snapshot of all nodes' leases, from which the leader decides what to propose.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,58 +8,63 @@ use ringhold_model::{
     wire::{LeasesReply, NodeLease},
 };
 
-/// All nodes with a process.
+/// The lease status of every node that has started and was not removed, at one instant.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Leases {
-    /// By id.
+    /// The status of each node.
     pub nodes: BTreeMap<NodeId, Standing>,
-    /// Whether all leases of earlier leaders have surely ended (rule L6), so that nodes without one may be removed.
+    /// Whether all leases of earlier leaders have certainly ended, so that nodes without a lease may be removed (rule
+    /// L6).
     pub may_remove: bool,
-    /// How long this leader has led without standing still.
+    /// The milliseconds since this leader took office or last resumed from a pause.
     pub led_ms: u64,
-    /// Who led before, was not heard any more and has not asked for a lease since. Only while leases of earlier leaders may run.
+    /// The previous leader, if it fell silent and has not requested a lease from this leader. Set only during the wait
+    /// of rule L6.
     pub missing: Option<NodeId>,
 }
 
-/// One node.
+/// The lease status of one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// Its process.
+    /// The node's current incarnation.
     pub incarnation: Incarnation,
-    /// This leader granted a lease that surely has not ended by the leader's count: the node is alive.
+    /// Whether a lease from this leader is still valid on the leader's clock. Such a node counts as alive.
     pub holds: bool,
-    /// A lease cannot be excluded: the node may serve.
+    /// Whether the node might hold a lease from any leader, and so might be serving. It must not be removed while this
+    /// is true (rule L1).
     pub may_hold: bool,
-    /// It said that it is about to stop.
+    /// Whether the node has reported that it is shutting down.
     pub is_stopping: bool,
-    /// How long it has surely been without a lease, not counting what passed before this leader could tell; `None` while
-    /// it may hold one.
+    /// The milliseconds for which the node has certainly had no lease, or `None` while it may hold one. The time before
+    /// this leader took office or last resumed from a pause is not counted.
     pub down_ms: Option<u64>,
-    /// Milliseconds since its last renewal arrived that was granted; since this leader began if there was none.
+    /// The milliseconds since the node's last granted request arrived, or since this leader took office if there was
+    /// none.
     pub since_ms: u64,
-    /// Whom it says it cannot reach.
+    /// The nodes that this node reports as unreachable.
     pub unreachable: BTreeSet<NodeId>,
-    /// Members without which ranges that it leads have to go on.
+    /// The members that this node, as a primary, is waiting for and wants excluded (rule L9).
     pub waits_for: Vec<Change>,
-    /// It asked this leader for a lease.
+    /// Whether the node has requested a lease from this leader.
     pub has_asked: bool,
-    /// It gets no lease, because it and others that share a range with it cannot reach each other.
+    /// Whether the partition arbiter refuses the node a lease, because it and a node that shares a range with it cannot
+    /// reach each other.
     pub is_cut_off: bool,
 }
 
 impl Leases {
-    /// Whether the node is alive: this leader granted it a lease that runs.
+    /// Returns whether the node is alive, which means that it has a valid lease from this leader.
     pub fn holds(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(|standing| standing.holds)
     }
 
-    /// Whether the node may serve.
+    /// Returns whether the node might hold a lease from any leader, and so might be serving.
     pub fn may_hold(&self, node: NodeId) -> bool {
         !self.may_remove || self.nodes.get(&node).is_some_and(|standing| standing.may_hold)
     }
 
-    /// How long the node has surely been without a lease; one that never started for as long as this leader leads. `None`
-    /// while it may hold one.
+    /// Returns for how many milliseconds the node has certainly had no lease, or `None` while it may hold one. A node
+    /// that has never started counts as down for [`led_ms`](Self::led_ms).
     pub fn down_ms(&self, node: NodeId) -> Option<u64> {
         match self.nodes.get(&node) {
             Some(standing) => standing.down_ms,
@@ -68,33 +73,34 @@ impl Leases {
         }
     }
 
-    /// Whether the node is alive and means to stay.
+    /// Returns whether the node is alive and is not shutting down.
     pub fn stays(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(|standing| standing.holds && !standing.is_stopping)
     }
 
-    /// Whether the node has said that it is about to stop.
+    /// Returns whether the node has reported that it is shutting down.
     pub fn is_stopping(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(|standing| standing.is_stopping)
     }
 
-    /// Whether the node asked this leader for a lease.
+    /// Returns whether the node has requested a lease from this leader.
     pub fn has_asked(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(|standing| standing.has_asked)
     }
 
-    /// Whether `by` says that it cannot reach `node`.
+    /// Returns whether `by` reports that it cannot reach `node`.
     pub fn is_unreachable(&self, node: NodeId, by: NodeId) -> bool {
         self.nodes.get(&by).is_some_and(|standing| standing.unreachable.contains(&node))
     }
 
-    /// Processes that hold a lease.
+    /// Returns the incarnations that have a valid lease from this leader.
     pub fn alive(&self) -> Vec<(NodeId, Incarnation)> {
         let holders = self.nodes.iter().filter(|(_, standing)| standing.holds);
         holders.map(|(id, standing)| (*id, standing.incarnation)).collect()
     }
 
-    /// How many ranges would be left without a member that may serve if `node`, which may, were gone (rule L9).
+    /// Counts the ranges of which `node` is the only in-sync member that may be serving. The other members may be
+    /// listed but down (rule L9).
     pub fn last_living(&self, node: NodeId, state: &ClusterState) -> u32 {
         let is_last = |record: &&RangeRecord| {
             let lives = |member: &Member| self.may_hold(member.node);
@@ -105,7 +111,8 @@ impl Leases {
         u32::try_from(state.ranges.iter().filter(is_last).count()).unwrap_or(u32::MAX)
     }
 
-    /// Who holds a lease, for others to read. Nodes that never started are listed without a lease.
+    /// Builds the response to a `Leases` request. A node is listed as a holder if it may hold a lease; a node that has
+    /// never started is listed without one.
     pub fn reply(&self, state: &ClusterState) -> LeasesReply {
         let living = state.nodes.iter().filter(|(_, node)| node.state != NodeState::Gone);
         let nodes = living.map(|(id, _)| match self.nodes.get(id) {

@@ -1,4 +1,4 @@
-//! A new leader's side of rule L6: when the leases that earlier leaders gave have surely ended.
+//! A new leader's side of rule L6: computes when the leases of earlier leaders have certainly ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,23 +6,25 @@ use ringhold_model::NodeId;
 
 use super::margin::at_most;
 
-/// What the voters said of earlier leaders.
+/// A new leader's wait for the leases of earlier leaders, shortened by the voters' reports.
 ///
-/// An earlier leader granted a lease only after a round that a majority of voters accepted, and every majority shares a voter
-/// with every other. So no lease was asked for later than the latest moment at which some majority accepted a message of
-/// an earlier leader; and a voter that answered accepts none any more, because it is in the asker's term. Whichever majority
-/// is silent for longest may be taken, but it has to include this node: it may have led before, and after a restart in the
-/// same term the others cannot tell its present messages from those of its former process.
+/// Waiting one whole lease from the start of the leadership is always enough, because the election came before it.
 ///
-/// Without answers one whole lease from when it began to lead is enough: it was elected before.
+/// The reports allow a shorter wait. An earlier leader granted a lease only after a majority had confirmed it (rule
+/// L2), and any two majorities share a voter. So, for any majority, no granted lease was requested later than the last
+/// time that one of its voters heard from an earlier leader. A voter that has reported is in this leader's term, and
+/// confirms no earlier leader any more. The wait therefore uses the majority that has been out of contact the longest.
+///
+/// That majority must include this node. It may have been the leader before a restart, in the same term, and the other
+/// voters cannot tell the messages of its two incarnations apart.
 #[derive(Clone, Debug)]
 pub(super) struct Succession {
     me: NodeId,
-    /// The voters; two sets while both hold.
+    /// The voters: one set, or two during joint consensus.
     voters: Vec<BTreeSet<NodeId>>,
     began_ms: u64,
     lease_ms: u64,
-    /// Per voter the latest moment at which it may have followed an earlier leader.
+    /// For each voter that has reported, the latest time at which it may have heard from an earlier leader.
     last_ms: BTreeMap<NodeId, u64>,
 }
 
@@ -31,18 +33,19 @@ impl Succession {
         Self { me, voters, began_ms, lease_ms, last_ms: BTreeMap::new() }
     }
 
-    /// A voter's word arrived at `now_ms`: it had been silent for so long when it answered, which was earlier.
+    /// Records a voter's first report, which arrived at `now_ms`. The voter measured `silent_ms` before that, so the
+    /// computed time errs on the late side, which is safe.
     pub(super) fn heard(&mut self, voter: NodeId, now_ms: u64, silent_ms: u64) {
         self.last_ms.entry(voter).or_insert(now_ms.saturating_sub(silent_ms));
     }
 
-    /// Voters that have not said anything yet.
+    /// Returns the voters that have not reported yet.
     pub(super) fn unheard(&self) -> BTreeSet<NodeId> {
         self.voters.iter().flatten().filter(|id| !self.last_ms.contains_key(id)).copied().collect()
     }
 
-    /// When it is over. Never before every living node had the time to find the new leader: a lease that ended while nobody
-    /// led says nothing about its holder.
+    /// Returns the end of the wait. The wait lasts at least half a lease, so that every live node can find the new
+    /// leader: a lease that expired while there was no leader is no evidence that its holder has failed.
     pub(super) fn ends_ms(&self) -> u64 {
         let whole = self.began_ms + at_most(self.lease_ms);
         let own = self.last_ms.get(&self.me).copied();
@@ -52,7 +55,8 @@ impl Succession {
         ends.max(self.began_ms + self.lease_ms / 2)
     }
 
-    /// The latest moment of the majority of `set` that was silent for longest; `None`: too few have answered.
+    /// Returns the latest contact with an earlier leader among the other voters of a majority of `set`, choosing the
+    /// majority for which that is earliest. Returns `None` if too few voters have reported.
     fn last_of(&self, set: &BTreeSet<NodeId>) -> Option<u64> {
         let others_needed = set.len() / 2 + 1 - usize::from(set.contains(&self.me));
         let mut others: Vec<u64> =
@@ -71,7 +75,8 @@ mod tests {
 
     const LEASE: u64 = 1_000;
 
-    /// Node 1 began to lead at 10,000; `heard` are (voter, moment it last followed an earlier leader).
+    /// Returns the end of the wait of node 1, which took office at 10,000 ms. `heard` pairs each voter with the time at
+    /// which it last heard from an earlier leader.
     fn ends(voters: &[&[u64]], heard: &[(u64, u64)]) -> u64 {
         let voters = voters.iter().map(|set| set.iter().map(|id| NodeId(*id)).collect()).collect();
         let mut wait = Succession::new(NodeId(1), voters, 10_000, LEASE);

@@ -1,9 +1,12 @@
-//! Commands that take a role from a node without its own word, so that its lease has to end first and stay ended until they
-//! are applied (rules L1, L4, L9).
+//! Identifies the commands that remove a node from its ranges without its consent. The node's lease must end before
+//! such a command is proposed, and must not be renewed until it is applied (rules L1, L4 and L9).
 //!
-//! Deliberately absent: `Handover`, for which the new primary needs the old one's promise (rule C2); `Removed`, which follows
-//! the copy's own word (rule C3); `CancelPending` and `CancelMoves`, because a pending copy serves nothing; `NodeStart`,
-//! because the data folder is locked: the former process is dead.
+//! These commands do not need that wait:
+//!
+//! - `Handover`, because the new primary needs the old primary's promise (rule C2).
+//! - `Removed`, because the replica has itself declared that it no longer serves (rule C3).
+//! - `CancelPending` and `CancelMoves`, because a pending replica serves nothing.
+//! - `NodeStart`, because the lock on the data folder proves that the previous incarnation is dead.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +15,7 @@ use ringhold_model::{
     cluster::{ClusterState, Command, NodeState},
 };
 
-/// Whom `command` takes something from, by what `state` says.
+/// Returns the nodes that `command` would remove from ranges without their consent, if it were applied to `state`.
 pub fn taken_from(command: &Command, state: &ClusterState) -> BTreeSet<NodeId> {
     match command.plain() {
         Command::NodeDown { node, .. } | Command::RemoveNode { node, .. } => BTreeSet::from([*node]),
@@ -26,7 +29,7 @@ pub fn taken_from(command: &Command, state: &ClusterState) -> BTreeSet<NodeId> {
     }
 }
 
-/// The node whose place a new one takes: it had this address, and its data folder is another one.
+/// Returns the nodes that a registering node replaces: those that have the same address but another data folder.
 fn replaced(state: &ClusterState, birth: u64, rpc: &str) -> BTreeSet<NodeId> {
     if state.nodes.values().any(|node| node.birth == birth) {
         return BTreeSet::new();

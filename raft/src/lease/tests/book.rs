@@ -1,4 +1,4 @@
-//! Who gets a lease and who has one.
+//! Tests of when the lease book grants a lease, and when it counts one as ended.
 
 use ringhold_model::{
     Incarnation, NodeId,
@@ -9,7 +9,7 @@ use ringhold_model::{
 use super::world::{BEGAN, LEASE, LOG_END, World};
 use crate::lease::{Beginning, LeaseBook};
 
-/// What the leader counts, a little more than the node.
+/// The lease duration as the leader counts it, including the 2 % clock margin.
 const COUNTED: u64 = 1_020;
 
 fn settled() -> World {
@@ -78,7 +78,7 @@ fn who_acts_by_too_little_is_refused_at_once_and_holds_up_nobody() {
     assert!(world.take_from(2).is_ok());
 }
 
-/// A leader whose log held an entry when it began that is not applied yet.
+/// Returns a world whose leader has yet to apply the last entry of its initial log (rule L3).
 fn behind() -> World {
     let mut world = World::new();
     world.log_applied = LOG_END - 1;
@@ -276,7 +276,7 @@ fn the_reply_to_routers_lists_everyone_who_is_not_gone() {
     assert!(new.leases().reply(&new.state).nodes.iter().all(|node| node.is_held), "an earlier leader's may run");
 }
 
-/// A request as it is made now, of node 2, which gave up so many leases.
+/// Returns a request from node 2 that reports `given_up` leases as given up.
 fn after(world: &World, given_up: u64) -> LeaseRequest {
     LeaseRequest { given_up, ..world.request(2).into() }
 }

@@ -1,4 +1,4 @@
-//! Rules of leases, each with what goes wrong without it.
+//! Tests of the lease rules, including what goes wrong when each rule is disabled.
 
 mod book;
 mod needed;

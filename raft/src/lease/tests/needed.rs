@@ -1,4 +1,5 @@
-//! Every rule is needed: with it the harm is kept off, without it it happens.
+//! Proves that each lease rule is needed: its scenario is safe with the rule, and unsafe when a fail point disables the
+//! rule.
 
 use std::thread;
 
@@ -10,10 +11,11 @@ use ringhold_model::{
 use super::world::{BEGAN, LEASE, LOG_END, World};
 use crate::lease::{Beginning, Holder, LeaseBook};
 
-/// Whether what a rule keeps off happened.
+/// A scenario. It returns true if the unsafe outcome occurred.
 type Harm = fn() -> bool;
 
-/// The grant travels for longer than the lease runs: does the node serve when the leader takes its roles?
+/// A grant is delayed for longer than the lease lasts. Returns whether the node still serves when the leader removes it
+/// (rule L1).
 fn late_grant() -> bool {
     let mut world = World::settled();
     let sent = world.now;
@@ -26,7 +28,8 @@ fn late_grant() -> bool {
     holder.holds(world.now)
 }
 
-/// The round that confirmed the leader began before the request arrived: an answer to it says nothing about now.
+/// The round that confirmed the leader began before the request arrived. Returns whether the lease is granted anyway
+/// (rule L2).
 fn old_round() -> bool {
     let mut world = World::settled();
     let request = world.request(2);
@@ -38,7 +41,8 @@ fn old_round() -> bool {
     answer.is_ok()
 }
 
-/// The leader restarted in its term: its state is older than its log, in which a removal waits.
+/// A restarted leader has yet to apply the end of its log, which might hold a removal. Returns whether it grants a
+/// lease (rule L3).
 fn unapplied_log() -> bool {
     let mut world = World::new();
     let voters = vec![world.state.nodes.keys().copied().collect()];
@@ -51,7 +55,7 @@ fn unapplied_log() -> bool {
     granted
 }
 
-/// The removal of a node is on its way through the log when the node asks again.
+/// A node requests a lease while its removal is in flight. Returns whether the lease is granted (rule L4).
 fn renewal_meets_removal() -> bool {
     let mut world = World::settled();
     let taking = world.take_from(2).unwrap();
@@ -63,7 +67,7 @@ fn renewal_meets_removal() -> bool {
     granted
 }
 
-/// A node without a lease has not heard of its removal yet.
+/// A node without a lease has not applied its own removal yet. Returns whether it gets a lease (rule L5).
 fn behind_its_removal() -> bool {
     let mut world = World::settled();
     let index = world.entry();
@@ -71,14 +75,16 @@ fn behind_its_removal() -> bool {
     world.renew_acting_by(2, index - 1).is_ok()
 }
 
-/// A node without a lease has not heard of a clear, whose barrier did not wait for it.
+/// A node without a lease has not applied a clear, whose barrier did not wait for it. Returns whether it gets a lease
+/// (rule L5).
 fn behind_a_barrier() -> bool {
     let mut world = World::settled();
     world.state.barrier_at = world.entry();
     world.renew_acting_by(2, world.state.barrier_at - 1).is_ok()
 }
 
-/// A node renews all the time and acts by less and less of what there is.
+/// A node keeps renewing while its data plane falls further and further behind. Returns whether all renewals are
+/// granted (rule L5).
 fn falls_behind() -> bool {
     let mut world = World::settled();
     let data_plane_index = world.entry();
@@ -92,7 +98,8 @@ fn falls_behind() -> bool {
     true
 }
 
-/// An earlier leader gave a lease just before this one began.
+/// An earlier leader may have granted a lease 400 ms before this one took office. Returns whether a node can be removed
+/// at once (rule L6).
 fn forgotten_lease() -> bool {
     let mut world = World::new();
     world.book.heard(world.request(1).node, BEGAN, 400);
@@ -105,7 +112,8 @@ fn forgotten_lease() -> bool {
     taken
 }
 
-/// The leader stood still while everyone asked for leases.
+/// The leader is paused for three lease durations. Returns whether it can then remove a node that had no chance to
+/// renew (rule L7).
 fn stood_still() -> bool {
     let mut world = World::settled();
     world.renew(2).unwrap();
@@ -114,7 +122,7 @@ fn stood_still() -> bool {
     world.take_from(2).is_ok()
 }
 
-/// A node is removed while the answer to its request is on its way.
+/// A node's request is admitted but not granted yet. Returns whether the node can be removed meanwhile (rule L1).
 fn removal_meets_admission() -> bool {
     let mut world = World::settled();
     let request = world.request(2);
@@ -122,7 +130,8 @@ fn removal_meets_admission() -> bool {
     world.take_from(2).is_ok()
 }
 
-/// A node gives its lease up while the answer to a request is on its way: does it serve when the leader takes its roles?
+/// A node gives up its lease while a grant is in flight. Returns whether that grant lets it serve after its removal
+/// (rule L10).
 fn grant_meets_word() -> bool {
     let mut world = World::settled();
     let mut holder = Holder::default();

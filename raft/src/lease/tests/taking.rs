@@ -1,4 +1,4 @@
-//! Which commands wait for the end of whose lease.
+//! Tests of which commands must wait for the end of which nodes' leases.
 
 use ringhold_model::{
     Epoch, Incarnation, MembershipId, NodeId, RangeId,

@@ -1,13 +1,14 @@
-//! Nodes that cannot reach each other: what becomes of the one that goes.
+//! Tests of the partition arbiter: which of two nodes that cannot reach each other loses its lease, and when it is
+//! released.
 
 use ringhold_model::{NodeId, wire::LeaseRefusal};
 
 use super::world::{LEASE, World};
 
-/// For so long a node has to be the one to go before it does, and a look for the leader to notice.
+/// The time until a suspect becomes a victim, plus one tick for the leader to notice.
 const HEARING: u64 = LEASE / 6 + 50;
 
-/// Nodes 2 and 3 share a range and cannot reach each other; all hold leases.
+/// Returns a world in which nodes 2 and 3 share a range and have reported each other as unreachable.
 fn cut() -> World {
     let mut world = World::settled();
     world.range(&[2, 3]);
@@ -16,7 +17,7 @@ fn cut() -> World {
     world
 }
 
-/// Each node reports whom it cannot reach, and repeats that within the report window.
+/// Sends each node's report of unreachable peers twice, so that the arbiter acts on the reports.
 fn insist(world: &mut World, reports: &[(u64, &[u64])]) {
     for _ in 0..2 {
         for (by, unreachable) in reports {
@@ -32,7 +33,7 @@ fn the_last_report_of_a_crashed_node_costs_nobody_a_lease() {
     world.range(&[2, 3]);
     world.renew_reporting(2, &[3]).unwrap();
     world.pass(100);
-    // Node 2 has crashed, and its lease still runs. Node 3 returns from a pause, and cannot reach it either.
+    // Node 2 has crashed, but its lease is still valid. Node 3 resumes from a pause and reports node 2 as unreachable.
     for _ in 0..15 {
         assert_eq!(world.renew_reporting(3, &[2]), Ok(()));
         world.pass(100);

@@ -1,4 +1,4 @@
-//! A leader's book and the state that it decides by; the test says what time it is.
+//! The fixture of the lease tests: a lease book, a cluster state and a manual clock.
 
 use std::collections::BTreeSet;
 
@@ -10,11 +10,11 @@ use ringhold_model::{
 
 use crate::lease::{Admission, Beginning, LeaseBook, Leases, Taking};
 
-/// A lease, in milliseconds.
+/// The lease duration, in milliseconds.
 pub(super) const LEASE: u64 = 1_000;
-/// When the leader began.
+/// The time at which the leader took office.
 pub(super) const BEGAN: u64 = 10_000;
-/// Last entry of its log then, a command.
+/// The index of the last log entry when the leader took office. That entry is a command.
 pub(super) const LOG_END: u64 = 100;
 
 pub(super) struct World {
@@ -25,7 +25,7 @@ pub(super) struct World {
 }
 
 impl World {
-    /// Nodes 1 to 3, of which 1 has just begun to lead. Nobody was led before for a long time.
+    /// Creates nodes 1 to 3. Node 1 has just become the leader, and no voter has reported on earlier leaders yet.
     pub(super) fn new() -> Self {
         let mut state = ClusterState::default();
         state.applied = LOG_END;
@@ -38,7 +38,7 @@ impl World {
         world
     }
 
-    /// As `new`, and rule L6 has been waited for: all voters were silent for ever.
+    /// Like `new`, but the wait of rule L6 is over, because no voter has ever heard from an earlier leader.
     pub(super) fn settled() -> Self {
         let mut world = Self::new();
         for id in 1..=3 {
@@ -53,7 +53,7 @@ impl World {
         self.book.look(self.now, self.log_applied, &self.state);
     }
 
-    /// Time passes, and the leader looks often.
+    /// Advances the clock by `ms`, and updates the book every 50 ms so that the leader does not seem paused.
     pub(super) fn pass(&mut self, ms: u64) {
         let until = self.now + ms;
         while self.now < until {
@@ -62,7 +62,7 @@ impl World {
         }
     }
 
-    /// The same while the nodes `ids` renew.
+    /// Advances the clock by `ms` while the nodes `ids` renew their leases every 100 ms.
     pub(super) fn pass_with(&mut self, ms: u64, ids: &[u64]) {
         let until = self.now + ms;
         while self.now < until {
@@ -73,7 +73,7 @@ impl World {
         }
     }
 
-    /// A command was applied that changed nothing of interest.
+    /// Applies a log entry that changes nothing else, and returns its index.
     pub(super) fn entry(&mut self) -> u64 {
         self.state.applied = self.log_applied + 1;
         self.log_applied += 1;
@@ -86,7 +86,7 @@ impl World {
         RenewRequest { node: NodeId(id), incarnation, data_plane_index, unreachable: Vec::new(), is_stopping: false }
     }
 
-    /// A renewal of a node that acts by everything.
+    /// Renews the lease of a node that has applied the newest state.
     pub(super) fn renew(&mut self, id: u64) -> Result<(), LeaseRefusal> {
         self.ask(&self.request(id))
     }
@@ -105,13 +105,13 @@ impl World {
         self.answer(request, admission, self.now)
     }
 
-    /// A request arrives.
+    /// Delivers a request to the leader, without granting it yet.
     pub(super) fn admit(&mut self, request: &RenewRequest) -> Result<Admission, LeaseRefusal> {
         self.look();
         self.book.admit(request, self.now, &self.state)
     }
 
-    /// A round that began at `round_ms` is over.
+    /// Decides on an admitted request after a confirmed round that began at `round_ms`.
     pub(super) fn answer(
         &mut self,
         request: &RenewRequest,
@@ -140,7 +140,7 @@ impl World {
         self.leases().alive().into_iter().map(|(id, _)| id.0).collect()
     }
 
-    /// Nodes that may serve, as far as the leader can tell.
+    /// Returns the nodes that may hold a lease, as far as the leader can tell.
     pub(super) fn possible(&self) -> Vec<u64> {
         self.state.nodes.keys().filter(|id| self.book.may_hold(**id, self.now)).map(|id| id.0).collect()
     }
@@ -149,7 +149,7 @@ impl World {
         self.state.nodes.get_mut(&NodeId(id)).unwrap()
     }
 
-    /// A range with these in-sync members.
+    /// Adds a range with these in-sync members. The first is its primary.
     pub(super) fn range(&mut self, members: &[u64]) {
         let in_sync = members.iter().map(|id| Member { node: NodeId(*id), membership: MembershipId(1) }).collect();
         let primary = members.first().map(|id| NodeId(*id));
