@@ -1,4 +1,4 @@
-//! The node's lease, for its data plane to look at.
+//! The node's own lease, in a form that the data plane can check without a lock.
 
 use std::sync::{
     Arc,
@@ -7,10 +7,12 @@ use std::sync::{
 
 use super::clock::now_ms;
 
-/// Until when the node may serve. Cheap to clone, usable from any thread; it outlives the node and is over then.
+/// The time until which this node may serve (rule L1). It is cheap to clone and usable from any thread. Clones may
+/// outlive the node, and then report that the lease has ended.
 #[derive(Clone, Debug)]
 pub struct Lease {
-    /// Milliseconds of the clock of leases. Written by the task that renews; a plain number, so that readers need no lock.
+    /// The end of the lease, in milliseconds on the lease clock. The lease client writes it, and an atomic spares
+    /// readers a lock.
     until_ms: Arc<AtomicU64>,
 }
 
@@ -19,37 +21,37 @@ impl Lease {
         Self::until(0)
     }
 
-    /// Whether the node may serve *at this moment*: one atomic load and one look at the clock, no system call, some tens of
-    /// nanoseconds.
+    /// Returns whether the node may serve at this instant. It costs one atomic load and one clock read, some tens of
+    /// nanoseconds without a system call.
     ///
-    /// For a read this is to be asked under the lock under which the value was read, and after it was (rule L8): what was read
-    /// before is not moved behind the look at the clock.
+    /// A read must call this after it has read the value, and under the same lock (rule L8). A fence keeps earlier
+    /// loads from being reordered after the clock read.
     pub fn holds_now(&self) -> bool {
         fence(Ordering::Acquire);
         now_ms() < self.until_ms.load(Ordering::Acquire)
     }
 
-    /// When the lease ends, in milliseconds since the machine was started; 0: there was none.
+    /// Returns the end of the lease in milliseconds since the machine booted, or 0 if there is no lease.
     pub fn until_ms(&self) -> u64 {
         self.until_ms.load(Ordering::Acquire)
     }
 
-    /// How long the node may serve from now on, in milliseconds; 0: not at all.
+    /// Returns the milliseconds for which the node may still serve, or 0 if the lease has ended.
     pub fn remaining_ms(&self) -> u64 {
         self.until_ms().saturating_sub(now_ms())
     }
 
-    /// For tests and simulations: never ends.
+    /// Returns a lease that never ends, for tests and simulations.
     pub fn always() -> Self {
         Self::until(u64::MAX)
     }
 
-    /// For tests and simulations: was never given.
+    /// Returns a lease that is never held, for tests and simulations.
     pub fn never() -> Self {
         Self::until(0)
     }
 
-    /// For tests and simulations: as the switch says; not held at first.
+    /// Returns a lease and the switch that controls it, for tests and simulations. The lease is not held at first.
     pub fn manual() -> (Self, LeaseSwitch) {
         let lease = Self::never();
         let switch = LeaseSwitch { lease: lease.clone() };
@@ -65,19 +67,19 @@ impl Lease {
     }
 }
 
-/// Sets a [`Lease::manual`].
+/// Controls a lease that [`Lease::manual`] created.
 #[derive(Clone, Debug)]
 pub struct LeaseSwitch {
     lease: Lease,
 }
 
 impl LeaseSwitch {
-    /// From now on the lease is held, or not.
+    /// Grants the lease without a time limit if `holds` is true, and ends it otherwise.
     pub fn set(&self, holds: bool) {
         self.lease.set_until(if holds { u64::MAX } else { 0 });
     }
 
-    /// The lease ends so many milliseconds from now.
+    /// Makes the lease end `ms` milliseconds from now.
     pub fn set_remaining_ms(&self, ms: u64) {
         self.lease.set_until(now_ms().saturating_add(ms));
     }

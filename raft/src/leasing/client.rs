@@ -1,6 +1,7 @@
-//! The lease client keeps the node's own lease: asks the leader for it again and again.
+//! The lease client, which keeps this node's lease valid by renewing it at the leader.
 //!
-//! It does not wait for an answer before it asks again: over a long way a lease would end meanwhile.
+//! Renewals are pipelined. If each one waited for the previous response, the lease could expire between them on a
+//! high-latency link.
 
 use std::sync::{Arc, atomic::Ordering};
 
@@ -21,30 +22,32 @@ use crate::{
     shared::Shared,
 };
 
-/// Requests under way at the same time: what is not answered within a lease is worth nothing any more.
+/// The most renewals in flight. Each times out after one lease duration, because a later grant would already have
+/// expired.
 const ASKED_MAX: usize = 16;
 
 struct LeaseClient {
     shared: Arc<Shared>,
     holder: Holder,
     was_held: bool,
-    /// Who answered last, and when.
+    /// The leader that last responded, and the time of that response.
     answered: Option<(NodeId, u64)>,
     answers: JoinSet<Answer>,
-    /// When to ask again.
+    /// The time of the next renewal.
     next: Instant,
-    /// By which state the leader wants the data plane to act first.
+    /// The log index that the data plane must apply before the leader grants a lease (rule L5).
     behind: Option<u64>,
 }
 
-/// What became of one request.
+/// The outcome of one renewal.
 struct Answer {
     leader: NodeId,
     asked: Asked,
     reply: Option<RenewReply>,
 }
 
-/// Renews until cancelled: at once when there is another leader or a reason to tell it something, else when it is time.
+/// Renews the lease periodically until cancelled. It also renews at once when the leader changes, or when there is
+/// something to report.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut client = LeaseClient {
         shared: Arc::clone(&shared),
@@ -77,7 +80,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 impl LeaseClient {
     fn ask(&mut self, leader: Option<NodeId>) {
         let every = self.shared.settings.timings.renew_every;
-        // Whom this node voted for leads in a moment.
+        // Without a known leader, ask the candidate that this node has just voted for, which is probably about to win.
         let (is_known, leader) = (leader.is_some(), leader.or_else(|| self.shared.election.voted_for(CALL_MAX)));
         let (Some(leader), Some(renewal)) = (leader, request(&self.shared)) else {
             self.next = Instant::now() + every / 2;
@@ -97,7 +100,8 @@ impl LeaseClient {
         });
     }
 
-    /// For how long nothing of `leader` has arrived, neither a message nor an answer.
+    /// Returns the milliseconds since the last Raft message or lease response from `leader`, or `u64::MAX` if none is
+    /// on record.
     fn unheard_ms(&self, leader: NodeId) -> u64 {
         if self.shared.me().node == Some(leader) {
             return 0;
@@ -125,9 +129,9 @@ impl LeaseClient {
         tracing::debug!(?refusal, "the leader gives no lease");
         let now = Instant::now();
         match refusal {
-            // It has been now.
+            // This response is itself a message from the leader, so an immediate retry passes that check.
             LeaseRefusal::Unheard => self.next = now,
-            // As soon as it acts by that.
+            // Retry as soon as the data plane has applied that index.
             LeaseRefusal::Behind(index) => self.behind = Some(index),
             LeaseRefusal::Leaving if self.holder.holds(now_ms()) && self.shared.tells_of_leases() => {
                 self.give_up();
@@ -137,7 +141,8 @@ impl LeaseClient {
         }
     }
 
-    /// Ends the lease at once, so that nobody has to wait for its end. The leader is told with the next request.
+    /// Ends the lease at once, so that a removal or failover need not wait for its expiry. The next request reports
+    /// that to the leader (rule L10).
     fn give_up(&mut self) {
         self.holder.give_up();
         self.shared.leasing.lease.set_until(self.holder.until_ms());
@@ -168,7 +173,8 @@ async fn ask(shared: &Shared, leader: NodeId, request: LeaseRequest) -> Option<R
     reply.ok()
 }
 
-/// `None` before this process's own start is applied: it has no role to serve yet.
+/// Builds a renewal request. Returns `None` until this incarnation's `NodeStart` is applied, because it has nothing to
+/// serve before that.
 fn request(shared: &Shared) -> Option<RenewRequest> {
     Some(RenewRequest {
         node: shared.me().node?,
@@ -184,7 +190,7 @@ fn data_plane_index(shared: &Shared) -> u64 {
 }
 
 async fn acts_by(shared: &Shared, index: u64) {
-    // Neither fails: `shared` holds the senders.
+    // Neither wait can fail, because `shared` holds the senders.
     if shared.settings.has_data_plane {
         drop(shared.data_plane_index().wait_for(|reached| *reached >= index).await);
     } else {
@@ -193,7 +199,7 @@ async fn acts_by(shared: &Shared, index: u64) {
 }
 
 impl Shared {
-    /// Whether the leader, whoever it is, knows [`Method::RenewLease`].
+    /// Returns whether every node, and therefore any leader, supports [`Method::RenewLease`].
     fn tells_of_leases(&self) -> bool {
         self.view.state().level >= FeatureLevel::V2
     }

@@ -1,4 +1,5 @@
-//! What the leader knows of leases: their book, of one leadership and no other.
+//! Ties a lease book to one leadership, so that nothing that was admitted or decided in one leadership takes effect in
+//! another.
 
 use std::collections::BTreeSet;
 
@@ -15,39 +16,41 @@ use crate::{
     types::Peer,
 };
 
-/// One leadership of this process: a later one has a higher term, or is of a Raft that was started again.
+/// Identifies one period in which this process is the leader. A later period has a higher term, or follows a restart of
+/// Raft.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Lead {
     run: u64,
     pub(crate) term: u64,
 }
 
-/// The book of leases of one leadership.
+/// One leadership and its lease book.
 pub(crate) struct Leadership {
     pub(crate) lead: Lead,
     pub(crate) book: LeaseBook,
-    /// Who was alive and who might have been, when that was last compared.
+    /// The nodes that held a lease and the nodes that may have held one, at the last check for changes.
     seen: (Vec<NodeId>, Vec<NodeId>),
 }
 
-/// A role that is being taken from somebody, by an entry of this leadership.
+/// A removal that blocks its nodes' leases (rule L4), with the leadership that began it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Held {
     lead: Lead,
     taking: Taking,
 }
 
-/// Why nothing may be taken now.
+/// The reason why a removal cannot begin now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Obstacle {
-    /// This node does not lead, or does not know enough yet.
+    /// This node is not the expected leader, or has not applied its whole log yet (rule L3).
     NotLeading,
-    /// This one may hold a lease.
+    /// The given node may still hold a lease (rule L1).
     Holds(NodeId),
 }
 
 impl Lead {
-    /// The present leadership, as far as Raft told. None that this node gave up, or that was followed by another.
+    /// Returns the current leadership according to openraft, unless this node has stepped down or has heard from a
+    /// newer leader.
     pub(crate) fn now(shared: &Shared) -> Option<Self> {
         let me = shared.me();
         let raft = me.raft.as_ref()?;
@@ -59,8 +62,8 @@ impl Lead {
     }
 }
 
-/// Opens a book when this node begins to lead and drops it when it was deposed; brings the book up to date. To be called
-/// often, and right before the book is asked.
+/// Brings the lease book up to date, and returns the current leadership. It creates the book when this node becomes the
+/// leader, and drops it when the node is deposed. Call it often, and right before each use of the book.
 pub(crate) fn attend(shared: &Shared) -> Option<Lead> {
     let me = shared.me();
     let metrics = me.raft.as_ref().map(|raft| raft.metrics().borrow().clone());
@@ -76,23 +79,24 @@ pub(crate) fn attend(shared: &Shared) -> Option<Lead> {
         *leadership = Some(open(shared, lead, &metrics));
     }
     if let Some(leadership) = leadership.as_mut() {
-        // Loaded after the metrics: at least as new.
+        // The state is loaded after the metrics, so it includes every entry that they report as applied.
         let state = shared.view.state();
         shared.election.first_entry(lead.term).into_iter().for_each(|index| leadership.book.begins_with(index));
         leadership.book.look(now_ms(), metrics.last_applied.map_or(0, |id| id.index), &state);
     }
-    // The book stays: this node may lead on in the same term, with the leases that it gave.
+    // A leader that has stepped down keeps its book, because it may resume in the same term while its leases are still
+    // valid.
     Some(lead).filter(|lead| shared.election.may_lead(lead.term))
 }
 
-/// Has the duties looked at when a lease began or ended since this was last called.
+/// Wakes the leader's duties if a lease has begun or ended since the last call.
 pub(crate) fn tell_news(shared: &Shared) {
     if shared.leasing.leadership.lock().as_mut().is_some_and(|leadership| leadership.has_news(now_ms())) {
         shared.leasing.duties_due.notify_one();
     }
 }
 
-/// A request for a lease arrived at this node. The admission is this leadership's alone.
+/// Admits or refuses a lease request on arrival. The admission is valid only in the returned leadership.
 pub(crate) fn admit(shared: &Shared, request: &LeaseRequest) -> Result<(Lead, Admission), LeaseRefusal> {
     let lead = Lead::now(shared).ok_or_else(|| unconfirmed(shared))?;
     let is_open = shared.leasing.leadership.lock().as_ref().is_some_and(|leadership| leadership.lead == lead);
@@ -107,7 +111,7 @@ pub(crate) fn admit(shared: &Shared, request: &LeaseRequest) -> Result<(Lead, Ad
     Ok((lead, admission))
 }
 
-/// Why there is no lease when it cannot be said that this node leads.
+/// Returns the refusal for a request that fails because this node is not the leader, or could not confirm that it is.
 pub(crate) fn unconfirmed(shared: &Shared) -> LeaseRefusal {
     if Lead::now(shared).is_some() {
         return LeaseRefusal::NoMajority;
@@ -134,7 +138,7 @@ fn open(shared: &Shared, lead: Lead, metrics: &RaftMetrics<u64, Peer>) -> Leader
 }
 
 impl Leadership {
-    /// Whether a lease began or ended since this was last asked, so that there may be something to do.
+    /// Returns whether a lease has begun or ended since the last call.
     fn has_news(&mut self, now: u64) -> bool {
         let leases = self.book.leases(now);
         let holders = leases.nodes.keys().copied().filter(|id| leases.holds(*id)).collect();
@@ -147,7 +151,7 @@ impl Leadership {
 }
 
 impl Shared {
-    /// How the nodes stand, while this node leads and knows enough to act (rule L3).
+    /// Returns the lease status of all nodes, if this node is the leader and has applied its whole log (rule L3).
     pub(crate) fn leases(&self) -> Option<(Lead, Leases)> {
         let lead = attend(self)?;
         let leadership = self.leasing.leadership.lock();
@@ -156,9 +160,11 @@ impl Shared {
         Some((lead, leadership.book.leases(now_ms())))
     }
 
-    /// An entry that takes a role from `nodes` is about to be given to Raft, decided in the leadership `by` (`None`: in
-    /// whichever it is). Raft appends it in the present leadership or not at all: to lead in a later term takes answers of
-    /// others, and the entry is in Raft's queue before any of those could be.
+    /// Begins the removal of `nodes`, just before its entry is passed to Raft (rules L1 and L4). `by` is the leadership
+    /// that decided on the removal, or `None` if any will do.
+    ///
+    /// Raft appends the entry in the current leadership or not at all. Winning a later term takes responses from other
+    /// nodes, and the entry is in Raft's queue before any of those can be.
     pub(crate) fn take_from(&self, by: Option<Lead>, nodes: BTreeSet<NodeId>) -> Result<Held, Obstacle> {
         let lead = attend(self).filter(|lead| by.is_none_or(|by| by == *lead)).ok_or(Obstacle::NotLeading)?;
         let mut leadership = self.leasing.leadership.lock();
@@ -169,14 +175,15 @@ impl Shared {
         Ok(Held { lead, taking })
     }
 
-    /// `node` is to lose its lease, because it is to be removed.
+    /// Refuses the renewals of `node` for a while, so that its lease expires and the node can be removed.
     pub(crate) fn turn_away(&self, node: NodeId) {
         if let Some(leadership) = self.leasing.leadership.lock().as_mut() {
             leadership.book.turn_away(node, now_ms());
         }
     }
 
-    /// What `held` stands for is in the log, at `index` or before; `None`: it never will be.
+    /// Records the outcome of a removal: its entry is in the log at `index` or before, or never will be if `index` is
+    /// `None`.
     pub(crate) fn settle(&self, held: Held, index: Option<u64>) {
         let mut leadership = self.leasing.leadership.lock();
         let Some(leadership) = leadership.as_mut().filter(|leadership| leadership.lead == held.lead) else { return };

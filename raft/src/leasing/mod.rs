@@ -1,10 +1,19 @@
-//! Leases at work: the node asks for its own, the leader's lease server grants them, the data plane looks at them. The rules are in
-//! [`lease`](crate::lease).
+//! The tasks that run the lease protocol. Every node's client renews its own lease, the leader's server grants leases,
+//! and the data plane checks the lease before it serves. The rules themselves are in [`lease`](crate::lease).
 //!
 //! ```text
-//! client ── Renew ──→ server (leader) ── one round of Raft for all that wait ──→ Leadership: LeaseBook
+//! client ── Renew ──→ server (leader) ── one heartbeat round for all waiting requests ──→ Leadership: LeaseBook
 //!    └──→ Lease ←── data plane
 //! ```
+//!
+//! This module adds the invariants that need a clock or Raft:
+//!
+//! - Leases use a clock that keeps running while the machine is suspended (rule L1), and reads check it after reading
+//!   (rule L8).
+//! - A grant follows a heartbeat round that began after the request arrived, within the same leadership (rule L2).
+//! - A removal blocks its nodes' leases until it is applied, even if its proposer stops waiting (rule L4).
+//!
+//! Reading order: `clock` → `cell` → `client` → `server` → `leadership` → `removal`.
 
 mod cell;
 pub(crate) mod client;
@@ -29,34 +38,35 @@ use tokio::sync::{Notify, mpsc};
 use self::{leadership::Leadership, removal::UnderWay, server::Ask};
 use crate::lease::Followed;
 
-/// What the tasks share of leases. Locks are held briefly, never across an await.
+/// The lease state that a node's tasks share. Locks are held briefly, and never across an await.
 pub(crate) struct Leasing {
-    /// The node's own. Written by the lease client alone.
+    /// This node's own lease. The lease client writes it, and the node clears it when it stops.
     pub(crate) lease: Lease,
-    /// The node is to renew at once.
+    /// Wakes the lease client to renew at once.
     pub(crate) renew_now: Notify,
-    /// Something happened that the leader's duties may depend on.
+    /// Wakes the leader's duties when a lease has begun or ended.
     pub(crate) duties_due: Notify,
-    /// What the node says with its renewals. Written by handles.
+    /// Whether this node is shutting down. Handles write this field and the next two, and each renewal reports them to
+    /// the leader.
     is_stopping: AtomicBool,
     unreachable: Mutex<BTreeSet<NodeId>>,
     waits_for: Mutex<Vec<Change>>,
-    /// What the processes can do that asked for a lease here. Written when they ask.
+    /// The feature levels of the nodes that have requested a lease from this node. Updated by each request.
     levels: Mutex<Levels>,
-    /// The highest level to which this node raises the cluster. Written by handles.
+    /// The highest feature level to which this node raises the cluster. Written by handles.
     pub(crate) level_max: Mutex<FeatureLevel>,
-    /// Written by the service and the lease server.
+    /// This voter's last contacts with leaders (rule L6). Written by the control service and the lease server.
     followed: Mutex<Followed>,
-    /// While this node leads. Opened and closed by [`leadership::attend`] alone.
+    /// The lease book, while this node is the leader. Only [`leadership::attend`] creates and drops it.
     leadership: Mutex<Option<Leadership>>,
     asks: mpsc::Sender<Ask>,
     removals: mpsc::Sender<UnderWay>,
 }
 
-/// Per node what its newest process can do that is known of.
+/// For each node, the incarnation that last requested a lease and the feature level that it supports.
 pub(crate) type Levels = BTreeMap<NodeId, (Incarnation, FeatureLevel)>;
 
-/// What the lease server takes in.
+/// The receiving ends of the lease server's queues.
 pub(crate) struct Inbox {
     asks: mpsc::Receiver<Ask>,
     removals: mpsc::Receiver<UnderWay>,
@@ -83,17 +93,19 @@ impl Leasing {
         (leasing, Inbox { asks: asked, removals: removed })
     }
 
-    /// Raft begins: what it followed before is unknown.
+    /// Resets the record of contacts with leaders when Raft starts. The node may have followed any leader until now
+    /// (rule L6).
     pub(crate) fn raft_begins(&self) {
         *self.followed.lock() = Followed::since(now_ms());
     }
 
-    /// A message of the leader of `term` arrived and is about to be handled, or this node begins a round as that leader.
+    /// Records a contact with the leader of `term` (rule L6). Call it before handling that leader's message, and before
+    /// this node begins a lease round as that leader.
     pub(crate) fn follows(&self, term: u64) {
         self.followed.lock().note(term, now_ms());
     }
 
-    /// How long this node did not follow a leader of a term below `term`.
+    /// Returns the milliseconds since this node last heard from a leader of a term below `term`.
     pub(crate) fn leader_silence_ms(&self, term: u64) -> u64 {
         self.followed.lock().silent_ms(term, now_ms())
     }

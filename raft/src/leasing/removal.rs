@@ -1,4 +1,5 @@
-//! Removals that others propose wait for the end of the lease of whom they take something from.
+//! Makes a proposal that removes a node, such as an operator's `RemoveNode`, wait until that node's lease has ended
+//! (rules L1 and L4).
 
 use std::time::Duration;
 
@@ -15,36 +16,40 @@ use crate::{
     types::{TypeConfig, Written},
 };
 
-/// Removals under way at the same time: the leader proposes few, and operators.
+/// The capacity of the queue of removals that the lease server has yet to pick up. The leader and operators propose
+/// only a few at a time.
 pub(crate) const REMOVALS_MAX: usize = 256;
 
-/// Between looks whether the lease has ended.
+/// The interval at which a removal checks whether the leases have ended.
 const LOOK: Duration = Duration::from_millis(25);
 
-/// A removal that was given to Raft. Whoever proposed it may stop waiting; the nodes get no lease until it is applied.
+/// A removal that was passed to Raft. Its nodes get no lease until it is applied, even if the proposer stops waiting
+/// (rule L4).
 pub(crate) struct UnderWay {
     held: Held,
     written: Written,
     told: oneshot::Sender<ClientWriteResult<TypeConfig>>,
 }
 
-/// Why a removal cannot be proposed.
+/// The reason why a removal cannot be proposed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Hindrance {
-    /// Not now, or not here; try again.
+    /// This node is not a leader that can propose it, or a lease outlasted the deadline. The caller may retry.
     NotNow,
-    /// The rule book would refuse it anyway, so nobody loses a lease over it.
+    /// The removal is rejected up front, so that no node loses its lease over a proposal that would fail.
     Refused(Rejection),
 }
 
-/// Whether only a leader that keeps the book of leases may propose it, and nobody through it.
+/// Returns whether only the leader itself may propose `command`, because it is decided from the lease book. Such a
+/// command is rejected if it arrives over the network.
 pub(crate) fn is_leaders_alone(command: &Command) -> bool {
     use Command::{Exclude, NodeDown, RaiseLevel, Reset};
     matches!(command.plain(), NodeDown { .. } | Reset { .. } | RaiseLevel { .. } | Exclude { .. })
 }
 
-/// Ends the leases of those from whom `proposal` takes something, and waits for that; none of them gets one from then on. `None`: it takes
-/// nothing from anyone without its own word.
+/// Stops renewing the leases of the nodes that `proposal` removes, and waits until those leases have ended. The nodes
+/// then get no lease until the returned removal is settled. Returns `None` if the proposal removes no node without its
+/// consent.
 pub(crate) async fn begin_removal(
     shared: &Shared,
     proposal: &Proposal,
@@ -70,7 +75,8 @@ pub(crate) async fn begin_removal(
     }
 }
 
-/// The rule book knows who is a member, not who lives: where all others are away, a living node has the last copy that can be counted on.
+/// Rejects an unforced `RemoveNode` of a node that has the last live replica of some range. The state machine cannot
+/// check that, because it knows a range's members but not which of them are alive.
 fn check_last_living(shared: &Shared, command: &Command, state: &ClusterState) -> Result<(), Hindrance> {
     let Command::RemoveNode { node, force: false } = command.plain() else { return Ok(()) };
     let Some((_, leases)) = shared.leases() else { return Err(Hindrance::NotNow) };
@@ -80,18 +86,20 @@ fn check_last_living(shared: &Shared, command: &Command, state: &ClusterState) -
     }
 }
 
-/// On a copy that remembers answers: one that is proposed again is answered as before.
+/// Applies the proposal to a clone of the state, to see whether it would be rejected. The clone includes the stored
+/// outcomes, so a retried proposal gets its original outcome.
 fn try_out(proposal: &Proposal, state: &ClusterState) -> Result<(), Hindrance> {
     let mut copy = state.clone();
     copy.apply(state.applied + 1, proposal).map(|_| ()).map_err(Hindrance::Refused)
 }
 
 impl Leasing {
-    /// Sees to it that `held` ends with the entry, whoever still waits for it. What comes back is to be waited for instead.
+    /// Hands a removal to the lease server, which settles it when Raft reports the outcome, even if the proposer has
+    /// stopped waiting. Returns the receiver to await in place of `written`.
     pub(crate) fn outlive(&self, held: Held, written: Written) -> Written {
         let (told, waiting) = oneshot::channel();
         if let Err(error) = self.removals.try_send(UnderWay { held, written, told }) {
-            // The nodes get no lease as long as this node leads, which is safe.
+            // The removal is never settled, so its nodes get no lease for the rest of this leadership. That is safe.
             tracing::error!(%error, "too many removals are under way");
         }
         waiting
@@ -99,11 +107,12 @@ impl Leasing {
 }
 
 impl UnderWay {
-    /// Waits for the entry, tells who waits; the log index at which it was applied.
+    /// Waits for Raft's result and forwards it to the proposer. Returns the removal, with the index of its entry if
+    /// that was applied.
     pub(crate) async fn end(self) -> (Held, Option<u64>) {
         let Ok(result) = self.written.await else { return (self.held, None) };
         let index = result.as_ref().ok().map(|written| written.log_id.index);
-        // Whoever proposed it may have stopped waiting.
+        // The proposer may have stopped waiting.
         drop(self.told.send(result));
         (self.held, index)
     }

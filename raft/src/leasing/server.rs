@@ -1,4 +1,5 @@
-//! The leader's lease server: grants leases to those who ask, all that wait in one round of Raft (rule L2).
+//! The leader's lease server. It batches lease requests, confirms the leadership with one heartbeat round to a
+//! majority, and then grants the whole batch (rule L2).
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
@@ -14,30 +15,31 @@ use tokio::{sync::oneshot, task::JoinSet, time::Instant};
 use super::{Held, Inbox, clock::now_ms, leadership, leadership::Lead};
 use crate::{idle, lease::Admission, runtime::CALL_MAX, shared::Shared};
 
-/// Who may wait for a round at the same time; every node of a large cluster, several times.
+/// The most requests that may wait for a round. That is enough for several from every node of a large cluster.
 pub(super) const WAITING_MAX: usize = 4_096;
-/// Rounds under way at the same time. One takes as long as the way to a majority and back; those who ask meanwhile do not wait for
-/// its end.
+/// The most heartbeat rounds in flight. A round takes a round trip to a majority, and rounds overlap so that new
+/// requests need not wait for an earlier one to end.
 const ROUNDS_MAX: usize = 16;
-/// Between looks at the clock and at who leads; leases end by them.
+/// The interval at which the server updates the lease book, and so notices expired leases and changes of leadership.
 const LOOK: Duration = Duration::from_millis(50);
 
-/// What is wanted of the leader.
+/// A request to the lease server.
 pub(crate) enum Ask {
-    /// A lease.
+    /// Requests a lease.
     Renew(LeaseRequest, oneshot::Sender<RenewReply>),
-    /// To know who holds one; `None`: this node does not lead, or could not make sure that it does.
+    /// Asks which nodes hold a lease. The response is `None` if this node is not the leader, or could not confirm that
+    /// it is.
     Leases(oneshot::Sender<Option<LeasesReply>>),
 }
 
-/// One who waits.
+/// A request that waits for a heartbeat round to confirm the leader.
 enum Waiting {
-    /// Admitted by the book of this leadership; to another it means nothing.
+    /// A lease request. Its admission is valid only in the given leadership.
     Renewal(LeaseRequest, Lead, Admission, oneshot::Sender<RenewReply>),
     Leases(oneshot::Sender<Option<LeasesReply>>),
 }
 
-/// A round that ended: in which leadership and when it began, for whom, and whether a majority confirmed it.
+/// A finished heartbeat round, with the requests that waited for it and whether a majority confirmed the leader.
 struct Round {
     lead: Lead,
     began_ms: u64,
@@ -49,15 +51,16 @@ struct LeaseServer {
     shared: Arc<Shared>,
     waiting: Vec<Waiting>,
     rounds: JoinSet<Round>,
-    /// When the next round may begin: they are a renewal's quarter apart, so that those who come together share one.
+    /// The earliest start of the next round. Rounds are a quarter of the renewal interval apart, so that requests that
+    /// arrive together share one.
     next_round: Instant,
-    /// Voters that are being asked how long they were silent (rule L6).
+    /// The voters to which a `LeaderSilence` request is in flight (rule L6).
     asked: BTreeSet<NodeId>,
     silences: JoinSet<(Lead, NodeId, Option<u64>)>,
     removals: JoinSet<(Held, Option<u64>)>,
 }
 
-/// Serves whenever this node leads, until cancelled.
+/// Runs the lease server until cancelled. It refuses all requests while this node is not the leader.
 pub(crate) async fn run(shared: Arc<Shared>, mut inbox: Inbox) {
     let cancel = shared.cancel.clone();
     let mut look = pin!(shared.pace.next(LOOK));
@@ -99,7 +102,7 @@ impl LeaseServer {
         }
     }
 
-    /// What is to be refused is so at once; the rest waits for a round.
+    /// Queues a request for the next round, or refuses it at once.
     fn take_in(&mut self, ask: Ask) {
         let waiting = match ask {
             Ask::Leases(done) => Waiting::Leases(done),
@@ -115,7 +118,8 @@ impl LeaseServer {
         }
     }
 
-    /// One round for all that wait. It begins after they arrived, so a majority that confirms it says something about now.
+    /// Starts one heartbeat round for all waiting requests. The round begins after they arrived, so its success proves
+    /// that this node was still the leader at their arrival (rule L2).
     fn begin(&mut self) {
         let lead = leadership::attend(&self.shared);
         let waiting = std::mem::take(&mut self.waiting).into_iter().filter(Waiting::is_wanted);
@@ -129,9 +133,11 @@ impl LeaseServer {
         let (pause, patience) = (timings.renew_every / 4, timings.lease / 2);
         self.next_round = Instant::now() + pause;
         let began_ms = now_ms();
-        // This node is part of the majority.
+        // The leader is part of the confirming majority, so the round counts as its own contact with this term's leader
+        // (rule L6).
         self.shared.leasing.follows(lead.term);
-        // A sole voter is a majority by itself. Its Raft would answer late, because it waits for the disk at every commit.
+        // A sole voter is a majority by itself. Asking openraft would only add delay, because it waits for the disk at
+        // every commit.
         let is_alone = self.shared.is_sole_voter();
         self.rounds.spawn(async move {
             let is_confirmed =
@@ -167,7 +173,8 @@ impl LeaseServer {
         leadership::tell_news(&self.shared);
     }
 
-    /// Asks voters how long they have not followed an earlier leader, again and again until they said so.
+    /// Asks each voter that has not reported yet how long ago it last heard from an earlier leader (rule L6). A failed
+    /// request is retried at the next tick.
     fn ask_voters(&mut self, lead: Lead) {
         let unheard =
             self.shared.leasing.leadership.lock().as_ref().map(|leadership| leadership.book.unheard(now_ms()));
@@ -212,7 +219,7 @@ impl Waiting {
         }
     }
 
-    /// Nobody can say that this node leads.
+    /// Refuses the request, because this node's leadership could not be confirmed.
     fn refuse(self, shared: &Shared) {
         match self {
             Self::Renewal(.., done) => tell(done, RenewReply::Refused(leadership::unconfirmed(shared))),
@@ -221,13 +228,14 @@ impl Waiting {
     }
 }
 
-/// Whoever asked may have stopped waiting.
+/// Sends a response. The requester may have stopped waiting.
 fn tell<T>(done: oneshot::Sender<T>, reply: T) {
     drop(done.send(reply));
 }
 
 impl Shared {
-    /// Asks this node, as the leader, for a lease, for a process that can do what `level` says.
+    /// Submits a lease request to this node's lease server, and waits for the response. `level` is the feature level
+    /// that the requester supports.
     pub(crate) async fn renewal(&self, request: LeaseRequest, level: FeatureLevel) -> RenewReply {
         if idle::reports_problem(&request) {
             self.pace.note_activity();
@@ -240,7 +248,8 @@ impl Shared {
         if is_queued { waiting.await.unwrap_or(refused) } else { refused }
     }
 
-    /// Asks this node, as the leader, who holds a lease.
+    /// Asks this node's lease server which nodes hold a lease. Returns `None` unless a majority confirms that this node
+    /// is the leader.
     pub(crate) async fn who_holds(&self) -> Option<LeasesReply> {
         let (done, waiting) = oneshot::channel();
         self.leasing.asks.try_send(Ask::Leases(done)).ok()?;
