@@ -1,4 +1,5 @@
-//! A voter that hears no leader becomes a candidate, once a majority hears none either.
+//! A voter's side of elections. It becomes a candidate when the leader has timed out or has asked for a faster
+//! successor, and only after a majority has agreed in a pre-vote.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -14,32 +15,35 @@ use tokio::{task::JoinSet, time::Instant};
 use super::Seat;
 use crate::{runtime::CALL_MAX, shared::Shared};
 
-/// Between looks at the clock.
+/// The interval at which a voter checks its election timeout.
 const LOOK: Duration = Duration::from_millis(25);
-/// The others still hear a leader: what there is to wait for is the next of its heartbeats.
+/// The longest random pause after a failed pre-vote. The other voters still hear a leader, so its next heartbeat is due
+/// within this time.
 const REFUSED_PAUSE: Duration = Duration::from_millis(100);
-/// A way there and back that candidates wait for, at most.
+/// The upper bound on the round-trip time that election timeouts allow for, in milliseconds.
 const DISTANCE_MAX_MS: u64 = 600;
-/// How much nearer to a majority than its leader a node has to be to take its place.
+/// The factor by which a voter must be faster than a slow leader to replace it.
 const NEARER_TIMES: u32 = 3;
-/// A challenger measures its distance this many times, and each result counts. On a busy machine a single one may be short by chance.
+/// The number of pre-votes with which a challenger measures its latency. All of them must be fast, because on a busy
+/// machine a single one may be fast by chance.
 const PROBES: usize = 3;
-/// An election takes this many fsyncs in a row: the candidate's vote, the voters' votes, the winner's record of its win, and one that
-/// was running already.
+/// The number of consecutive fsyncs that an election takes: the candidate's vote, the voters' votes, the winner's
+/// record of its win, and one that was already running.
 const ELECTION_SYNCS: u32 = 4;
 
 struct Campaign {
     shared: Arc<Shared>,
-    /// From 0 to 1, drawn anew for each attempt, so that two seldom ask at the same time.
+    /// A random fraction from 0 to 1 that scales the election delay. It is redrawn after each election, so that two
+    /// voters rarely stand at once.
     chance: f64,
     not_before: Instant,
-    /// There was no leader at all when this was last looked at.
+    /// Whether no leader was known at the previous check.
     is_vacant: bool,
-    /// The newest term, and when this node first saw it.
+    /// The newest term, and the time at which this node first saw it.
     term: (u64, Instant),
 }
 
-/// Stands for election whenever it is time, until cancelled.
+/// Starts an election whenever one is due, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let cancel = shared.cancel.clone();
     let mut to_beat = shared.election.to_beat.subscribe();
@@ -76,7 +80,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 }
 
 impl Campaign {
-    /// Whether nobody has led for so long that this node should become a candidate.
+    /// Returns whether the election timeout has passed and no other election is in progress. A sole voter needs no
+    /// timeout.
     fn is_due(&mut self, seat: &Seat) -> bool {
         if seat.others().is_empty() {
             return Instant::now() >= self.not_before;
@@ -84,7 +89,7 @@ impl Campaign {
         let silence = self.shared.election.silence();
         let was_vacant = std::mem::replace(&mut self.is_vacant, silence.is_none());
         if silence.is_none() && !was_vacant {
-            // Everyone sees that at the same time.
+            // All voters learn at the same time that there is no leader, so they stagger their candidacies.
             self.not_before = self.not_before.max(Instant::now() + self.turn(seat));
         }
         silence.is_none_or(|silence| silence >= self.patience(seat))
@@ -93,41 +98,45 @@ impl Campaign {
             && !self.is_election_running()
     }
 
-    /// Whether the election of the newest term may still be waiting for disks.
+    /// Returns whether the election of the newest term may still be waiting for disks.
     fn is_election_running(&self) -> bool {
         self.term.1.elapsed() < self.shared.sync_allowance() * ELECTION_SYNCS
     }
 
-    /// Silence of a leader that makes this node a candidate.
+    /// Returns the election timeout: the time without a message from the leader after which this node stands for
+    /// election.
     fn patience(&self, seat: &Seat) -> Duration {
         let timings = &self.shared.settings.timings;
         // A leader sends no heartbeats while it compacts its log, which takes an fsync.
         let patience = timings.election_max + timings.heartbeat + self.shared.sync_allowance() * 2 + self.turn(seat);
         if self.shared.all_ask_before_votes() {
-            // They answer when they miss the leader, too: so they are asked a way there and back earlier.
+            // Voters delay their pre-vote response until the leader has timed out for them too, so the pre-vote can
+            // start one round trip early.
             patience - self.distance().min(timings.election_max * 2 / 3)
         } else {
-            // A candidate that nobody needed would depose the leader.
+            // Without a pre-vote, a needless candidacy would depose the leader, so wait longer.
             patience + timings.election_min
         }
     }
 
-    /// How long this node lets others go first: by its id where that is longer than a candidate is on its way to them, else by chance.
+    /// Returns the extra delay that staggers the candidates. It is mostly random if votes are fast. If requesting votes
+    /// takes longer than `election_min`, randomness cannot separate the candidates, and they go in the order of their
+    /// ids.
     fn turn(&self, seat: &Seat) -> Duration {
         let (leader, distance) = (self.shared.leader(), self.distance());
         let before = seat.others().into_iter().filter(|id| *id < seat.me && Some(*id) != leader).count() as u32;
-        // A candidate syncs its own vote before it asks for others, and they sync theirs.
+        // A candidate syncs its own vote before it requests the others, and the voters then sync theirs.
         let delay = distance + self.shared.sync_allowance() * 2;
         self.shared.settings.timings.election_min.saturating_sub(delay).mul_f64(self.chance) + delay * before
     }
 
-    /// How far a majority is, there and back, the former leader not counted on.
+    /// Returns the round-trip time to a majority that excludes the former leader, capped at [`DISTANCE_MAX_MS`].
     fn distance(&self) -> Duration {
         Duration::from_millis(self.shared.distance_ms().unwrap_or(0).min(DISTANCE_MAX_MS))
     }
 
-    /// The leader asks for a successor that commits much faster than it does. `leaders` is its round trip to a majority, or the time for
-    /// which its disk has stalled.
+    /// Stands for election if this node would commit much faster than the leader, which has asked for a successor.
+    /// `leaders` is the leader's round-trip time to a majority, or the time for which its disk has stalled.
     async fn challenge(&mut self, seat: &Seat, leaders: Duration) {
         self.shared.election.to_beat.send_replace(None);
         tokio::time::sleep(up_to(REFUSED_PAUSE)).await;
@@ -141,7 +150,7 @@ impl Campaign {
         self.elect(seat, "the leader has a high network latency, or its disk has stalled").await;
     }
 
-    /// No leader is heard.
+    /// Runs a pre-vote after the leader has timed out, and stands for election if a majority agrees.
     async fn stand(&mut self, seat: &Seat) {
         let is_to_ask = self.shared.all_ask_before_votes() && !FailPoint::StandUnasked.is_set();
         if is_to_ask && !self.is_welcome(seat).await {
@@ -153,7 +162,7 @@ impl Campaign {
 
     async fn elect(&mut self, seat: &Seat, why: &str) {
         let Some(raft) = self.shared.raft() else { return };
-        // There may be a leader by now, or another election.
+        // A leader may have appeared, or another election may have begun, during the pre-vote.
         let is_same_term = self.shared.seat().is_some_and(|now| now.term == seat.term);
         let log_end = raft.data_metrics().borrow().last_log;
         if !is_same_term || !self.shared.reaches_vote_floor(log_end) || !self.shared.is_open() || self.has_voted() {
@@ -161,23 +170,23 @@ impl Campaign {
         }
         tracing::info!(term = seat.term + 1, "{why}; this node becomes a candidate");
         if let Err(error) = raft.trigger().elect().await {
-            // The lifecycle knows what to do.
+            // The lifecycle task handles a Raft that has stopped.
             tracing::debug!(%error, "raft ended");
         }
         self.chance = rand::rng().random();
-        // Votes need the way there and back, and a disk at each end.
+        // Before the next attempt, leave time for the votes: a round trip, and an fsync at each end.
         self.not_before =
             Instant::now() + self.shared.settings.timings.election_min + self.turn(seat) + self.distance();
     }
 
-    /// Whether this node voted for another a moment ago, whose first message as a leader may be on its way: to stand now would be in a
-    /// later term, and end that leadership when it begins.
+    /// Returns whether this node has voted for another one so recently that the winner's first message may still be in
+    /// flight. Standing now would begin a later term, and depose that leader at once.
     fn has_voted(&self) -> bool {
         let patience = self.shared.settings.timings.election_min + self.distance() + self.shared.sync_allowance() * 2;
         self.shared.election.voted_for(patience).is_some()
     }
 
-    /// Whether a majority of each set of voters, this node included, would vote for it now.
+    /// Runs a pre-vote. Returns whether a majority of each voter set, counting this node, would vote for this node now.
     async fn is_welcome(&self, seat: &Seat) -> bool {
         let Some(log_end) = self.shared.log_end().await else { return false };
         let mut welcomed_by = BTreeSet::from([seat.me]);

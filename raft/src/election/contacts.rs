@@ -1,26 +1,27 @@
-//! When each peer last answered, and how long that took.
+//! Tracks when each peer last responded, and its round-trip time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use ringhold_model::NodeId;
 
-/// Answers by which a peer's distance is judged: the shortest of these, so that one late answer says nothing.
+/// The number of recent round trips that are kept per peer. The shortest is used, so that one slow response has no
+/// effect.
 const TRIPS: usize = 3;
 
-/// What this node knows of the ways to its peers and back. Milliseconds of the clock of leases.
+/// The latest responses of each peer. Times are in milliseconds on the lease clock.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Contacts(BTreeMap<NodeId, Contact>);
 
 #[derive(Clone, Copy, Debug)]
 struct Contact {
-    /// When the newest message was sent that was answered.
+    /// The send time of the newest request to which the peer has responded.
     reached_ms: u64,
-    /// Of the last answers; the newest first.
+    /// The latest round-trip times, newest first.
     trips_ms: [u64; TRIPS],
 }
 
 impl Contacts {
-    /// `peer` answered at `now_ms` what was sent at `sent_ms`.
+    /// Records that `peer` responded at `now_ms` to a request that was sent at `sent_ms`.
     pub(super) fn answered(&mut self, peer: NodeId, sent_ms: u64, now_ms: u64) {
         let trip_ms = now_ms.saturating_sub(sent_ms);
         let contact = self.0.entry(peer).or_insert(Contact { reached_ms: sent_ms, trips_ms: [trip_ms; TRIPS] });
@@ -29,17 +30,19 @@ impl Contacts {
         contact.trips_ms[0] = trip_ms;
     }
 
-    /// Until when `me` surely reached a majority of each set of voters; `None`: never. Alone it always does.
+    /// Returns the latest time at which `me` is known to have reached a majority of each voter set, or `None` if it
+    /// never has. A sole voter gets `u64::MAX`.
     pub(super) fn reached_ms(&self, me: NodeId, voters: &[BTreeSet<NodeId>]) -> Option<u64> {
         let sets = voters.iter().map(|set| {
             let reached = others(set, me).map(|id| self.0.get(&id).map(|contact| contact.reached_ms));
-            // The latest first; who never answered last.
+            // `Reverse` sorts the latest contact first, and peers that have never responded last.
             nth(reached.map(std::cmp::Reverse).collect(), needed(set, me)).map_or(Some(u64::MAX), |found| found.0)
         });
         sets.collect::<Option<Vec<_>>>()?.into_iter().min()
     }
 
-    /// How far a majority of each set of voters is from `me`, there and back, when `without` is not counted on; `None`: not known.
+    /// Returns the round-trip time from `me` to the nearest majority of each voter set, leaving out the node `without`.
+    /// Returns `None` if too few voters have responded.
     pub(super) fn distance_ms(&self, me: NodeId, voters: &[BTreeSet<NodeId>], without: Option<NodeId>) -> Option<u64> {
         let sets = voters.iter().map(|set| {
             let reachable = others(set, me).filter(|id| Some(*id) != without);
@@ -58,12 +61,13 @@ fn others(set: &BTreeSet<NodeId>, me: NodeId) -> impl Iterator<Item = NodeId> {
     set.iter().copied().filter(move |id| *id != me)
 }
 
-/// How many others make a majority of `set` with `me`.
+/// Returns the number of other voters that `me` needs for a majority of `set`.
 fn needed(set: &BTreeSet<NodeId>, me: NodeId) -> usize {
     set.len() / 2 + 1 - usize::from(set.contains(&me))
 }
 
-/// The last of the first `count`; `None` when none is needed, or there are too few.
+/// Returns the `count`-th smallest value, counting from 1. Returns `None` if `count` is zero or there are too few
+/// values.
 fn nth<T: Ord>(mut values: Vec<T>, count: usize) -> Option<T> {
     values.sort_unstable();
     values.into_iter().nth(count.checked_sub(1)?)

@@ -1,8 +1,8 @@
 //! Keeps a cluster able to elect a leader while a node loses its vote.
 //!
-//! A removal is committed first, and the voters change afterwards, through a joint configuration that needs a majority of the old voters
-//! too. Until that change is committed, the cluster may depend on the removed node. So the removal is acknowledged only afterwards, and the
-//! removed node does not exit before.
+//! A removal is committed first. The voters change afterwards, through a joint configuration that also needs a majority
+//! of the old voters. Until that change is committed, the cluster may depend on the removed node. So the removal is
+//! acknowledged only afterwards, and the removed node does not exit earlier.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ use crate::{
     types::{Entry, Peer},
 };
 
-/// The longest wait for a removed node to lose its vote. It keeps the vote for longer only if no other node can take it yet.
+/// The longest wait for a removed node to lose its vote. The node keeps its vote for longer only if no other node can
+/// replace it yet.
 pub(crate) const DEPARTURE_MAX: Duration = Duration::from_secs(3);
 
 impl Shared {
@@ -37,17 +38,18 @@ impl Shared {
         self.loses_vote(me, Deadline::after(DEPARTURE_MAX)).await
     }
 
-    /// Whether openraft takes this node for the leader.
+    /// Returns whether openraft considers this node the leader, even if it has stepped down.
     pub(crate) fn has_leaders_seat(&self) -> bool {
         self.seat().is_some_and(|seat| seat.leads)
     }
 
     /// Waits until the leader may send these entries to `peer`. Returns false if the deadline passes first.
     ///
-    /// A membership takes effect as soon as a node has it in its log, and openraft lets no learner stand for election. Suppose that only a
-    /// former voter has the entry that ends a joint configuration when the leader dies. That node cannot be elected, and it refuses the vote
-    /// that the others need, because its log is longer. So a node gets a membership without its vote only once that is committed, for which
-    /// its acknowledgement does not count anyway.
+    /// A membership takes effect as soon as a node has it in its log, and openraft lets no learner stand for election.
+    /// Suppose that only a former voter has the entry that ends a joint configuration when the leader dies. That node
+    /// cannot be elected, and because its log is longer, it refuses the vote that the others need. So a membership in
+    /// which `peer` has no vote is sent to it only after it is committed. The peer's acknowledgement would not count
+    /// towards that commit anyway.
     pub(crate) async fn may_send(&self, peer: NodeId, entries: &[Entry], deadline: Deadline) -> bool {
         let demotes = |entry: &&Entry| match &entry.payload {
             EntryPayload::Membership(membership) => membership.voter_ids().all(|voter| voter != peer.0),
@@ -56,7 +58,7 @@ impl Shared {
         let Some(entry) = entries.iter().rfind(demotes).filter(|_| !FailPoint::DemoteBeforeCommit.is_set()) else {
             return true;
         };
-        // A later membership is appended only after this one was committed.
+        // A later membership is appended only after this one is committed, so its presence proves the commit too.
         let is_committed = |metrics: &RaftMetrics<u64, Peer>| {
             metrics.last_applied >= Some(entry.log_id) || *metrics.membership_config.log_id() > Some(entry.log_id)
         };

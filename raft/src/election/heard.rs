@@ -1,23 +1,24 @@
-//! Which leader a node heard last, and when.
+//! Tracks which leader this node last heard from, when, and whether that leader has stepped down.
 
 use ringhold_model::NodeId;
 
-/// How long a leader's own word that it makes way counts. Longer than its successor needs; then it may lead on.
+/// How long a leader's step-down notice stays valid, in milliseconds. That is enough to elect a successor; if none is
+/// elected, the leader is followed again.
 const WORD_MS: u64 = 1_000;
 
-/// What messages of leaders said. Milliseconds of the clock of leases.
+/// The latest leader's last message and step-down notices. Times are in milliseconds on the lease clock.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Heard {
     leader: Option<(u64, NodeId)>,
     at_ms: u64,
-    /// A term whose leader gave up, and when it said so.
+    /// The term whose leader has stepped down, and the arrival time of that notice.
     stepped_down: Option<(u64, u64)>,
-    /// A term whose leader leads on only until there is a nearer one, and when it said so.
+    /// The term whose leader has asked for a faster successor, and the arrival time of that notice.
     replaceable: Option<(u64, u64)>,
 }
 
 impl Heard {
-    /// A message of the leader of `term` arrived.
+    /// Records a message from the leader of `term`, unless a later term is known.
     pub(super) fn note(&mut self, term: u64, leader: NodeId, now_ms: u64) {
         if self.leader.is_none_or(|(known, _)| term >= known) {
             self.leader = Some((term, leader));
@@ -25,7 +26,8 @@ impl Heard {
         }
     }
 
-    /// The leader of `term` said that it makes way, at once or for a nearer one. False: nobody follows it any more.
+    /// Records a step-down notice from the leader of `term`. The leader has either stepped down (`at_once`), or
+    /// continues until a faster voter takes over. Returns false, and ignores the notice, if a later term is known.
     pub(super) fn makes_way(&mut self, term: u64, at_once: bool, now_ms: u64) -> bool {
         let is_followed = self.leader.is_none_or(|(known, _)| known <= term);
         if is_followed {
@@ -35,23 +37,25 @@ impl Heard {
         is_followed
     }
 
-    /// Term and leader that were heard last.
+    /// Returns the term and id of the leader that was heard last.
     pub(super) const fn leader(&self) -> Option<(u64, NodeId)> {
         self.leader
     }
 
-    /// For how long no message of `leader` has arrived; `None`: another one was heard last.
+    /// Returns the milliseconds since the last message from `leader`, or `None` if it is not the leader that was heard
+    /// last.
     pub(super) fn unheard_ms(&self, leader: NodeId, now_ms: u64) -> Option<u64> {
         self.leader.filter(|(_, heard)| *heard == leader).map(|_| now_ms.saturating_sub(self.at_ms))
     }
 
-    /// How long no leader was heard that did not give up; `None`: there is none.
+    /// Returns the milliseconds since the leader's last message, or `None` if no leader was ever heard or its step-down
+    /// notice is still valid.
     pub(super) fn silence_ms(&self, now_ms: u64) -> Option<u64> {
         let (term, _) = self.leader?;
         (!counts(self.stepped_down, term, now_ms)).then(|| now_ms.saturating_sub(self.at_ms))
     }
 
-    /// Whether the leader wants to be replaced if somebody can do it better.
+    /// Returns whether the leader has recently asked for a faster successor.
     pub(super) fn is_replaceable(&self, now_ms: u64) -> bool {
         self.leader.is_some_and(|(term, _)| counts(self.replaceable, term, now_ms))
     }

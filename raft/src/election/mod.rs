@@ -1,15 +1,24 @@
-//! Who leads: when a node becomes a candidate, and when a leader makes way.
+//! Decides when a voter becomes a candidate, and when a leader steps down.
 //!
-//! openraft 0.9 counts the votes; when to ask for them is decided here, because it knows no question before the vote, no leader
-//! that finds that nobody answers it, and no other leader than the one that was first. openraft 0.10 has a pre-vote and a quorum check, but it does not choose a near leader, and its
-//! messages differ, so a rolling upgrade to it is not possible.
+//! openraft 0.9 counts the votes, but its election timer is disabled and replaced by this module. It lacks a pre-vote,
+//! a quorum check, and a way to replace a slow leader. openraft 0.10 has the first two, but does not prefer a
+//! low-latency leader, and its messages differ, so a rolling upgrade to it is not possible.
 //!
 //! ```text
-//! messages of Raft ──→ Heard      is there a leader?          ──→ campaign   asks the others first; then openraft's election
-//! answers of peers ──→ Contacts   whom do I reach, how far?   ──→ tenure     a leader without a majority, far from it, or with a stalled disk makes way
+//! Raft messages  ──→ Heard     is there a leader?         ──→ campaign  runs a pre-vote, then openraft's election
+//! peer responses ──→ Contacts  who responds, how quickly? ──→ tenure    steps down without a majority; seeks a successor if slow
 //! ```
 //!
-//! None of this is needed for safety: terms and votes are openraft's, leases have their own rules ([`lease`](crate::lease)).
+//! The timing of elections affects only availability: openraft keeps terms and votes safe, and [`lease`](crate::lease)
+//! has its own rules. Two checks on votes here are needed for safety:
+//!
+//! - A term never gets a second leader, which rule L6 relies on. See [`was_led`].
+//! - A node whose log was rewound supports no candidate whose log ends before its vote floor. See
+//!   [`Shared::reaches_vote_floor`].
+//!
+//! In this module, the *distance* of a node is its round-trip time to a majority of the voters.
+//!
+//! Reading order: `heard` → `contacts` → `campaign` → `tenure` → `departure`.
 
 pub(crate) mod campaign;
 mod contacts;
@@ -35,22 +44,24 @@ use crate::{
     types::{LogId, Peer, Raft, Vote},
 };
 
-/// What the tasks share. Locks are held for a moment, never across an await.
+/// The election state that a node's tasks share. Locks are held briefly, and never across an await.
 pub(crate) struct Election {
-    /// Written by whoever calls peers.
+    /// The response times of peers. Written by the tasks that call peers.
     contacts: Mutex<Contacts>,
-    /// Written by the control channel's service; its changes are told to those who wait for a leader.
+    /// The leader that was heard last. Written by the control service; the channel wakes the tasks that wait for a
+    /// change of leader.
     heard: watch::Sender<Heard>,
-    /// The term in which this node leads no more of its own accord, and until when. Written by [`tenure`].
+    /// The term in which this node has stepped down, and the time at which it may resume. Written by [`tenure`].
     resigned: Mutex<Option<(u64, u64)>>,
-    /// Whom this node last voted for, and when. Written by the control channel's service.
+    /// The candidate that this node last voted for, and the time of that vote. Written by the control service.
     voted: Mutex<Option<(NodeId, u64)>>,
-    /// The leader makes way for whoever is much nearer to a majority than this many milliseconds. Written by the service, taken by
-    /// [`campaign`].
+    /// The commit delay, in milliseconds, of a leader that asks for a much faster successor. Written by the control
+    /// service, and consumed by [`campaign`].
     to_beat: watch::Sender<Option<u64>>,
-    /// The entry with which this node's newest leadership began. Written by whoever calls peers.
+    /// The blank entry with which this node's latest leadership began. Written by the Raft network client.
     first_entry: Mutex<Option<LogId>>,
-    /// Per voter a term in which it voted for this node, and an entry up to which its log was equal. Written by whoever calls peers.
+    /// For each voter, the term in which it last voted for this node, and the entry up to which their logs matched
+    /// then. Written by the Raft network client.
     logs: Mutex<BTreeMap<NodeId, (u64, LogId)>>,
 }
 
@@ -67,43 +78,45 @@ impl Election {
         }
     }
 
-    /// `peer` answered what was sent at `sent_ms`.
+    /// Records that `peer` has just responded to a request that was sent at `sent_ms`.
     pub(crate) fn answered(&self, peer: NodeId, sent_ms: u64) {
         self.contacts.lock().answered(peer, sent_ms, now_ms());
     }
 
-    /// `voter` voted for this node in `term`; up to `end` its log is this node's.
+    /// Records that `voter` voted for this node in `term`, and that their logs match up to `end`.
     pub(crate) fn note_log(&self, voter: NodeId, term: u64, end: LogId) {
         self.logs.lock().insert(voter, (term, end));
     }
 
-    /// Up to where the log of `voter` surely is that of the leader of `term`, which this node is: only a later one could change that.
+    /// Returns the entry up to which the log of `voter` is known to match that of this node, the leader of `term`. Only
+    /// the leader of a later term could change that prefix.
     pub(crate) fn log_of(&self, voter: NodeId, term: u64) -> Option<LogId> {
         self.logs.lock().get(&voter).filter(|(of, _)| *of == term).map(|(_, end)| *end)
     }
 
-    /// A leadership of this node began with this entry.
+    /// Records the blank entry with which this node's leadership began.
     pub(crate) fn began_with(&self, entry: LogId) {
         *self.first_entry.lock() = Some(entry);
     }
 
-    /// Index of the entry with which this node's leadership of `term` began, once it was sent.
+    /// Returns the index of the blank entry with which this node's leadership of `term` began, once that entry has been
+    /// sent to a peer.
     pub(crate) fn first_entry(&self, term: u64) -> Option<u64> {
         self.first_entry.lock().filter(|entry| entry.leader_id.term == term).map(|entry| entry.index)
     }
 
-    /// This node voted for another one.
+    /// Records that this node has voted for another node.
     pub(crate) fn voted(&self, candidate: NodeId) {
         *self.voted.lock() = Some((candidate, now_ms()));
     }
 
-    /// Whom this node voted for within the last `while_ago`.
+    /// Returns the candidate that this node has voted for within the given duration, if any.
     pub(crate) fn voted_for(&self, while_ago: Duration) -> Option<NodeId> {
         let is_recent = |at_ms: u64| now_ms() < at_ms + while_ago.as_millis() as u64;
         self.voted.lock().filter(|(_, at_ms)| is_recent(*at_ms)).map(|(candidate, _)| candidate)
     }
 
-    /// A message of the leader of `term` arrived.
+    /// Records that a message from the leader of `term` has arrived.
     pub(crate) fn heard(&self, term: u64, leader: NodeId) {
         self.heard.send_if_modified(|heard| {
             let before = heard.leader();
@@ -112,12 +125,13 @@ impl Election {
         });
     }
 
-    /// How long ago a leader was heard that means to lead on; `None`: there is none.
+    /// Returns the time since the leader's last message, or `None` if no leader was ever heard or the leader has just
+    /// stepped down.
     pub(crate) fn silence(&self) -> Option<Duration> {
         self.heard.borrow().silence_ms(now_ms()).map(Duration::from_millis)
     }
 
-    /// The leader says that somebody else should lead.
+    /// Handles a leader's notice that it has stepped down, or that it wants a faster successor.
     pub(crate) fn on_step_down(&self, request: StepDownRequest) {
         let StepDownRequest { term, unless_within_ms } = request;
         let is_news = self.heard.send_if_modified(|heard| heard.makes_way(term, unless_within_ms.is_none(), now_ms()));
@@ -126,33 +140,34 @@ impl Election {
         }
     }
 
-    /// For how long no message of `leader` has arrived, that it wants to be one included; `None`: others were heard last.
+    /// Returns the milliseconds since the last message from `leader`, including a vote request that this node granted.
+    /// Returns `None` if it is neither the leader that was heard last nor the candidate that was voted for last.
     pub(crate) fn unheard_ms(&self, leader: NodeId) -> Option<u64> {
         let voted = self.voted.lock().filter(|(candidate, _)| *candidate == leader);
         let since_vote = voted.map(|(_, at_ms)| now_ms().saturating_sub(at_ms));
         self.heard.borrow().unheard_ms(leader, now_ms()).into_iter().chain(since_vote).min()
     }
 
-    /// Whether the leader of `term`, which this node is by openraft, leads indeed: it did not make way, and none was heard that came
-    /// after it.
+    /// Returns whether this node, which openraft considers the leader of `term`, should act as the leader: it has not
+    /// stepped down, and has not heard from the leader of a later term.
     pub(crate) fn may_lead(&self, term: u64) -> bool {
         !self.has_resigned(term) && self.heard.borrow().leader().is_none_or(|(heard, _)| heard <= term)
     }
 
-    /// Whether this node, which openraft takes for the leader of `term`, leads no more of its own accord.
+    /// Returns whether this node has stepped down in `term`, although openraft still considers it the leader.
     pub(crate) fn has_resigned(&self, term: u64) -> bool {
         self.resigned.lock().is_some_and(|(of, _)| of == term)
     }
 }
 
-/// This node's part in elections, as openraft tells it.
+/// This node's role in Raft and the current voters, taken from openraft's metrics.
 struct Seat {
     me: NodeId,
     term: u64,
-    /// Two sets while both hold.
+    /// The voters: one set, or two during joint consensus.
     voters: Vec<BTreeSet<NodeId>>,
     leads: bool,
-    /// The log has entries that are not applied yet.
+    /// Whether the log has entries that are not applied yet.
     is_committing: bool,
 }
 
@@ -177,11 +192,12 @@ impl Seat {
     }
 }
 
-/// Whether `term`, or a later one, has a leader that this node accepted or heard.
+/// Returns whether this node has accepted or heard a leader of `term` or of a later term.
 ///
-/// openraft 0.9 lets a higher node id lead in the same term after a lower one. A new leader waits for the leases of earlier terms
-/// only (rule L6), so a vote that was on its way for long must not bring a second leader to a term. Once a majority has the first
-/// leader's first entry, without which it gives no leases, openraft refuses the second one for its shorter log, too.
+/// openraft 0.9 lets a node with a higher id replace the leader within the same term. But a new leader waits only for
+/// the leases of earlier terms (rule L6), so a delayed vote request must not give a term a second leader. The first
+/// leader grants no lease until a majority has its first entry, and from then on openraft itself rejects the second
+/// candidate for its shorter log.
 fn was_led(term: u64, accepted: &Vote, heard: Option<(u64, NodeId)>) -> bool {
     let is_accepted = accepted.committed && term <= accepted.leader_id().term;
     is_accepted || heard.is_some_and(|(heard, _)| term <= heard)
@@ -192,13 +208,13 @@ impl Shared {
         self.raft().map(|raft| Seat::of(&raft.metrics().borrow()))
     }
 
-    /// Whether this node is the only voter, so that nobody else can become the leader.
+    /// Returns whether this node is the only voter, so that no other node can become the leader.
     pub(crate) fn is_sole_voter(&self) -> bool {
         self.seat().is_some_and(|seat| seat.votes() && seat.others().is_empty())
     }
 
-    /// Who leads, as far as this node knows: by openraft, or by a newer leader's messages that openraft has not taken in yet, for
-    /// it does nothing while it waits for the disk.
+    /// Returns the leader, as far as this node knows. A message from a newer leader overrides openraft's view, because
+    /// openraft handles no messages while it waits for the disk.
     pub(crate) fn leader(&self) -> Option<NodeId> {
         let heard = self.election.heard.borrow().leader();
         let Some(raft) = self.raft() else { return heard.map(|(_, leader)| leader) };
@@ -211,7 +227,7 @@ impl Shared {
         }
     }
 
-    /// Ends when another leader than `known` is known, or none any more.
+    /// Waits until the leader differs from `known`, which includes losing the leader.
     pub(crate) async fn another_leader(&self, known: Option<NodeId>) {
         let mut heard = self.election.heard.subscribe();
         let mut metrics = self.raft().map(|raft| raft.server_metrics());
@@ -222,19 +238,20 @@ impl Shared {
                     None => false,
                 };
                 if !is_alive {
-                    // Raft ended, or there is none; the lifecycle knows what to do.
+                    // Raft has stopped or has not started. The lifecycle task handles both cases.
                     std::future::pending::<()>().await;
                 }
             };
             tokio::select! {
                 () = raft_changed => {}
-                // It does not fail: `self` holds the sender.
+                // The wait cannot fail, because `self` holds the sender.
                 _ = heard.changed() => {}
             }
         }
     }
 
-    /// A message with this vote of a leader arrived. It counts although openraft may take it in much later: that waits for the disk.
+    /// Records the arrival of a leader's message that carries `vote`, unless its term is stale. The message counts at
+    /// once, although openraft may be waiting for the disk and handle it much later.
     pub(crate) fn hear(&self, raft: &Raft, vote: &Vote) {
         let LeaderId { term, node_id } = *vote.leader_id();
         let known = raft.metrics().borrow().current_term;
@@ -243,8 +260,11 @@ impl Shared {
         }
     }
 
-    /// What a candidate for `term` is told while there is a leader, or when that term has had one. One of a release that does not ask
-    /// before would make the leader step down.
+    /// Returns the rejection of a vote request for `term`, or `None` if openraft should decide.
+    ///
+    /// The request is rejected if that term has already had a leader, if this node still supports its leader, or if the
+    /// candidate's log ends before the vote floor. Without the second check, a candidate from a release that has no
+    /// pre-vote would depose a healthy leader.
     pub(crate) fn refusal(&self, raft: &Raft, term: u64, log_end: Option<LogId>) -> Option<VoteResponse<u64>> {
         let vote = raft.metrics().borrow().vote;
         let was_led = was_led(term, &vote, self.election.heard.borrow().leader());
@@ -252,7 +272,8 @@ impl Shared {
         is_refused.then_some(VoteResponse { vote, vote_granted: false, last_log_id: None })
     }
 
-    /// The last entry of this node's log; `None`: its Raft ended. Comes late while Raft waits for the disk: then it cannot vote either.
+    /// Returns the id of this node's last log entry. The outer `None` means that Raft is not running. The call blocks
+    /// while openraft waits for the disk, during which the node could not vote either.
     async fn log_end(&self) -> Option<Option<LogId>> {
         let raft = self.raft()?;
         raft.with_raft_state(|_| ()).await.ok()?;
@@ -260,8 +281,9 @@ impl Shared {
         Some(end)
     }
 
-    /// Whether this node would vote for a candidate with such a log. If it will miss its leader in a moment, it waits for that, so that the
-    /// candidate need not ask again.
+    /// Handles a pre-vote: returns whether this node would vote for a candidate whose log ends at the given entry. A
+    /// follower that still hears its leader first waits until that leader would time out, so that the candidate need
+    /// not ask again.
     pub(crate) async fn would_vote(&self, candidates: Option<LogId>) -> bool {
         if !self.is_open() && Lead::now(self).is_none() {
             tokio::time::sleep(self.hears_for()).await;
@@ -271,41 +293,47 @@ impl Shared {
             && self.reaches_vote_floor(candidates)
     }
 
-    /// Whether a log that ends here has all entries that this node acknowledged before its own log was rewound, if it ever was.
+    /// Returns whether a log that ends at `log_end` has every entry that this node acknowledged before its own log was
+    /// rewound. Always true if the log was never rewound.
     pub(crate) fn reaches_vote_floor(&self, log_end: Option<LogId>) -> bool {
         log_end >= self.me().vote_floor
     }
 
-    /// Whether this node hears a leader that did not give up.
+    /// Returns whether this node is the leader, or has recently heard from a leader that has not stepped down.
     pub(crate) fn hears_leader(&self) -> bool {
         Lead::now(self).is_some() || !self.hears_for().is_zero()
     }
 
-    /// How much longer the leader counts that was heard last, if it is not heard again.
+    /// Returns the time until the current leader counts as lost if it sends nothing more. Zero if it is lost already.
     fn hears_for(&self) -> Duration {
         let timings = &self.settings.timings;
-        // A candidate waits longer than this: the last heartbeat reaches everyone at another moment.
+        // This is shorter than a candidate's timeout, because the last heartbeat reaches each voter at a different
+        // time.
         let patience = timings.election_max.saturating_sub(timings.heartbeat);
         self.election.silence().map_or(Duration::ZERO, |silence| patience.saturating_sub(silence))
     }
 
-    /// Who led before this node, if nobody hears it: not one that made way.
+    /// Returns the leader that was heard last, if it has timed out. A leader that has announced its step-down does not
+    /// count.
     pub(crate) fn lost_leader(&self) -> Option<NodeId> {
         let is_lost = self.election.silence().is_some() && self.hears_for().is_zero();
         self.election.heard.borrow().leader().filter(|_| is_lost).map(|(_, leader)| leader)
     }
 
-    /// Whether this node would support another leader than it has.
+    /// Returns whether this node would support a new leader: it hears no leader, or its leader has asked for a faster
+    /// successor.
     pub(crate) fn is_open(&self) -> bool {
         !self.hears_leader() || self.election.heard.borrow().is_replaceable(now_ms())
     }
 
-    /// Whether `leader` leads: this node heard it of late, or is it, and a majority answered of late. openraft goes on naming a
-    /// leader that fell silent, and one that lost its majority.
+    /// Returns whether `leader` is evidently working: this node has heard from it recently or, if this node is the
+    /// leader, a majority has responded recently. openraft alone keeps naming a leader that has fallen silent or has
+    /// lost its majority.
     pub(crate) fn is_led_by(&self, leader: NodeId) -> bool {
         let timings = &self.settings.timings;
         let Some(seat) = self.seat().filter(|seat| seat.me == leader) else {
-            // Who does not vote gets one message at a time, each after the answer to the one before.
+            // A learner is sent each message only after its response to the previous one, so allow for one call's
+            // timeout as well.
             return self.election.silence().is_some_and(|silence| silence < timings.election_max + CALL_MAX);
         };
         let patience = timings.election_max * 2;
@@ -313,13 +341,14 @@ impl Shared {
         seat.leads && reached.is_some_and(|reached| now_ms() < reached.saturating_add(patience.as_millis() as u64))
     }
 
-    /// How far a majority of voters is, the leader not counted on: what it would be like if this node led.
+    /// Returns this voter's round-trip time to a majority that excludes the current leader, in milliseconds. That is
+    /// the latency it would have as the leader's successor.
     pub(crate) fn distance_ms(&self) -> Option<u64> {
         let seat = self.seat().filter(Seat::votes)?;
         self.election.contacts.lock().distance_ms(seat.me, &seat.voters, self.leader())
     }
 
-    /// Whether all nodes know the messages of elections.
+    /// Returns whether every node supports the `PreVote` and `StepDown` messages.
     fn all_ask_before_votes(&self) -> bool {
         self.view.state().level >= FeatureLevel::V2
     }

@@ -1,5 +1,8 @@
-//! A leader checks whether it should go on leading: a majority answers it, its disk works, and no other voter is much nearer to a
-//! majority. Slowness that all nodes share is no reason for a change.
+//! The leader's periodic check of whether it should keep leading.
+//!
+//! A leader steps down if no majority responds to it. If its disk has stalled or its latency to a majority is high, it
+//! keeps leading, but invites a much faster voter to take over. Slowness that all nodes share therefore causes no
+//! change.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,38 +20,43 @@ use crate::{
     shared::{SYNC_ALLOWANCE_MAX, Shared},
 };
 
-/// Between looks.
+/// The interval between checks.
 const LOOK: Duration = Duration::from_millis(50);
-/// A look that came so late says that this process stood still: what it did not hear then says nothing about others.
+/// A gap between two checks, in milliseconds, that means that this process was paused. Missing responses in that time
+/// are not blamed on peers.
 const STOOD_STILL_MS: u64 = 500;
-/// Without an answer of a majority for so long a leader leads nobody. A round trip of 600 ms and the pause between messages are
-/// less.
+/// The milliseconds without a response from a majority after which the leader steps down. This exceeds a round trip of
+/// 600 ms plus the interval between heartbeats.
 const UNANSWERED_MAX_MS: u64 = 800;
-/// A leader that is farther from a majority than this, there and back, looks for a better one.
+/// The round-trip time to a majority, in milliseconds, from which the leader asks for a faster successor.
 const FAR_MS: u64 = 100;
-/// It must have been that far for this long, so that a burst of load does not move the leadership.
+/// The milliseconds for which the round-trip time must stay high, so that a burst of load does not move the leadership.
 const FAR_FOR_MS: u64 = 500;
-/// The least time between two searches for a better leader.
+/// The shortest interval between two requests for a faster successor, in milliseconds.
 const SEARCH_EVERY_MS: u64 = 500;
-/// For so long a leader that stepped down says nothing, so that the others elect another. After that it leads on if they did not.
+/// The milliseconds for which a leader sends no appends or heartbeats after stepping down, so that the others elect a
+/// successor. If they do not, it resumes.
 const RESIGNED_MS: u64 = 2_000;
 
-/// One leadership.
+/// The timers of the checks during one leadership.
 struct Tenure {
     term: u64,
-    /// What was not answered before does not count.
+    /// The time at which this node took office, or resumed after a pause or a step-down. Missing responses before it do
+    /// not count.
     since_ms: u64,
     looked_ms: u64,
-    /// When a nearer leader was last looked for.
+    /// The time of the last request for a faster successor.
     searched_ms: u64,
-    /// While a majority is far: since when, and its shortest distance since then.
+    /// While the round-trip time to a majority is high: the time at which that began, and the shortest round trip
+    /// since.
     far: Option<(u64, u64)>,
-    /// When the last extra heartbeat was sent.
+    /// The time at which the last extra heartbeat was sent.
     heartbeat_ms: u64,
 }
 
 impl Tenure {
-    /// Takes in the present distance to a majority. Returns the shortest one of a period in which it was always far.
+    /// Records the current round-trip time to a majority. Once that has been at least [`FAR_MS`] for all of
+    /// [`FAR_FOR_MS`], returns the shortest one of that period and starts a new period.
     fn lasting_distance(&mut self, now: u64, distance: Option<u64>) -> Option<u64> {
         let (since, shortest) = self.far.take().unwrap_or((now, u64::MAX));
         let shortest = shortest.min(distance.filter(|distance| *distance >= FAR_MS)?);
@@ -60,7 +68,7 @@ impl Tenure {
     }
 }
 
-/// Looks after this node's leaderships, until cancelled.
+/// Runs the checks whenever this node is the leader, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let mut tenure: Option<Tenure> = None;
     let mut words = JoinSet::new();
@@ -103,7 +111,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         if seat.is_committing || tenure.far.is_some() || running_sync >= SYNC_ALLOWANCE_MAX / 2 {
             shared.pace.note_activity();
         }
-        // Followers sync the new leader's vote before they answer anything else.
+        // Followers sync the new leader's vote before they respond to anything else, so allow for one fsync.
         let unanswered_max_ms = UNANSWERED_MAX_MS + shared.sync_allowance().as_millis() as u64;
         if unanswered_ms >= unanswered_max_ms && !FailPoint::LeadUnanswered.is_set() {
             tracing::warn!(term = seat.term, unanswered_ms, "no majority answers this leader; it steps down");
@@ -118,7 +126,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
 }
 
 impl super::Election {
-    /// Nobody took over in time: this node leads on.
+    /// Ends the step-down if no successor has taken over in time. Returns whether this node resumes leading now.
     fn comes_back(&self, now: u64) -> bool {
         let mut resigned = self.resigned.lock();
         let is_over = resigned.is_some_and(|(_, until)| now >= until);
@@ -130,14 +138,16 @@ impl super::Election {
 }
 
 impl Shared {
-    /// Sends a heartbeat to all voters. openraft sends none to a peer while entries for it wait for either disk.
+    /// Sends an extra heartbeat to all voters. openraft sends none to a peer while entries for that peer are waiting
+    /// for the leader's or the peer's disk.
     fn send_heartbeat(&self, calls: &mut JoinSet<()>) {
         let Some(raft) = self.raft() else { return };
-        // The network notes each answer; the result as a whole is not needed.
+        // The network layer records each peer's response, so the overall result is not needed.
         calls.spawn(async move { drop(tokio::time::timeout(CALL_MAX, raft.ensure_linearizable()).await) });
     }
 
-    /// Tells the other voters that somebody else should lead, so that they need not wait for silence.
+    /// Sends a step-down notice to the other voters, so that they need not wait for the election timeout. With
+    /// `unless_within_ms`, this node keeps leading unless a voter is much faster than that.
     fn make_way(&self, seat: &Seat, unless_within_ms: Option<u64>, words: &mut JoinSet<()>) {
         if !self.all_ask_before_votes() {
             return;
@@ -147,7 +157,7 @@ impl Shared {
             let Some(address) = self.address_of(voter) else { continue };
             let caller = self.peers.to(&address, Channel::Control, Some(voter));
             words.spawn(async move {
-                // Whom it does not reach finds out by the silence.
+                // A voter that misses the notice falls back on its election timeout.
                 drop(caller.call_typed::<_, ()>(Method::StepDown, &request, Deadline::after(CALL_MAX)).await);
             });
         }
