@@ -7,25 +7,26 @@ use std::collections::BTreeSet;
 
 use ringhold_model::{Epoch, RangeId, cluster::Move};
 
-/// The most handovers at a time. Each makes a range's writes wait for a moment.
+/// The most handovers in progress at once. Each one briefly delays the writes to its range.
 const BATCH_MAX: usize = 64;
-/// New handovers begin for this long after the first one of a burst.
+/// The milliseconds after the first handover of a burst during which further handovers may begin.
 const BURST_MS: u64 = 400;
-/// The time without any handover that ends a burst. It covers a router's pause between attempts, and acquiring 1,000 keys.
+/// The milliseconds without any handover that end a burst. That covers a router's pause between attempts, and acquiring
+/// holds on 1,000 keys.
 pub(super) const QUIET_MS: u64 = 500;
 
-/// The present burst.
+/// The state of the current burst of handovers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Bursts {
     /// The handovers that have begun, and whose ranges may be closed already.
     begun: BTreeSet<(RangeId, Epoch)>,
     began_ms: u64,
-    /// The last time at which a handover was under way.
+    /// The last time at which a handover was in progress.
     busy_ms: Option<u64>,
 }
 
 impl Bursts {
-    /// Returns those of the wanted handovers that may be under way now.
+    /// Returns those of the wanted handovers that may be in progress now.
     pub(super) fn admit(&mut self, mut wanted: Vec<Move>, now_ms: u64) -> Vec<Move> {
         if !self.begun.is_empty() {
             self.busy_ms = Some(now_ms);
@@ -54,7 +55,8 @@ mod tests {
     #[test]
     fn a_long_rebalancing_finishes_its_batch_and_then_leaves_all_ranges_open_for_a_while() {
         let mut bursts = Bursts::default();
-        // The first and the number of the admitted ranges, if those from `first` on are still to move.
+        // Returns the first admitted range and the number of admitted ranges, if the ranges from `first` on have yet to
+        // move.
         let mut admit = |first: u16, now_ms| {
             let wanted = (first..1_000).map(|range| Move { range: RangeId(range), epoch: Epoch(1), to: NodeId(2) });
             let admitted = bursts.admit(wanted.collect(), now_ms);

@@ -1,4 +1,5 @@
-//! Copies are added where the plan wants them, and given up where they will not come to anything (rule C1).
+//! Adds pending replicas where the plan wants them, and cancels those that are no longer wanted or cannot be filled
+//! (rule C1).
 
 use std::collections::BTreeMap;
 
@@ -12,14 +13,16 @@ use super::{
     facts::{Assignment, Facts},
 };
 
-/// Most copies that one node is filled with at the same time, so that none of them takes for ever.
+/// The most pending replicas on one node, so that each fill finishes in reasonable time.
 pub(super) const PENDING_PER_NODE_MAX: usize = 64;
-/// Most in the whole cluster.
+/// The most pending replicas in the whole cluster.
 pub(super) const PENDING_MAX: usize = 128;
 
-/// Whom ranges get as the next copy: wanted, and without one. Ranges with the fewest living copies come first. While moves
-/// are paused only what is lost is restored. A range with a member that is away waits for it: to fill a copy its primary would have
-/// to go on without that member (rule L9).
+/// Returns the pending replicas to add: at most one per range, on a planned node that has no replica yet. Ranges with
+/// the fewest live replicas come first. While moves are paused, only lost replicas are restored.
+///
+/// A range is skipped while one of its members is away, because its primary would have to exclude that member to fill a
+/// replica (rule L9).
 pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
     let mut pending: BTreeMap<NodeId, usize> = BTreeMap::new();
     for member in facts.state.ranges.iter().filter_map(|record| record.pending) {
@@ -56,7 +59,8 @@ pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
     moves
 }
 
-/// Owners without a copy that could be filled now, in the order of the plan. Filling is the primary's work.
+/// Returns the planned nodes that lack a replica and can be filled now, in the plan's order. The primary sends the
+/// data, so it must be alive and reach them.
 fn missing<'a>(facts: &'a Facts<'_>, assignment: &'a Assignment<'_>) -> impl Iterator<Item = NodeId> + 'a {
     let primary = assignment.record.primary.filter(|primary| facts.leases.holds(*primary));
     let could_come = move |id: &NodeId| {
@@ -66,7 +70,8 @@ fn missing<'a>(facts: &'a Facts<'_>, assignment: &'a Assignment<'_>) -> impl Ite
     assignment.wanted.iter().copied().filter(could_come)
 }
 
-/// Pending copies that are not wanted any more, or whose node cannot be filled.
+/// Returns the pending replicas that are no longer wanted, or whose node is down, stopping, or unreachable from the
+/// primary.
 pub(super) fn cancellations(facts: &Facts<'_>) -> Vec<Change> {
     let hopeless = |assignment: &Assignment<'_>, member: Member| {
         let by_primary = assignment.record.primary.is_some_and(|by| facts.leases.is_unreachable(member.node, by));

@@ -1,13 +1,15 @@
-//! Everything that the leader proposes, in the order of its haste.
+//! Collects the commands that the leader should propose, in order of urgency.
 
 use ringhold_model::cluster::{Change, Command, Move};
 
 use super::{bursts::Bursts, copies, evacuation, facts::Facts, loss, plan, primaries, silences::Silences};
 
-/// Most steps in one command: at some thirty bytes each it stays far below the bound of a log entry, 64 KiB.
+/// The most range changes in one command. At about 30 bytes each, the command stays well below the 64 KiB limit of a
+/// log entry.
 const STEPS_MAX: usize = 1_024;
 
-/// What ranges stand for until it is done, and what therefore waits for no other command.
+/// Returns the handovers and exclusions that requests may be waiting for. They are proposed without waiting for any
+/// other command.
 pub fn urgent(facts: &Facts<'_>) -> Vec<Command> {
     let mut commands: Vec<Command> =
         batches(&primaries::relieved(facts), |moves| Command::Handover { moves }).collect();
@@ -17,7 +19,7 @@ pub fn urgent(facts: &Facts<'_>) -> Vec<Command> {
     commands
 }
 
-/// The other duties of one leadership; what they remember is only how long something has been so.
+/// The routine duties of one leadership. The only state is the timers of handover bursts and of unfinished clears.
 #[derive(Clone, Debug, Default)]
 pub struct Duties {
     silences: Silences,
@@ -25,8 +27,8 @@ pub struct Duties {
 }
 
 impl Duties {
-    /// What to propose now; all of it may be void by the time it is applied, and nothing is proposed that would change
-    /// nothing.
+    /// Returns the routine commands that are due. Each would change the current state, but may be stale by the time it
+    /// is applied.
     pub fn due(&mut self, facts: &Facts<'_>) -> Vec<Command> {
         let mut commands = loss::downs(facts);
         commands.extend(batches(&loss::resets(facts), |restarts| Command::Reset { restarts }));
@@ -34,7 +36,7 @@ impl Duties {
             .extend(batches(&copies::cancellations(facts), |changes: Vec<Change>| Command::CancelPending { changes }));
         commands.extend(batches(&evacuation::additions(facts), |moves| Command::AddPending { moves }));
         match plan::new_plan(facts) {
-            // The next looks follow it.
+            // The moves towards the new plan begin at the next tick, once the plan is applied.
             Some(plan) => commands.push(plan),
             None => {
                 commands.extend(batches(&copies::additions(facts), |moves| Command::AddPending { moves }));

@@ -1,7 +1,7 @@
-//! Copies the last live replicas of a stopping node to nodes that stay, wherever the plan wants them.
+//! Copies the last live replicas of a stopping node to nodes that stay, even if the plan does not place them there.
 //!
-//! The plan is left alone, because the stopping node usually returns soon. Once a new replica is in sync, the range is handed over like
-//! any other, and it moves back to its planned owners when they are up again.
+//! The plan is left alone, because the stopping node usually returns soon. Once a new replica is in sync, the range is
+//! handed over like any other, and it moves back to its planned nodes when they are up again.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use super::{
     facts::{Assignment, Facts},
 };
 
-/// Whether the range's primary is stopping, and all its other members are down or stopping too.
+/// Returns whether the range's primary is stopping, and all its other members are down or stopping too.
 pub(super) fn is_needed(facts: &Facts<'_>, assignment: &Assignment<'_>) -> bool {
     let leases = facts.leases;
     let goes = |id: NodeId| leases.is_stopping(id) || !leases.may_hold(id);
@@ -23,7 +23,8 @@ pub(super) fn is_needed(facts: &Facts<'_>, assignment: &Assignment<'_>) -> bool 
         && assignment.record.in_sync.iter().all(|member| goes(member.node))
 }
 
-/// The replicas to add. They do not wait for other moves, so only evacuations count against the limits on pending replicas.
+/// Returns the pending replicas to add. They do not wait for other moves, so only evacuations count against the limits
+/// on pending replicas.
 pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
     let mut pending: BTreeMap<NodeId, usize> = BTreeMap::new();
     for member in endangered(facts).filter_map(|assignment| assignment.record.pending) {
@@ -39,8 +40,9 @@ pub(super) fn additions(facts: &Facts<'_>) -> Vec<Move> {
     endangered(facts).filter(|assignment| assignment.record.pending.is_none()).filter_map(add).take(room).collect()
 }
 
-/// The members that are away from ranges that are being evacuated, by node. A primary that lacks a member's promise or acknowledgement
-/// cannot fill a replica (rule L9). Such a member may still have the data, so it stays until there is a replica to fill.
+/// Returns the away members to exclude from ranges that are being evacuated, grouped by node. A primary that lacks a
+/// member's promise or acknowledgement cannot fill a replica (rule L9). Such a member may still have the data, so it is
+/// excluded only once there is a replica to fill.
 pub(super) fn exclusions(facts: &Facts<'_>) -> BTreeMap<NodeId, Vec<Change>> {
     let mut excluded = BTreeMap::<NodeId, Vec<Change>>::new();
     for Assignment { range, record, .. } in endangered(facts) {
@@ -54,12 +56,13 @@ pub(super) fn exclusions(facts: &Facts<'_>) -> BTreeMap<NodeId, Vec<Change>> {
 }
 
 fn endangered<'a>(facts: &'a Facts<'_>) -> impl Iterator<Item = Assignment<'a>> {
-    // This runs many times per second, and usually no node is stopping.
+    // This runs many times per second, and usually no node is stopping, so avoid scanning the ranges.
     let is_any_stopping = facts.leases.nodes.values().any(|standing| standing.is_stopping && standing.may_hold);
     facts.assignments().take_while(move |_| is_any_stopping).filter(|assignment| is_needed(facts, assignment))
 }
 
-/// Prefers a planned owner, then any node that takes ranges, and then one that is draining or has weight 0.
+/// Chooses the node for the new replica. It prefers a planned node, then any node that accepts ranges, and then one
+/// that is draining or has weight 0.
 fn target(facts: &Facts<'_>, assignment: &Assignment<'_>) -> Option<NodeId> {
     let primary = assignment.record.primary?;
     let can_take = |id: &NodeId| {

@@ -1,4 +1,4 @@
-//! What the leader's duties are decided by, at one moment.
+//! The input of the leader's decisions.
 
 use ringhold_model::{
     NodeId, RangeId,
@@ -7,30 +7,30 @@ use ringhold_model::{
 
 use crate::lease::Leases;
 
-/// The replicated state, and who lives.
+/// The cluster state and the lease status of all nodes, at one instant.
 #[derive(Clone, Copy)]
 pub struct Facts<'a> {
-    /// The newest applied.
+    /// The newest applied cluster state.
     pub state: &'a ClusterState,
-    /// By this leader's book.
+    /// The lease status of all nodes, from this leader's lease book.
     pub leases: &'a Leases,
-    /// Now, on the clock of leases.
+    /// The current time, in milliseconds on the lease clock.
     pub now_ms: u64,
-    /// Whether the first plan may be made: the seeds are there, or have been waited for.
+    /// Whether the first plan may be made, because all seeds have started or the wait for them has timed out.
     pub may_plan: bool,
 }
 
-/// A range, and who should own it.
+/// A range's current members, together with its planned ones.
 #[derive(Clone, Copy)]
 pub(super) struct Assignment<'a> {
     pub(super) range: RangeId,
     pub(super) record: &'a RangeRecord,
-    /// The wanted primary first.
+    /// The nodes on which the plan places the range, with the planned primary first.
     pub(super) wanted: &'a [NodeId],
 }
 
 impl<'a> Facts<'a> {
-    /// Ranges that are assigned, by id; none before the first plan.
+    /// Returns the ranges that have a primary, in order of their ids. There are none before the first plan.
     pub(super) fn assignments(&self) -> impl Iterator<Item = Assignment<'a>> + use<'a> {
         let owners = self.state.plan.as_ref().map_or(&[][..], |plan| &plan.owners);
         let ranges = (0..=u16::MAX).map(RangeId).zip(&self.state.ranges).zip(owners);
@@ -39,7 +39,8 @@ impl<'a> Facts<'a> {
             .filter(|assignment| assignment.record.primary.is_some())
     }
 
-    /// Nodes that may get roles: active, alive, and meaning to stay.
+    /// Returns whether the node may be given replicas and primaries: it is active, holds a lease, and is not shutting
+    /// down.
     pub(super) fn is_able(&self, node: NodeId) -> bool {
         self.is_active(node) && self.leases.stays(node)
     }
@@ -48,17 +49,18 @@ impl<'a> Facts<'a> {
         self.state.nodes.get(&node).is_some_and(|node| node.state == NodeState::Active)
     }
 
-    /// All that are able and take ranges at all, by id.
+    /// Returns the nodes that may be given replicas and have a nonzero weight, in order of their ids.
     pub(super) fn able(&self) -> Vec<NodeId> {
         let nodes = self.state.nodes.iter().filter(|(id, node)| self.is_able(**id) && node.weight() > 0);
         nodes.map(|(id, _)| *id).collect()
     }
 
-    /// Whether the node surely holds no lease and stays a member of its ranges all the same (rule L9). Not for longer than
-    /// ranges without a living member wait, nor than copies are to be missing.
+    /// Returns whether the node is *away*: it certainly holds no lease, but stays a member of its ranges for now (rule
+    /// L9). That lasts for the shorter of `reset_after_s` and `rehome_after_s`.
     ///
-    /// A node that others cannot reach gets no lease while it shares ranges with them. If it holds the last living replica of some range,
-    /// it leaves the shared ranges at once, so that it can serve that range again.
+    /// A victim of the partition arbiter gets no lease while it shares ranges with nodes that cannot reach it. If it
+    /// has the last live replica of some range, it does not count as away. It then leaves the shared ranges at once,
+    /// and can serve that range again.
     pub(super) fn is_away(&self, node: NodeId) -> bool {
         let settings = &self.state.settings;
         let patience_ms = u64::from(settings.reset_after_s.min(settings.rehome_after_s)) * 1_000;
@@ -71,7 +73,8 @@ impl<'a> Facts<'a> {
         if !self.leases.nodes.get(&node).is_some_and(|standing| standing.is_cut_off) {
             return false;
         }
-        // Those that it leaves its ranges to must have been heard since it became needed: they may have died with the other replicas.
+        // The shared ranges are left to the current lease holders, which might have died together with the other
+        // replicas. So those replicas count as lost only if every holder has renewed since their leases ended.
         let holders = self.leases.nodes.values().filter(|standing| standing.holds);
         let unheard_ms = holders.map(|standing| standing.since_ms).max().unwrap_or_default();
         let is_lost = |other: NodeId| self.leases.down_ms(other).is_some_and(|down_ms| down_ms >= unheard_ms);
@@ -82,7 +85,7 @@ impl<'a> Facts<'a> {
         self.state.ranges.iter().any(needs_it)
     }
 
-    /// In-sync copies whose nodes are alive.
+    /// Counts the range's in-sync replicas whose nodes hold a lease.
     pub(super) fn living_copies(&self, record: &RangeRecord) -> usize {
         record.in_sync.iter().filter(|member| self.leases.holds(member.node)).count()
     }

@@ -1,8 +1,10 @@
-//! Holds back planned handovers until their ranges have no open holds (`docs/adr/0022-commands-run-at-their-owners.md`).
+//! Delays planned handovers until their ranges have no open holds (rule S6,
+//! `docs/adr/0022-commands-run-at-their-owners.md`).
 //!
-//! Holds live only in a primary's memory, so a handover would break the transactions that own them. The leader therefore first asks the
-//! primary to close the ranges to new holds. It never waits for the response: it filters the commands that are due, and decides on the
-//! others afresh at its next look. A primary without a lease is not asked, so failovers are not delayed.
+//! Holds exist only in a primary's memory, so a handover would break the transactions that own them. The leader
+//! therefore first asks the primary to close the ranges to new holds. It never blocks on the response: it leaves those
+//! handovers out of the commands that are due, and reconsiders them at its next tick. A primary without a lease is not
+//! asked, so failovers are not delayed.
 
 use std::{collections::BTreeMap, future, time::Duration};
 
@@ -22,17 +24,17 @@ use tokio::{
 use super::{Facts, work::COMMAND_MAX};
 use crate::runtime::CALL_MAX;
 
-/// The longest wait for open holds. A hold lasts at most 2.5 s, and the rest is for the effect of its commit.
+/// The longest wait for open holds. A hold lasts at most 2.5 s, and the remaining time lets its commit be replicated.
 const HOLDS_WAIT_MAX: Duration = Duration::from_millis(2_700);
 /// The pause between requests while a primary has open holds.
 const POLL_PAUSE: Duration = Duration::from_millis(10);
 /// The pause between requests that keep ranges closed until their handover is applied. A primary reopens them after 1 s.
 const REFRESH_PAUSE: Duration = Duration::from_millis(250);
 
-/// A range in one epoch.
+/// A range and the epoch that its handover ends.
 type Place = (RangeId, Epoch);
 
-/// The handovers that one of the leader's loops is preparing. Dropping it ends the preparations.
+/// The handovers that one of the leader's loops is preparing. Dropping it cancels the preparations.
 #[derive(Debug, Default)]
 pub struct Handovers {
     preparations: Vec<Preparation>,
@@ -40,10 +42,10 @@ pub struct Handovers {
     has_left_out: bool,
 }
 
-/// Some ranges of one primary, and the task that has them closed.
+/// A batch of one primary's ranges, and the task that asks the primary to close them to new holds.
 #[derive(Debug)]
 struct Preparation {
-    /// Sorted.
+    /// The ranges, sorted for binary search.
     places: Vec<Place>,
     is_ready: watch::Receiver<bool>,
     task: AbortHandle,
@@ -92,7 +94,7 @@ impl Handovers {
             future::pending::<()>().await;
         }
         for preparation in &mut self.preparations {
-            // A task that has ended is replaced at the next look.
+            // A task that has ended is replaced at the next tick.
             drop(preparation.is_ready.wait_for(|is_ready| *is_ready).await);
         }
         self.has_left_out = false;
@@ -127,7 +129,8 @@ fn primary_to_ask(facts: &Facts<'_>, step: &Move) -> Option<NodeId> {
     (has_holds && facts.leases.holds(primary)).then_some(primary)
 }
 
-/// Has the ranges closed, signals `ready`, and keeps them closed for as long as a proposal may take.
+/// Asks the primary to close the ranges, and signals `ready` once their holds have ended. It then keeps them closed for
+/// as long as a proposal may take.
 async fn prepare(primary: NodeId, caller: Option<Caller>, request: PrepareHandoverRequest, ready: watch::Sender<bool>) {
     let ask = async || {
         let call = caller.as_ref()?.call_typed(Method::PrepareHandover, &request, Deadline::after(CALL_MAX));
@@ -136,7 +139,7 @@ async fn prepare(primary: NodeId, caller: Option<Caller>, request: PrepareHandov
             .ok()
     };
     let mut closed_at = None;
-    // A primary that does not respond has failed or stalls, and its transactions are not isolated anyway.
+    // A primary that does not respond has failed or stalled, and its transactions are not isolated anyway.
     while let Some(PrepareHandoverReply { is_ready: false }) = ask().await {
         if closed_at.get_or_insert_with(Instant::now).elapsed() >= HOLDS_WAIT_MAX {
             tracing::warn!(node.id = %primary, "ranges are handed over although transactions may still hold keys in them");

@@ -1,4 +1,4 @@
-//! The cluster's level rises when the last node has been upgraded.
+//! Raises the cluster's feature level when the last node has been upgraded.
 
 use ringhold_model::{
     FeatureLevel,
@@ -7,8 +7,11 @@ use ringhold_model::{
 
 use crate::leasing::Levels;
 
-/// The command that raises the cluster's level to what all nodes can do, if that is more. One that is down counts too: it may
-/// return as what it was. One that never started does not, so a new cluster begins at the level of its first leader.
+/// Returns the command that raises the feature level to the highest one that all nodes support, if that is above the
+/// current level.
+///
+/// A node that is down counts too, because it may return with its old release. A node that has never started does not
+/// count, so a new cluster begins at the level of its first leader.
 pub(super) fn rise(state: &ClusterState, known: &Levels, level_max: FeatureLevel) -> Option<Command> {
     let mut level = level_max.min(FeatureLevel::CURRENT);
     let mut nodes = Vec::new();

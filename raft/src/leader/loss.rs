@@ -1,4 +1,4 @@
-//! Nodes without a lease that are not waited for, and ranges that nobody holds any more (rules L7, L9, C6).
+//! Removes nodes without a lease from their ranges, and resets ranges that have lost all members (rules L7, L9 and C6).
 
 use std::collections::BTreeMap;
 
@@ -9,8 +9,9 @@ use ringhold_model::{
 
 use super::facts::{Assignment, Facts};
 
-/// Nodes that surely hold no lease, are not just [away](Facts::is_away), and are something to a range that can do without them. Where
-/// no other member lives they stay listed, and nothing is proposed, so that this comes to rest.
+/// Returns a `NodeDown` for each node that certainly holds no lease and is not just [away](Facts::is_away), if that
+/// would change a range. A node stays a member of a range that has no other live member (rule L7), so such ranges alone
+/// cause no proposal.
 pub(super) fn downs(facts: &Facts<'_>) -> Vec<Command> {
     let alive = facts.leases.alive();
     let lives = |id: NodeId| alive.iter().any(|(living, _)| *living == id);
@@ -26,8 +27,8 @@ pub(super) fn downs(facts: &Facts<'_>) -> Vec<Command> {
     commands
 }
 
-/// Members that surely hold no lease and without which ranges have to go on, by node (rule L9). Their primaries say so, and live: else what such
-/// a member shared with a primary that died would be lost.
+/// Returns the members that primaries are waiting for and that certainly hold no lease, grouped by node (rule L9). Only
+/// requests from live primaries count: if the primary has died, that member may have the last replica.
 pub(super) fn exclusions(facts: &Facts<'_>) -> BTreeMap<NodeId, Vec<Change>> {
     let mut excluded = BTreeMap::<NodeId, Vec<Change>>::new();
     for (by, standing) in facts.leases.nodes.iter().filter(|(_, standing)| standing.holds) {
@@ -41,15 +42,16 @@ pub(super) fn exclusions(facts: &Facts<'_>) -> BTreeMap<NodeId, Vec<Change>> {
     excluded
 }
 
-/// Whether the rule book would take `down` off the range.
+/// Returns whether the state machine would remove the node `down` from the range.
 fn would_change(record: &RangeRecord, down: NodeId, lives: impl Fn(NodeId) -> bool) -> bool {
     let is_pending = record.pending.is_some_and(|member| member.node == down);
     let has = record.in_sync.iter().any(|member| member.node == down);
     is_pending || (has && record.in_sync.iter().any(|member| member.node != down && lives(member.node)))
 }
 
-/// Ranges none of whose members has had a lease for so long begin again: at the first living owner of the plan, else
-/// at any living node, evenly.
+/// Returns the resets of the ranges whose members have all been without a lease for `reset_after_s` (rule C6). Each
+/// range restarts empty on its first eligible planned node. If it has none, the ranges are spread over all eligible
+/// nodes.
 pub(super) fn resets(facts: &Facts<'_>) -> Vec<Restart> {
     let able = facts.able();
     let patience_ms = u64::from(facts.state.settings.reset_after_s) * 1_000;

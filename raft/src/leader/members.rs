@@ -1,4 +1,5 @@
-//! Takes the leader's steps of the Raft membership, one at a time, each under a timeout.
+//! The leader's loop that changes the Raft membership, one step at a time and each with a timeout. `voters` chooses the
+//! steps.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,14 +24,14 @@ use crate::{
     types::{Peer, Raft},
 };
 
-/// Between looks.
+/// The interval at which the membership is checked.
 const TICK: Duration = Duration::from_millis(100);
-/// One step; after it, its outcome is read from the membership.
+/// The timeout of one step. After a timeout, the next check reads the outcome from the membership.
 const STEP_MAX: Duration = Duration::from_secs(5);
-/// A learner this close to the end of the log may become a voter.
+/// The most log entries by which a learner may lag and still become a voter.
 const LAG_MAX: u64 = 100;
 
-/// Acts whenever this node leads, until cancelled.
+/// Maintains the Raft membership whenever this node is the leader, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
@@ -51,7 +52,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Leads, reaches a majority, and has applied what its log held.
+/// Returns the lease status of all nodes if this node is the leader, reaches a majority, and has applied its whole log
+/// (rule L3).
 fn leads(shared: &Shared, metrics: &RaftMetrics<u64, Peer>) -> Option<Leases> {
     let leads = metrics.state == ServerState::Leader && shared.seen().has_leader;
     leads.then(|| shared.leases()).flatten().map(|(_, leases)| leases)
@@ -65,7 +67,7 @@ fn members(metrics: &RaftMetrics<u64, Peer>, leases: &Leases, state: &ClusterSta
     let matched: BTreeMap<u64, Option<u64>> =
         metrics.replication.iter().flatten().map(|(id, matched)| (*id, matched.as_ref().map(|id| id.index))).collect();
     let mut caught_up = caught_up(&matched, metrics.last_log_index.unwrap_or(0), LAG_MAX);
-    // One that died just now has nearly all of the log, too.
+    // A node that has just died also has nearly the whole log, so a lease is required too.
     caught_up.retain(|id| leases.holds(*id));
     // A new leader does not know how long a node has been down, but the plan remembers that it was left out.
     let rehome_after_ms = u64::from(state.settings.rehome_after_s) * 1_000;
@@ -104,7 +106,8 @@ async fn take(shared: &Shared, raft: &Raft, state: &ClusterState, metrics: &Raft
     }
 }
 
-/// Whoever leads the founding membership can form the state: the membership says who the founders are.
+/// Proposes `Form`, which initialises the cluster state. Any leader can do that, because the founding membership lists
+/// the founders.
 async fn form(shared: &Shared, metrics: &RaftMetrics<u64, Peer>) {
     let seeds = metrics
         .membership_config

@@ -1,16 +1,27 @@
-//! What only the leader does: it brings the Raft membership, the plan, and who holds which range in line with the replicated
-//! state and with who lives.
+//! The leader's duties. The leader compares the cluster state with the nodes' leases, and proposes changes to the
+//! voters, the plan, and the replicas and primaries of ranges.
 //!
 //! ```text
-//! members  one step of the Raft membership at a time ── voters
-//! work     the commands that are due ── duties ── plan, copies, evacuation, loss, silences, bursts
-//! urgent   those that ranges wait for ── duties ── primaries, loss, evacuation
+//! members  changes the Raft membership, one step at a time ── voters
+//! work     proposes routine commands, one after another ───── duties ── plan, copies, primaries, evacuation, loss, silences, bursts
+//! urgent   proposes commands that requests are waiting for ── duties ── primaries, loss, evacuation
 //! ```
 //!
-//! Both `work` and `urgent` pass their commands through `handovers`, which holds back planned handovers until no transaction is in the way.
+//! Both `work` and `urgent` pass their commands through `handovers`, which delays a planned handover until its ranges
+//! have no holds (rule S6).
 //!
-//! Plain functions look at the facts and say what is next; loops do it under a timeout and look again. Nothing is
-//! remembered but for how long something has been so, so a new leader simply goes on.
+//! Pure functions decide what is due from [`Facts`]. The three loops propose it with a timeout, and then decide again.
+//! They keep only timers between decisions, so a new leader can continue at any point.
+//!
+//! - Nothing is decided until the leader has applied its whole log (rule L3).
+//! - A node is removed from a range only after its lease has ended (rule L1), and never if no other member is alive
+//!   (rule L7).
+//! - A node that has been without a lease for only a short time is *away*. It stays a member until a primary has to
+//!   wait for it (rule L9).
+//! - A range is reset to empty only after all its members have been down for `reset_after_s` (rule C6).
+//!
+//! Reading order: `facts` → `duties` → `loss` → `primaries` → `plan` → `copies` → `evacuation` → `work`, `urgent` →
+//! `handovers`, `bursts` → `voters` → `members`.
 
 mod bursts;
 mod copies;

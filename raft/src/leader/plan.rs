@@ -1,4 +1,4 @@
-//! When the plan is made anew, and for whom.
+//! Decides when the leader makes a new plan, and which nodes the plan leaves out.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +9,11 @@ use ringhold_model::{
 
 use super::facts::Facts;
 
-/// A new plan: when there is none, the nodes changed, others are down for too long than the present one leaves out, or it
-/// counts on one that was to leave (moves were cancelled) and has nothing any more. Never one that nobody could own.
+/// Returns a new plan if one is due and at least one node can take ranges. A plan is due if:
+///
+/// - there is none yet, or the nodes have changed since it was made;
+/// - the set of absent nodes has changed;
+/// - it relies on a draining node that cannot provide its replicas, which can happen after `CancelMoves`.
 pub(super) fn new_plan(facts: &Facts<'_>) -> Option<Command> {
     let state = facts.state;
     let absent = absent(facts);
@@ -29,16 +32,17 @@ pub(super) fn new_plan(facts: &Facts<'_>) -> Option<Command> {
     })
 }
 
-/// Active nodes whose copies are restored elsewhere: without a lease for so long, or left out already and not back yet. A
-/// new leader does not know how long they have been away.
+/// Returns the active nodes that the plan should leave out, so that their replicas are restored elsewhere: those
+/// without a lease for `rehome_after_s`. A node that is already left out remains so until it holds a lease, because a
+/// new leader does not know how long it has been down.
 fn absent(facts: &Facts<'_>) -> BTreeSet<NodeId> {
     let left_out = |id: &NodeId| facts.state.plan.as_ref().is_some_and(|plan| plan.absent.contains(id));
     let is_absent = |id: &NodeId| (left_out(id) && !facts.leases.holds(*id)) || is_away(facts, *id);
     in_state(facts, NodeState::Active).filter(is_absent).collect()
 }
 
-/// True when the plan wants copies at a node that was to leave, and which it has not, or not any more for long: it gets none, and
-/// nobody else is to make them.
+/// Returns whether the plan places a replica on a draining node that lacks it, or that has been down for
+/// `rehome_after_s`. A draining node is not filled, so only a new plan can restore that replica.
 fn is_deserted(facts: &Facts<'_>, plan: &Plan) -> bool {
     let leaving: Vec<NodeId> = in_state(facts, NodeState::Leaving).collect();
     if leaving.is_empty() {
@@ -51,7 +55,7 @@ fn is_deserted(facts: &Facts<'_>, plan: &Plan) -> bool {
             .any(|assignment| assignment.wanted.iter().any(|id| leaving.contains(id) && !assignment.has_copy(*id)))
 }
 
-/// True when the node has been without a lease for longer than copies are to be missing.
+/// Returns whether the node has been without a lease for at least `rehome_after_s`.
 fn is_away(facts: &Facts<'_>, id: NodeId) -> bool {
     let patience_ms = u64::from(facts.state.settings.rehome_after_s) * 1_000;
     let down_ms = facts.leases.nodes.get(&id).and_then(|standing| standing.down_ms);

@@ -1,16 +1,19 @@
-//! Primaries hand over: because they stop, are away, or because the plan wants another (rule C2).
+//! Chooses handovers: from primaries that are stopping or have failed, and to the primaries that the plan wants (rule
+//! C2).
 
 use ringhold_model::{NodeId, cluster::Move};
 
 use super::facts::{Assignment, Facts};
 
-/// Primaries of nodes that are about to stop, or away (rule L9), go to another in-sync member that is alive and stays; the plan's
-/// order decides. For one that is away a member that is about to stop will do. So do those of a former leader that nobody hears: its lease may
-/// run, but the new primary needs its promise, or its exclusion, anyway.
+/// Returns the handovers from primaries that are stopping or away (rule L9). The successor is the first in-sync member,
+/// in the plan's order, that is alive and not stopping. If the primary is away, a stopping member will do as well.
+///
+/// A previous leader that has fallen silent is treated as away, although its lease may still be valid. That is safe,
+/// because the new primary needs its promise or its exclusion before it serves (rule C2).
 pub(super) fn relieved(facts: &Facts<'_>) -> Vec<Move> {
     let leases = facts.leases;
     let is_stopping = |id: NodeId| leases.nodes.get(&id).is_some_and(|standing| standing.is_stopping);
-    // This is asked many times a second, and nearly always all is well.
+    // This runs many times per second, and usually no node is affected, so avoid scanning the ranges.
     let is_in_question = |id: &NodeId| leases.missing == Some(*id) || facts.is_away(*id) || is_stopping(*id);
     if !facts.state.nodes.keys().any(is_in_question) {
         return Vec::new();
@@ -22,7 +25,7 @@ pub(super) fn relieved(facts: &Facts<'_>) -> Vec<Move> {
         if !is_gone && !is_stopping(primary) {
             return None;
         }
-        // A new leader has given no leases yet.
+        // A new leader may not have granted any lease yet, so a request for one also counts as a sign of life.
         let lives = |id: NodeId| leases.holds(id) || (is_missing && leases.has_asked(id));
         let members = assignment.record.in_sync.iter().map(|member| member.node);
         let planned = assignment.wanted.iter().copied().filter(|id| assignment.has_copy(*id));
@@ -34,7 +37,8 @@ pub(super) fn relieved(facts: &Facts<'_>) -> Vec<Move> {
     facts.assignments().filter_map(heir).collect()
 }
 
-/// Ranges all of whose living owners are in sync go to the first of them that the plan names, if that one is alive.
+/// Returns the handovers to the planned primaries. A range is handed over once it has no pending replica, and all its
+/// planned nodes that are alive and not stopping are in sync. Both the current and the planned primary must be alive.
 pub(super) fn balanced(facts: &Facts<'_>) -> Vec<Move> {
     if facts.state.settings.moves_paused {
         return Vec::new();

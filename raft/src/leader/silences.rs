@@ -1,4 +1,7 @@
-//! Silences that nobody ended: the router that began the clear is gone.
+//! Ends the silences of abandoned clears.
+//!
+//! During a clear, a *silence* lets only primaries serve reads of the space (rule O1). The router that began the clear
+//! ends the silence, and the leader does so here if that router has failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,17 +9,18 @@ use ringhold_model::{NamespaceId, cluster::Command, config::Backend};
 
 use super::facts::Facts;
 
-/// Longer than any clear takes: its requests have deadlines of seconds.
+/// The age at which the leader ends a silence, in milliseconds. No clear takes that long, because its requests time out
+/// within seconds.
 const SILENCE_MAX_MS: u64 = 15_000;
 
-/// Since when this leader has seen each silence.
+/// The time at which this leader first saw each silence.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Silences {
     seen: BTreeMap<(NamespaceId, Backend, u64), u64>,
 }
 
 impl Silences {
-    /// Ends those that are too old, by this leader's clock.
+    /// Returns an `EndSilence` for each silence that this leader has seen for [`SILENCE_MAX_MS`].
     pub(super) fn overdue(&mut self, facts: &Facts<'_>) -> Vec<Command> {
         let spaces = facts.state.namespaces.iter();
         let silent = spaces.flat_map(|(id, space)| {

@@ -1,4 +1,6 @@
-//! Proposes what ranges stand for, beside everything else: over long ways an entry takes hundreds of milliseconds.
+//! The leader's loop for the handovers and exclusions that requests are waiting for. It proposes them concurrently and
+//! separately from the routine commands, because one commit can take hundreds of milliseconds on a high-latency
+//! network.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -8,12 +10,13 @@ use tokio::{task::JoinSet, time::sleep};
 use super::{Facts, Handovers, urgent, work};
 use crate::{leasing::now_ms, propose::propose_as_leader, shared::Shared};
 
-/// Between looks.
+/// The interval at which the loop checks for urgent commands.
 const LOOK: Duration = Duration::from_millis(25);
-/// Commands that are under way at the same time, or came to nothing a moment ago. More than there are nodes to lose at once.
+/// The most commands that are in flight, or are being held back after they had no effect. It exceeds the number of
+/// nodes that are likely to fail at once.
 const PROPOSED_MAX: usize = 256;
 
-/// Acts whenever this node leads, until cancelled.
+/// Proposes urgent commands whenever this node is the leader, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let (mut proposed, mut names) = (JoinSet::new(), BTreeSet::new());
     let mut handovers = Handovers::default();

@@ -1,4 +1,5 @@
-//! The next step towards the Raft membership that the state asks for. Plain functions.
+//! Pure functions that choose the next change to the Raft membership, so that it follows the nodes in the cluster
+//! state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,36 +11,37 @@ use ringhold_model::{
 /// The Raft membership as the leader sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Members {
-    /// Voters; of the newer set while two hold.
+    /// The voters. During joint consensus, this is the new set.
     pub(super) voters: BTreeSet<NodeId>,
-    /// Everyone else who gets the log.
+    /// The members that receive the log but are not in `voters`.
     pub(super) learners: BTreeSet<NodeId>,
-    /// Two sets of voters hold: a change is under way or was interrupted.
+    /// Whether the membership is in joint consensus, because a change is in progress or was interrupted.
     pub(super) is_joint: bool,
-    /// Learners (and voters) that live and have nearly all of the log.
+    /// The learners and voters that are alive and have nearly the whole log.
     pub(super) caught_up: BTreeSet<NodeId>,
-    /// Nodes that have been down for so long that their replicas are restored elsewhere.
+    /// The voters that have been down for so long that their replicas are restored elsewhere.
     pub(super) absent: BTreeSet<NodeId>,
-    /// Who leads.
+    /// The current leader.
     pub(super) leader: NodeId,
 }
 
-/// What the leader does next.
+/// The leader's next change to the Raft membership.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// The state is not formed: propose `Form` from the founding membership.
+    /// Propose `Form` from the founding membership, because the cluster state is not initialised yet.
     Form,
-    /// Let this node have the log.
+    /// Start replicating the log to this node.
     AddLearner(NodeId),
-    /// Make these the voters, in one change.
+    /// Make these nodes the voters, in one membership change.
     Voters(BTreeSet<NodeId>),
-    /// Stop sending the log to these.
+    /// Drop these learners, which were removed from the cluster.
     Forget(BTreeSet<NodeId>),
 }
 
-/// The next step; `None`: all is as it should be.
+/// Returns the next step, or `None` if the membership needs no change.
 ///
-/// Only `Gone` nodes leave the membership. One that stays down becomes a learner, so that it gets the log when it returns.
+/// Only `Gone` nodes leave the membership. A node that stays down becomes a learner, so that it gets the log when it
+/// returns.
 pub(super) fn next_step(state: &ClusterState, members: &Members) -> Option<Step> {
     if !state.is_formed() {
         return Some(Step::Form);
@@ -59,14 +61,14 @@ pub(super) fn next_step(state: &ClusterState, members: &Members) -> Option<Step>
     (!gone.is_empty()).then_some(Step::Forget(gone))
 }
 
-/// A set of 1, 3 or 5 voters that is better than the present one.
+/// Returns a better set of 1, 3 or 5 voters, if there is one. There are never two voters, which would be less available
+/// than one.
 ///
-/// It grows when there are enough active nodes with the log. A voter that is gone is swapped for a learner that has the
-/// log, in one change; with none to swap it stays listed, except that five shrink to three, and three to one, the leader if it
-/// stays, when no more than two nodes are left. One that is leaving is swapped as well while there are learners, and serves on
-/// otherwise. Two voters never happen: they tolerate less than one.
-///
-/// An absent voter is swapped too. With no learner to swap it for, five voters shrink to three living ones; three stay three.
+/// - The set grows when enough active nodes have caught up with the log.
+/// - A voter that is removed, draining or absent is swapped for a caught-up learner, in one change.
+/// - Without such a learner, five voters shrink to three if one is removed or absent. Three voters shrink to one,
+///   preferably the leader, if one is removed and at most two active nodes remain.
+/// - In all other cases the voter keeps its vote.
 fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<NodeId>> {
     let is = |id: &NodeId, wanted: NodeState| state.nodes.get(id).is_some_and(|node| node.state == wanted);
     let active = state.nodes.values().filter(|node| node.state == NodeState::Active).count();
@@ -74,7 +76,7 @@ fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<Nod
     let (absent, present): (Vec<NodeId>, Vec<NodeId>) = kept.copied().partition(|id| members.absent.contains(id));
     let (mut leaving, mut staying): (Vec<NodeId>, Vec<NodeId>) =
         present.into_iter().partition(|id| is(id, NodeState::Leaving));
-    // When the set shrinks, it keeps the leader, and living voters before those that have just failed.
+    // When the set shrinks, it keeps the leader, and prefers live voters to those that have just failed.
     staying.sort_by_key(|id| (*id != members.leader, !members.caught_up.contains(id)));
     let learners = members.learners.iter().filter(|id| members.caught_up.contains(id) && is(id, NodeState::Active));
     let mut candidates: Vec<NodeId> = learners.copied().collect();
@@ -92,14 +94,15 @@ fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<Nod
     } else if available >= now {
         now
     } else if now == 5 && living >= 3 {
-        // The leader stays, and the other two are chosen by zone among the living.
+        // The leader stays, and the other two are chosen by zone among the live nodes.
         let others = staying.extract_if(.., |id| *id != members.leader);
         candidates.splice(0..0, others.filter(|id| members.caught_up.contains(id)));
         3
     } else if now == 5 && has_gone && available + absent.len() >= 3 {
         3
     } else if has_gone && wanted == 1 {
-        // Where the leader is the one that is gone, one that lives and has the log: it leads next.
+        // If the leader itself is not staying, the sole voter is a live node that has the log. It becomes the next
+        // leader.
         let heir = staying.iter().find(|id| members.caught_up.contains(id));
         let stays = staying.iter().find(|id| **id == members.leader);
         return stays.or(heir).map(|id| BTreeSet::from([*id]));
@@ -112,7 +115,8 @@ fn better_voters(state: &ClusterState, members: &Members) -> Option<BTreeSet<Nod
     Some(choose(state, staying, candidates, leaving, size)).filter(|voters| *voters != members.voters)
 }
 
-/// Keeps those who stay, then takes candidates from zones that have no voter yet, lowest ids first, then those who leave.
+/// Picks `size` voters: first from `staying`, then from `candidates`, and last from `leaving`. Among the candidates,
+/// the first from a zone that has no voter yet is preferred.
 fn choose(
     state: &ClusterState,
     staying: Vec<NodeId>,
@@ -132,7 +136,7 @@ fn choose(
     voters
 }
 
-/// Nodes that hold the log up to a little behind its end.
+/// Returns the nodes whose log is at most `lag_max` entries behind the index `last`.
 pub(super) fn caught_up(matched: &BTreeMap<u64, Option<u64>>, last: u64, lag_max: u64) -> BTreeSet<NodeId> {
     matched
         .iter()
@@ -229,7 +233,8 @@ mod tests {
 
     #[test]
     fn absent_nodes_lose_their_votes_down_to_three_voters() {
-        // All nodes, voters, learners, absent nodes, nodes that have just failed, and the voters that follow.
+        // The columns are: all nodes, voters, learners, absent nodes, nodes that have just failed, and the expected
+        // voters.
         for (name, [active, voters, learners, absent, failed, expected]) in [
             ("two of five", ["1 2 3 4 5", "1 2 3 4 5", "", "2 4", "", "1 3 5"]),
             ("one of five", ["1 2 3 4 5", "1 2 3 4 5", "", "3", "", "1 2 4"]),

@@ -1,4 +1,5 @@
-//! Proposes what is due, one command after the other, whenever there is news and every now and then.
+//! The leader's loop for routine commands. It proposes them one after another, periodically and whenever the state or a
+//! lease changes.
 
 use std::{
     collections::HashMap,
@@ -20,25 +21,25 @@ use crate::{
     shared::Shared,
 };
 
-/// Between looks without news.
+/// The interval at which the duties are checked if nothing changes.
 const TICK: Duration = Duration::from_millis(100);
-/// News come in bursts; a look is for all of them.
+/// The delay after a state change. Changes arrive in bursts, and one check then covers the whole burst.
 const DEBOUNCE: Duration = Duration::from_millis(10);
-/// One command; after it, its outcome is read from the state.
+/// The timeout of one command. After a timeout, the next check reads the outcome from the state.
 pub(super) const COMMAND_MAX: Duration = Duration::from_secs(5);
-/// What was refused or changed nothing, against expectation, is not proposed again for so long.
+/// The time for which a command is not proposed again after it was unexpectedly rejected or had no effect.
 pub(super) const FUTILE_PAUSE: Duration = Duration::from_secs(1);
 
-/// One leadership at work.
+/// The state of this loop during one leadership.
 struct Tenure {
     lead: Lead,
     began: Instant,
     duties: Duties,
-    /// Commands that came to nothing, by a digest of them, and when.
+    /// The digests of the commands that were recently rejected or had no effect, with the time of each attempt.
     futile: HashMap<u64, Instant>,
 }
 
-/// Acts whenever this node leads, until cancelled.
+/// Proposes routine commands whenever this node is the leader, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let (mut tenure, mut handovers) = (None, Handovers::default());
     let mut changes = shared.view.watch();
@@ -73,18 +74,18 @@ async fn look(shared: &Shared, tenure: &mut Option<Tenure>, handovers: &mut Hand
     let tenure = tenure.get_or_insert_with(|| Tenure::new(lead));
     let may_plan = may_plan(shared, &state, tenure.began);
     let mut duties = std::mem::take(&mut tenure.duties);
-    // A plan for a thousand nodes takes seconds, in which this thread must go on sending heartbeats.
+    // Planning for a thousand nodes takes seconds, during which this thread must keep sending heartbeats.
     let seen = Arc::clone(&state);
     let decided = tokio::task::spawn_blocking(move || {
         let due = duties.due(&Facts { state: &seen, leases: &leases, now_ms: now_ms(), may_plan });
         (duties, due, leases)
     });
-    // It fails only by a panic, which was reported where it happened; the duties then begin anew.
+    // The task fails only if it panics, which the panic hook has reported. The duties then restart with fresh timers.
     let Ok((duties, due, leases)) = decided.await else { return };
     tenure.duties = duties;
     let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan };
     let due = handovers.admit(due, &facts, |node| shared.control_channel(node));
-    // The level comes first: routers take the first plan as a sign that it is known.
+    // The feature level is raised first, because routers take the first plan as the sign that the level is settled.
     let level_max = *shared.leasing.level_max.lock();
     for command in level::rise(&state, &shared.leasing.levels(), level_max).into_iter().chain(due) {
         if !tenure.propose(shared, command).await {
@@ -98,7 +99,8 @@ impl Tenure {
         Self { lead, began: Instant::now(), duties: Duties::default(), futile: HashMap::new() }
     }
 
-    /// False when it is better to look again than to go on.
+    /// Proposes one command. Returns false if the remaining commands may be stale, so that the caller should decide
+    /// again.
     async fn propose(&mut self, shared: &Shared, command: Command) -> bool {
         self.futile.retain(|_, at| at.elapsed() < FUTILE_PAUSE);
         let digest = digest(&command);
@@ -158,7 +160,8 @@ fn may_plan(shared: &Shared, state: &ClusterState, since: Instant) -> bool {
         Formation::Seeds(seeds) => seeds.len(),
         Formation::Alone | Formation::Join(_) => 1,
     };
-    // The first plan opens a new cluster to clients, who would be refused what is above its level.
+    // The first plan opens a new cluster to clients. The feature level must be raised by then, or their use of newer
+    // features would be rejected.
     let (levels, level_max) = (shared.leasing.levels(), *shared.leasing.level_max.lock());
     let active = state.nodes.iter().filter(|(id, node)| node.state == NodeState::Active && levels.contains_key(id));
     (active.count() >= expected && level::rise(state, &levels, level_max).is_none())

@@ -1,4 +1,4 @@
-//! Copies that are added and given up.
+//! Tests of which pending replicas the leader adds and cancels.
 
 use super::world::{World, changes, steps};
 use crate::leader::copies::{additions, cancellations};

@@ -1,4 +1,4 @@
-//! Where the last replicas of a stopping node are copied.
+//! Tests of where the last replicas of a stopping node are copied.
 
 use ringhold_model::FeatureLevel;
 
@@ -8,7 +8,7 @@ use crate::leader::{
     evacuation::{additions, exclusions},
 };
 
-/// Node 1 is stopping.
+/// Returns a world in which node 1 is stopping.
 fn stopping(nodes: u64, ranges: &str) -> World {
     let mut world = World::of(nodes, ranges);
     world.keeps_members();

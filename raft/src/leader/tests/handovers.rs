@@ -1,4 +1,4 @@
-//! Which handovers are held back for their primary's holds.
+//! Tests of which handovers wait for the holds at their primary.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ fn admitted(handovers: &mut Handovers, world: &World) -> Vec<String> {
     steps(&moves.collect::<Vec<_>>())
 }
 
-/// Node 1 stops, node 2 is dead, and node 4 leads a range that the plan gives to node 3.
+/// Returns a world in which node 1 is stopping, node 2 is dead, and node 4 leads a range that the plan gives to node 3.
 fn world() -> World {
     let mut world = World::of(4, "13>13 23>23 34>43 34>34");
     world.keeps_members();
@@ -30,7 +30,7 @@ fn world() -> World {
 async fn a_failover_does_not_wait_for_planned_handovers() {
     let (mut handovers, world) = (Handovers::default(), world());
     assert_eq!(admitted(&mut handovers, &world), ["1:3"]);
-    // Neither primary can be reached, which ends the preparation.
+    // The test has no control channels, so the preparations end at once, as they do for unreachable primaries.
     handovers.prepared().await;
     assert_eq!(admitted(&mut handovers, &world), ["0:3", "1:3", "2:3"]);
     let again = tokio::time::timeout(Duration::ZERO, handovers.prepared()).await;

@@ -1,4 +1,4 @@
-//! Nodes that are down and ranges that are lost.
+//! Tests of how the leader handles nodes that are down and ranges that have lost all replicas.
 
 use ringhold_model::{
     Epoch, FeatureLevel, Incarnation, MembershipId, NodeId, RangeId,
@@ -8,7 +8,7 @@ use ringhold_model::{
 use super::world::{PLANNED, World, changes};
 use crate::leader::loss::{downs, exclusions, resets};
 
-/// Ranges that begin again, and where.
+/// Returns the ranges that the leader would reset, each as `range:new primary`.
 fn begun_again(world: &World) -> Vec<String> {
     let restarts = resets(&world.facts());
     let of_now =
@@ -17,7 +17,7 @@ fn begun_again(world: &World) -> Vec<String> {
     restarts.iter().map(|restart| format!("{}:{}", restart.range, restart.to)).collect()
 }
 
-/// Who is said to be down, and who alive.
+/// Returns the node of each `NodeDown` that is due, with the nodes that the command lists as alive.
 fn down(world: &World) -> Vec<(u64, Vec<u64>)> {
     let read = |command| match command {
         Command::NodeDown { node, incarnation, alive } => {

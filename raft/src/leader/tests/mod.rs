@@ -1,4 +1,4 @@
-//! The duties, each in a table, and all of them together against the rule book.
+//! Tests of the leader's duties: a table for each duty, and property tests of all of them against the state machine.
 
 mod copies;
 mod evacuation;

@@ -1,11 +1,11 @@
-//! When there is a new plan, and who is left out.
+//! Tests of when the leader makes a new plan, and which nodes it leaves out.
 
 use ringhold_model::{NodeId, cluster::Command};
 
 use super::world::{PLANNED, World};
 use crate::leader::plan::new_plan;
 
-/// Who is left out of the new plan, if there is one.
+/// Returns the nodes that the new plan leaves out, or `None` if no new plan is due.
 fn left_out(world: &World) -> Option<Vec<u64>> {
     match new_plan(&world.facts()) {
         None => None,
@@ -85,7 +85,7 @@ fn a_node_that_was_to_leave_and_is_down_for_long_is_not_counted_on_any_more() {
     assert_eq!(left_out(&elsewhere), None, "nothing is missing");
 }
 
-/// It gets no copies because it is to leave. A plan that counted on it would leave its ranges with one copy for ever.
+/// A draining node gets no new replicas. A plan that relied on it would leave its ranges with one replica forever.
 #[test]
 fn a_node_that_was_to_leave_and_came_back_empty_is_not_counted_on_any_more() {
     let mut world = World::of(3, "12>12 23>2");

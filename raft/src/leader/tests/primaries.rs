@@ -1,4 +1,4 @@
-//! Handovers.
+//! Tests of which ranges the leader hands over, and to which nodes.
 
 use ringhold_model::NodeId;
 

@@ -1,4 +1,4 @@
-//! Silences end.
+//! Tests that the leader lets replicas serve reads again after a router has abandoned a clear.
 
 use ringhold_model::{
     NamespaceId,

@@ -1,5 +1,5 @@
-//! All duties together, against the rule book, with primaries that fill and retire: whatever happened, the cluster comes to
-//! rest as planned, and nobody who lives loses the last copy.
+//! Property tests of all duties together, against the real state machine and simulated primaries. After any sequence of
+//! events the cluster must converge on its plan, and no range with a live replica may be reset.
 
 use std::collections::BTreeSet;
 
@@ -16,11 +16,11 @@ use crate::{
 };
 
 const NODES: u64 = 5;
-/// Rounds within which everything has to come to rest.
+/// The most rounds that the cluster may take to converge.
 const ROUNDS_MAX: usize = 400;
 const LEASE: u64 = 2_200;
 
-/// What may happen to node `id`.
+/// A random event. Where it concerns a node, the number is the node's id.
 #[derive(Clone, Debug)]
 enum Event {
     Dies(u64),
@@ -32,7 +32,7 @@ enum Event {
     Copies(u8),
     Pauses(bool),
     CancelsMoves,
-    /// Milliseconds.
+    /// The clock advances by this many milliseconds.
     Passes(u64),
     LeaderChanges,
 }
@@ -64,7 +64,7 @@ struct Cluster {
 }
 
 impl Cluster {
-    /// Of nodes that can do as much as `level` says: members that are away stay members, or not (rule L9).
+    /// Forms a cluster at the feature level `level`, which decides whether nodes that are away stay members (rule L9).
     fn formed(level: FeatureLevel) -> Self {
         let state = ClusterState::default();
         let mut cluster = Self {
@@ -134,7 +134,7 @@ impl Cluster {
         self.apply(Command::PatchSettings { patch });
     }
 
-    /// Time passes in steps of renewals.
+    /// Advances the clock by `ms`, and renews the leases of the running nodes every 400 ms.
     fn pass(&mut self, ms: u64) {
         let until = self.now_ms + ms;
         while self.now_ms < until {
@@ -159,7 +159,7 @@ impl Cluster {
         }
     }
 
-    /// The leader and then the primaries do what is due. False: nothing was.
+    /// Runs the leader's duties and then the primaries' work once. Returns false if nothing was due.
     fn round(&mut self) -> bool {
         self.pass(100);
         let leases = self.book.leases(self.now_ms);
@@ -177,7 +177,7 @@ impl Cluster {
         self.primaries_work() || did
     }
 
-    /// Pending copies get filled, and members that the plan does not want retire.
+    /// Simulates the primaries: fills the pending replicas, and retires the members that the plan does not want.
     fn primaries_work(&mut self) -> bool {
         let (mut filled, mut retired) = (Vec::new(), Vec::new());
         let owners = self.state.plan.as_ref().map(|plan| plan.owners.clone()).unwrap_or_default();
@@ -200,7 +200,8 @@ impl Cluster {
         works
     }
 
-    /// Everyone is up and stays, and moves go on; then rounds until nothing is due, even after the quiet time of a burst.
+    /// Brings all nodes up and resumes moves. It then runs rounds until nothing is due, even after the quiet time of a
+    /// burst.
     fn heal(&mut self) -> usize {
         self.up = (1..=NODES).map(NodeId).collect();
         self.stopping.clear();
@@ -240,7 +241,7 @@ proptest! {
         }
         cluster.heal();
         if events.iter().any(|event| matches!(event, Event::CancelsMoves)) {
-            // An operator's layout may be one that the leader would not make, nor can.
+            // `CancelMoves` freezes the layout, which may then differ from any plan that the leader would make.
             return Ok(());
         }
         let state = &cluster.state;
@@ -271,7 +272,7 @@ proptest! {
         for event in &events {
             let before = cluster.now_ms;
             cluster.happen(event);
-            // Nobody is away for as long as a reset takes.
+            // Heal the cluster before any node has been down long enough for a reset.
             away_ms = if cluster.up.len() == NODES as usize { 0 } else { away_ms + cluster.now_ms - before };
             if away_ms > 15_000 {
                 cluster.heal();

@@ -1,4 +1,4 @@
-//! A replicated state and who lives in it.
+//! The fixture of the leader's tests: a cluster state and the lease status of its nodes.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::{
     lease::{Leases, Standing},
 };
 
-/// Entry of the plan and of the ranges' first terms.
+/// The log index of the plan, which is also the first epoch of every range.
 pub(super) const PLANNED: u64 = 10;
 
 pub(super) struct World {
@@ -23,8 +23,9 @@ pub(super) struct World {
 }
 
 impl World {
-    /// Active nodes 1 to `nodes`, all alive, and ranges `owners > members`, the wanted and the actual primary first:
-    /// `12>1` is wanted by 1 and 2, and only 1 has it; `12>1+2` is being filled at 2.
+    /// Creates the active, live nodes 1 to `nodes`. Each range is written as `planned>members`, with the primary first
+    /// on both sides. `12>1` is planned on nodes 1 and 2 but only node 1 has it, and `12>1+2` also has a pending
+    /// replica on node 2.
     pub(super) fn of(nodes: u64, ranges: &str) -> Self {
         let mut state = ClusterState::default();
         state.cluster = ClusterId(1);
@@ -45,18 +46,18 @@ impl World {
         Facts { state: &self.state, leases: &self.leases, now_ms: self.now_ms, may_plan: self.may_plan }
     }
 
-    /// The node's lease ended so long ago.
+    /// Marks the node as down, with a lease that ended `ago_ms` milliseconds ago.
     pub(super) fn dies(&mut self, id: u64, ago_ms: u64) {
         let standing = self.standing(id);
         (standing.holds, standing.may_hold, standing.down_ms) = (false, false, Some(ago_ms));
     }
 
-    /// All nodes can read how a member that is away is excluded (rule L9).
+    /// Raises the feature level, so that nodes that are away stay members until they are excluded (rule L9).
     pub(super) fn keeps_members(&mut self) {
         self.state.level = FeatureLevel::CURRENT;
     }
 
-    /// The node does not renew, but its lease may run.
+    /// Marks the node as not renewing, although it may still hold a lease.
     pub(super) fn is_silent(&mut self, id: u64) {
         self.standing(id).holds = false;
     }
@@ -73,13 +74,13 @@ impl World {
         self.node(id).state = NodeState::Leaving;
     }
 
-    /// `by` cannot reach `id`.
+    /// Makes node `by` report node `id` as unreachable.
     pub(super) fn is_unreachable(&mut self, id: u64, by: u64) {
         self.standing(by).unreachable.insert(NodeId(id));
     }
 }
 
-/// `0:2` is range 0 and node 2.
+/// Formats each move as `range:node`, so that `0:2` means range 0 and node 2.
 pub(super) fn steps(moves: &[Move]) -> Vec<String> {
     moves.iter().map(|step| text(step.range, step.to)).collect()
 }
