@@ -1,39 +1,39 @@
-//! What an engine must offer.
+//! The trait that a storage engine implements to hold the Raft log.
 
 use super::StoreError;
 
-/// Largest encoded log entry. sled writes pages above a quarter of its segment into separate files that it never
-/// syncs; with this bound and segments of 8 MiB no page gets there.
+/// The size limit of an encoded log entry, in bytes. sled writes pages that exceed a quarter of a segment to separate
+/// files, which it never syncs. With this limit and segments of 8 MiB, no page grows that large.
 pub const ENTRY_BYTES_MAX: usize = 64 << 10;
 
-/// The same for what Raft writes of its own accord: who its members are, with the addresses of thousands. Such entries
+/// The size limit of an encoded membership entry, in bytes. It fits the addresses of thousands of nodes. Such entries
 /// are rare, so no page holds several.
 pub const MEMBERSHIP_BYTES_MAX: usize = 512 << 10;
 
-/// One log entry: its index and its sealed bytes.
+/// One log entry as the engine stores it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
-    /// Log index.
+    /// The entry's log index.
     pub index: u64,
-    /// Sealed bytes, opaque to the engine.
+    /// The encoded entry with its checksum, which is opaque to the engine.
     pub bytes: Vec<u8>,
 }
 
-/// The few values beside the log.
+/// The keys of the metadata values that are stored alongside the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meta {
-    /// The last vote.
+    /// The node's last vote.
     Vote,
-    /// The last committed log id that was noted; may lag behind.
+    /// The last log id that is known to be committed. It may lag behind the real commit position.
     Committed,
     /// The last purged log id.
     Purged,
-    /// The last log id that the log once had, if it was rewound.
+    /// The vote floor: the id of the log's last entry before the log was rewound, if it ever was.
     VoteFloor,
 }
 
 impl Meta {
-    /// Its key on disk.
+    /// Returns the key under which the value is stored.
     pub const fn key(self) -> &'static str {
         match self {
             Self::Vote => "vote",
@@ -44,25 +44,26 @@ impl Meta {
     }
 }
 
-/// A log and a few values on disk; all calls block. Writes are visible to reads at once, are kept in the order they
-/// were made, and are durable when a later [`LogDisk::sync`] has returned.
+/// Blocking storage for the Raft log and its metadata. Writes are visible to reads at once, keep their order, and are
+/// durable once a later [`LogDisk::sync`] has returned.
 pub trait LogDisk: Send + Sync + 'static {
-    /// Adds records, atomically.
+    /// Appends records atomically.
     fn append(&self, records: Vec<Record>) -> Result<(), StoreError>;
     /// Removes all records from `since` on, highest first or atomically, so that a crash leaves no hole.
     fn truncate(&self, since: u64) -> Result<(), StoreError>;
     /// Removes all records up to and including `upto`, lowest first or atomically.
     fn purge(&self, upto: u64) -> Result<(), StoreError>;
-    /// Records of `from..to` in order, at most `entries_max`, stopping after the one that reaches `bytes_max`.
+    /// Returns the records in `from..to` in order. It stops at `entries_max` records, or after the record that brings
+    /// the total size to `bytes_max`.
     fn read(&self, from: u64, to: u64, entries_max: usize, bytes_max: usize) -> Result<Vec<Record>, StoreError>;
-    /// The record with the highest index.
+    /// Returns the record with the highest index.
     fn last(&self) -> Result<Option<Record>, StoreError>;
-    /// Sets a value.
+    /// Stores a metadata value.
     fn put_meta(&self, meta: Meta, bytes: Vec<u8>) -> Result<(), StoreError>;
-    /// Removes a value.
+    /// Removes a metadata value.
     fn remove_meta(&self, meta: Meta) -> Result<(), StoreError>;
-    /// Reads a value.
+    /// Reads a metadata value.
     fn meta(&self, meta: Meta) -> Result<Option<Vec<u8>>, StoreError>;
-    /// Makes everything written before durable, against loss of power too. Called by one thread.
+    /// Makes all earlier writes durable, even against a loss of power. Only one thread calls it.
     fn sync(&self) -> Result<(), StoreError>;
 }

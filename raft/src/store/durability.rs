@@ -26,12 +26,13 @@ use tokio::sync::watch;
 
 use super::StoreError;
 
-/// Appends that may wait for the disk. Beyond that, openraft waits too.
+/// The most appends that may be waiting for an fsync. Beyond that, openraft has to wait too.
 pub(super) const UNSYNCED_MAX: usize = 256;
-/// The disk's speed is that of the fastest of this many recent syncs, so that a single stall does not count.
+/// The number of recent syncs whose durations are kept. The fastest is used, so that a single stall has no lasting
+/// effect.
 const SAMPLES: usize = 3;
 
-/// The progress of one log towards its disk. Clones share it.
+/// Tracks which entries of one log are durable. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Durability(Arc<watch::Sender<Progress>>);
 
@@ -39,18 +40,19 @@ pub(crate) struct Durability(Arc<watch::Sender<Progress>>);
 struct Progress {
     /// The first index of each append that is not durable yet, oldest first.
     unsynced: VecDeque<u64>,
-    /// When the running sync began.
+    /// The start of the sync that is running, if any.
     syncing_since: Option<Instant>,
-    /// Durations of the latest syncs.
+    /// The durations of the latest syncs, newest first.
     recent: VecDeque<Duration>,
-    /// The first index that no durable snapshot covers. `None`: no state machine uses this log.
+    /// The first index that no durable snapshot covers. `None` if no state machine uses this log.
     snapshot_end: Option<u64>,
-    /// Why the store failed. Nothing becomes durable after that.
+    /// The reason why the store has failed. Nothing becomes durable after a failure.
     failure: Option<String>,
 }
 
 impl Durability {
-    /// Registers an append that starts at index `first`, once there is room for it. The caller queues it without awaiting anything else.
+    /// Registers an append that starts at index `first`, waiting while [`UNSYNCED_MAX`] appends are unsynced. The
+    /// caller must queue the append before it awaits anything else.
     pub(crate) async fn begin_append(&self, first: u64) -> Result<(), StoreError> {
         self.wait_for(|progress| progress.unsynced.len() < UNSYNCED_MAX).await?;
         self.0.send_modify(|progress| progress.unsynced.push_back(first));
@@ -62,7 +64,7 @@ impl Durability {
         self.wait_for(|progress| progress.unsynced.front().is_none_or(|first| *first > index)).await
     }
 
-    /// Waits until every entry of the log up to the end of a range is durable.
+    /// Waits until every entry of the log up to the bound `end` is durable.
     pub(crate) async fn covers(&self, end: Bound<u64>) -> Result<(), StoreError> {
         match end {
             Bound::Included(last) => self.reaches(last).await,
@@ -71,7 +73,8 @@ impl Durability {
         }
     }
 
-    /// Notes that a snapshot up to and including the entry `last` is durable. `None`: there is no snapshot yet.
+    /// Records that a snapshot up to and including the entry `last` is durable. `None` means that there is no snapshot
+    /// yet.
     pub(crate) fn note_snapshot(&self, last: Option<u64>) {
         let end = Some(last.map_or(0, |last| last + 1));
         self.0.send_modify(|progress| progress.snapshot_end = progress.snapshot_end.max(end));
@@ -83,7 +86,7 @@ impl Durability {
         self.wait_for(|progress| is_skipped || progress.snapshot_end.is_none_or(|end| end > index)).await
     }
 
-    /// The number of appends that are not durable yet.
+    /// Returns the number of appends that are not durable yet.
     pub(crate) fn unsynced(&self) -> usize {
         self.0.borrow().unsynced.len()
     }
@@ -93,12 +96,12 @@ impl Durability {
         self.wait_for(|progress| !progress.unsynced.is_empty()).await
     }
 
-    /// Notes that the disk begins to write and sync.
+    /// Records that a batch of writes and its sync have begun.
     pub(crate) fn begin_sync(&self) {
         self.0.send_modify(|progress| progress.syncing_since = Some(Instant::now()));
     }
 
-    /// Notes that the sync made the oldest `appends` durable, and returns how long it took.
+    /// Records that the sync has made the oldest `appends` appends durable, and returns how long it took.
     pub(crate) fn end_sync(&self, appends: usize) -> Duration {
         let duration = self.running_sync();
         self.0.send_modify(|progress| {
@@ -110,12 +113,12 @@ impl Durability {
         duration
     }
 
-    /// The age of the running sync; zero if there is none.
+    /// Returns for how long the current sync has been running, or zero if there is none.
     pub(crate) fn running_sync(&self) -> Duration {
         self.0.borrow().syncing_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// The time that a sync is expected to take now.
+    /// Returns the time that a sync is expected to take now.
     pub(crate) fn sync_time(&self) -> Duration {
         let usual = self.0.borrow().recent.iter().min().copied().unwrap_or_default();
         usual.max(self.running_sync())

@@ -1,26 +1,26 @@
-//! What can go wrong with the log on disk.
+//! The errors of the Raft log store.
 
 use std::{io, path::PathBuf};
 
 use thiserror::Error;
 
-/// A failure of the store. None of them is safe to retry on the same store.
+/// A failure of the Raft log store. No failed operation is safe to retry on the same store.
 #[derive(Debug, Error)]
 pub enum StoreError {
     /// A file operation failed.
     #[error("{path}: {source}")]
     Io {
-        /// The file or folder.
+        /// The file or folder on which the operation failed.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
-    /// The engine failed.
+    /// The storage engine reported an error.
     #[error("the log store failed to {action}: {message}")]
     Engine {
-        /// What was tried.
+        /// The operation that failed.
         action: &'static str,
-        /// What the engine said.
+        /// The engine's error message.
         message: String,
     },
     /// A record is damaged, of an unknown version, or missing.
@@ -29,12 +29,12 @@ pub enum StoreError {
          data folder away, and start it again with an empty one, so that it joins under a new id"
     )]
     Corrupt(String),
-    /// An entry above the bound, refused before it was written.
+    /// An entry exceeds the size limit, and was not written.
     #[error("a log entry of {bytes} bytes is above the bound of {max}")]
     TooLarge {
-        /// Its size.
+        /// The size of the entry, in bytes.
         bytes: usize,
-        /// The bound.
+        /// The limit, in bytes.
         max: usize,
     },
     /// An earlier failure made the store unusable.
@@ -49,13 +49,13 @@ impl From<crate::sealed::SealError> for StoreError {
 }
 
 impl StoreError {
-    /// For `map_err` on file operations.
+    /// Returns a closure for `map_err` that wraps an IO error on `path`.
     pub(crate) fn io(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
         let path = path.into();
         move |source| Self::Io { path, source }
     }
 
-    /// For `map_err` on engine calls.
+    /// Returns a closure for `map_err` that wraps an engine's error during `action`.
     pub(crate) fn engine<E: std::fmt::Display>(action: &'static str) -> impl FnOnce(E) -> Self {
         move |error| Self::Engine { action, message: error.to_string() }
     }

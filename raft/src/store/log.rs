@@ -1,4 +1,4 @@
-//! openraft's log storage over any [`LogDisk`].
+//! Implements openraft's log storage on top of any [`LogDisk`].
 
 use std::{
     fmt::Debug,
@@ -22,14 +22,15 @@ use super::{
 use crate::sealed;
 use crate::types::{Entry, LogId, StorageError, TypeConfig, Vote};
 
-/// Most entries that go to a peer in one call: it must be stored there within a second.
+/// The most entries that are sent to a peer in one call. The peer must be able to store them within the call's timeout
+/// of about a second.
 pub(crate) const READ_ENTRIES_MAX: usize = 64;
-/// Most bytes that go to a peer in one call.
+/// The size in bytes at which a batch of entries for a peer is cut off.
 pub(crate) const READ_BYTES_MAX: usize = 1 << 20;
-/// Entries that the check at start reads at a time.
+/// The number of entries that the integrity check at startup reads at a time.
 const CHECK_ENTRIES: usize = 256;
 
-/// The log, vote and committed index of one node; clones share the disk and its sync thread.
+/// One node's Raft log, vote and commit marker. Clones share the disk and its sync thread.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     disk: Arc<dyn LogDisk>,
@@ -38,7 +39,7 @@ pub(crate) struct LogStore {
 }
 
 impl LogStore {
-    /// Checks the whole log (records whole, indexes without a hole) and starts the sync thread.
+    /// Checks the whole log for damaged or missing records, and starts the sync thread.
     pub(crate) fn open(disk: Arc<dyn LogDisk>, on_fatal: OnFatal) -> Result<Self, StoreError> {
         check(&*disk)?;
         let durability = Durability::default();
@@ -46,52 +47,55 @@ impl LogStore {
         Ok(Self { disk, sync, durability })
     }
 
-    /// Tells which entries are durable.
+    /// Returns the tracker of which entries are durable.
     pub(crate) fn durability(&self) -> Durability {
         self.durability.clone()
     }
 
-    /// True when there was never an entry; a vote may have been given.
+    /// Returns whether the log has never held an entry. A vote may be stored even so.
     pub(crate) fn is_empty(&self) -> Result<bool, StoreError> {
         let had_entries = self.disk.meta(Meta::Purged)?.is_some() || self.disk.meta(Meta::VoteFloor)?.is_some();
         Ok(self.durability.unsynced() == 0 && self.disk.last()?.is_none() && !had_entries)
     }
 
-    /// Index of the last purged entry.
+    /// Returns the index of the last purged entry.
     pub(crate) fn purged(&self) -> Result<Option<u64>, StoreError> {
         Ok(self.value::<LogId>(Meta::Purged)?.map(|id| id.index))
     }
 
-    /// All entries from `from` on. Blocking.
+    /// Returns all entries from index `from` on. Blocking.
     pub(crate) fn entries_from(&self, from: u64) -> Result<Vec<Entry>, StoreError> {
         self.entries(from, u64::MAX, usize::MAX, usize::MAX)
     }
 
-    /// The vote that was given last, if any.
+    /// Returns the node's last vote, if any.
     pub(crate) fn vote(&self) -> Result<Option<Vote>, StoreError> {
         self.value(Meta::Vote)
     }
 
-    /// Makes an empty log go on behind `last`, durably. Blocking; only for a store that no Raft uses.
+    /// Initialises an empty log durably, so that its first entry will follow `last`. Blocking; the store must not be in
+    /// use by Raft.
     pub(crate) fn begin_behind(&self, last: LogId, vote: Vote) -> Result<(), StoreError> {
         self.disk.put_meta(Meta::Vote, seal_value(Meta::Vote, &vote)?)?;
         self.disk.put_meta(Meta::Purged, seal_value(Meta::Purged, &last)?)?;
         self.disk.sync()
     }
 
-    /// The last log id that the log had before it was [rewound](Self::rewind).
+    /// Returns the last log id that the log had before it was [rewound](Self::rewind).
     pub(crate) fn vote_floor(&self) -> Result<Option<LogId>, StoreError> {
         self.value(Meta::VoteFloor)
     }
 
-    /// The last purged log id, if the log ends there and this node has never committed it. Only installing a snapshot leaves a log so.
+    /// Returns the last purged log id, if the log ends there and this node has never committed it. Only the
+    /// installation of a snapshot leaves a log in that state.
     pub(crate) fn purged_by_install(&self) -> Result<Option<LogId>, StoreError> {
         let committed = self.value::<Option<LogId>>(Meta::Committed)?.flatten();
         let has_entries = self.disk.last()?.is_some();
         Ok(self.value(Meta::Purged)?.filter(|purged| !has_entries && committed < Some(*purged)))
     }
 
-    /// Makes a log without entries, which ends at `from`, end at the earlier `to`. Blocking; only for a store that no Raft uses.
+    /// Moves the end of a log without entries back from `from` to `to`, and stores `from` as the vote floor. Blocking;
+    /// the store must not be in use by Raft.
     pub(crate) fn rewind(&self, from: LogId, to: Option<LogId>) -> Result<(), StoreError> {
         let floor = self.vote_floor()?.map_or(from, |floor| floor.max(from));
         self.disk.put_meta(Meta::VoteFloor, seal_value(Meta::VoteFloor, &floor)?)?;
@@ -133,11 +137,12 @@ impl LogStore {
     fn state(&self) -> Result<LogState<TypeConfig>, StoreError> {
         let purged = self.value::<LogId>(Meta::Purged)?;
         let last = self.disk.last()?.map(|record| entry(&record)).transpose()?.map(|entry| entry.log_id);
-        // Entries up to `purged` may outlive it by a crash.
+        // After a crash during a purge, the last stored entry may be older than the purge marker.
         Ok(LogState { last_purged_log_id: purged, last_log_id: last.max(purged) })
     }
 
-    /// The snapshot is durable first, then the purge marker, and then the entries go, so that a crash leaves no unexplained gap.
+    /// Purges the entries up to `id`. The snapshot is made durable first, then the purge marker, and only then are the
+    /// entries deleted, so that a crash leaves no unexplained gap.
     async fn drop_up_to(&self, id: LogId) -> Result<(), StoreError> {
         self.durability.snapshot_reaches(id.index).await?;
         self.put(Meta::Purged, id).await?;
@@ -157,7 +162,7 @@ fn failed_vote(error: &StoreError) -> StorageError {
     StorageIOError::write_vote(AnyError::new(error)).into()
 }
 
-/// Returns entries only once they are durable, so that a leader sends no others.
+/// Returns entries only once they are durable, so that a leader never sends an entry that it could lose.
 impl RaftLogReader<TypeConfig> for LogStore {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
@@ -254,7 +259,8 @@ fn entry(record: &Record) -> Result<Entry, StoreError> {
     Ok(entry)
 }
 
-/// Places of the values, apart from all log indexes in use.
+/// Returns the checksum tag of a metadata value. The tags count down from `u64::MAX`, so they never equal a log index,
+/// which is the tag of an entry.
 fn meta_place(meta: Meta) -> u64 {
     u64::MAX - meta as u64
 }
@@ -267,7 +273,7 @@ fn read_value<T: DeserializeOwned>(disk: &dyn LogDisk, meta: Meta) -> Result<Opt
     Ok(disk.meta(meta)?.map(|bytes| sealed::open(meta_place(meta), meta.key(), &bytes)).transpose()?)
 }
 
-/// Every record opens, and the log goes from behind `purged` to its end without a hole.
+/// Checks that every record can be decoded, and that the log has no gap between the purge marker and its end.
 fn check(disk: &dyn LogDisk) -> Result<(), StoreError> {
     read_value::<Vote>(disk, Meta::Vote)?;
     read_value::<Option<LogId>>(disk, Meta::Committed)?;
@@ -290,7 +296,7 @@ fn check(disk: &dyn LogDisk) -> Result<(), StoreError> {
 }
 
 impl dyn LogDisk {
-    /// Finishes a purge that a crash cut short.
+    /// Finishes a purge that a crash has interrupted.
     fn purge_leftovers(&self, first: u64) -> Result<(), StoreError> {
         match first.checked_sub(1) {
             Some(upto) => self.purge(upto),

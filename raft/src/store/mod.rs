@@ -1,15 +1,19 @@
-//! The Raft log, vote and committed index on disk.
+//! Stores the Raft log, the vote and the commit marker on disk.
 //!
-//! [`LogDisk`] is the small blocking trait that an engine implements; [`LogStore`] is the one openraft adaptor over it.
+//! [`LogDisk`] is the small blocking trait that a storage engine implements, and `LogStore` adapts it to openraft.
 //!
 //! ```text
 //! openraft → LogStore ── queue ──→ SyncThread ── write, sync ──→ LogDisk (sled | redb)
 //!                                      └──→ Durability ──→ the entry may be sent, acknowledged and applied
 //! ```
 //!
-//! Invariants: nothing leaves the node before [`LogDisk::sync`] returned after it was written; a failed sync poisons the
-//! store for good, because after one the kernel may have dropped the dirty pages; a log with a hole or a damaged record
-//! is refused at start and never repaired or wiped by the program.
+//! Invariants:
+//!
+//! - No entry or vote is sent, acknowledged or applied before [`LogDisk::sync`] has made it durable.
+//! - A failed sync makes the store unusable for good, because the kernel may have dropped the dirty pages.
+//! - A log with a gap or a damaged record is rejected at startup. The program never repairs or wipes it.
+//!
+//! Reading order: `disk` → `durability` → `sync` → `log` → `sled`, `redb`.
 
 mod disk;
 mod durability;
@@ -36,26 +40,26 @@ pub use redb::RedbDisk;
 pub use sled::SledDisk;
 pub(crate) use sync::OnFatal;
 
-/// The extension of the marker file that lies next to a store's folder while the store is being created.
+/// The extension of the marker file that exists next to a store's folder while the store is being created.
 const CREATING_SUFFIX: &str = "creating";
 
-/// Which engine keeps the Raft log; see `docs/adr/0001-raft-log-store.md`.
+/// The storage engine of the Raft log. `docs/adr/0001-raft-log-store.md` compares the engines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StoreKind {
-    /// sled, the default.
+    /// The sled embedded database, which is the default.
     #[default]
     Sled,
-    /// redb.
+    /// The redb embedded database.
     Redb,
 }
 
 impl StoreKind {
-    /// The kind of that name.
+    /// Returns the engine with the given [name](Self::name), if there is one.
     pub fn named(name: &str) -> Option<Self> {
         [Self::Sled, Self::Redb].into_iter().find(|kind| kind.name() == name)
     }
 
-    /// The kind's name, as used in settings and folder names.
+    /// Returns the engine's name, as used in settings and folder names.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Sled => "sled",
@@ -64,9 +68,10 @@ impl StoreKind {
     }
 }
 
-/// Opens (or creates) the store in `folder` and checks its whole log. Blocking.
+/// Opens or creates the store in `folder`, and checks its whole log. Blocking.
 pub(crate) fn open(kind: StoreKind, folder: &Path, on_fatal: OnFatal) -> Result<LogStore, StoreError> {
-    // Neither engine can open the files that a kill leaves while it creates them. The marker says that they were never used.
+    // Neither engine can open files whose creation was interrupted. A leftover marker proves that they were never used,
+    // so they can be recreated.
     let marker = folder.with_extension(CREATING_SUFFIX);
     let is_new = !exists(folder)? || exists(&marker)?;
     if is_new {
@@ -92,7 +97,8 @@ fn begin_creation(folder: &Path, marker: &Path) -> io::Result<()> {
     if folder.exists() { fs::remove_dir_all(folder) } else { Ok(()) }
 }
 
-/// The removal is durable before the store is used, because a marker that came back would wipe it.
+/// Removes the marker durably before the store is used, because a marker that reappeared after a crash would get the
+/// store wiped.
 fn end_creation(marker: &Path) -> io::Result<()> {
     fs::remove_file(marker)?;
     marker.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())

@@ -1,6 +1,7 @@
-//! The log on redb: one file, crash-safe commits.
+//! Stores the Raft log in redb, which uses one file and has crash-safe commits.
 //!
-//! Writes are committed without durability; [`LogDisk::sync`] is one durable commit, which covers all before it.
+//! Writes are committed without an fsync. [`LogDisk::sync`] makes one durable commit, which also covers all earlier
+//! ones.
 
 use std::{
     fs::{self, File},
@@ -13,10 +14,10 @@ use super::{LogDisk, Meta, Record, StoreError};
 
 const LOG: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("log");
 const META: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("meta");
-/// Page cache; the log that is kept is far smaller.
+/// The size of redb's page cache, in bytes. The retained log is far smaller.
 const CACHE_BYTES: usize = 16 << 20;
 
-/// A log in a redb database.
+/// A Raft log in a redb database.
 pub struct RedbDisk {
     db: Database,
 }
@@ -33,7 +34,8 @@ impl RedbDisk {
             error => StoreError::Engine { action: "open", message: error.to_string() },
         })?;
         let disk = Self { db };
-        // Also of a file that is there: the first start may have been cut short before them.
+        // Create the tables in an existing file too, because the first start may have been interrupted before it did
+        // so.
         let write = disk.begin("create the tables")?;
         write.open_table(LOG).map_err(StoreError::engine("create the log"))?;
         write.open_table(META).map_err(StoreError::engine("create the values"))?;
@@ -48,7 +50,7 @@ impl RedbDisk {
         self.db.begin_write().map_err(StoreError::engine(action))
     }
 
-    /// Changes the log in one commit that is durable after the next sync.
+    /// Changes the log in one commit, which becomes durable at the next sync.
     fn change(
         &self,
         action: &'static str,

@@ -1,8 +1,8 @@
-//! The log on sled.
+//! Stores the Raft log in sled.
 //!
-//! sled's `flush` pushes its buffer into the kernel but never syncs the file on Linux, so [`LogDisk::sync`] flushes and
-//! then calls `fdatasync` on sled's file through a second descriptor. Its large-page files (`blobs/`) are kept out of use
-//! by the bound on entries and large segments, and are synced too should one appear.
+//! On Linux, sled's `flush` writes its buffer to the kernel but never syncs the file. So [`LogDisk::sync`] flushes, and
+//! then calls `fdatasync` on sled's file through a second descriptor. The size limit on entries and the large segments
+//! keep sled from storing pages in separate files (`blobs/`), but any such files are synced too.
 
 use std::{
     fs::{self, File},
@@ -15,14 +15,15 @@ use sled::{Batch, Config, Db, IVec, Tree};
 
 use super::{LogDisk, Meta, Record, StoreError};
 
-/// Page cache; the log that is kept is far smaller.
+/// The size of sled's page cache, in bytes. The retained log is far smaller.
 const CACHE_BYTES: u64 = 16 << 20;
-/// Fixed at creation. A page above a quarter of it would go to a file of its own.
+/// The size of sled's segments in bytes, which is fixed at creation. A page above a quarter of this size would be
+/// stored in a separate file.
 const SEGMENT_BYTES: usize = 8 << 20;
-/// How long to wait for a former owner in this process to let go of sled's lock.
+/// The longest wait for a previous instance in this process to release sled's file lock.
 const LOCK_WAIT: Duration = Duration::from_secs(5);
 
-/// A log in a sled database.
+/// A Raft log in a sled database.
 pub struct SledDisk {
     db: Db,
     log: Tree,
@@ -53,7 +54,7 @@ impl SledDisk {
         Ok(disk)
     }
 
-    /// Syncs pages that sled put into files of their own; there are none as long as the bounds hold.
+    /// Syncs the pages that sled has stored in separate files. The size limits should prevent there being any.
     fn sync_blobs(&self) -> Result<(), StoreError> {
         let folder = self.folder.join("blobs");
         let Ok(entries) = fs::read_dir(&folder) else { return Ok(()) };
@@ -61,7 +62,7 @@ impl SledDisk {
         for entry in entries.flatten() {
             match File::open(entry.path()) {
                 Ok(file) => file.sync_all().map_err(StoreError::io(entry.path()))?,
-                // sled drops blobs that it no longer needs at any time.
+                // sled may delete an obsolete blob at any time.
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => continue,
                 Err(source) => return Err(StoreError::Io { path: entry.path(), source }),
             }
@@ -142,7 +143,8 @@ fn record((key, value): (IVec, IVec)) -> Result<Record, StoreError> {
     Ok(Record { index: u64::from_be_bytes(index), bytes: value.to_vec() })
 }
 
-/// A former owner in the same process may still be letting go of the lock: its threads end a moment after it.
+/// Opens the database, retrying while it is locked. The threads of a previous instance in this process release the lock
+/// shortly after it is dropped.
 fn open_db(folder: &Path) -> Result<Db, StoreError> {
     let config =
         Config::new().path(folder).cache_capacity(CACHE_BYTES).segment_size(SEGMENT_BYTES).flush_every_ms(None);

@@ -13,28 +13,30 @@ use tokio::sync::oneshot;
 
 use super::{Durability, LogDisk, Meta, Record, StoreError, durability::UNSYNCED_MAX};
 
-/// Called once, on the sync thread, when the store failed for good: the process must end, since openraft may have
-/// promised what the disk does not hold. The error was logged already.
+/// The callback that the sync thread calls once, after it has logged a permanent failure of the store. It must end the
+/// process, because openraft may rely on writes that are not on disk.
 pub(crate) type OnFatal = Arc<dyn Fn(&StoreError) + Send + Sync>;
 
-/// Room for every unsynced append and the commit markers between them. When the queue is full, the control thread waits for the disk.
+/// The capacity of the write queue. It fits every unsynced append and the commit markers between them. When the queue
+/// is full, the control thread blocks.
 const JOBS_MAX: usize = 4 * UNSYNCED_MAX;
 
-/// A sync that takes this long is logged.
+/// The duration from which a sync is logged as slow.
 const SLOW: Duration = Duration::from_millis(300);
 
-/// One change of the disk.
+/// One write to the log's disk.
 pub(super) enum Write {
     Append(Vec<Record>),
     Truncate(u64),
     Purge(u64),
     Meta(Meta, Vec<u8>),
-    /// Changes nothing; it completes after all writes before it.
+    /// Writes nothing, and completes after all earlier writes.
     Barrier,
 }
 
 impl Write {
-    /// A purge that is lost is finished at the next start, and a lost commit marker only means that entries are applied later.
+    /// Returns whether the write needs an fsync. A lost purge is finished at the next start, and a lost commit marker
+    /// only means that entries are applied later.
     const fn needs_sync(&self) -> bool {
         !matches!(self, Self::Purge(_) | Self::Meta(Meta::Committed, _) | Self::Barrier)
     }
@@ -50,10 +52,11 @@ impl Write {
     }
 }
 
-/// A write, and the channel that is closed when it has been done or has failed.
+/// A write, and the channel that signals its completion. The channel is dropped if the write fails.
 type Job = (Write, oneshot::Sender<()>);
 
-/// Group commit: takes all queued writes, applies them in order and syncs once. Ends (and is joined) when dropped.
+/// The group commit thread, which applies all queued writes in order and then syncs once. Dropping it stops and joins
+/// the thread.
 pub(super) struct SyncThread {
     queue: Option<SyncSender<Job>>,
     durability: Durability,
@@ -93,13 +96,14 @@ impl Drop for SyncThread {
     fn drop(&mut self) {
         drop(self.queue.take());
         if let Some(thread) = self.thread.take() {
-            // A panic there was reported by its own hook.
+            // The panic hook has already reported any panic of that thread.
             drop(thread.join());
         }
     }
 }
 
-/// Ends at the first failure: a failed write may be half done, and after a failed sync the kernel may have dropped the dirty pages.
+/// Commits batches of writes until the first failure. A failed write may be half done, and after a failed sync the
+/// kernel may have dropped the dirty pages.
 fn run(disk: &dyn LogDisk, jobs: &Receiver<Job>, durability: &Durability, on_fatal: &dyn Fn(&StoreError)) {
     while let Ok(first) = jobs.recv() {
         let (writes, waiting): (Vec<_>, Vec<_>) = std::iter::once(first).chain(jobs.try_iter()).unzip();
@@ -109,7 +113,7 @@ fn run(disk: &dyn LogDisk, jobs: &Receiver<Job>, durability: &Durability, on_fat
             durability.fail(&error);
             return;
         }
-        // Most callers do not wait.
+        // Most callers have dropped their receiver, so a failed send is normal.
         waiting.into_iter().for_each(|done| done.send(()).unwrap_or_default());
     }
 }

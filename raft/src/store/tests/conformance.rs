@@ -1,4 +1,4 @@
-//! openraft's conformance suite on each engine, with the real state machine and its snapshots.
+//! Runs openraft's conformance suite on each engine, with the real state machine and its snapshots.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! A process that appends, votes and purges is killed at any moment: nothing that it was told is durable is missing.
+//! Kills a process at arbitrary points while it appends, votes and purges, and checks that no acknowledged write is
+//! lost.
 
 use std::{
     env,
@@ -12,10 +13,10 @@ use openraft::{RaftLogReader as _, storage::RaftLogStorage as _};
 use super::{KINDS, StoreKind, append, block_on, entry, log_id, opened};
 use crate::types::Vote;
 
-/// Set in the child: engine and folder.
+/// The environment variable that passes the engine and the folder to the child process.
 const CHILD: &str = "RINGHOLD_TEST_CRASH_CHILD";
 const ROUNDS: u64 = 6;
-/// The child purges this far behind what it appended.
+/// The number of entries that the child process keeps when it purges.
 const KEPT: u64 = 50;
 
 #[test]
@@ -70,7 +71,7 @@ fn a_purge_waits_until_its_snapshot_is_durable() {
         tokio::select! {
             biased;
             _ = &mut purge => panic!("the purge did not wait"),
-            // It returns after all writes that were queued before it.
+            // `get_log_state` returns only after all writes that were queued before it.
             state = observer.get_log_state() => assert_eq!(state.unwrap().last_purged_log_id, None),
         }
         durability.note_snapshot(Some(9));
@@ -79,7 +80,7 @@ fn a_purge_waits_until_its_snapshot_is_durable() {
     assert_eq!(observer.purged().unwrap(), Some(9));
 }
 
-/// Not a test of its own: what the child process runs.
+/// The body of the child process. As an ordinary test it does nothing.
 #[test]
 fn child_that_appends_for_ever() {
     let Ok(place) = env::var(CHILD) else { return };
@@ -104,7 +105,7 @@ fn child_that_appends_for_ever() {
     });
 }
 
-/// Returns the highest index that the child said was acknowledged.
+/// Runs a child process and kills it. Returns the highest index that the child reported as acknowledged.
 fn append_until_killed(kind: StoreKind, folder: &Path, times: u64) -> u64 {
     let mut child = spawn_child(kind, folder);
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
@@ -117,7 +118,7 @@ fn append_until_killed(kind: StoreKind, folder: &Path, times: u64) -> u64 {
             heard += 1;
         }
     }
-    // SIGKILL.
+    // This sends SIGKILL, so the child cannot flush anything.
     child.kill().unwrap();
     for line in lines.map_while(Result::ok) {
         if let Some(index) = line.strip_prefix("acknowledged ").and_then(|index| index.parse().ok()) {

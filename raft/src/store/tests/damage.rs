@@ -1,4 +1,4 @@
-//! Damaged, missing and oversized records; a disk that fails.
+//! Tests of damaged, missing and oversized records, and of a disk that fails.
 
 use std::sync::{
     Arc,
@@ -21,7 +21,7 @@ fn disk(kind: StoreKind, folder: &std::path::Path) -> Arc<dyn LogDisk> {
     }
 }
 
-/// Ten entries, then `harm`, then open again.
+/// Writes ten entries, damages the log with `harm`, and reopens the store.
 fn after(kind: StoreKind, harm: impl FnOnce(&dyn LogDisk)) -> Result<LogStore, StoreError> {
     let dir = tempfile::tempdir().unwrap();
     let mut store = opened(kind, dir.path()).unwrap();
@@ -136,7 +136,7 @@ fn an_entry_above_the_bound_is_refused_and_reads_are_bounded() {
     }
 }
 
-/// A disk in memory whose syncs fail once told to.
+/// An in-memory disk whose syncs fail once `is_broken` is set.
 #[derive(Default)]
 struct Failing {
     records: Mutex<Vec<Record>>,

@@ -1,4 +1,4 @@
-//! openraft does not wait for an append, and nothing that relies on the entry overtakes its sync.
+//! Tests that openraft does not wait for an append's sync, while every step that relies on the entry does.
 
 use std::{
     sync::{
@@ -51,7 +51,7 @@ impl LogDisk for Gated {
     }
 }
 
-/// Whether a step is ready when it is first polled.
+/// Returns whether a future is ready when it is first polled.
 async fn is_ready(step: impl Future) -> bool {
     tokio::time::timeout(Duration::ZERO, step).await.is_ok()
 }
@@ -61,7 +61,8 @@ fn an_entry_is_not_sent_acknowledged_or_applied_before_its_sync() {
     let (dir, (permits, gate)) = (tempfile::tempdir().unwrap(), sync_channel(2));
     let disk = Gated(SledDisk::open(dir.path()).unwrap(), Mutex::new(gate));
     let mut store = LogStore::open(Arc::new(disk), sound()).unwrap();
-    // Moved behind the store, so that a failed assertion opens the gate before the store joins its thread.
+    // The sender is rebound after the store, so it is dropped first. A failed assertion then unblocks the sync thread
+    // before the store joins it.
     let permits = permits;
     block_on(async {
         permits.send(()).unwrap();
@@ -75,7 +76,7 @@ fn an_entry_is_not_sent_acknowledged_or_applied_before_its_sync() {
         assert!(!is_ready(store.try_get_log_entries(..=1)).await, "a leader would send it");
         assert!(!is_ready(store.durability().reaches(1)).await, "a follower would acknowledge it");
         assert!(!is_ready(store.save_committed(Some(log_id(1)))).await, "a sole voter would apply it");
-        // The sync that is waiting, and one for all the rest.
+        // One permit is for the sync that is already waiting, and one is for the group commit of all other appends.
         (0..2).for_each(|_| permits.send(()).unwrap());
         assert_eq!(store.try_get_log_entries(..).await.unwrap().len(), 51);
     });

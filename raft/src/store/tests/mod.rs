@@ -1,4 +1,5 @@
-//! One suite for every engine: openraft's own conformance tests, crashes, damage, and what the system calls show.
+//! The tests that run on every storage engine: openraft's conformance suite, crashes, damage, and traces of system
+//! calls.
 
 mod conformance;
 mod crash;
@@ -14,10 +15,10 @@ use ringhold_model::cluster::{Command, Proposal, RequestId};
 use super::{LogStore, OnFatal, StoreError, StoreKind, open};
 use crate::types::{Entry, LogId, Peer};
 
-/// Both engines.
+/// All storage engines.
 const KINDS: [StoreKind; 2] = [StoreKind::Sled, StoreKind::Redb];
 
-/// A store that must not fail.
+/// Returns an `on_fatal` callback that panics, for a store that must not fail.
 fn sound() -> OnFatal {
     Arc::new(|error| panic!("the store failed: {error}"))
 }
@@ -30,14 +31,14 @@ fn log_id(index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(3, 1), index)
 }
 
-/// An entry whose command has a name of `bytes` bytes.
+/// Returns an entry that creates a namespace whose name is `bytes` bytes long.
 fn entry(index: u64, bytes: usize) -> Entry {
     let command = Command::CreateNamespace { name: "n".repeat(bytes) };
     let request = RequestId { proposer: 1, n: index };
     Entry { log_id: log_id(index), payload: EntryPayload::Normal(Proposal { request, command }) }
 }
 
-/// Appends and waits until the entries may be acknowledged.
+/// Appends entries, and waits until they are durable.
 async fn append(store: &mut LogStore, entries: impl IntoIterator<Item = Entry> + Send) -> Result<(), String> {
     let entries: Vec<_> = entries.into_iter().collect();
     store.blocking_append(entries).await.map_err(|error| error.to_string())?;

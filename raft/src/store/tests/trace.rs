@@ -1,10 +1,10 @@
-//! What the system calls say: between an append and its acknowledgement the file is synced.
+//! Uses `strace` to check that the log's file is synced between each append and its acknowledgement.
 
 use std::{env, fs, path::Path, process::Command};
 
 use super::{StoreKind, append, block_on, entry, opened};
 
-/// Set in the child: engine and folder.
+/// The environment variable that passes the engine and the folder to the child process.
 const CHILD: &str = "RINGHOLD_TEST_TRACE_CHILD";
 const APPENDS: usize = 5;
 
@@ -20,7 +20,7 @@ fn redb_is_synced_between_append_and_acknowledgement() {
     is_synced(StoreKind::Redb, "log.redb");
 }
 
-/// Not a test of its own: what the traced process runs.
+/// The body of the traced child process. As an ordinary test it does nothing.
 #[test]
 fn child_that_appends_between_marks() {
     let Ok(place) = env::var(CHILD) else { return };
