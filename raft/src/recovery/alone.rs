@@ -1,4 +1,4 @@
-//! One node stays of all that a state knows.
+//! Reduces a cluster state to a single node.
 
 use ringhold_model::{
     NodeId,
@@ -8,8 +8,8 @@ use ringhold_model::{
     },
 };
 
-/// Removes all nodes but `id`, by the rule book, so that everything that hangs on them is settled as in a living cluster. The node has
-/// started `boot` times, this counted; what it held in memory is lost like all the rest.
+/// Restarts the node `id` with the boot count `boot`, and removes all other nodes. It applies ordinary commands, so
+/// that their ranges are handled as in a running cluster. All data in memory is lost, including that of `id`.
 pub(super) fn leave_alone(state: &mut ClusterState, id: NodeId, boot: u64) -> Result<(), Rejection> {
     let node = state.nodes.get(&id).ok_or(Rejection::UnknownNode(id))?;
     let start = Command::NodeStart {
@@ -21,7 +21,8 @@ pub(super) fn leave_alone(state: &mut ClusterState, id: NodeId, boot: u64) -> Re
         weight: if node.weight == 0 { WEIGHT_PLAIN } else { node.weight },
     };
     let (is_leaving, is_idle) = (node.state == NodeState::Leaving, node.set_weight == Some(0));
-    // Its process tells its own keys when it starts, and is judged by them then.
+    // `NodeStart` checks the node's encryption keys, so record keys that pass. The real process reports its own when it
+    // starts.
     if let Some(keys) = keys_in_use(state) {
         let told = Command::NoteValueKeys { node: id, birth: node.birth, keys: ValueKeys { boot, keys } };
         apply(state, told)?;
@@ -40,7 +41,7 @@ pub(super) fn leave_alone(state: &mut ClusterState, id: NodeId, boot: u64) -> Re
     Ok(())
 }
 
-/// The keys for values of a node that served: they fit to those of all others.
+/// Returns the encryption keys of any node that was running. They are compatible with those of all other nodes.
 fn keys_in_use(state: &ClusterState) -> Option<Vec<ValueKey>> {
     let told = |(id, node): (&NodeId, &Node)| state.value_keys.get(id).filter(|told| told.boot == node.boot);
     state.nodes.iter().filter_map(told).map(|told| told.keys.clone()).find(|keys| !keys.is_empty())

@@ -1,4 +1,4 @@
-//! Writes the first files of a cluster that goes on from a state.
+//! Writes the first snapshot, log and identity of a recovered cluster.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
@@ -20,7 +20,7 @@ use crate::{
     types::{LogId, Peer, SnapshotMeta, StoredMembership, Vote},
 };
 
-/// Makes a new node in an empty folder that is a cluster by itself, with all that `state` knows but its nodes. Blocking.
+/// Creates a one-node cluster in an empty folder. The cluster has everything in `state` except its nodes. Blocking.
 pub fn restore(path: &Path, kind: StoreKind, mut state: ClusterState) -> Result<Begun, RecoveryError> {
     let folder = Folder::open(path)?;
     if Identity::read(&folder)?.is_some() {
@@ -33,7 +33,7 @@ pub fn restore(path: &Path, kind: StoreKind, mut state: ClusterState) -> Result<
         standing: Standing::Pristine,
         refused: Vec::new(),
     };
-    // It says where it is reached when it starts.
+    // The addresses are left empty, because the node reports them when it starts.
     let newcomer = Command::Register {
         birth: identity.birth,
         addresses: Addresses::default(),
@@ -46,8 +46,9 @@ pub fn restore(path: &Path, kind: StoreKind, mut state: ClusterState) -> Result<
     begin(&folder, identity, kind, node, state, 1)
 }
 
-/// Leaves `node` alone in `state` and makes `folder` that of a new cluster's only voter. `term`: above all that the old one had. The identity
-/// is written last, so a crash leaves the folder as it was.
+/// Removes all nodes but `node` from `state`, and sets `folder` up as the only voter of a new cluster. `term` must
+/// exceed every term in the old log. The identity is written last, so after a crash the folder still has its old
+/// identity.
 pub(super) fn begin(
     folder: &Folder,
     mut identity: Identity,

@@ -15,13 +15,13 @@ use crate::{
     store::{LogStore, StoreError},
 };
 
-/// Rewinds the log if an install was interrupted. Any other gap between the snapshots and the log is damage, and is left to stop the start.
-/// Blocking.
+/// Rewinds the log if the installation of a snapshot was interrupted. Any other gap between the snapshots and the log
+/// is damage, and still prevents the start. Blocking.
 pub(crate) fn undo_interrupted_install(log: &LogStore, snapshots: &Snapshots, me: NodeId) -> Result<(), StoreError> {
     let Some(purged) = log.purged_by_install()? else { return Ok(()) };
-    // A damaged file may be a snapshot that was acknowledged.
+    // A damaged file may be a snapshot that this node has acknowledged, so rewinding would not be safe.
     let Ok(covered) = snapshots.last_written() else { return Ok(()) };
-    // openraft would resume this node's leadership with the shorter log.
+    // A former leader's log is not rewound, because openraft would resume its leadership with the shorter log.
     let was_leader = log.vote()?.is_some_and(|vote| vote.committed && vote.leader_id().node_id == me.0);
     if was_leader || covered.is_some_and(|covered| covered.index >= purged.index) {
         return Ok(());

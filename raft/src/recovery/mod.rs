@@ -1,14 +1,18 @@
-//! A cluster begins again from one data folder, because the majority of its voters is lost for good or because a saved state is
-//! all there is. For folders whose node does not run.
+//! Disaster recovery: starts a one-node cluster from one node's data folder after a majority of the voters is lost for
+//! good, or from a saved state. The folder's node must not be running.
 //!
 //! ```text
 //! Survivor::open ── snapshot and log ──┐
-//!                                      ├─→ alone: the rule book removes the others ──→ begin: snapshot, empty log, identity
+//!                                      ├─→ alone: removes the other nodes ──→ begin: writes a snapshot, an empty log and the identity
 //! restore ──────── saved state ────────┘
 //! ```
 //!
-//! What begins is *another* cluster that knows all that the old one knew: it has an identity of its own, so whoever returns from the old one,
-//! even a majority, is a stranger to it and cannot undo what was decided since. The folder of the old cluster stays where it was.
+//! The result is a *new* cluster with the old cluster's state and a different id. Nodes that return from the old
+//! cluster are rejected, so even a majority of them cannot undo later decisions. The old cluster's files are left in
+//! place.
+//!
+//! Reading order: `survivor` → `alone` → `begin`. `interrupted_install` is a separate repair that runs when a node
+//! starts.
 
 mod alone;
 mod begin;
@@ -24,31 +28,31 @@ pub use self::{begin::restore, survivor::Survivor};
 use crate::{identity::IdentityError, store::StoreError};
 pub(crate) use interrupted_install::undo_interrupted_install;
 
-/// The cluster that has begun; its only node is not running yet.
+/// The new cluster that a recovery has created. Its only node is not running yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Begun {
-    /// Its identity.
+    /// The id of the new cluster.
     pub cluster: ClusterId,
-    /// The only node.
+    /// The id of the cluster's only node.
     pub node: NodeId,
 }
 
-/// Why no cluster can begin from a folder.
+/// The reason why no cluster can be recovered in a folder.
 #[derive(Debug, Error)]
 pub enum RecoveryError {
-    /// There is nothing to go on from.
+    /// The folder does not belong to a member of a formed cluster.
     #[error("{0} is no data folder of a node that was a member of a cluster")]
     NotAMember(PathBuf),
-    /// A saved state is for a new node.
+    /// The folder already belongs to a node, but a saved state can be restored only into an empty folder.
     #[error("{0} is a node's already; restore into an empty folder")]
     NotEmpty(PathBuf),
-    /// The folder cannot be used; above all, because its node runs.
+    /// The folder cannot be used, usually because its node is running.
     #[error(transparent)]
     Identity(#[from] IdentityError),
     /// The log or the snapshots are damaged.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The state does not let the node go on alone.
+    /// The state machine rejected a command that is needed to leave only one node.
     #[error("the state cannot go on with one node: {0}")]
     Rejected(#[from] Rejection),
 }

@@ -1,4 +1,4 @@
-//! What is left of a cluster in the folder of one of its nodes.
+//! Reads the cluster state from the data folder of a surviving node.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -19,10 +19,10 @@ use crate::{
     store::{self, StoreError, StoreKind},
 };
 
-/// How long another node is waited for.
+/// The timeout for checking whether another member is still running.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 
-/// The folder of a node that does not run, for this process alone, and all that the node knew.
+/// The locked data folder of a stopped node, and the newest cluster state in it.
 pub struct Survivor {
     folder: Folder,
     identity: Identity,
@@ -33,8 +33,8 @@ pub struct Survivor {
 }
 
 impl Survivor {
-    /// Reads the newest state of the folder. Entries whose commit the node had not heard of count as well: some of them may have been
-    /// acknowledged, and nobody is left who could tell. Blocking.
+    /// Locks the folder and reads its newest state. Entries that the node did not know to be committed are applied too:
+    /// some may have been acknowledged, and no majority is left to tell which. Blocking.
     pub fn open(path: &Path) -> Result<Self, RecoveryError> {
         let nobody = || RecoveryError::NotAMember(path.to_owned());
         let unreadable = |source| IdentityError::Io { path: path.to_owned(), source };
@@ -59,7 +59,7 @@ impl Survivor {
         for entry in log.entries_from(covered.map_or(0, |id| id.index + 1))? {
             term = term.max(entry.log_id.leader_id.term);
             if let EntryPayload::Normal(proposal) = entry.payload {
-                // What was refused then is refused now.
+                // The state machine is deterministic, so a rejection here only repeats the original outcome.
                 let _ = state.apply(entry.log_id.index, &proposal);
             }
         }
@@ -69,22 +69,22 @@ impl Survivor {
         Ok(Self { folder, identity, kind, node, term, state })
     }
 
-    /// The node whose folder it is.
+    /// Returns the id of the node that owns the folder.
     pub const fn node(&self) -> NodeId {
         self.node
     }
 
-    /// The cluster that it was a member of.
+    /// Returns the id of the cluster that the node was a member of.
     pub const fn cluster(&self) -> ClusterId {
         self.state.cluster
     }
 
-    /// All that it knows.
+    /// Returns the newest cluster state in the folder.
     pub const fn state(&self) -> &ClusterState {
         &self.state
     }
 
-    /// Other members that answer where they were last reached, with their addresses.
+    /// Returns the other members that respond at their last known addresses, with those addresses.
     pub async fn answering(&self) -> Vec<(NodeId, String)> {
         let mut calls = JoinSet::new();
         for (id, node) in &self.state.nodes {
@@ -104,7 +104,7 @@ impl Survivor {
                 let request = AnnounceRequest { cluster: ClusterId(0), me: None };
                 let reply =
                     caller.call_typed::<_, AnnounceReply>(Method::Announce, &request, Deadline::after(ANSWER_MAX));
-                // One that wants a certificate is taken for the member that it was: it lives.
+                // This probe has no certificate. A peer that demands TLS is assumed to be the member, and alive.
                 (reply.await.is_ok() || speaks_only_tls(&address).await).then_some((id, address))
             });
         }
@@ -113,7 +113,7 @@ impl Survivor {
         answering
     }
 
-    /// Makes the node the only one of a new cluster with the same configuration, namespaces and keys. Blocking.
+    /// Makes this node the only member of a new cluster with the same configuration, namespaces and API keys. Blocking.
     pub fn go_on_alone(self) -> Result<Begun, RecoveryError> {
         let Self { folder, mut identity, kind, node, term, state } = self;
         identity.boot += 1;
