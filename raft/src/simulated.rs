@@ -1,9 +1,11 @@
-//! A node's side of the control plane for simulations: the state, the lease and the proposals of a real [`Handle`], on the runtime that
-//! polls it, over any network.
+//! A node's control plane for simulations. It provides a real [`Handle`], and runs on the caller's runtime over any
+//! network.
 //!
-//! Real: the holder's side of leases, the forwarding of proposals, the announcement of the start, and the service that routers
-//! speak to. Who decides is either the nodes themselves, by Raft ([`Member`]), or one authority of the simulation's somewhere on the
-//! network, which can misbehave in ways that Raft seldom does.
+//! The lease client, the forwarding of proposals, the `NodeStart` proposal and the control service are the production
+//! code. The cluster state is decided either by the nodes themselves with Raft ([`Member`]), or by an *authority*: one
+//! simulated leader on the network, which can misbehave in ways that Raft rarely does.
+//!
+//! Reading order: this file → `member` → `disk` → `crash_point`.
 
 mod crash_point;
 mod disk;
@@ -33,48 +35,48 @@ use crate::{
     start,
 };
 
-/// Longest wait of one poll for a newer state.
+/// The time for which the authority may hold one state poll open.
 const POLL_WAIT: Duration = Duration::from_millis(500);
-/// What is added to that before the authority counts as silent.
+/// The time beyond [`POLL_WAIT`] after which a state poll times out.
 const POLL_SLACK: Duration = Duration::from_millis(300);
-/// The authority leads in this term, whoever it stands for.
+/// The term that is recorded for the authority. It stays the same even if the simulation changes leaders.
 const TERM: u64 = 1;
-/// After a poll that failed.
+/// The pause after a failed state poll.
 const POLL_PAUSE: Duration = Duration::from_millis(50);
 
-/// One process of a node.
+/// The options of one incarnation of a simulated node.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The cluster, formed already.
+    /// The id of the cluster.
     pub cluster: ClusterId,
-    /// The node.
+    /// The node's id.
     pub node: NodeId,
-    /// Of its data folder.
+    /// The id of the node's data folder.
     pub birth: u64,
-    /// How often it has started.
+    /// The number of times that the node has started.
     pub boot: u64,
-    /// Where others reach it.
+    /// The address at which other nodes reach this node.
     pub address: String,
-    /// Its failure domain.
+    /// The node's failure domain.
     pub zone: String,
-    /// Names its proposals; not zero, and another in every process.
+    /// The proposer id in this incarnation's request ids. It must be nonzero, and unique among all incarnations.
     pub proposer: u64,
-    /// Who decides.
+    /// The source of the cluster state and of leases.
     pub deciders: Deciders,
-    /// Of leases.
+    /// The intervals and timeouts of leases and elections.
     pub timings: Timings,
 }
 
-/// Who decides.
+/// The source of the cluster state and of leases in a simulation.
 #[derive(Clone, Debug)]
 pub enum Deciders {
-    /// This one, at this address.
+    /// A single simulated leader with this id and address decides.
     Authority(NodeId, String),
-    /// The nodes, of which this is one.
+    /// The nodes decide with Raft, and this node takes part.
     Members(Member),
 }
 
-/// See the module.
+/// The control plane of one incarnation of a simulated node.
 pub struct Simulated {
     shared: Arc<Shared>,
     proposals: mpsc::Receiver<ProposeCall>,
@@ -83,7 +85,7 @@ pub struct Simulated {
 }
 
 impl Simulated {
-    /// A process that has not announced itself yet.
+    /// Creates the control plane. Its start is proposed to the cluster only when [`run`](Self::run) is polled.
     pub fn new(options: Options, connector: Arc<dyn Connector>) -> Self {
         let (consents, _) = mpsc::channel(1);
         let (proposed, proposals) = mpsc::channel(256);
@@ -129,7 +131,7 @@ impl Simulated {
             ..Me::default()
         });
         match &options.deciders {
-            // The only one that proposals can be brought to.
+            // Record the authority as the leader, so that proposals are forwarded to it.
             Deciders::Authority(authority, address) => {
                 shared.learn([known(*authority, address.clone())]);
                 shared.election.heard(TERM, *authority);
@@ -142,12 +144,12 @@ impl Simulated {
         Self { shared: Arc::new(shared), proposals, leases, deciders: options.deciders }
     }
 
-    /// What the data plane holds.
+    /// Returns the handle for the data plane.
     pub fn handle(&self) -> Handle {
         Handle::new(Arc::clone(&self.shared))
     }
 
-    /// The service of the control channel.
+    /// Returns the RPC service of the control channel.
     pub fn service(&self) -> Arc<dyn Service> {
         let control = Control { shared: Arc::clone(&self.shared), caller: Role::Node };
         match &self.deciders {
@@ -156,7 +158,7 @@ impl Simulated {
         }
     }
 
-    /// Takes part for as long as it is polled.
+    /// Runs the control plane's tasks for as long as this future is polled.
     pub async fn run(self) {
         let Self { shared, proposals, leases, deciders } = self;
         let mut tasks = JoinSet::new();
@@ -171,12 +173,13 @@ impl Simulated {
     }
 }
 
-/// Until it tells of itself.
+/// Returns an initial address book entry. Its boot count is 0, so the node's own announcement replaces it.
 fn known(node: NodeId, rpc: String) -> KnownNode {
     KnownNode { node, boot: 0, addresses: Addresses { rpc, health: String::new() } }
 }
 
-/// A node's control service; who holds a lease it asks the authority, as if that were this node.
+/// A node's control service that forwards `Leases` requests to the authority, so that the node appears to be the
+/// leader.
 struct SimulatedControl {
     control: Control,
     authority: NodeId,
@@ -208,7 +211,8 @@ fn ask<'a, Req: serde::Serialize, Rep: serde::de::DeserializeOwned>(
     async move { caller.call_typed::<_, Rep>(method, request, deadline).await.ok() }
 }
 
-/// Brings each newer state. While the authority is out of reach no leader is known.
+/// Polls the authority for newer states, and publishes them. The node reports no leader while the authority is
+/// unreachable.
 async fn follow(shared: Arc<Shared>, authority: NodeId) {
     loop {
         let request = WatchRequest { since: shared.view.state().applied, timeout_ms: POLL_WAIT.as_millis() as u32 };
@@ -231,7 +235,7 @@ async fn follow(shared: Arc<Shared>, authority: NodeId) {
     }
 }
 
-/// Voters of a cluster whose leader is this authority alone.
+/// Returns the voter sets of a cluster in which the authority is the only voter.
 pub fn voters(authority: NodeId) -> Vec<BTreeSet<NodeId>> {
     vec![BTreeSet::from([authority])]
 }

@@ -5,7 +5,7 @@
 pub struct CrashPoint {
     /// The kind of write.
     pub write: StoreWrite,
-    /// When the process dies.
+    /// Whether the process dies before or after the write.
     pub moment: Moment,
 }
 
@@ -28,7 +28,7 @@ pub enum StoreWrite {
     LeadersSnapshot,
 }
 
-/// The two sides of a write.
+/// The time of a crash, relative to a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
     /// The write is lost, and so is every earlier write that was not synced.
@@ -38,7 +38,7 @@ pub enum Moment {
 }
 
 impl CrashPoint {
-    /// Both sides of every kind of write.
+    /// Returns the crash points before and after every kind of write.
     pub fn all() -> Vec<Self> {
         use StoreWrite::{Append, Committed, LeadersSnapshot, OwnSnapshot, Purge, Truncate, Vote};
         let writes = [LeadersSnapshot, OwnSnapshot, Purge, Truncate, Vote, Append, Committed];

@@ -1,6 +1,8 @@
-//! A disk under a Raft log and its snapshots: a crash cuts it back to what was synced, and a sync takes as long as the simulation wants.
+//! A simulated disk for a Raft log and its snapshots. A crash loses all writes that were not synced, and the simulation
+//! controls how long a sync takes.
 //!
-//! At a [`CrashPoint`] the disk freezes: no write returns or becomes durable any more. The simulation then kills the process.
+//! At a [`CrashPoint`] the disk freezes: no write returns or becomes durable any more. The simulation then kills the
+//! process.
 
 use std::{collections::BTreeMap, fmt::Debug, future::pending, ops::RangeBounds, sync::Arc, time::Duration};
 
@@ -18,34 +20,34 @@ use crate::{
     types::{Entry, LogId, StorageError, TypeConfig, Vote},
 };
 
-/// What a sync takes at least; so often is it looked whether the disk still stalls.
+/// The shortest duration of a sync, and the interval at which a waiting sync checks whether a stall has ended.
 const SYNC: Duration = Duration::from_millis(2);
 
 const NEVER_FAILS: &str = "a simulated disk does not fail";
 
-/// What outlives the processes of one node. Clones are the same disk.
+/// A node's simulated disk, which survives restarts of the node. Clones share the same disk.
 #[derive(Clone, Debug, Default)]
 pub struct Disk(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// What the running process finds.
+    /// The records that the running process reads, including those that are not synced.
     written: Records,
-    /// What the next one will find if this one crashes now.
+    /// The records that would survive a crash now.
     synced: Records,
     unsynced: Vec<Change>,
     /// The newest snapshot. It is a file of its own, so a sync of the log does not include it.
     snapshot: Option<Stored>,
     crash_point: Option<CrashPoint>,
-    /// The running process has reached the crash point.
+    /// Whether the running process has reached the crash point.
     is_frozen: bool,
-    /// Why the latest process could not start from this disk.
+    /// The reason why the latest process could not start from this disk.
     start_failure: Option<String>,
     is_stalled: bool,
     sync_time: Duration,
-    /// Of the running process.
+    /// The durability tracker of the running process.
     durability: Durability,
-    /// Held during a sync: the disk does one at a time.
+    /// The lock that is held during a sync, so that only one runs at a time.
     turn: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -67,17 +69,17 @@ enum Change {
 }
 
 impl Disk {
-    /// An empty disk on which every sync takes this long.
+    /// Creates an empty disk on which every sync takes `sync_time`.
     pub fn with_sync_time(sync_time: Duration) -> Self {
         Self(Arc::new(Mutex::new(State { sync_time, ..State::default() })))
     }
 
-    /// No sync ends while it stalls.
+    /// Begins or ends a stall. No sync completes during a stall.
     pub fn set_stalled(&self, is_stalled: bool) {
         self.0.lock().is_stalled = is_stalled;
     }
 
-    /// Whether it stalls.
+    /// Returns whether the disk is stalled.
     pub fn is_stalled(&self) -> bool {
         self.0.lock().is_stalled
     }
@@ -87,12 +89,12 @@ impl Disk {
         self.0.lock().crash_point = point;
     }
 
-    /// Whether the latest process has reached the crash point.
+    /// Returns whether the latest process has reached the crash point.
     pub fn is_frozen(&self) -> bool {
         self.0.lock().is_frozen
     }
 
-    /// Why the latest process could not start from this disk, if it could not.
+    /// Returns the reason why the latest process could not start from this disk, if it failed.
     pub fn start_failure(&self) -> Option<String> {
         self.0.lock().start_failure.clone()
     }
@@ -101,7 +103,7 @@ impl Disk {
         self.0.lock().start_failure = Some(why);
     }
 
-    /// A process begins: what a former one had not synced is gone.
+    /// Prepares the disk for a new process by discarding all writes that were not synced.
     pub(super) fn begin(&self) {
         let mut state = self.0.lock();
         state.unsynced.clear();
@@ -109,7 +111,7 @@ impl Disk {
         (state.durability, state.turn, state.is_frozen, state.start_failure) = Default::default();
     }
 
-    /// Tells which entries of the running process are durable.
+    /// Returns the tracker of which entries of the running process are durable.
     pub(super) fn durability(&self) -> Durability {
         self.0.lock().durability.clone()
     }
@@ -126,7 +128,7 @@ impl Disk {
         state.written.entries.is_empty() && state.written.purged.is_none()
     }
 
-    /// The index of the last purged entry.
+    /// Returns the index of the last purged entry.
     pub(super) fn purged(&self) -> Option<u64> {
         self.0.lock().written.purged.map(|id| id.index)
     }
@@ -142,7 +144,8 @@ impl Disk {
         .await;
     }
 
-    /// Makes a write, and never returns if the process dies before or after it. `apply` is told whether this is the last write.
+    /// Performs a write, and never returns if the process is to die before or after it. The flag for `apply` is true if
+    /// the process dies right after this write.
     async fn between_crash_points(&self, write: StoreWrite, apply: impl FnOnce(&mut State, bool)) {
         let is_frozen = {
             let mut state = self.0.lock();
@@ -158,7 +161,7 @@ impl Disk {
         }
     }
 
-    /// Takes the time of one fsync.
+    /// Waits for the duration of one fsync, and then for as long as the disk is stalled or frozen.
     async fn wait_for_sync(&self) {
         let sync_time = self.0.lock().sync_time;
         sleep(sync_time.max(SYNC)).await;
@@ -167,7 +170,7 @@ impl Disk {
         }
     }
 
-    /// Ends when everything written before is durable.
+    /// Makes all earlier writes durable.
     async fn sync(&self) {
         let durability = self.durability();
         let turn = Arc::clone(&self.0.lock().turn);
@@ -212,7 +215,7 @@ impl SnapshotStore for Disk {
         // A node's own snapshot covers only entries that it has committed.
         let is_own = stored.meta.last_log_id <= self.0.lock().written.committed;
         let write = if is_own { StoreWrite::OwnSnapshot } else { StoreWrite::LeadersSnapshot };
-        // The file is synced, and then its folder.
+        // A real snapshot takes two fsyncs: one of the file, and one of its folder.
         self.wait_for_sync().await;
         self.wait_for_sync().await;
         self.between_crash_points(write, |state, _| {

@@ -1,7 +1,8 @@
-//! A node that decides together with the others: openraft, elections, leases and memberships as in a real one, over a [`Disk`].
+//! A simulated Raft member. It runs openraft, elections, leases and membership changes like a real node, on a simulated
+//! [`Disk`].
 //!
-//! Not here: how nodes find each other, and the real loop over the leader's duties, which plans on a thread of its own; what
-//! that thread does when does not follow from a seed.
+//! It skips the bootstrap. It also has its own loop for the leader's routine duties, because the real loop plans on
+//! another thread, whose timing a seed cannot reproduce.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -31,27 +32,27 @@ use crate::{
     types::{Peer, Raft},
 };
 
-/// Between looks at what is due.
+/// The interval at which the leader's duties are checked.
 const LOOK: Duration = Duration::from_millis(25);
-/// One command of the leader's.
+/// The timeout of one of the leader's commands.
 const COMMAND_MAX: Duration = Duration::from_secs(5);
-/// What changed nothing is not proposed again for so long.
+/// The milliseconds for which a command that had no effect is not proposed again.
 const FUTILE_PAUSE_MS: u64 = 1_000;
 
-/// What a node needs to decide together with the others.
+/// The options of a simulated node that takes part in Raft.
 #[derive(Clone, Debug)]
 pub struct Member {
-    /// Of its Raft log.
+    /// The disk that holds the node's Raft log and snapshots.
     pub disk: Disk,
-    /// Who forms the cluster, told the same to everyone; the first one begins.
+    /// The founding voters. All nodes must get the same list, and the first founder initialises Raft.
     pub founders: Vec<Seed>,
-    /// What the cluster starts with.
+    /// The cluster's initial settings.
     pub founding: Founding,
-    /// When the log is compacted; `None`: never.
+    /// The thresholds for log compaction. With `None` the log is never compacted.
     pub compaction: Option<Compaction>,
 }
 
-/// Everything that runs beside what all simulated nodes run.
+/// Starts Raft, and runs the tasks that a Raft member needs in addition to those of every simulated node.
 pub(super) async fn run(shared: Arc<Shared>, member: Member, leases: leasing::Inbox) {
     let raft = match begin(&shared, &member).await {
         Ok(raft) => raft,
@@ -117,7 +118,7 @@ async fn do_duties(shared: Arc<Shared>) {
         let facts = Facts { state: &state, leases: &leases, now_ms: now_ms(), may_plan: true };
         let due = handovers.admit(duties.due(&facts), &facts, |node| shared.control_channel(node));
         futile.retain(|_, at_ms| now_ms() < *at_ms + FUTILE_PAUSE_MS);
-        // Like the real leader, it raises the level before the first plan opens the cluster to clients.
+        // Like the real leader, raise the feature level before the first plan opens the cluster to clients.
         for command in rise(&state).into_iter().chain(due) {
             let name = wire::encode(&command).unwrap_or_default();
             if futile.contains_key(&name) {
@@ -134,7 +135,7 @@ async fn do_duties(shared: Arc<Shared>) {
     }
 }
 
-/// All nodes are of this release.
+/// Returns the command that raises the feature level to the current one, which all simulated nodes support.
 fn rise(state: &ClusterState) -> Option<Command> {
     let living = state.nodes.iter().filter(|(_, node)| node.state != NodeState::Gone);
     let nodes = living.filter_map(|(id, node)| Some((*id, node.incarnation?))).collect();
