@@ -1,7 +1,7 @@
-//! Nodes tell each other where they are.
+//! Nodes announce their addresses to each other, outside Raft.
 //!
-//! The replicated state holds every node's addresses, but a node that was restarted under a new one can change the state
-//! only through a leader, and the leader reaches it only at the new address: so the news travels by itself, too.
+//! The cluster state holds every node's addresses. But a node that restarts at a new address can update the state only
+//! through the leader, and the leader can reach it only at the new address. Announcements break that cycle.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -14,12 +14,12 @@ use tokio::task::JoinSet;
 
 use crate::{leasing::now_ms, options::Formation, shared::Shared};
 
-/// Longest wait for one peer.
+/// The timeout of an announcement to one peer.
 const ANSWER_MAX: Duration = Duration::from_millis(800);
-/// Between rounds while this node is not settled.
+/// The interval between announcements while this node is not ready.
 const EAGER: Duration = Duration::from_millis(200);
 
-/// Announces this node to its peers, until cancelled: eagerly until its start is applied and a leader known.
+/// Announces this node to its peers periodically, until cancelled. It announces more often while the node is not ready.
 pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
     let mut strangers = BTreeSet::new();
     loop {
@@ -47,7 +47,8 @@ pub(crate) async fn keep_announcing(shared: Arc<Shared>) {
     }
 }
 
-/// Announces this node to `addresses` at once; whoever belongs to the same cluster swaps address books with it.
+/// Announces this node to all `addresses` concurrently, and returns their responses sorted by address. The address
+/// books of peers in the same cluster are merged into this node's.
 pub(crate) async fn ask(shared: &Arc<Shared>, addresses: &[String]) -> Vec<(String, Option<AnnounceReply>)> {
     let mut calls = JoinSet::new();
     for address in addresses {
@@ -78,7 +79,7 @@ pub(crate) async fn ask(shared: &Arc<Shared>, addresses: &[String]) -> Vec<(Stri
     answers
 }
 
-/// What this node answers to another's announcement.
+/// Handles a peer's announcement, and builds the response with this node's address book.
 pub(crate) fn answer(shared: &Shared, request: AnnounceRequest) -> AnnounceReply {
     let me = shared.me();
     if !shared.is_member() {
@@ -93,7 +94,7 @@ pub(crate) fn answer(shared: &Shared, request: AnnounceRequest) -> AnnounceReply
     AnnounceReply { cluster: me.cluster, node: me.node, leader: shared.seen().status.leader, book }
 }
 
-/// The seeds or the addresses to join.
+/// Returns the configured seeds or join addresses.
 fn given(shared: &Shared) -> &[String] {
     match &shared.settings.formation {
         Formation::Alone => &[],
@@ -101,7 +102,7 @@ fn given(shared: &Shared) -> &[String] {
     }
 }
 
-/// Everyone who may know something: the book, and the addresses given at the start.
+/// Returns the addresses to announce to: all in the address book and all configured ones, except this node's own.
 fn peers(shared: &Shared) -> Vec<String> {
     let known = shared.book.list().into_iter().map(|known| known.addresses.rpc);
     let all: BTreeSet<String> = known.chain(given(shared).iter().cloned()).collect();

@@ -1,4 +1,5 @@
-//! What is read from disk and from other nodes, for tests with arbitrary bytes: arbitrary bytes in a good seal, because a seal alone stops them.
+//! Fuzzing entry points for the formats that are read from disk and from other nodes. The input is wrapped in a valid
+//! envelope, because the checksum would otherwise reject it before it is parsed.
 
 use ringhold_model::cluster::ClusterState;
 use serde::{Serialize, de::DeserializeOwned};
@@ -7,19 +8,19 @@ use crate::{sealed, snapshot::Stored, types::Entry};
 
 const PLACE: u64 = 1;
 
-/// An entry of the Raft log.
+/// Parses `bytes` as a Raft log entry.
 pub fn log_entry(bytes: &[u8]) {
     read::<Entry>(bytes);
 }
 
-/// A snapshot, and the state in it.
+/// Parses `bytes` as a snapshot, and then parses the cluster state in it.
 pub fn snapshot(bytes: &[u8]) {
     if let Some(stored) = read::<Stored>(bytes) {
         let _ = ClusterState::from_bytes(&stored.state);
     }
 }
 
-/// What was read can be written and read again.
+/// Parses a value, and checks that it can be encoded and parsed again.
 fn read<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     let value: T = sealed::open(PLACE, "an input", &sealed::enclose(PLACE, bytes)).ok()?;
     let written = sealed::seal(PLACE, &value).expect("what was read can be written");

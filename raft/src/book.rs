@@ -1,4 +1,4 @@
-//! Who is reached where: the newest address that anyone told of each node.
+//! The address book: the newest known addresses of each node.
 
 use std::collections::BTreeMap;
 
@@ -9,15 +9,16 @@ use ringhold_model::{
     wire::{AddressBook, KnownNode},
 };
 
-/// Filled from the replicated state and from announcements; the higher process start wins. Locked briefly, never across
-/// an await.
+/// The addresses of all known nodes, from the cluster state and from announcements. The entry with the higher boot
+/// count wins. The lock is held briefly, and never across an await.
 #[derive(Debug, Default)]
 pub(crate) struct Book {
     known: Mutex<BTreeMap<NodeId, KnownNode>>,
 }
 
 impl Book {
-    /// Takes what is news; returns the internal addresses at which nobody known is reached any more.
+    /// Adds the entries that are newer than the known ones. Returns the replaced RPC addresses that no known node uses
+    /// any more.
     pub(crate) fn merge(&self, news: impl IntoIterator<Item = KnownNode>) -> Vec<String> {
         let mut known = self.known.lock();
         let mut left = Vec::new();
@@ -31,7 +32,8 @@ impl Book {
         left
     }
 
-    /// Takes the addresses of the replicated state and drops nodes that are gone.
+    /// Merges the addresses in the cluster state, and drops removed nodes. Returns the replaced addresses, like
+    /// [`Self::merge`].
     pub(crate) fn merge_state(&self, state: &ClusterState) -> Vec<String> {
         let (gone, living): (Vec<_>, Vec<_>) = state.nodes.iter().partition(|(_, node)| node.state == NodeState::Gone);
         let left = self.merge(living.into_iter().map(|(id, node)| KnownNode {
@@ -46,17 +48,17 @@ impl Book {
         left
     }
 
-    /// Where `node`'s internal port is.
+    /// Returns the address of the internal port of `node`.
     pub(crate) fn rpc_address(&self, node: NodeId) -> Option<String> {
         self.known.lock().get(&node).map(|known| known.addresses.rpc.clone())
     }
 
-    /// All that is known.
+    /// Returns all entries.
     pub(crate) fn list(&self) -> AddressBook {
         self.known.lock().values().cloned().collect()
     }
 
-    /// Forgets everything: another cluster.
+    /// Removes all entries, when this node changes to another cluster.
     pub(crate) fn clear(&self) {
         self.known.lock().clear();
     }

@@ -1,21 +1,27 @@
-//! How a node without a cluster comes to one: decided here in plain functions, acted on in `lifecycle`.
+//! Decides how a node forms or joins a cluster. The functions here are pure, and `lifecycle` carries out their
+//! decisions.
 //!
 //! ```text
-//! pristine ── a member answers ───────────────────────────────→ Register ─→ registered
+//! pristine ── a member responds ──────────────────────────────→ Register ─→ registered
 //!    │
-//!    └─ all seeds answer, none is a member, lowest address ──→ AskConsents ─→ all granted ─→ initialize ─→ Form
+//!    └─ all seeds respond, none is a member, lowest address ──→ AskConsents ─→ all granted ─→ initialize ─→ Form
 //! ```
 //!
-//! Two clusters can never form from one list, because forming one takes the durable consent of *every* seed: a seed that
-//! was wiped and is cut off gets none, and one that reaches the others learns that they are members and joins them.
+//! One list of seeds can never form two clusters, because forming one needs the durable consent of *every* seed. A seed
+//! that was wiped and is cut off gets no consent, and one that reaches the others learns that they are members and
+//! joins them.
 //!
-//! - The proposer draws the cluster's id once and makes its own consent durable before it asks: after a crash it goes on
-//!   with the same id, and consents are idempotent. The id tells the list of seeds: where that was corrected meanwhile, seats
-//!   would be given twice, so another id is drawn. A crash after `initialize` is Raft's to recover; any leader whose
-//!   state is not formed proposes `Form`, for which the founding membership holds all that is needed.
-//! - A consent is superseded only by a later proposal (the proposer was wiped), only while the log here is empty, and then
-//!   the node takes a new birth: to the old cluster it is a stranger, so whatever vote it gave there cannot be given twice.
-//! - Founding voters take their place in the sorted list as id. All other seeds register once the cluster is formed.
+//! - The seed with the lowest address is the *proposer*. It draws the cluster id once, and makes its own consent
+//!   durable before it asks the others. After a crash it continues with the same id, and consents are idempotent.
+//! - The cluster id includes a hash of the seed list. If the list is corrected in the meantime, a new id is drawn,
+//!   because the same node ids would otherwise be assigned twice.
+//! - Raft itself recovers from a crash after `initialize`. Any leader whose state is not formed proposes `Form`, and
+//!   the founding membership has all the data for that command.
+//! - A consent is superseded only by a later proposal (after the proposer was wiped), and only while this node's log is
+//!   empty. The node then draws a new `birth`, the id of its data folder. The old cluster sees it as a different node,
+//!   so it cannot vote twice there.
+//! - A founding voter's node id, its *seat*, is its position in the sorted list. All other seeds register once the
+//!   cluster is formed.
 
 use ringhold_model::{
     ClusterId, NodeId,
@@ -29,49 +35,49 @@ use crate::{
     options::Formation,
 };
 
-/// Bits of a cluster's id that tell the list of its seeds.
+/// The number of low bits of a cluster id that hold the hash of its seed list.
 const LIST_BITS: u32 = 24;
 
-/// A seed's request on its way to the lifecycle, which owns the identity.
+/// A seed's consent request, queued for the lifecycle task, which owns the identity.
 pub(crate) struct ConsentCall {
     pub(crate) request: ConsentRequest,
     pub(crate) done: oneshot::Sender<Result<ConsentReply, Fault>>,
 }
 
-/// What to do next on the way into a cluster.
+/// The next step towards forming or joining a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// Ask the running cluster for an id.
+    /// Ask the running cluster for a node id.
     Register {
         cluster: ClusterId,
-        /// Addresses of members.
+        /// The addresses of the members that have responded.
         through: Vec<String>,
     },
-    /// Ask all seeds (this one is among them; sorted) to form a cluster.
+    /// Ask all seeds for their consent to form a cluster. The list is sorted, and includes this node.
     AskConsents { seeds: Vec<String> },
-    /// Nothing can be done now.
+    /// Wait for the given reason, and then retry.
     Wait(Wait),
 }
 
-/// What is waited for; said in the log.
+/// The reason why a node is waiting to form or join a cluster. It is logged and shown to operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Wait {
-    /// This node is a founding voter: its Raft is fed by the others.
+    /// This node is a founding voter, and waits to receive the first log entries.
     Founding,
-    /// Nobody at the addresses to join is a member of a formed cluster.
+    /// No member of a formed cluster responds at these join addresses.
     Members(Vec<String>),
-    /// Seeds that must all be there before a cluster is formed do not answer.
+    /// These seeds do not respond, and a cluster forms only when all seeds do.
     Seeds(Vec<String>),
-    /// This seed forms the cluster.
+    /// The seed at this address is the proposer, and has yet to form the cluster.
     Proposer(String),
-    /// The answers name several clusters; a person must say which one is meant.
+    /// The responses come from several clusters. An operator must correct the addresses.
     Split(Vec<ClusterId>),
 }
 
-/// The answers to an announcement, by address.
+/// Each address's response to an announcement, or `None` if it did not respond.
 pub(crate) type Answers = [(String, Option<AnnounceReply>)];
 
-/// Decides for a node that no cluster counts on yet.
+/// Returns the next step of a node that is not a member of any cluster yet.
 pub(crate) fn next_step(standing: &Standing, me: &str, formation: &Formation, answers: &Answers) -> Step {
     let members = members(answers);
     match members.as_slice() {
@@ -100,7 +106,7 @@ fn without_members(me: &str, formation: &Formation, answers: &Answers) -> Step {
     if silent.is_empty() { Step::AskConsents { seeds } } else { Step::Wait(Wait::Seeds(silent)) }
 }
 
-/// Members that answered, by cluster.
+/// Returns the addresses of the members that have responded, grouped by cluster.
 fn members(answers: &Answers) -> Vec<(ClusterId, Vec<String>)> {
     let mut members: Vec<(ClusterId, Vec<String>)> = Vec::new();
     for (address, reply) in answers {
@@ -113,24 +119,25 @@ fn members(answers: &Answers) -> Vec<(ClusterId, Vec<String>)> {
     members
 }
 
-/// What a request for consent does here.
+/// A seed's decision on a consent request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Granted before; nothing changes.
+    /// Grant the consent, which was already given before. Nothing has to be stored.
     Again,
-    /// Take this standing, durably, then grant.
+    /// Store this new standing durably, and then grant the consent.
     Grant(Standing),
-    /// As `Grant`, after giving up the cluster that was consented to before.
+    /// Abandon the cluster that this node consented to before, and then proceed as for `Grant`.
     Supersede(Standing),
-    /// A member already.
+    /// Refuse, because this node is already a member of the given cluster.
     Member(ClusterId),
-    /// Started with another list.
+    /// Refuse, because this node was started with a different seed list, which is enclosed.
     OtherSeeds(Vec<String>),
-    /// That cluster was given up.
+    /// Refuse, because this node has abandoned that cluster.
     GivenUp,
 }
 
-/// Decides about a request for consent. `is_member`: the cluster counts on this node, or its log holds an entry.
+/// Decides on a consent request. `is_member` is true if this node has registered with a cluster, or its log holds an
+/// entry.
 pub(crate) fn on_consent(
     identity: &Identity,
     is_member: bool,
@@ -157,18 +164,18 @@ pub(crate) fn on_consent(
     match standing {
         Standing::Pristine => Verdict::Grant(consented),
         _ if *standing == consented => Verdict::Again,
-        // Under another list, and so perhaps for another seat.
+        // The earlier consent to this cluster was given under another seed list, and so possibly for another node id.
         _ if standing.cluster() == request.cluster => Verdict::GivenUp,
         _ => Verdict::Supersede(consented),
     }
 }
 
-/// The id of a cluster that these seeds, sorted, are to form.
+/// Builds the id of a new cluster from a random number and the hash of its sorted seed list.
 pub(crate) fn draw_cluster(random: u64, seeds: &[String]) -> ClusterId {
     ClusterId((random << LIST_BITS).max(1 << LIST_BITS) | list_print(seeds))
 }
 
-/// Whether the id was drawn for these seeds, sorted.
+/// Returns whether the cluster id was drawn for this sorted seed list.
 pub(crate) fn is_of(cluster: ClusterId, seeds: &[String]) -> bool {
     cluster.0 >> LIST_BITS != 0 && cluster.0 & ((1 << LIST_BITS) - 1) == list_print(seeds)
 }
@@ -177,7 +184,8 @@ fn list_print(seeds: &[String]) -> u64 {
     xxh3_64(seeds.join(" ").as_bytes()) & ((1 << LIST_BITS) - 1)
 }
 
-/// The founding voters: 1 of 1 or 2 seeds, 3 of 3 or 4, else 5; the first of the sorted list.
+/// Returns the founding voters, which are the first seeds of the sorted list: one of 1 or 2 seeds, three of 3 or 4, and
+/// otherwise five.
 pub(crate) fn founders(seeds: &[String]) -> &[String] {
     let voters = match seeds.len() {
         0..=2 => 1,
@@ -187,13 +195,13 @@ pub(crate) fn founders(seeds: &[String]) -> &[String] {
     &seeds[..voters.min(seeds.len())]
 }
 
-/// The id of a founding voter.
+/// Returns the node id of the seed `me` if it is a founding voter.
 pub(crate) fn seat_of(me: &str, seeds: &[String]) -> Option<NodeId> {
     let at = founders(seeds).iter().position(|seed| seed == me)?;
     Some(NodeId(at as u64 + 1))
 }
 
-/// The list in the order that all seeds agree on.
+/// Returns the seed list sorted and without duplicates, so that all seeds agree on its order.
 pub(crate) fn sorted(seeds: &[String]) -> Vec<String> {
     let mut seeds = seeds.to_vec();
     seeds.sort();
@@ -216,7 +224,8 @@ mod tests {
         Formation::Seeds(list(names))
     }
 
-    /// `a:0` answers and is no member, `b:10` is a member of cluster 10, `c` is silent.
+    /// Parses responses: `a:0` responds and is not a member, `b:10` is a member of cluster 10, and `c` does not
+    /// respond.
     fn answers(text: &str) -> Vec<(String, Option<AnnounceReply>)> {
         let answer = |word: &str| match word.split_once(':') {
             None => (word.to_owned(), None),

@@ -1,7 +1,7 @@
-//! States that others have applied, while this node's own Raft stands still: it waits for the disk, or hears no leader.
+//! Fetches the cluster state from other nodes while this node's Raft is stalled on its disk or hears no leader.
 //!
-//! What one member has applied is committed, so the data plane may act by it wherever it comes from. It is the node's log that lags,
-//! not its right to serve.
+//! A state that any member has applied is committed, so the data plane may use it wherever it comes from. The node can
+//! thus keep up as rule L5 demands, and keep its lease, while its own log lags.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,16 +14,17 @@ use tokio::{task::JoinSet, time::timeout};
 
 use crate::{runtime::CALL_MAX, shared::Shared};
 
-/// Between looks whether Raft moves.
+/// The interval at which Raft is checked for a stall.
 const LOOK: Duration = Duration::from_millis(100);
-/// It answers within microseconds, unless it waits for the disk.
+/// The response time from which the local Raft counts as stalled. It responds within microseconds unless it is waiting
+/// for the disk.
 const ANSWER_MAX: Duration = Duration::from_millis(200);
-/// How long others wait for a newer state before they answer.
+/// The time for which a polled node waits for a newer state before it responds.
 const WAIT: Duration = Duration::from_millis(500);
-/// Members that are asked at the same time.
+/// The most nodes that are polled at once.
 const ASKED_MAX: usize = 3;
 
-/// Borrows states whenever it has to, until cancelled.
+/// Polls other nodes for a newer state whenever the local Raft is stalled or hears no leader, until cancelled.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let cancel = shared.cancel.clone();
     loop {

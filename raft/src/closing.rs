@@ -1,4 +1,5 @@
-//! The primary's side of a planned handover: the leader's request to close ranges to holds is passed on to the data plane.
+//! The primary's side of a planned handover (rule S6). It passes the leader's request to close ranges to new holds on
+//! to the data plane.
 //!
 //! The data plane does the work on its own thread, because the control thread must never wait for a shard's lock.
 
@@ -11,10 +12,10 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::shared::Shared;
 
-/// The most requests that wait for the data plane. The leader sends one at a time for each batch of handovers.
+/// The capacity of the queue to the data plane. The leader sends one request at a time for each batch of handovers.
 const WAITING_MAX: usize = 64;
 
-/// The queue to the data plane, once that serves it.
+/// The queue of handover requests to the data plane. It is unset until the data plane starts to serve them.
 #[derive(Default)]
 pub(crate) struct Closings(ArcSwapOption<mpsc::Sender<Closing>>);
 
@@ -23,12 +24,12 @@ struct Closing {
     is_ready: oneshot::Sender<bool>,
 }
 
-/// Answers `Method::PrepareHandover`.
+/// Handles a `Method::PrepareHandover` request by queueing it for the data plane.
 pub(crate) async fn prepare_handover(
     shared: &Shared,
     request: PrepareHandoverRequest,
 ) -> Result<PrepareHandoverReply, Fault> {
-    // Without a data plane there are no holds.
+    // Without a data plane there are no holds, so the ranges are ready at once.
     let Some(queue) = shared.closings.0.load_full() else { return Ok(PrepareHandoverReply { is_ready: true }) };
     let (is_ready, response) = oneshot::channel();
     match queue.try_send(Closing { request, is_ready }) {
@@ -38,14 +39,15 @@ pub(crate) async fn prepare_handover(
     }
 }
 
-/// Calls `close` for each request, for as long as it is polled.
+/// Calls `close` for each handover request, for as long as this future is polled.
 pub(crate) async fn serve(shared: &Shared, mut close: impl FnMut(&[RangeId]) -> bool) {
     let (queue, mut closings) = mpsc::channel(WAITING_MAX);
     shared.closings.0.store(Some(queue.into()));
     while let Some(Closing { request, is_ready }) = closings.recv().await {
         let state = shared.view.state();
         let applied = if shared.settings.has_data_plane { *shared.data_plane_index().borrow() } else { state.applied };
-        // An epoch is the index of the entry that began it. A data plane that has yet to apply that entry would reopen the range then.
+        // An epoch is the index of the entry that began it. The ranges are not ready until the data plane has applied
+        // that entry, because applying it would reopen them.
         let is_current = request.ranges.iter().all(|(_, epoch)| epoch.0 <= applied);
         let unmoved =
             request.ranges.iter().filter(|(range, epoch)| state.range(*range).is_some_and(|it| it.epoch == *epoch));

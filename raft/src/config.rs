@@ -1,4 +1,4 @@
-//! openraft's settings.
+//! Builds openraft's configuration.
 
 use openraft::{Config, SnapshotPolicy};
 
@@ -9,12 +9,13 @@ pub(crate) fn raft_config(shared: &Shared) -> Config {
     Config {
         cluster_name: "ringhold".to_owned(),
         heartbeat_interval: timings.heartbeat.as_millis() as u64,
-        // Who becomes a candidate, and when, is decided in `election`, and so is whose votes are refused. openraft's own times have
-        // to be as short as they can be then, which `validate` would not let pass.
+        // The `election` module decides when to stand for election and which votes to refuse. openraft's own election
+        // timeouts must not interfere, so they are as short as possible. `Config::validate` would reject these values,
+        // and is not called.
         enable_elect: false,
         election_timeout_min: 1,
         election_timeout_max: 2,
-        // The default re-sends the first chunk for ever to a peer that takes longer to store it.
+        // With the default timeout, a peer that is slow to store the first chunk would be sent that chunk forever.
         install_snapshot_timeout: 10_000,
         snapshot_max_chunk_size: 1 << 20,
         max_payload_entries: store::READ_ENTRIES_MAX as u64,

@@ -6,7 +6,8 @@ use parking_lot::Mutex;
 
 use crate::bootstrap::{Answers, Wait};
 
-/// The latest findings. Each is replaced as a whole by the one task that makes it.
+/// The latest reasons why this node is not in its configured cluster. Each field has one writer, which replaces it as a
+/// whole.
 #[derive(Default)]
 pub(crate) struct Diagnosis {
     /// The reason why the node's last attempt to form or join a cluster failed. Written by the lifecycle.
@@ -15,7 +16,8 @@ pub(crate) struct Diagnosis {
     pub(crate) foreign_peers: Mutex<Vec<String>>,
 }
 
-/// Describes a wait. `answers` are the responses of the other seeds, or of the addresses to join.
+/// Explains to an operator what the node is waiting for. `answers` are the responses of the other seeds or of the join
+/// addresses.
 pub(crate) fn describe(wait: &Wait, answers: &Answers) -> String {
     let silent: Vec<&str> =
         answers.iter().filter(|(_, reply)| reply.is_none()).map(|(address, _)| address.as_str()).collect();

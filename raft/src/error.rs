@@ -1,4 +1,4 @@
-//! Why a node cannot start, or ended.
+//! The errors that keep the control plane from starting, or that stop it.
 
 use std::io;
 
@@ -7,15 +7,15 @@ use thiserror::Error;
 
 use crate::{identity::IdentityError, store::StoreError};
 
-/// Why a node cannot start.
+/// The reason why a node cannot start.
 #[derive(Debug, Error)]
 pub enum BuildError {
     /// The internal port cannot be bound.
     #[error("cannot listen on {address}: {source}")]
     Listen {
-        /// Where.
+        /// The address that was to be bound.
         address: String,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
     /// The data folder cannot be used.
@@ -29,25 +29,25 @@ pub enum BuildError {
     Settings(String),
 }
 
-/// Why a running node ended by itself.
+/// The reason why a running node stopped on its own.
 #[derive(Debug, Error)]
 pub enum RunError {
-    /// Raft stopped: its store failed, or it broke one of its own rules.
+    /// Raft stopped because its store failed, or because it detected a violation of its own invariants.
     #[error("raft stopped: {0}")]
     Raft(String),
-    /// The cluster removed this node, or knows its id under another data folder.
+    /// The cluster has removed this node, or has its id on record for another data folder.
     #[error(
         "node {0} was removed from the cluster for good, or its data folder is an old copy; start it with an empty data \
          folder to join as a new node"
     )]
     Removed(NodeId),
-    /// The data folder failed.
+    /// The identity file cannot be read or written.
     #[error(transparent)]
     Identity(#[from] IdentityError),
-    /// The Raft log failed.
+    /// The Raft log or its snapshots cannot be read or written.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The thread or its runtime cannot be made.
+    /// The control thread or its runtime cannot be created.
     #[error("cannot run the control thread: {0}")]
     Thread(io::Error),
     /// The control thread panicked.

@@ -1,13 +1,14 @@
-//! The data folder: its layout, its lock, and files that are either old or new after a crash.
+//! The data folder: its layout, its lock, and atomic file writes.
 //!
 //! ```text
 //! <folder>/lock                        held while a process uses the folder
-//!          identity                    who this node is
+//!          identity                    this node's identity
 //!          raft-<cluster>/log-sled/    the Raft log (log-redb/ with redb)
 //!                         snapshots/   the last two snapshots
 //! ```
 //!
-//! What belongs to a cluster lies under its name, so that nothing of another one can ever be opened by mistake.
+//! Each cluster's files are in a folder that is named after its id, so that another cluster's log is never opened by
+//! mistake.
 
 use std::{
     fs::{self, File, OpenOptions, TryLockError},
@@ -22,14 +23,14 @@ use crate::{Lock, identity::IdentityError, store::StoreKind};
 /// The extension of a file while it is being written.
 pub(crate) const PARTIAL_SUFFIX: &str = "tmp";
 
-/// A data folder that this process has for itself.
+/// A data folder that this process has locked for its exclusive use.
 pub(crate) struct Folder {
     path: PathBuf,
     _lock: Lock,
 }
 
 impl Folder {
-    /// Makes the folder if need be and locks it.
+    /// Creates the folder if necessary, and locks it.
     pub(crate) fn open(path: &Path) -> Result<Self, IdentityError> {
         let failed = |source| IdentityError::Io { path: path.to_owned(), source };
         fs::create_dir_all(path).map_err(failed)?;
@@ -54,7 +55,8 @@ impl Folder {
         self.cluster(cluster).join("snapshots")
     }
 
-    /// Removes what is left of a cluster that this node turned away from; its name is not used again.
+    /// Deletes the files of a cluster that this node has abandoned. A failure is only logged, because that cluster's id
+    /// is never used again.
     pub(crate) fn remove_cluster(&self, cluster: ClusterId) {
         let folder = self.cluster(cluster);
         if let Err(error) = fs::remove_dir_all(&folder)
@@ -69,7 +71,7 @@ impl Folder {
     }
 }
 
-/// Writes a file so that a crash leaves the old or the new content, and makes it durable.
+/// Replaces a file durably and atomically, so that a crash leaves either the old or the new content.
 pub(crate) fn write_atomically(path: &Path, bytes: &[u8]) -> io::Result<()> {
     let folder = path.parent().unwrap_or(Path::new("."));
     let mut name = path.file_name().unwrap_or_default().to_owned();

@@ -1,4 +1,4 @@
-//! What the rest of the process holds of the control plane.
+//! The control plane's interface to the rest of the process.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -13,40 +13,41 @@ use tokio::sync::watch;
 
 use crate::{closing, leasing::Lease, shared::Shared};
 
-/// Reads and changes the cluster's state; cheap to clone, usable from any thread and runtime, also after the node ended.
+/// A handle for reading the cluster state and proposing changes. It is cheap to clone, and usable from any thread or
+/// runtime, even after the node has stopped.
 #[derive(Clone)]
 pub struct Handle {
     shared: Arc<Shared>,
 }
 
-/// Why a proposal has no reply.
+/// The reason why a proposal failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ProposeError {
-    /// No leader that reaches a majority within the deadline: whether it was applied is unknown. Proposing the same
-    /// command anew may apply it twice.
+    /// No leader committed the proposal before the deadline, so its outcome is unknown. Proposing the same command
+    /// under a new request id may apply it twice.
     #[error("the cluster has no leader that reaches a majority")]
     NoLeader,
-    /// The rule book refused it; nothing changed.
+    /// The state machine rejected the proposal. Nothing has changed.
     #[error(transparent)]
     Rejected(#[from] Rejection),
-    /// Above the bound on log entries; nothing changed.
+    /// The proposal exceeds the size limit of a log entry. Nothing has changed.
     #[error("the change needs {bytes} bytes in the log; the bound is {max}")]
     TooLarge {
-        /// Its size.
+        /// The size of the entry, in bytes.
         bytes: usize,
-        /// The bound.
+        /// The limit, in bytes.
         max: usize,
     },
-    /// Too many proposals wait already; nothing changed, try again later.
+    /// The proposal queue is full. Nothing has changed, and the caller may retry later.
     #[error("too many proposals wait")]
     Overloaded,
-    /// This node is shutting down; nothing changed.
+    /// This node is shutting down. If Raft had already received the proposal, its outcome is unknown.
     #[error("the node is shutting down")]
     ShuttingDown,
 }
 
 impl ProposeError {
-    /// True when the same command may succeed later and was surely not applied now.
+    /// Returns whether the command was certainly not applied, and may succeed if it is retried.
     pub const fn is_retryable(&self) -> bool {
         matches!(self, Self::Overloaded)
     }
@@ -57,7 +58,7 @@ impl Handle {
         Self { shared }
     }
 
-    /// The newest applied state.
+    /// Returns the newest applied cluster state.
     pub fn state(&self) -> Arc<ClusterState> {
         self.shared.view.state()
     }
@@ -69,94 +70,99 @@ impl Handle {
         *self.shared.leasing.level_max.lock() = level;
     }
 
-    /// Whether the periodic loops have slowed down. A follower can be idle while it hears its leader, and the leader while all nodes renew
-    /// their leases.
+    /// Returns whether the periodic loops have slowed down. A follower can be idle while it hears its leader, and the
+    /// leader while all nodes renew their leases.
     #[doc(hidden)]
     pub fn is_idle(&self) -> bool {
         self.shared.pace.is_idle()
     }
 
-    /// Tells of every newer state.
+    /// Returns a receiver that is notified of every newer cluster state.
     pub fn watch(&self) -> watch::Receiver<Arc<ClusterState>> {
         self.shared.view.watch()
     }
 
-    /// Proposes a command, forwarding to the leader and repeating within the deadline under one request id. Returns the
-    /// log index at which it was applied and the rule book's reply; this node itself may apply it a moment later.
+    /// Proposes a command through the leader, retrying under one request id until the deadline. Returns the log index
+    /// of the entry and the state machine's result. This node may apply the entry a little later.
     pub async fn propose(&self, command: Command, deadline: Deadline) -> Result<(u64, Reply), ProposeError> {
         self.propose_named(self.name(command), deadline).await
     }
 
-    /// Names a command, so that it can be proposed again after [`ProposeError::NoLeader`] without being applied twice.
+    /// Assigns a request id to a command, so that it can be retried after [`ProposeError::NoLeader`] without being
+    /// applied twice.
     pub fn name(&self, command: Command) -> Proposal {
         self.shared.name(command)
     }
 
-    /// Like [`Handle::propose`], under a name given before.
+    /// Like [`Handle::propose`], but uses the request id that [`Handle::name`] has assigned.
     pub async fn propose_named(&self, proposal: Proposal, deadline: Deadline) -> Result<(u64, Reply), ProposeError> {
         self.shared.submit(proposal, deadline).await
     }
 
-    /// How this node sees the cluster.
+    /// Returns this node's Raft status: its leader, term, log position, voters and learners.
     pub fn status(&self) -> NodeStatus {
         self.shared.seen().status.clone()
     }
 
-    /// The reason why this node is in no cluster yet, such as a seed that does not respond. `None` once it is a member.
+    /// Returns the reason why this node is in no cluster yet, such as a seed that does not respond. Returns `None` once
+    /// it is a member.
     pub fn join_obstacle(&self) -> Option<String> {
         self.shared.join_obstacle()
     }
 
-    /// The seeds or addresses to join that belong to another cluster than this node, and that it therefore ignores.
+    /// Returns the seeds or join addresses that this node ignores because they belong to another cluster.
     pub fn foreign_peers(&self) -> Vec<String> {
         self.shared.diagnosis.foreign_peers.lock().clone()
     }
 
-    /// The cluster; zero until this node belongs to one.
+    /// Returns the cluster's id, which is zero until this node belongs to a cluster.
     pub fn cluster_id(&self) -> ClusterId {
         self.shared.me().cluster
     }
 
-    /// This node's id, once it has one.
+    /// Returns this node's id, once it has one.
     pub fn node_id(&self) -> Option<NodeId> {
         self.shared.me().node
     }
 
-    /// This process's incarnation, once its own start is applied here. Before that the node takes no role: whatever the
-    /// state gives to its id belongs to a former process whose memory is lost.
+    /// Returns this process's incarnation, once its `NodeStart` is applied locally. Until then the node must take no
+    /// role: the ranges that the state assigns to its id belong to a previous incarnation, whose memory is lost (rule
+    /// L7).
     pub fn incarnation(&self) -> Option<Incarnation> {
         self.shared.incarnation()
     }
 
-    /// Where the others reach this node.
+    /// Returns the addresses at which other nodes reach this node.
     pub fn addresses(&self) -> &Addresses {
         &self.shared.addresses
     }
 
-    /// The node's lease: the right to serve. Every clone sees the same.
+    /// Returns the node's lease, which is its right to serve (rule L1). All clones share the same state.
     pub fn lease(&self) -> Lease {
         self.shared.leasing.lease.clone()
     }
 
-    /// Nodes whose data port this one could not reach for two seconds; all of them, every time they change. The leader ends
-    /// the lease of one of two nodes that share a range and cannot reach each other.
+    /// Replaces the set of nodes whose data port this node has been unable to reach for two seconds. Call it whenever
+    /// the set changes. If two nodes share a range and cannot reach each other, the leader ends the lease of one of
+    /// them.
     pub fn set_unreachable(&self, nodes: BTreeSet<NodeId>) {
         self.shared.leasing.set_unreachable(nodes);
     }
 
-    /// Members without which ranges that this node leads have to go on; all of them, whenever that was looked at. The leader takes them off
-    /// once they surely hold no lease (rule L9).
+    /// Replaces the list of members that this node, as a primary, is waiting for. The leader excludes them from those
+    /// ranges once they certainly hold no lease (rule L9).
     pub fn set_waits_for(&self, members: Vec<Change>) {
         self.shared.leasing.set_waits_for(members);
     }
 
-    /// This node is about to stop: the leader hands its primaries over and gives it no new role. The leader hears of it at
-    /// once.
+    /// Reports to the leader at once that this node is shutting down. The leader then hands over the ranges that the
+    /// node leads, and gives it no new ones.
     pub fn set_stopping(&self) {
         self.shared.leasing.set_stopping();
     }
 
-    /// If this node was removed from the cluster, waits a few seconds until it has lost its vote. Returns false if it still votes then.
+    /// If this node was removed from the cluster, waits up to a few seconds for it to lose its vote. Returns false if
+    /// it is still a voter then.
     pub async fn pass_vote_on(&self) -> bool {
         self.shared.pass_vote_on().await
     }
@@ -167,23 +173,24 @@ impl Handle {
         closing::serve(&self.shared, close).await;
     }
 
-    /// True while a leader is known and was heard from (a leader: while it reaches a majority), this process's own start is
-    /// applied, and it holds a lease.
+    /// Returns whether this node can serve: it is in contact with a leader (or, as the leader, with a majority), its
+    /// `NodeStart` is applied, and it holds a lease.
     pub fn is_ready(&self) -> bool {
         self.shared.is_ready()
     }
 
-    /// Says that the data plane acts by the state with this `applied`; answers barriers, and the leader gives leases by it.
+    /// Reports that the data plane has applied the cluster state up to `index`. Barriers wait for this index, and the
+    /// leader checks it before it grants a lease (rule L5).
     pub fn set_data_plane_index(&self, index: u64) {
         self.shared.set_data_plane_index(index);
     }
 
-    /// Waits until the node was asked to end, or ended by itself.
+    /// Waits until the node begins to stop, on request or because of a failure.
     pub async fn ending(&self) {
         self.shared.cancel.cancelled().await;
     }
 
-    /// Asks the node to end; the thread that runs it is to be joined by its owner.
+    /// Asks the node to stop, without waiting. The owner of the node's thread must join it.
     pub fn shutdown(&self) {
         self.shared.cancel.cancel();
     }

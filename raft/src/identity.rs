@@ -1,4 +1,5 @@
-//! Who this node is: drawn once with its data folder, and durable before anyone else hears of it.
+//! The node's identity file. The identity is created with the data folder, and each change is durable before any other
+//! node learns of it.
 
 use std::{fs, io, path::PathBuf};
 
@@ -12,49 +13,49 @@ use crate::{
     store::StoreKind,
 };
 
-/// Place in the seal, so that no other file passes for an identity.
+/// The tag that is mixed into the file's checksum, so that no other file is accepted as an identity.
 const PLACE: u64 = 0x1d;
 
-/// What a node knows of itself over restarts. The file's version byte and checksum are the seal's.
+/// The facts about a node that survive restarts. The envelope in `sealed` adds a version byte and a checksum.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
-    /// Random identity of the data folder: tells a wiped node from a restarted one.
+    /// The random id of the data folder. It distinguishes a wiped node from a restarted one.
     pub(crate) birth: u64,
-    /// How often a process started on this folder; this one included.
+    /// The number of times that a process has started on this folder, including the current one.
     pub(crate) boot: u64,
-    /// Name of the engine of the Raft log.
+    /// The name of the Raft log's storage engine.
     pub(crate) store: String,
-    /// How far it is on its way into a cluster.
+    /// The node's progress towards membership of a cluster.
     pub(crate) standing: Standing,
-    /// Clusters that it had consented to and gave up for another; never heard again.
+    /// The clusters that this node consented to and then abandoned. Their consent requests are refused from then on.
     pub(crate) refused: Vec<ClusterId>,
 }
 
-/// A node's way into a cluster.
+/// A node's progress towards membership of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Standing {
-    /// Belongs to none.
+    /// The node belongs to no cluster, and has consented to none.
     #[default]
     Pristine,
-    /// Consented to `cluster`. With a seat it is one of the founding voters and its Raft runs, waiting for the first
-    /// entry; from then on it is a member. Without one it registers as soon as the cluster is formed.
+    /// The node has consented to forming `cluster`. A founding voter runs Raft already, and becomes a member with its
+    /// first log entry. Any other seed registers as soon as the cluster is formed.
     Consented {
-        /// The cluster to be.
+        /// The cluster that is being formed.
         cluster: ClusterId,
-        /// The id as a founding voter.
+        /// The node's id, if it is a founding voter.
         seat: Option<NodeId>,
     },
-    /// Was given an id by the running cluster.
+    /// A running cluster has assigned the node an id.
     Registered {
-        /// The cluster.
+        /// The cluster that the node has joined.
         cluster: ClusterId,
-        /// The id.
+        /// The assigned node id.
         node: NodeId,
     },
 }
 
 impl Standing {
-    /// The cluster, if any; zero: none.
+    /// Returns the cluster's id, or zero if there is none.
     pub(crate) fn cluster(&self) -> ClusterId {
         match self {
             Self::Pristine => ClusterId(0),
@@ -62,7 +63,7 @@ impl Standing {
         }
     }
 
-    /// The id under which Raft runs, if it does.
+    /// Returns the node id, if there is one yet. Raft runs only once there is.
     pub(crate) fn node(&self) -> Option<NodeId> {
         match self {
             Self::Pristine => None,
@@ -72,15 +73,15 @@ impl Standing {
     }
 }
 
-/// Why a node cannot use its data folder.
+/// The reason why a node cannot use its data folder.
 #[derive(Debug, Error)]
 pub enum IdentityError {
     /// A file operation failed.
     #[error("{path}: {source}")]
     Io {
-        /// The file or folder.
+        /// The file or folder on which the operation failed.
         path: PathBuf,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
     /// Another process uses the folder.
@@ -95,18 +96,19 @@ pub enum IdentityError {
          joins under a new id"
     )]
     Corrupt(String),
-    /// The folder was made for the other engine.
+    /// The folder's Raft log was created with a different storage engine.
     #[error("the data folder keeps its Raft log in {found}, not in {asked}; start the node with {found}")]
     OtherStore {
-        /// What it was made with.
+        /// The engine that the folder was created with.
         found: String,
-        /// What was asked for.
+        /// The engine that is configured now.
         asked: &'static str,
     },
 }
 
 impl Identity {
-    /// Reads (or draws) the identity and counts this start, durably. `birth` is the random number for a fresh folder.
+    /// Reads or creates the identity, and durably increments its boot count. `birth` is the random id to use if the
+    /// folder is new.
     pub(crate) fn begin(folder: &Folder, kind: StoreKind, birth: u64) -> Result<Self, IdentityError> {
         let mut identity = Self::read(folder)?.unwrap_or_else(|| Self {
             birth,
@@ -123,14 +125,14 @@ impl Identity {
         Ok(identity)
     }
 
-    /// Makes it durable.
+    /// Writes the identity file atomically and durably.
     pub(crate) fn save(&self, folder: &Folder) -> Result<(), IdentityError> {
         let bytes = sealed::seal(PLACE, self).map_err(|error| IdentityError::Corrupt(error.to_string()))?;
         let path = folder.identity();
         write_atomically(&path, &bytes).map_err(|source| IdentityError::Io { path, source })
     }
 
-    /// What the folder says; `None`: it never was a node's.
+    /// Reads the identity file. Returns `None` if no node has ever used the folder.
     pub(crate) fn read(folder: &Folder) -> Result<Option<Self>, IdentityError> {
         let path = folder.identity();
         match fs::read(&path) {

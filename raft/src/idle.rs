@@ -1,11 +1,12 @@
 //! Decides when the control plane's loops may slow down.
 //!
-//! The fastest loops check their timeouts 40 times per second. In a healthy cluster no timeout is near, so ten times per second is enough.
-//! They are back at their usual periods before a failover needs them:
+//! The fastest loops check their timeouts 40 times per second. In a healthy cluster no timeout is near, so ten times
+//! per second is enough. The loops are back at their usual periods before a failover needs them:
 //!
-//! - Silence is noticed here, before an election is due or a lease ends.
-//! - A proposal, a new state or leader, a message about an election, and a renewal that reports a problem call [`Pace::note_activity`].
-//! - So does a leader that is committing, or that finds its disk slow or its majority far away.
+//! - The health check here notices missing heartbeats and renewals before an election is due or a lease ends.
+//! - A proposal, a new state or leader, an election message, and a renewal that reports a problem call
+//!   [`Pace::note_activity`].
+//! - So does a leader that is committing, has a slow disk, or has a high latency to its majority.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,8 +21,8 @@ use crate::{
 
 /// The loops slow down after this long without activity.
 const IDLE_AFTER: Duration = Duration::from_secs(1);
-/// The period of idle loops, and of the health check. It must stay far below the gap between two checks from which a leader concludes
-/// that it was paused.
+/// The period of idle loops, and of the health check. It must stay far below the 500 ms gap between checks after which
+/// a leader assumes that it was paused.
 const IDLE_PERIOD: Duration = Duration::from_millis(100);
 
 /// Creates the timer of the control plane's loops.
@@ -43,7 +44,7 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
         let mut states = shared.view.watch();
         loop {
             tokio::select! {
-                // It does not fail, because `shared` holds the sender.
+                // The wait cannot fail, because `shared` holds the sender.
                 _ = states.changed() => {}
                 () = shared.another_leader(shared.leader()) => {}
             }
@@ -58,7 +59,7 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
     }
 }
 
-/// Whether the leader may have to act on this renewal.
+/// Returns whether a renewal reports something that the leader may have to act on.
 pub(crate) fn reports_problem(request: &LeaseRequest) -> bool {
     request.renewal.is_stopping || !request.renewal.unreachable.is_empty() || !request.waits_for.is_empty()
 }
@@ -72,12 +73,14 @@ fn is_healthy(shared: &Shared) -> bool {
     }
 }
 
-/// Whether no election can become due within the next idle period. A follower that is far from the others starts one earlier.
+/// Returns whether no election can become due within the next idle period. A follower starts its pre-vote earlier by
+/// its round-trip time to a majority, `distance`.
 fn is_election_far(silence: Duration, distance: Duration, timings: &Timings) -> bool {
     silence + distance + IDLE_PERIOD < timings.election_max
 }
 
-/// Whether the leases of earlier leaders have ended, and every node holds a lease and has missed at most one renewal.
+/// Returns whether the leases of earlier leaders have ended, and every node holds a lease and has missed at most one
+/// renewal.
 fn all_renew(leases: &Leases, timings: &Timings) -> bool {
     let renews = |node: &Standing| node.holds && Duration::from_millis(node.since_ms) < timings.renew_every * 5 / 2;
     leases.may_remove && leases.nodes.values().all(renews)

@@ -1,19 +1,24 @@
-//! Ringhold's control plane: membership, ranges and configuration agreed by openraft.
+//! Ringhold's control plane. It uses openraft to agree on the cluster's membership, the placement of ranges and the
+//! configuration, and it grants the leases under which nodes serve.
 //!
 //! ```text
-//! Options → Node::build → run (own thread) ─┬─ lifecycle   identity, bootstrap, Raft up and down
-//!                Handle ←──── Shared ←──────┼─ listen      control calls served; data connections handed on
-//!           (state, propose, status, lease) ├─ election    candidates, and leaders that make way
-//!                                           ├─ leader      membership, plan and members of ranges follow the state
-//!                                           ├─ leasing     leases asked for and granted
+//! Options → Node::build → run (own thread) ─┬─ lifecycle   owns the identity; bootstraps, starts and stops Raft
+//!                Handle ←──── Shared ←──────┼─ listen      serves control calls; passes data connections on
+//!           (state, propose, status, lease) ├─ election    starts elections; steps down
+//!                                           ├─ leader      proposes changes to the voters, the plan and the ranges
+//!                                           ├─ leasing     requests and grants leases
 //!                                           └─ announce, start, status, idle, propose
 //! ```
 //!
-//! Nobody outside sees openraft: the contract is the model's rule book (commands in, state out) and [`Handle`]. Deliberately
-//! absent: cached data, and any decision of the rule book's.
+//! The *data plane* is the rest of the node, which serves cache requests. It sees only [`Handle`] and the model's
+//! commands and state, never openraft. This crate holds no cached data, and leaves it to the model's state machine to
+//! accept or reject each command.
 //!
-//! Reading order: `options` → `node` → `handle` → `identity` → `bootstrap` → `lifecycle` → `election` → `lease` → `leasing` → `leader` →
-//! `network` → `service` → `state_machine` → `store`.
+//! [`lease`] lists the lease rules of `docs/correctness.md` and where each is enforced. [`store`] states what is
+//! durable when.
+//!
+//! Reading order: `options` → `node` → `handle` → `identity` → `bootstrap` → `lifecycle` → `election` → `lease` →
+//! `leasing` → `leader` → `network` → `service` → `state_machine` → `store`.
 
 mod announce;
 #[doc(hidden)]
@@ -57,7 +62,7 @@ mod view;
 pub use error::{BuildError, RunError};
 pub use handle::{Handle, ProposeError};
 pub use identity::IdentityError;
-/// For simulations that bring their own clock and network.
+/// The leader's decision logic, exported for simulations that have their own clock and network.
 #[doc(hidden)]
 pub use leader::{Duties, Facts, Handovers, urgent};
 pub use leasing::{Lease, LeaseSwitch};

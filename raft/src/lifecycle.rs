@@ -1,4 +1,5 @@
-//! Owns the node's identity and its Raft: takes the node into a cluster, and its Raft up and down.
+//! Owns the node's identity and its Raft instance. It forms or joins a cluster as `bootstrap` decides, and starts and
+//! stops Raft.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -30,23 +31,23 @@ use crate::{
     types::{LogId, Peer, Raft},
 };
 
-/// Between attempts to get into a cluster.
+/// The interval between attempts to form or join a cluster.
 const TICK: Duration = Duration::from_millis(150);
-/// A seed's consent takes one durable write.
+/// The timeout of a consent request, which includes one durable write at the seed.
 const CONSENT_MAX: Duration = Duration::from_secs(5);
-/// One attempt to register.
+/// The timeout of one attempt to register with a running cluster.
 const REGISTER_MAX: Duration = Duration::from_secs(3);
-/// How often what is waited for is said again, in attempts.
+/// The number of attempts after which the reason for waiting is logged again.
 const REMIND_EVERY: u32 = 40;
 
-/// See the module.
+/// The task that owns the identity, the log and the Raft instance. No other task changes them.
 pub(crate) struct Lifecycle {
     shared: Arc<Shared>,
     folder: Folder,
     identity: Identity,
     kind: StoreKind,
     on_fatal: OnFatal,
-    /// Open as soon as there is an id; stays open while Raft is down for a moment.
+    /// The Raft log. It is opened as soon as the node has an id, and stays open while Raft is briefly stopped.
     log: Option<LogStore>,
     raft: Option<Raft>,
     raft_run: u64,
@@ -55,7 +56,8 @@ pub(crate) struct Lifecycle {
 }
 
 impl Lifecycle {
-    /// Opens the log when the node has an id already, so that damage is found before anything is promised. Blocking.
+    /// Creates the lifecycle. If the node already has an id, this opens the log, so that damage is found before the
+    /// node talks to any peer. Blocking.
     pub(crate) fn open(
         shared: Arc<Shared>,
         folder: Folder,
@@ -83,7 +85,7 @@ impl Lifecycle {
         Ok(lifecycle)
     }
 
-    /// Runs until cancelled or broken. Raft is down when it returns.
+    /// Runs until cancelled or until an error occurs. Raft has stopped when this returns.
     pub(crate) async fn run(mut self, mut consents: mpsc::Receiver<ConsentCall>) -> Result<(), RunError> {
         let ended = self.drive(&mut consents).await;
         self.stop_raft().await;
@@ -106,7 +108,7 @@ impl Lifecycle {
         }
     }
 
-    /// The cluster counts on this node, or its log holds an entry.
+    /// Returns whether this node has registered with a cluster, or is a founding voter whose log holds an entry.
     pub(crate) fn is_member(&self) -> Result<bool, StoreError> {
         match (&self.identity.standing, &self.log) {
             (Standing::Registered { .. }, _) => Ok(true),
@@ -115,7 +117,7 @@ impl Lifecycle {
         }
     }
 
-    /// One step towards a cluster.
+    /// Makes one attempt to form or join a cluster.
     async fn approach(&mut self) -> Result<(), RunError> {
         let formation = self.shared.settings.formation.clone();
         let me = self.shared.addresses.rpc.clone();
@@ -125,7 +127,8 @@ impl Lifecycle {
                 addresses.iter().filter(|address| **address != me).cloned().collect()
             }
         };
-        // A stop does not wait for others to answer, here and below; what was agreed by then is durable and goes on later.
+        // Shutdown does not wait for peers to respond, here or in the later steps. All progress is durable, and resumes
+        // at the next start.
         let Some(answers) = self.shared.cancel.run_until_cancelled(announce::ask(&self.shared, &others)).await else {
             return Ok(());
         };
@@ -143,7 +146,7 @@ impl Lifecycle {
         }
     }
 
-    /// Forms a cluster if all seeds agree. Repeated after a crash or a refusal under the same cluster id.
+    /// Forms a cluster if all seeds consent. After a crash or a refusal, the next attempt uses the same cluster id.
     async fn form(&mut self, seeds: &[String]) -> Result<(), RunError> {
         let me = self.shared.addresses.rpc.clone();
         if !bootstrap::is_of(self.identity.standing.cluster(), seeds) {
@@ -204,10 +207,10 @@ impl Lifecycle {
         }
     }
 
-    /// Answers a seed's request for consent; durable before the answer.
+    /// Handles a seed's consent request. A granted consent is durable before the response is sent.
     async fn consent(&mut self, call: ConsentCall) -> Result<(), RunError> {
         let reply = self.decide(&call.request).await?;
-        // The asking seed may have stopped waiting; it asks again.
+        // The requesting seed may have stopped waiting, in which case it retries.
         drop(call.done.send(reply));
         Ok(())
     }
@@ -233,8 +236,9 @@ impl Lifecycle {
         Ok(Ok(ConsentReply::Granted { birth: self.identity.birth, addresses: self.shared.addresses.clone() }))
     }
 
-    /// Gives up the cluster consented to, for `next`, under a new birth. False when its log holds an entry by now: then
-    /// this node is a member and stays one.
+    /// Abandons the cluster that this node has consented to, draws a new `birth`, and changes to the standing `next`.
+    /// Returns false if the log has received an entry in the meantime, because the node is then a member and must
+    /// remain one.
     async fn give_up(&mut self, next: Standing) -> Result<bool, RunError> {
         self.stop_raft().await;
         if self.is_member()? {
@@ -251,7 +255,7 @@ impl Lifecycle {
         Ok(true)
     }
 
-    /// Makes a new standing durable and acts by it.
+    /// Stores a new standing durably, and starts Raft if the standing includes a node id.
     async fn take(&mut self, standing: Standing) -> Result<(), RunError> {
         self.identity.standing = standing;
         self.identity.save(&self.folder)?;
@@ -295,7 +299,7 @@ impl Lifecycle {
         }
     }
 
-    /// Tells the other tasks who this node is.
+    /// Publishes the node's current identity and Raft instance to the other tasks.
     fn introduce(&self) {
         let standing = &self.identity.standing;
         let has_log = self.log.as_ref().is_some_and(|log| !log.is_empty().unwrap_or(true));
@@ -312,7 +316,7 @@ impl Lifecycle {
         });
     }
 
-    /// Says what is waited for: at once, and again from time to time.
+    /// Logs the reason for waiting when it changes, and again every [`REMIND_EVERY`] attempts.
     fn remind(&mut self, wait: Wait) {
         let (last, times) = &mut self.waits;
         *times = if last.as_ref() == Some(&wait) { *times + 1 } else { 0 };
@@ -333,7 +337,8 @@ impl Lifecycle {
     }
 }
 
-/// Asks all other seeds for their consent; what they granted, by address, or `None` if not all did.
+/// Asks all other seeds for their consent. Returns their membership data by address, or `None` unless all of them
+/// consent.
 async fn collect(shared: &Arc<Shared>, request: &ConsentRequest, me: &str) -> Option<BTreeMap<String, Peer>> {
     let mut calls = JoinSet::new();
     for seed in request.seeds.iter().filter(|seed| *seed != me).cloned() {
@@ -367,7 +372,7 @@ async fn collect(shared: &Arc<Shared>, request: &ConsentRequest, me: &str) -> Op
     (all && granted.len() + 1 == request.seeds.len()).then_some(granted)
 }
 
-/// Resolves when Raft broke.
+/// Waits until Raft fails, and returns the reason. Never returns if there is no Raft instance.
 async fn failure(raft: Option<&Raft>) -> String {
     let Some(raft) = raft else { return std::future::pending().await };
     let mut metrics = raft.metrics();

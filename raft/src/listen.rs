@@ -1,4 +1,5 @@
-//! The internal port: control connections are served here, data connections are handed to the data plane.
+//! Accepts connections on the internal port. Control connections are served here, and data connections are passed to
+//! the data plane.
 
 use std::{io, net::TcpListener as StdListener, sync::Arc, time::Duration};
 
@@ -16,19 +17,20 @@ use tokio_util::task::TaskTracker;
 
 use crate::{options::DataConnection, service::Control, shared::Shared};
 
-/// A peer has so long to introduce itself.
+/// The timeout for a new connection's TLS handshake and hello.
 const HELLO_MAX: Duration = Duration::from_secs(2);
-/// Most connections in the handshake or on the control channel.
+/// The most connections that may be in the handshake or on the control channel at once.
 const CONNECTIONS_MAX: usize = 4096;
-/// Pause after a failed accept (out of file descriptors, most likely), so that the loop does not spin.
+/// The pause after a failed accept, which usually means that file descriptors have run out. It keeps the loop from
+/// spinning.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// Answers that are under way at the end get so long.
+/// The time that in-flight requests get to finish at shutdown.
 const DRAIN_GRACE: Duration = Duration::from_millis(500);
 
-/// Where data connections go.
+/// The queue that passes data connections to the data plane, if there is one.
 pub(crate) type Sink = Option<mpsc::Sender<DataConnection>>;
 
-/// Accepts until cancelled and all control connections have ended.
+/// Accepts connections until cancelled, and then waits for the control connections to end.
 pub(crate) async fn serve(
     listener: StdListener,
     shared: Arc<Shared>,
@@ -82,7 +84,8 @@ async fn connection(stream: TcpStream, shared: &Arc<Shared>, sink: Sink, tls: Op
     match (hello.channel, sink) {
         (Channel::Data, Some(sink)) => {
             let connection = DataConnection { stream: stream.park()?, hello, role };
-            // Full against what was seen a moment ago: the caller finds its connection closed and comes again.
+            // The queue may have filled up since the handshake checked it. The connection is then closed, and the
+            // caller reconnects.
             sink.try_send(connection).map_err(|_| io::Error::other("the data plane takes no more connections"))
         }
         (Channel::Data, None) => Ok(()),
@@ -98,7 +101,8 @@ fn service(shared: &Arc<Shared>, role: Role) -> Arc<dyn Service> {
     for_role(Arc::new(Control { shared: Arc::clone(shared), caller: role }), role)
 }
 
-/// `has_place`: whether the data plane takes one more; `None`: there is no data plane.
+/// Accepts or refuses a peer's hello. `has_place` is whether the data plane's queue has free capacity, or `None` if
+/// there is no data plane.
 fn welcome(shared: &Shared, hello: &Hello, peer: &Peer, has_place: Option<bool>) -> Result<Welcome, Refusal> {
     match (hello.channel, has_place) {
         (Channel::Data, None) => return Err(Refusal::WrongChannel),
@@ -114,7 +118,8 @@ fn welcome(shared: &Shared, hello: &Hello, peer: &Peer, has_place: Option<bool>)
     Ok(welcome)
 }
 
-/// Whether `peer` may be the node at `address`; `None`: nobody told yet where that is.
+/// Returns whether the certificate of `peer` is valid for the node at `address`. If the address is not known yet, any
+/// node certificate is accepted.
 fn is_shown_by(peer: &Peer, address: Option<String>) -> bool {
     address.map_or(peer.role == Role::Node, |address| peer.is_at(&address))
 }

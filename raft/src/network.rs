@@ -1,7 +1,9 @@
-//! openraft's calls to its peers, over the control channel.
+//! openraft's network layer, which sends Raft messages over the control channel.
 //!
-//! Whom a connection reaches is checked in its hello: cluster and node must be the ones meant. Where a node is reached is
-//! looked up for every call, so that one that was restarted under another address is found as soon as anyone told of it.
+//! A connection's handshake verifies that it has reached the intended cluster and node. The peer's address is looked up
+//! for every call, so a node that restarts at another address is found as soon as the address book has learned of it.
+//!
+//! Reading order: this file, which makes single calls, and then `client`, which pipelines appends.
 
 mod client;
 
@@ -29,7 +31,7 @@ use crate::{
     types::{Peer, TypeConfig},
 };
 
-/// Makes clients for peers, which read this node's log.
+/// The factory of openraft's clients. Each client gets a reader of this node's log, so that it can send entries ahead.
 pub(crate) struct Network<L> {
     pub(crate) shared: Arc<Shared>,
     pub(crate) log: L,
@@ -46,12 +48,12 @@ impl<L: RaftLogReader<TypeConfig> + Clone> RaftNetworkFactory<TypeConfig> for Ne
 
 type Failure<E> = RPCError<u64, Peer, E>;
 
-/// The way to a peer.
+/// Makes Raft calls to one peer.
 #[derive(Clone)]
 struct Link {
     shared: Arc<Shared>,
     target: u64,
-    /// Where it was when it became a member; used until the book knows better.
+    /// The peer's address in the Raft membership. It is used only while the address book has no entry for the peer.
     first_address: String,
 }
 
@@ -64,14 +66,16 @@ impl Link {
         if !request.entries.is_empty() {
             return self.call(call, request, self.write_timeout()).await;
         }
-        // Only heartbeats measure the distance to a peer: the other calls include the time that its disk takes.
+        // Only heartbeats measure the round-trip time to a peer, because the other calls include the time that its disk
+        // takes.
         let sent_ms = now_ms();
         let answer = self.call(call, request, CALL_MAX).await?;
         self.shared.election.answered(NodeId(self.target), sent_ms);
         Ok(answer)
     }
 
-    /// The timeout of a call that the peer answers after an fsync, which may have to wait for a running one.
+    /// Returns the timeout of a call that needs an fsync at the peer. It allows for two, because one may already be
+    /// running.
     fn write_timeout(&self) -> Duration {
         CALL_MAX + self.shared.sync_allowance() * 2
     }

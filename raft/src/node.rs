@@ -1,4 +1,4 @@
-//! A node's control plane: Options → build → run.
+//! Builds and runs a node's control plane: `Options` → `build` → `run`.
 
 use std::{
     net::{SocketAddr, TcpListener},
@@ -32,12 +32,12 @@ use crate::{
     store::StoreError,
 };
 
-/// Consents asked for at the same time; seeds ask rarely.
+/// The capacity of the queue of consent requests. Seeds send them only while a cluster is being formed.
 const CONSENTS_MAX: usize = 16;
-/// Proposals of handles that wait to be taken up.
+/// The capacity of the queue of proposals from handles to the control thread.
 const PROPOSALS_MAX: usize = 1024;
 
-/// A node that is bound and opened, and not running yet.
+/// A node's control plane that has bound its port and opened its data folder, but is not running yet.
 pub struct Node {
     listener: TcpListener,
     shared: Arc<Shared>,
@@ -50,7 +50,7 @@ pub struct Node {
 }
 
 impl Node {
-    /// Binds the port, locks the data folder, counts the start and opens the log. Blocking.
+    /// Binds the port, locks the data folder, increments the boot count and opens the log. Blocking.
     pub fn build(options: Options) -> Result<Self, BuildError> {
         let (listener, bound) = bind(options.listen)?;
         let rpc = advertised(options.advertise, bound)?;
@@ -98,13 +98,13 @@ impl Node {
         })
     }
 
-    /// What the rest of the process holds.
+    /// Returns a handle through which the rest of the process uses the control plane.
     pub fn handle(&self) -> Handle {
         Handle::new(Arc::clone(&self.shared))
     }
 
-    /// Runs until [`Handle::shutdown`] or a failure. Wants a `current_thread` runtime of its own: neither load nor slow
-    /// work elsewhere may hold up heartbeats.
+    /// Runs until [`Handle::shutdown`] or a failure. Run it on a dedicated `current_thread` runtime, so that neither
+    /// client load nor other slow work delays heartbeats.
     pub async fn run(self) -> Result<(), RunError> {
         let shared = self.shared;
         let cancel = shared.cancel.clone();
@@ -143,7 +143,7 @@ impl Node {
         cancel.cancel();
         while serving.join_next().await.is_some() {}
         while tasks.join_next().await.is_some() {}
-        // Handles outlive the node.
+        // Handles outlive the node, and must then report that it has neither a leader nor a lease.
         shared.set_seen(Seen::default());
         shared.leasing.lease.set_until(0);
         shared.peers.close().await;
@@ -151,7 +151,7 @@ impl Node {
         ended
     }
 
-    /// Runs on a thread of its own.
+    /// Runs the node on a new thread with its own runtime.
     pub fn spawn_thread(self) -> Result<NodeThread, RunError> {
         let handle = self.handle();
         let cancel = self.shared.cancel.clone();
@@ -159,7 +159,7 @@ impl Node {
         let thread = thread::Builder::new()
             .name("raft".to_owned())
             .spawn(move || {
-                // Whoever waits for the node's end sees it, also after a panic.
+                // The guard wakes the callers of `Handle::ending` even if this thread panics.
                 let _ended = cancel.drop_guard();
                 runtime.block_on(self.run())
             })
@@ -168,30 +168,30 @@ impl Node {
     }
 }
 
-/// A running node and its thread; dropping it stops the node and waits for its end.
+/// A running node and its thread. Dropping it stops the node and joins the thread.
 pub struct NodeThread {
     handle: Handle,
     thread: Option<JoinHandle<Result<(), RunError>>>,
 }
 
 impl NodeThread {
-    /// The node's handle.
+    /// Returns the node's handle.
     pub const fn handle(&self) -> &Handle {
         &self.handle
     }
 
-    /// True once the node has ended, by itself or because it was asked to.
+    /// Returns whether the node's thread has ended, on request or because of a failure.
     pub fn is_finished(&self) -> bool {
         self.thread.as_ref().is_none_or(JoinHandle::is_finished)
     }
 
-    /// Stops the node, waits for its end and says how it ended. Blocking.
+    /// Stops the node, joins its thread, and returns the result of the run. Blocking.
     pub fn stop(mut self) -> Result<(), RunError> {
         self.handle.shutdown();
         self.join()
     }
 
-    /// Waits for the node's end without asking for it. Blocking.
+    /// Joins the node's thread without asking the node to stop. Blocking.
     pub fn wait(mut self) -> Result<(), RunError> {
         self.join()
     }
@@ -210,7 +210,8 @@ impl Drop for NodeThread {
     }
 }
 
-/// What the others are told; an address that means "all of this machine's" leads them nowhere.
+/// Returns the address to advertise to other nodes: the configured one, or else the bound one. A bound wildcard address
+/// such as `0.0.0.0` is rejected, because peers cannot connect to it.
 fn advertised(given: Option<String>, bound: SocketAddr) -> Result<String, BuildError> {
     match given {
         Some(address) => Ok(address),
@@ -233,7 +234,8 @@ fn bind(listen: Listen) -> Result<(TcpListener, SocketAddr), BuildError> {
     Ok((listener, bound))
 }
 
-/// A node that belongs to no cluster yet must find itself in its list of seeds.
+/// Checks the settings of a node that is in no cluster yet: a seed list must include the node itself, and a join list
+/// must not be empty.
 fn check_formation(formation: &Formation, me: &str) -> Result<(), BuildError> {
     match formation {
         Formation::Seeds(seeds) if !seeds.iter().any(|seed| seed == me) => Err(BuildError::Settings(format!(

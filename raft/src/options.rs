@@ -1,4 +1,4 @@
-//! Everything a node's control plane is told at its start.
+//! The settings of a node's control plane.
 
 use std::{net::TcpListener, path::PathBuf, sync::Arc, time::Duration};
 
@@ -14,70 +14,72 @@ use tokio::sync::mpsc;
 
 use crate::store::StoreKind;
 
-/// Options of [`Node::build`](crate::Node::build).
+/// The options of [`Node::build`](crate::Node::build).
 pub struct Options {
-    /// The node's data folder; created when absent. One process at a time.
+    /// The node's data folder, which is created if necessary. Only one process can use it at a time.
     pub folder: PathBuf,
-    /// Where to listen for the internal protocol.
+    /// The address or socket of the internal port.
     pub listen: Listen,
-    /// `host:port` under which the others reach the internal port; `None`: the address it is bound to.
+    /// The `host:port` at which other nodes reach the internal port. `None` uses the bound address.
     pub advertise: Option<String>,
-    /// `host:port` of the node's health and metrics port, told to the others; may be empty.
+    /// The `host:port` of the node's health and metrics endpoint, which is published to the cluster. It may be empty.
     pub health: String,
-    /// Failure domain; empty: none given.
+    /// The node's failure domain, or empty if it has none.
     pub zone: String,
-    /// Share of the ranges, 100 is plain.
+    /// The node's relative share of the ranges. The default is 100.
     pub weight: u32,
-    /// Marks of the keys that it encrypts values with.
+    /// The fingerprints of the keys with which this node encrypts values.
     pub value_keys: Vec<ValueKey>,
-    /// How a node with an empty data folder finds its cluster. Ignored once it is a member, except that the addresses
-    /// are asked for news.
+    /// The way in which a node with an empty data folder finds its cluster. Once the node is a member, the addresses
+    /// are used only for announcements.
     pub formation: Formation,
-    /// What the cluster starts with, when this node happens to form it.
+    /// The cluster's initial settings. They are used only if this node forms the cluster.
     pub founding: Founding,
-    /// Engine of the Raft log; fixed when the data folder is made.
+    /// The storage engine of the Raft log. It cannot change after the data folder is created.
     pub store: StoreKind,
-    /// Heartbeats, elections, waits.
+    /// The intervals and timeouts of heartbeats, elections and leases.
     pub timings: Timings,
-    /// When the log is cut.
+    /// The thresholds for snapshots and log compaction.
     pub compaction: Compaction,
-    /// Who takes connections of the data channel; `None`: they are refused, and barriers wait only for the state.
+    /// The queue that passes data connections to the data plane. With `None` they are refused, and barriers wait only
+    /// for the state machine.
     pub data_sink: Option<mpsc::Sender<DataConnection>>,
-    /// The certificate of all internal connections; `None`: they are in the clear, and whoever connects is trusted.
+    /// The TLS configuration of all internal connections. With `None` they are unencrypted, and every peer is trusted.
     pub tls: Option<Arc<Tls>>,
-    /// Called when the Raft log can no longer be trusted on disk; must end the process. The default exits with 74.
+    /// The callback for a Raft log that can no longer be made durable. It must end the process; the default exits with
+    /// status 74.
     pub on_fatal: Arc<dyn Fn(&str) + Send + Sync>,
 }
 
-/// Where to listen.
+/// The address or socket of a node's internal port.
 pub enum Listen {
-    /// Bind this `host:port`; port 0 takes any.
+    /// Binds this `host:port`. Port 0 picks a free port.
     At(String),
-    /// Bound already; so an address can be told to others before the node is built.
+    /// Uses a socket that is already bound, so that its address can be given to others before the node is built.
     Bound(TcpListener),
 }
 
-/// How a node without a cluster comes to one.
+/// The way in which a new node forms or joins a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Formation {
-    /// A cluster of this node alone.
+    /// Forms a cluster of only this node.
     #[default]
     Alone,
-    /// Together with these `host:port` of internal ports, the own advertised one among them. Every seed is given the
-    /// same list; the cluster forms once all of them agreed.
+    /// Forms a cluster with the nodes at these internal `host:port` addresses, which must include this node's
+    /// advertised address. Every seed must have the same list, and the cluster forms once all of them have consented.
     Seeds(Vec<String>),
-    /// Become a member of the running cluster that answers at one of these.
+    /// Joins the running cluster that responds at any of these addresses.
     Join(Vec<String>),
 }
 
-/// The first state of a cluster.
+/// The initial settings of a new cluster.
 #[derive(Clone, Debug)]
 pub struct Founding {
-    /// The hash space is cut into `2^range_bits` ranges, 1 to 16.
+    /// The hash space is divided into `2^range_bits` ranges. Valid values are 1 to 16.
     pub range_bits: u8,
-    /// Config of the namespace `default` on its backend.
+    /// The cache configuration of the namespace `default` on the default backend.
     pub config: CacheConfig,
-    /// Backend of requests that name none.
+    /// The backend for requests that do not specify one.
     pub default_backend: Backend,
 }
 
@@ -87,23 +89,25 @@ impl Default for Founding {
     }
 }
 
-/// Raft's clocks and this crate's waits.
+/// The intervals and timeouts of Raft and of leases.
 #[derive(Clone, Copy, Debug)]
 pub struct Timings {
-    /// Between heartbeats.
+    /// The interval between the leader's heartbeats.
     pub heartbeat: Duration,
-    /// The most by which chance lets one candidate wait longer than another.
+    /// The upper bound of the random delay that staggers candidates. Despite its name, it is not a minimum election
+    /// timeout.
     pub election_min: Duration,
-    /// Silence of a leader after which a voter thinks of another.
+    /// The base election timeout: the time without a message from the leader after which a voter seeks a new one.
     pub election_max: Duration,
-    /// Between announcements to the peers.
+    /// The interval between a ready node's announcements to its peers.
     pub announce: Duration,
-    /// How long the first plan waits for all seeds.
+    /// The longest time for which the leader of a new cluster waits for all seeds before it makes the first plan.
     pub first_plan_wait: Duration,
-    /// A node may serve for so long after it asked for its lease. The longer, the longer the writes of a crashed primary's
-    /// ranges wait; the shorter, the sooner a busy machine seems dead.
+    /// The duration of a lease, counted from the request. A longer lease makes writes wait longer after a primary has
+    /// crashed, and a shorter one makes a busy machine seem dead sooner.
     pub lease: Duration,
-    /// Between renewals of a lease that were granted; what else leases wait for scales with it.
+    /// The interval between lease renewals. The retry delays and the spacing of the leader's heartbeat rounds are
+    /// fractions of it.
     pub renew_every: Duration,
 }
 
@@ -121,35 +125,37 @@ impl Default for Timings {
     }
 }
 
-/// When snapshots are taken and how much log stays.
+/// The thresholds for snapshots and log compaction.
 #[derive(Clone, Copy, Debug)]
 pub struct Compaction {
-    /// A snapshot after so many entries.
+    /// The number of new log entries after which a snapshot is taken.
     pub snapshot_after: u64,
-    /// Entries that stay behind a snapshot, for peers that lag a little.
+    /// The number of entries that are kept although a snapshot covers them, so that a peer that lags a little needs no
+    /// snapshot.
     pub keep: u64,
 }
 
 impl Default for Compaction {
     fn default() -> Self {
-        // More than there is between two snapshots: when the newest is damaged, the one before it is good with the log.
+        // `keep` exceeds `snapshot_after`, so that the previous snapshot and the log can restore the state if the
+        // newest snapshot is damaged.
         Self { snapshot_after: 2000, keep: 2_500 }
     }
 }
 
-/// A connection of the data channel, its hello accepted and answered; nothing of its first call was read.
+/// A data connection that has completed its handshake. No byte of its first request has been read.
 #[derive(Debug)]
 pub struct DataConnection {
-    /// The connection.
+    /// The stream, detached from the control thread's runtime.
     pub stream: ParkedStream,
-    /// What the caller said.
+    /// The caller's handshake message.
     pub hello: Hello,
-    /// What the caller may ask for.
+    /// The caller's role, which determines the methods that it may call.
     pub role: Role,
 }
 
 impl Options {
-    /// A node in `folder` that listens at `listen`; the rest by default.
+    /// Returns the default options for a node with this data folder and internal port.
     pub fn new(folder: impl Into<PathBuf>, listen: Listen) -> Self {
         Self {
             folder: folder.into(),
@@ -171,5 +177,5 @@ impl Options {
     }
 }
 
-/// `EX_IOERR` of sysexits.
+/// The exit status for an IO error: `EX_IOERR` in `sysexits.h`.
 const EXIT_IO: i32 = 74;

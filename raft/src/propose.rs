@@ -1,7 +1,7 @@
-//! Proposals: applied by the leader, forwarded to it by everyone else.
+//! Submits proposals to Raft. The leader appends them to its log, and every other node forwards them to the leader.
 //!
-//! A proposal may be sent more than once: its request id lets the rule book answer a repetition from memory. So every
-//! attempt that brings no answer is simply followed by another, until the deadline.
+//! The state machine stores each outcome under the proposal's request id, and returns it for a duplicate. So an attempt
+//! that gets no response is simply retried until the deadline.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -25,24 +25,26 @@ use crate::{
     types::Raft,
 };
 
-/// How often a proposal is handed on: knowledge of the leader may be old, but not three times over.
+/// The most times that a proposal is forwarded. One node's idea of the leader may be stale, but rarely that of three in
+/// a row.
 const HOPS_MAX: u8 = 3;
-/// A peer that should be leader has so long to answer before the leader is looked for again: longer than two round trips over regions.
+/// The timeout of a forwarded proposal, after which the leader is looked up again. It exceeds two round trips between
+/// regions.
 const FORWARD_MAX: Duration = Duration::from_millis(1_500);
-/// How long a command that needs a higher level waits for it.
+/// The longest time that a command waits for the cluster to reach the feature level that it needs.
 const LEVEL_PATIENCE: Duration = Duration::from_secs(2);
-/// Pauses between attempts, in milliseconds.
+/// The range of the random pause between attempts, in milliseconds.
 const PAUSE_MS: std::ops::Range<u64> = 15..60;
-/// Proposals of this process's handles that are under way at the same time.
+/// The most proposals from this process's handles that may be in flight.
 const RUNNING_MAX: usize = 256;
 
-/// Proposals whose retries are recognised while they wait for their commit.
+/// The number of recently appended proposals that are remembered, so that their retries are not appended again.
 const APPENDED_MAX: usize = 256;
 
-/// The latest proposals that this node appended, each with the leadership in which it did.
+/// The request ids of the latest proposals that this node has appended, each with the leadership in which it did so.
 ///
-/// On slow disks a commit takes longer than one attempt. A retry then waits for the entry that is in the log, instead of appending one
-/// that would take as long again.
+/// On slow disks a commit takes longer than one attempt. A retry then waits for the entry that is in the log, instead
+/// of appending one that would take as long again.
 #[derive(Default)]
 pub(crate) struct Appended(Mutex<VecDeque<(Lead, RequestId)>>);
 
@@ -58,10 +60,10 @@ impl Appended {
     }
 }
 
-/// Index and outcome, or why there is none.
+/// A proposal's log index and the state machine's outcome, or the `Fault` that prevented an outcome.
 pub(crate) type Answer = Result<(u64, Outcome), Fault>;
 
-/// Brings the handles' proposals to the leader, until cancelled.
+/// Runs the proposals that handles have queued, until cancelled.
 pub(crate) async fn serve_handles(shared: Arc<Shared>, mut calls: mpsc::Receiver<ProposeCall>) {
     let mut running = JoinSet::new();
     loop {
@@ -83,7 +85,7 @@ pub(crate) async fn serve_handles(shared: Arc<Shared>, mut calls: mpsc::Receiver
     }
 }
 
-/// Proposes a command of this node's own.
+/// Proposes a command on behalf of the control plane itself, with retries until `timeout`.
 pub(crate) async fn propose_own(
     shared: &Shared,
     command: Command,
@@ -93,8 +95,11 @@ pub(crate) async fn propose_own(
     flatten(propose(shared, &proposal, Deadline::after(timeout), 0).await)
 }
 
-/// Proposes what the leadership `lead` decided, through it or not at all: another leader would have decided otherwise. Void
-/// things are harmless, so it has no name and is never repeated.
+/// Proposes a command that the leadership `lead` has decided on, and fails if that leadership has ended, because
+/// another leader might decide differently. A removal also fails while one of its nodes may hold a lease (rule L1).
+///
+/// The proposal has no request id, and is never forwarded or retried. The leader's commands have no effect once they
+/// are stale, and the leader decides again at its next tick.
 pub(crate) async fn propose_as_leader(
     shared: &Shared,
     lead: Lead,
@@ -122,12 +127,13 @@ pub(crate) async fn propose_as_leader(
     flatten(answer.unwrap_or(Err(Fault::NoLeader)))
 }
 
-/// Proposes until there is an answer or the deadline has passed.
+/// Proposes with retries, until there is an outcome or the deadline has passed.
 pub(crate) async fn propose(shared: &Shared, proposal: &Proposal, deadline: Deadline, hops: u8) -> Answer {
     loop {
         if let Some(answer) = attempt(shared, proposal, deadline, hops).await {
             if let (Command::RemoveNode { node, .. }, Ok((_, Ok(_))), 0) = (proposal.command.plain(), &answer, hops) {
-                // The operator may stop the node as soon as this returns. The removal stands even if the wait times out.
+                // The operator may stop the node as soon as this returns. The removal remains valid even if the wait
+                // times out.
                 shared.loses_vote(*node, deadline.earlier(Deadline::after(DEPARTURE_MAX))).await;
             }
             return answer;
@@ -140,8 +146,8 @@ pub(crate) async fn propose(shared: &Shared, proposal: &Proposal, deadline: Dead
     }
 }
 
-/// Proposes through one of `addresses`, each in turn, until there is an answer or the deadline has passed: for a node
-/// that has no Raft of its own yet.
+/// Sends a proposal to each of `addresses` in turn, until there is an outcome or the deadline has passed. A node uses
+/// this to register before it runs Raft itself.
 pub(crate) async fn propose_through(
     shared: &Shared,
     addresses: &[String],
@@ -161,14 +167,14 @@ pub(crate) async fn propose_through(
     }
 }
 
-/// `None`: no answer, try again.
+/// Makes one attempt to append or forward a proposal. Returns `None` if the caller should retry.
 async fn attempt(shared: &Shared, proposal: &Proposal, deadline: Deadline, hops: u8) -> Option<Answer> {
     let me = shared.me();
     let leader = shared.leader();
     match (&me.raft, leader) {
         (Some(raft), Some(leader)) if Some(leader) == me.node => write(shared, raft, proposal, deadline).await,
         (_, Some(leader)) if hops < HOPS_MAX => forward(shared, leader, proposal, deadline, hops + 1).await,
-        // Cut off from the leader, or removed: somebody else may know.
+        // This node is cut off from the leader or was removed, but a random peer may still know the leader.
         (_, None) if hops == 0 => {
             let others = shared.book.list().into_iter().map(|known| known.node).filter(|node| Some(*node) != me.node);
             let other = others.collect::<Vec<_>>().choose(&mut rand::rng()).copied()?;
@@ -196,7 +202,8 @@ async fn write(shared: &Shared, raft: &Raft, proposal: &Proposal, deadline: Dead
     }
 }
 
-/// Waits for the outcome of a proposal that is in the log. `None`: the leader changed, so the entry may be lost, or the deadline passed.
+/// Waits for the outcome of a proposal that is already in the log. Returns `None` if the deadline passes, or if the
+/// leader changes and the entry may therefore be lost.
 async fn applied(shared: &Shared, request: RequestId, deadline: Deadline) -> Option<Answer> {
     let mut states = shared.view.watch_own();
     let outcome = async {
@@ -210,15 +217,16 @@ async fn applied(shared: &Shared, request: RequestId, deadline: Deadline) -> Opt
     }
 }
 
-/// Whether the cluster is at `level`. The level of a new cluster, and of one whose last node was just upgraded, rises at once:
-/// that is waited for.
+/// Returns whether the cluster has reached the feature level `level`. It waits briefly, because the level is about to
+/// rise in a cluster that is new or whose last node was just upgraded.
 async fn all_can_read(shared: &Shared, level: FeatureLevel, deadline: Deadline) -> bool {
     let patience = Deadline::after(LEVEL_PATIENCE.min(deadline.remaining() / 2));
     let mut states = shared.view.watch();
     matches!(timeout_at(patience.instant(), states.wait_for(|state| state.level >= level)).await, Ok(Ok(_)))
 }
 
-/// Gives a proposal to this node's Raft. `held`: what it takes from nodes that get no lease until it is applied.
+/// Appends a proposal through this node's Raft, and waits for the outcome. `held` is the removal that blocks leases
+/// until the entry is applied (rule L4). Returns `None` if the caller should retry.
 async fn append(
     shared: &Shared,
     raft: &Raft,
@@ -227,7 +235,7 @@ async fn append(
     deadline: Deadline,
 ) -> Option<Answer> {
     shared.pace.note_activity();
-    // Into Raft's queue, without waiting: nothing comes between what was checked and this.
+    // This enqueues the proposal without yielding, so nothing can happen between the caller's checks and this point.
     let queued = raft.client_write_ff(proposal.clone()).await;
     let Ok(written) = queued else { return Some(Err(Fault::ShuttingDown)) };
     let written = match held {
@@ -276,7 +284,8 @@ fn flatten(answer: Answer) -> Result<(u64, Reply), ProposeError> {
         Ok((index, Ok(reply))) => Ok((index, reply)),
         Ok((_, Err(rejection))) => Err(ProposeError::Rejected(rejection)),
         Err(Fault::ShuttingDown) => Err(ProposeError::ShuttingDown),
-        // Any other fault says that no leader took it: whether an earlier attempt did is unknown.
+        // Any other `Fault` means that no leader accepted this attempt. Whether one accepted an earlier attempt is
+        // unknown.
         Err(_) => Err(ProposeError::NoLeader),
     }
 }

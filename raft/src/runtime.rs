@@ -1,19 +1,21 @@
-//! The runtime that openraft runs on: tokio's, with more patience for calls.
+//! The runtime that openraft runs on: tokio, with longer timeouts for calls.
 //!
-//! openraft 0.9 cuts its own calls to peers by settings that are its clocks at the same time: an append after a heartbeat, a vote
-//! after the shortest election timeout. A peer 150 ms away would never answer in time. So here openraft waits longer than any
-//! call takes by the deadline that the [`network`](crate::network) gives it; how long a node waits for a leader is decided in [`election`](crate::election).
+//! openraft 0.9 derives the timeouts of its calls from its timers: an append times out after one heartbeat interval,
+//! and a vote after the shortest election timeout. A peer that is 150 ms away would never respond in time. This runtime
+//! raises those timeouts above the deadlines that [`network`](crate::network) sets. [`election`](crate::election)
+//! decides how long a node waits for a leader.
 
 use std::{future::Future, time::Duration};
 
 use openraft::{AsyncRuntime, TokioRuntime};
 
-/// The timeout of a Raft message: a round trip of 600 ms, and an fsync on a healthy disk.
+/// The timeout of a Raft message. It allows for a round trip of 600 ms, and an fsync on a healthy disk.
 pub(crate) const CALL_MAX: Duration = Duration::from_secs(1);
-/// openraft's own timeout for a call. It is longer than a call to a peer with the slowest disk that is allowed for.
+/// The minimum for openraft's own call timeouts. It exceeds the deadline of a call to a peer with the slowest disk that
+/// is allowed for.
 const OUTER_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// See the module.
+/// openraft's `TokioRuntime`, except that no timeout is shorter than [`OUTER_TIMEOUT`].
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Runtime;
 

@@ -1,10 +1,11 @@
-//! The envelope around every stored value: a version byte and a checksum, then postcard.
+//! The envelope of every value that this crate stores: a version byte, a checksum, and then the value in postcard
+//! format. Sealing here does not encrypt.
 
 use serde::{Serialize, de::DeserializeOwned};
 use thiserror::Error;
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Why a value does not open.
+/// The reason why a stored value cannot be encoded or decoded.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{name}: {why}")]
 pub struct SealError {
@@ -12,12 +13,13 @@ pub struct SealError {
     why: String,
 }
 
-/// Version of the stored values; a later one brings a migration from this.
+/// The format version of stored values. A later version must be able to migrate from this one.
 const VERSION: u8 = 1;
-/// Version byte and checksum.
+/// The size of the header in bytes: the version and the checksum.
 const HEADER: usize = 1 + 8;
 
-/// Wraps a value. `what` seals it to its place: a record that turns up under another key does not open.
+/// Encodes a value in an envelope. The tag `what` is mixed into the checksum, so that a record that turns up under
+/// another key is rejected.
 pub(crate) fn seal<T: Serialize>(what: u64, value: &T) -> Result<Vec<u8>, SealError> {
     let mut bytes = vec![0; HEADER];
     bytes[0] = VERSION;
@@ -26,19 +28,19 @@ pub(crate) fn seal<T: Serialize>(what: u64, value: &T) -> Result<Vec<u8>, SealEr
     Ok(close(what, bytes))
 }
 
-/// A good seal around bytes that may be no value at all.
+/// Wraps arbitrary bytes in a valid envelope, for fuzzing.
 pub(crate) fn enclose(what: u64, body: &[u8]) -> Vec<u8> {
     close(what, [&[VERSION; HEADER], body].concat())
 }
 
-/// Writes the checksum into its place.
+/// Writes the checksum of the body into the header.
 fn close(what: u64, mut bytes: Vec<u8>) -> Vec<u8> {
     let sum = checksum(what, &bytes[HEADER..]);
     bytes[1..HEADER].copy_from_slice(&sum.to_le_bytes());
     bytes
 }
 
-/// Opens a sealed value; `name` is for the error.
+/// Verifies the envelope and decodes the value. `name` identifies the value in error messages.
 pub(crate) fn open<T: DeserializeOwned>(what: u64, name: &str, bytes: &[u8]) -> Result<T, SealError> {
     let corrupt = |why: &str| SealError { name: name.to_owned(), why: why.to_owned() };
     let (header, body) = bytes.split_at_checked(HEADER).ok_or_else(|| corrupt("cut short"))?;

@@ -1,4 +1,4 @@
-//! Answers the calls of the control channel.
+//! The RPC service of the control channel.
 
 use std::{future::Future, sync::Arc, time::Duration};
 
@@ -32,13 +32,13 @@ use crate::{
     types::{Raft, TypeConfig},
 };
 
-/// Longest that a caller may have a call wait here.
+/// The longest wait that a caller may request, for example in a state poll or a barrier.
 const WAIT_MAX: Duration = Duration::from_secs(60);
 
-/// The control channel's service.
+/// The control channel's service for one connection.
 pub(crate) struct Control {
     pub(crate) shared: Arc<Shared>,
-    /// What the caller's certificate says it is.
+    /// The caller's role, according to its certificate.
     pub(crate) caller: Role,
 }
 
@@ -61,7 +61,7 @@ impl Service for Control {
                 let durability = shared.me().durability.clone();
                 let response = raft.append_entries(request).await?;
                 if let (AppendEntriesResponse::Success, Some(last)) = (&response, last) {
-                    // openraft answers when the entries are queued, but the leader counts on them being on disk.
+                    // openraft responds once the entries are queued, but the leader relies on them being on disk.
                     durability.reaches(last.index).await.map_err(|_| Fatal::Stopped)?;
                 }
                 Ok(response)
@@ -121,7 +121,8 @@ impl Service for Control {
     }
 }
 
-/// openraft's calls and their replies, so that one function serves all three.
+/// Ties each of openraft's three request types to its response and error types, so that one function can serve them
+/// all.
 trait RaftCall: DeserializeOwned + Send + 'static {
     type Reply: Serialize + Send;
     type Failure: Serialize + Send;
@@ -145,8 +146,8 @@ raft_call!(VoteRequest<u64>, VoteResponse<u64>, RaftError<u64>);
 raft_call!(InstallSnapshotRequest<TypeConfig>, InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>);
 
 impl Control {
-    /// A Raft message is taken only from the own cluster and when it is meant for this very node: the connection may be
-    /// older than the present identity.
+    /// Passes a Raft message to `handle`, if it comes from this node's cluster and is addressed to this node. The check
+    /// is repeated for each message, because the node's identity may have changed since the handshake.
     fn raft<Req: RaftCall, F>(&self, hello: &Hello, body: &[u8], handle: impl FnOnce(Raft, Req) -> F) -> Handled
     where
         F: Future<Output = Result<Req::Reply, Req::Failure>> + Send + 'static,
@@ -167,7 +168,7 @@ impl Control {
         })
     }
 
-    /// A node asks for a lease, for itself.
+    /// Handles a lease request. A node may request a lease only for itself.
     fn renew<Req: DeserializeOwned + Into<LeaseRequest>>(&self, hello: &Hello, body: &[u8]) -> Handled {
         let Ok(request) = wire::decode::<Req>(body).map(Into::into) else { return Handled::Failed(Fault::Malformed) };
         if !is_meant(hello, &self.shared.me()) || hello.from != Some(request.renewal.node) {
@@ -177,8 +178,10 @@ impl Control {
         Handled::later(async move { encode(&shared.renewal(request, level).await) })
     }
 
-    /// Answered only from within the asker's term (or a later one): what a leader of an earlier term sends from now on is
-    /// refused, so that the silence goes on (rule L6).
+    /// Reports how long ago this node last heard from the leader of an earlier term (rule L6).
+    ///
+    /// The request is refused until this node is in the requester's term or a later one. From then on it rejects all
+    /// earlier leaders, so the report remains true.
     fn leader_silence(&self, hello: &Hello, body: &[u8]) -> Handled {
         let me = self.shared.me();
         if !is_meant(hello, &me) {
@@ -196,12 +199,13 @@ impl Control {
     }
 }
 
-/// The connection may be older than the present identity.
+/// Returns whether a connection is addressed to this node's current cluster and id, which may have changed since the
+/// handshake.
 fn is_meant(hello: &Hello, me: &Me) -> bool {
     hello.cluster == me.cluster && hello.target == me.node && hello.target.is_some()
 }
 
-/// Decodes the request, answers later.
+/// Decodes a request, and responds asynchronously with the result of `handle`.
 fn later<Req, Rep, F>(body: &[u8], handle: impl FnOnce(Req) -> F) -> Handled
 where
     Req: DeserializeOwned,
@@ -299,7 +303,8 @@ async fn audit(shared: &Shared, request: AuditRequest, deadline: Deadline) -> Re
     }
 }
 
-/// The time that the caller gave, within the call's own deadline: a little before it, so that the answer still arrives.
+/// Returns the deadline of a wait: the requested timeout, but ending shortly before the call's own deadline so that the
+/// response arrives in time.
 fn waiting_time(timeout_ms: u32, deadline: Deadline) -> Deadline {
     let asked = Duration::from_millis(timeout_ms.into()).min(WAIT_MAX);
     let margin = (deadline.remaining() / 20).min(Duration::from_millis(50));

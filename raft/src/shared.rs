@@ -1,4 +1,4 @@
-//! What the tasks of one node and its handles share.
+//! The state that a node's control tasks and its handles share.
 
 use std::{
     sync::{
@@ -35,11 +35,11 @@ use crate::{
     view::View,
 };
 
-/// What an encoded entry adds to its command: envelope, log id, request id.
+/// The bytes that a log entry may need besides its command: the envelope, the log id and the request id.
 const ENTRY_OVERHEAD: usize = 128;
-/// A status older than this says that the control thread is stuck.
+/// The age from which the published status means that the control thread is stuck, and the node is no longer ready.
 const STATUS_AGE_MAX: Duration = Duration::from_secs(2);
-/// Timeouts grow with the time per fsync up to this. A slower disk counts as stalled.
+/// The longest fsync that timeouts allow for. A disk that takes longer counts as stalled.
 pub(crate) const SYNC_ALLOWANCE_MAX: Duration = Duration::from_secs(1);
 
 /// The settings that do not change while the node runs.
@@ -52,34 +52,36 @@ pub(crate) struct Settings {
     pub(crate) founding: Founding,
     pub(crate) timings: Timings,
     pub(crate) compaction: Compaction,
-    /// Whether a data plane says by which state it acts.
+    /// Whether a data plane reports its applied index. If not, barriers and leases use the state machine's index.
     pub(crate) has_data_plane: bool,
 }
 
-/// Who this node is at the moment. Written by the lifecycle alone.
+/// This node's current identity and Raft instance. Only the lifecycle task writes it.
 #[derive(Clone, Default)]
 pub(crate) struct Me {
     pub(crate) cluster: ClusterId,
     pub(crate) node: Option<NodeId>,
     pub(crate) birth: u64,
     pub(crate) boot: u64,
-    /// Registered with the cluster. A founding voter is a member only from its first log entry on.
+    /// Whether the node was known to be a member when this was published. A founding voter becomes one with its first
+    /// log entry.
     pub(crate) registered: bool,
-    /// Running Raft; `None` before there is an id and after the end.
+    /// The running Raft instance. It is `None` until the node has an id, and after Raft has stopped.
     pub(crate) raft: Option<Raft>,
-    /// How often this process has started Raft.
+    /// The number of times that this process has started Raft.
     pub(crate) raft_run: u64,
-    /// This node supports no candidate whose log ends before this. It is set only if the node's own log was rewound at a start.
+    /// The vote floor: this node supports no candidate whose log ends before this entry. It is set only if the node's
+    /// own log was rewound at a start.
     pub(crate) vote_floor: Option<LogId>,
-    /// Tells which entries of the log of `raft` are on disk.
+    /// Tracks which entries of the Raft log are on disk.
     pub(crate) durability: Durability,
 }
 
-/// How the node sees the cluster, as of `at`. Written by the status task alone.
+/// This node's Raft status as of the instant `at`. The status task writes it.
 #[derive(Clone)]
 pub(crate) struct Seen {
     pub(crate) status: NodeStatus,
-    /// A leader is known and was heard from.
+    /// Whether a leader has been heard recently or, if this node is the leader, a majority has responded recently.
     pub(crate) has_leader: bool,
     pub(crate) at: Instant,
 }
@@ -90,7 +92,7 @@ impl Default for Seen {
     }
 }
 
-/// A proposal on its way from a handle to the control thread.
+/// A proposal in the queue from a handle to the control thread.
 pub(crate) struct ProposeCall {
     pub(crate) proposal: Proposal,
     pub(crate) deadline: Deadline,
@@ -102,9 +104,9 @@ pub(crate) struct Shared {
     pub(crate) addresses: Addresses,
     pub(crate) view: Arc<View>,
     pub(crate) book: Book,
-    /// Callers that introduce themselves with cluster and id, for Raft.
+    /// Connections whose handshake names this node's cluster and id. They carry the calls between members.
     pub(crate) peers: Callers,
-    /// Callers that say nothing of themselves, for bootstrap and proposals.
+    /// Anonymous connections, for announcements and for forming or joining a cluster.
     pub(crate) strangers: Callers,
     pub(crate) cancel: CancellationToken,
     /// The timer of all periodic loops. It slows down while the cluster is [idle].
@@ -123,7 +125,7 @@ pub(crate) struct Shared {
     proposed: AtomicU64,
 }
 
-/// The parts of [`Shared`] that the builder brings.
+/// The arguments of [`Shared::new`].
 pub(crate) struct Parts {
     pub(crate) settings: Settings,
     pub(crate) addresses: Addresses,
@@ -173,7 +175,8 @@ impl Shared {
         self.me.load().raft.clone()
     }
 
-    /// The address of a node's internal port. The book drops removed nodes, but one of them may still vote or lead for a moment.
+    /// Returns the address of a node's internal port. It falls back on the cluster state for a removed node, which the
+    /// address book drops but which may still vote or lead for a moment.
     pub(crate) fn address_of(&self, node: NodeId) -> Option<String> {
         self.book.rpc_address(node).or_else(|| Some(self.view.state().nodes.get(&node)?.addresses.rpc.clone()))
     }
@@ -183,7 +186,8 @@ impl Shared {
         Some(self.peers.to(&self.book.rpc_address(node)?, Channel::Control, Some(node)))
     }
 
-    /// The time to allow for one fsync on any node. A node knows only its own disk, and assumes that the others are alike.
+    /// Returns the time to allow for one fsync on any node. A node knows only its own disk, and assumes that the others
+    /// are alike.
     pub(crate) fn sync_allowance(&self) -> Duration {
         self.me.load().durability.sync_time().min(SYNC_ALLOWANCE_MAX)
     }
@@ -196,24 +200,24 @@ impl Shared {
         self.seen.store(Arc::new(seen));
     }
 
-    /// True once the cluster counts on this node: it will never turn to another.
+    /// Returns whether this node is a member of a cluster. A member never changes to another cluster.
     pub(crate) fn is_member(&self) -> bool {
         let me = self.me.load();
         let has_log = || me.raft.as_ref().is_some_and(|raft| raft.metrics().borrow().last_log_index.is_some());
         me.node.is_some() && (me.registered || has_log())
     }
 
-    /// The reason why this node is in no cluster yet, if there is one.
+    /// Returns the reason why this node is in no cluster yet, if there is one.
     pub(crate) fn join_obstacle(&self) -> Option<String> {
         self.diagnosis.obstacle.lock().clone().filter(|_| !self.is_member())
     }
 
-    /// Takes news of where nodes are, and lets go of connections to where nobody is any more.
+    /// Updates the address book, and closes the connections to addresses that no node uses any more.
     pub(crate) fn learn(&self, news: impl IntoIterator<Item = KnownNode>) {
         self.leave(self.book.merge(news));
     }
 
-    /// The same with what the replicated state says.
+    /// Like [`Self::learn`], with the addresses in the cluster state.
     pub(crate) fn learn_from(&self, state: &ClusterState) {
         self.leave(self.book.merge_state(state));
     }
@@ -225,7 +229,7 @@ impl Shared {
         }
     }
 
-    /// This node as the others should know it; `None` before it has an id.
+    /// Returns this node's own address book entry, or `None` until it has an id.
     pub(crate) fn card(&self) -> Option<KnownNode> {
         let me = self.me.load();
         me.node.map(|node| KnownNode { node, boot: me.boot, addresses: self.addresses.clone() })
@@ -259,13 +263,13 @@ impl Shared {
         self.data_plane_index.subscribe()
     }
 
-    /// Names a proposal of this process.
+    /// Assigns a new request id to a command.
     pub(crate) fn name(&self, command: Command) -> Proposal {
         let n = self.proposed.fetch_add(1, Ordering::Relaxed) + 1;
         Proposal { request: RequestId { proposer: self.proposer, n }, command }
     }
 
-    /// Hands a proposal to the control thread and waits for its end.
+    /// Queues a proposal for the control thread, and waits for its outcome.
     pub(crate) async fn submit(&self, proposal: Proposal, deadline: Deadline) -> Result<(u64, Reply), ProposeError> {
         if self.cancel.is_cancelled() {
             return Err(ProposeError::ShuttingDown);
@@ -276,12 +280,13 @@ impl Shared {
             mpsc::error::TrySendError::Full(_) => ProposeError::Overloaded,
             mpsc::error::TrySendError::Closed(_) => ProposeError::ShuttingDown,
         })?;
-        // Dropped unanswered when the control thread ends: it may have been sent before.
+        // The sender is dropped if the control thread stops. The proposal may have been sent by then, so its outcome is
+        // unknown.
         waiting.await.unwrap_or(Err(ProposeError::NoLeader))
     }
 }
 
-/// Refuses what could not be stored, before Raft sees it: there, it would be fatal.
+/// Rejects a proposal that is too large for a log entry. It must not reach Raft, where a failed append is fatal.
 pub(crate) fn check_size(proposal: &Proposal) -> Result<(), ProposeError> {
     let bytes = wire::encode(proposal).map_or(usize::MAX, |bytes| bytes.len().saturating_add(ENTRY_OVERHEAD));
     if bytes > ENTRY_BYTES_MAX { Err(ProposeError::TooLarge { bytes, max: ENTRY_BYTES_MAX }) } else { Ok(()) }

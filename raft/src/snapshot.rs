@@ -1,7 +1,8 @@
-//! Snapshots of the replicated state as files: whole or absent after a crash, checked when read, the last two kept.
+//! Stores snapshots of the cluster state as files. Each is written atomically and verified when it is read, and the
+//! last two are kept.
 //!
 //! ```text
-//! sealed { meta, state }        the seal's version byte and checksum, then postcard
+//! sealed { meta, state }        a version byte and a checksum, then postcard
 //! ```
 
 use std::{
@@ -19,39 +20,39 @@ use crate::{
     types::{LogId, SnapshotMeta},
 };
 
-/// Place in the seal, so that no other file passes for a snapshot.
+/// The tag that is mixed into the file's checksum, so that no other file is accepted as a snapshot.
 const PLACE: u64 = 0x5a;
-/// How many stay: the newest, and the one before in case the newest is damaged.
+/// The number of snapshots that are kept: the newest, and the previous one in case the newest is damaged.
 const KEEP: usize = 2;
 const SUFFIX: &str = "snapshot";
 
-/// A snapshot and what it covers.
+/// A snapshot: the cluster state, and the log position and membership that it covers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Stored {
     pub(crate) meta: SnapshotMeta,
-    /// The state, as the model writes it.
+    /// The cluster state, encoded by `ClusterState::to_bytes`.
     pub(crate) state: Vec<u8>,
 }
 
 impl Stored {
-    /// The index of the last entry that it covers.
+    /// Returns the index of the last log entry that the snapshot covers.
     pub(crate) fn last_index(&self) -> Option<u64> {
         self.meta.last_log_id.map(|id| id.index)
     }
 }
 
-/// Where a state machine keeps its snapshots: a folder, or a simulated disk.
+/// The storage of a state machine's snapshots: a folder, or a simulated disk.
 pub(crate) trait SnapshotStore: Clone + Send + Sync + 'static {
-    /// The newest snapshot that is whole. Blocking.
+    /// Returns the newest undamaged snapshot. Blocking.
     fn newest(&self) -> Result<Option<Stored>, StoreError>;
 
-    /// Reads the newest whole snapshot without blocking the Raft thread.
+    /// Reads the newest undamaged snapshot without blocking the Raft thread.
     fn read(&self) -> impl Future<Output = Result<Option<Stored>, StoreError>> + Send;
 
     /// Stores a snapshot durably, without blocking the Raft thread.
     fn write(&self, stored: Stored) -> impl Future<Output = Result<(), StoreError>> + Send;
 
-    /// The snapshot to start from. It has to cover the log's `purged` entries. Blocking.
+    /// Returns the snapshot to start from. Fails if it does not cover the log's `purged` entries. Blocking.
     fn covering(&self, purged: Option<u64>) -> Result<Option<Stored>, StoreError> {
         let found = self.newest()?;
         let covered = found.as_ref().and_then(Stored::last_index);
@@ -64,7 +65,7 @@ pub(crate) trait SnapshotStore: Clone + Send + Sync + 'static {
     }
 }
 
-/// A folder of snapshots; its own methods block.
+/// A folder of snapshot files. Its inherent methods block.
 #[derive(Clone, Debug)]
 pub(crate) struct Snapshots {
     folder: PathBuf,
@@ -82,20 +83,20 @@ impl Snapshots {
         Ok(snapshots)
     }
 
-    /// Stores a snapshot durably, then drops those before the last two.
+    /// Stores a snapshot durably, and then deletes all but the newest two.
     pub(crate) fn save(&self, stored: &Stored) -> Result<(), StoreError> {
         let path = self.folder.join(file_name(stored.meta.last_log_id));
         write_atomically(&path, &sealed::seal(PLACE, stored)?).map_err(StoreError::io(&path))?;
         self.files()?.iter().rev().skip(KEEP).try_for_each(|old| remove(old))
     }
 
-    /// The last log id in the newest file. Fails if that file is damaged.
+    /// Returns the last log id of the newest snapshot file. Fails if that file is damaged.
     pub(crate) fn last_written(&self) -> Result<Option<LogId>, StoreError> {
         let stored = self.files()?.last().map(|path| read(path)).transpose()?;
         Ok(stored.and_then(|stored| stored.meta.last_log_id))
     }
 
-    /// The complete snapshot files, oldest first.
+    /// Returns the paths of the complete snapshot files, oldest first.
     fn files(&self) -> Result<Vec<PathBuf>, StoreError> {
         self.files_ending_in(SUFFIX)
     }
@@ -134,7 +135,7 @@ impl SnapshotStore for Snapshots {
     }
 }
 
-/// Files are written beside the Raft thread, which must go on sending heartbeats.
+/// Runs file IO on the blocking pool, because the Raft thread must keep sending heartbeats.
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, StoreError> {
@@ -142,7 +143,8 @@ async fn blocking<T: Send + 'static>(
     done.unwrap_or_else(|error| Err(StoreError::Engine { action: "use a snapshot", message: error.to_string() }))
 }
 
-/// A snapshot may be built while another one is installed, and both then remove the same old file.
+/// Deletes a file if it exists. A snapshot may be built while another one is installed, and both then delete the same
+/// old file.
 fn remove(path: &Path) -> Result<(), StoreError> {
     match fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(StoreError::io(path)(error)),
@@ -155,7 +157,7 @@ fn read(path: &Path) -> Result<Stored, StoreError> {
     Ok(sealed::open(PLACE, &path.display().to_string(), &bytes)?)
 }
 
-/// Sorts by what is covered.
+/// Returns a file name that sorts by the last log entry that the snapshot covers.
 fn file_name(last: Option<LogId>) -> String {
     let (index, term) = last.map_or((0, 0), |id| (id.index, id.leader_id.term));
     format!("{index:020}-{term:020}.{SUFFIX}")

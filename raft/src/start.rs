@@ -1,4 +1,4 @@
-//! Announces this process's start to the cluster: until it is applied, the node takes no role.
+//! Records this process's start in the Raft log. The node takes no role until that entry is applied.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,12 +9,13 @@ use ringhold_model::{
 
 use crate::{handle::ProposeError, propose::propose_own, shared::Shared};
 
-/// One attempt.
+/// The timeout of one proposal.
 const ATTEMPT_MAX: Duration = Duration::from_secs(2);
-/// Between looks and attempts.
+/// The pause between attempts.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Proposes `NodeStart` until it is applied here. Returns the id when the cluster refused it for good.
+/// Proposes `NodeStart` until it is applied locally, and reports the node's encryption keys. Returns the node's id if
+/// the cluster has rejected the start permanently, and `None` otherwise.
 pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
     let mut told = None;
     while shared.incarnation().is_none() {
@@ -25,7 +26,8 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
         let me = shared.me();
         let (Some(node), true) = (me.node, shared.is_member()) else { continue };
         let settings = &shared.settings;
-        // Where older releases serve, the keys are told after they were upgraded; nothing is encrypted until then.
+        // Releases below feature level 1 cannot read the report of keys, so it waits until they are upgraded. Nothing
+        // is encrypted until then.
         let state = shared.view.state();
         let is_mixed = state.level < FeatureLevel::V1 && state.nodes.values().any(|node| node.incarnation.is_some());
         if !is_mixed && !tell_keys(&shared, node).await {
@@ -44,7 +46,8 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
             Err(ProposeError::Rejected(rejection)) => {
                 let is_final =
                     matches!(rejection, Rejection::NodeGone(_) | Rejection::UnknownNode(_) | Rejection::OldStart(_));
-                // It is asked again, because what is wrong may be elsewhere; said once is enough.
+                // The proposal is retried, because the cause may be on another node. Each distinct rejection is logged
+                // only once.
                 if told.as_ref() != Some(&rejection) {
                     tracing::error!(node.id = node.0, %rejection, "the cluster refuses this node's start");
                 }
@@ -62,7 +65,7 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
     while !has_told(&shared, node) && !shared.cancel.is_cancelled() {
         tokio::select! {
             () = shared.cancel.cancelled() => {}
-            // The state itself is not held while the keys are told.
+            // The async block drops the borrowed state, so that its lock is not held while the keys are reported.
             true = async { states.wait_for(|state| state.level >= FeatureLevel::V1).await.is_ok() } => {
                 if !tell_keys(&shared, node).await {
                     tokio::time::sleep(PAUSE).await;
@@ -73,14 +76,16 @@ pub(crate) async fn announce_start(shared: Arc<Shared>) -> Option<NodeId> {
     None
 }
 
-/// A node that was removed and then stopped may still have a vote that the others need. If it leads, it stays until it has passed that on.
+/// Waits for a removed node that was started again to lose its vote, which the others may still need. If it is the
+/// leader, it waits until the voters have changed.
 async fn pass_vote_on(shared: &Shared) {
     while !shared.pass_vote_on().await && shared.has_leaders_seat() {
         tokio::time::sleep(PAUSE).await;
     }
 }
 
-/// Tells the cluster by which keys this process encrypts, if it has any. False: it has to be tried again.
+/// Reports the fingerprints of this process's encryption keys to the cluster, if it has any. Returns false if the
+/// caller must retry.
 async fn tell_keys(shared: &Shared, node: NodeId) -> bool {
     if has_told(shared, node) {
         return true;
@@ -94,7 +99,7 @@ async fn tell_keys(shared: &Shared, node: NodeId) -> bool {
     said.is_ok()
 }
 
-/// Whether the cluster knows the keys of this process, or there are none to know.
+/// Returns whether the cluster knows this process's encryption keys, or the process has none.
 fn has_told(shared: &Shared, node: NodeId) -> bool {
     let state = shared.view.state();
     shared.settings.value_keys.is_empty()

@@ -1,7 +1,7 @@
-//! Applies committed entries to the rule book's state and publishes it.
+//! Applies committed log entries to the cluster state, and publishes the result.
 //!
-//! The state lives in memory; after a restart it is the newest snapshot plus the committed log behind it. What a command
-//! does is the model's business alone.
+//! The state is kept in memory. After a restart it is rebuilt from the newest snapshot and the committed entries after
+//! it. The `model` crate alone defines what each command does.
 
 use std::{io::Cursor, sync::Arc};
 
@@ -17,18 +17,18 @@ use crate::{
     view::View,
 };
 
-/// openraft's state machine.
+/// The implementation of openraft's state machine.
 pub(crate) struct StateMachine<S = Snapshots> {
     state: Arc<ClusterState>,
     last_applied: Option<LogId>,
     membership: StoredMembership,
     snapshots: S,
-    /// The log waits here for snapshots before it purges.
+    /// Notified of each durable snapshot, which the log waits for before it purges entries.
     durability: Durability,
     view: Arc<View>,
 }
 
-/// Writes the state as of when it was made.
+/// Writes a snapshot of the state as it was when the builder was created.
 pub(crate) struct SnapshotBuilder<S> {
     state: Arc<ClusterState>,
     last_applied: Option<LogId>,
@@ -38,7 +38,7 @@ pub(crate) struct SnapshotBuilder<S> {
 }
 
 impl<S: SnapshotStore> StateMachine<S> {
-    /// Starts from the newest snapshot; the log begins behind `purged`. Blocking.
+    /// Restores the state from the newest snapshot, which must cover the log up to the index `purged`. Blocking.
     pub(crate) fn open(
         snapshots: S,
         purged: Option<u64>,
@@ -101,7 +101,8 @@ impl<S: SnapshotStore> RaftStateMachine<TypeConfig> for StateMachine<S> {
                 }
                 EntryPayload::Normal(proposal) => {
                     changed = true;
-                    // Copied once a batch: until then readers share the published one.
+                    // The state is cloned only once per batch, at its first command. Readers keep using the published
+                    // state meanwhile.
                     Some(Arc::make_mut(&mut self.state).apply(index, &proposal))
                 }
             };

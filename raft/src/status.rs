@@ -1,4 +1,4 @@
-//! How this node sees the cluster: taken from openraft's metrics and from when a leader was last heard from.
+//! Publishes this node's Raft status, from openraft's metrics and the time of the last contact with the leader.
 
 use std::{
     sync::Arc,
@@ -13,10 +13,11 @@ use crate::{
     types::Peer,
 };
 
-/// Between looks: silence of a leader brings no event.
+/// The interval between updates. The status is polled, because a leader that falls silent causes no event.
 const TICK: Duration = Duration::from_millis(50);
 
-/// Keeps the status fresh, until cancelled. Also carries what the state says of addresses into the book.
+/// Updates the status periodically until cancelled. It also merges the addresses of each new cluster state into the
+/// address book.
 pub(crate) async fn watch(shared: Arc<Shared>) {
     let mut applied = 0;
     loop {
@@ -35,7 +36,8 @@ pub(crate) async fn watch(shared: Arc<Shared>) {
     }
 }
 
-/// `applied` of the state may be that of another node: see `borrow`.
+/// Builds the status. `applied` may be ahead of openraft's index if the state was fetched from another node (see
+/// `borrow`).
 fn see(metrics: &RaftMetrics<u64, Peer>, leader: Option<NodeId>, applied: u64) -> Seen {
     let membership = metrics.membership_config.membership();
     let status = NodeStatus {

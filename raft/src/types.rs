@@ -1,4 +1,4 @@
-//! The one concrete Raft type config; nobody outside this crate sees openraft.
+//! The crate's single openraft type configuration, and aliases for its types. No other crate sees openraft.
 
 use std::io::Cursor;
 
@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::runtime::Runtime;
 
 openraft::declare_raft_types!(
-    /// Proposals in, outcomes out, snapshots as bytes.
+    /// openraft's type configuration: log entries hold proposals, applying them returns outcomes, and snapshots are
+    /// byte buffers.
     pub(crate) TypeConfig:
         D = Proposal,
         R = Applied,
@@ -19,40 +20,40 @@ openraft::declare_raft_types!(
         AsyncRuntime = Runtime,
 );
 
-/// What applying one log entry answered.
+/// The result of applying one log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Applied {
     /// The entry's log index.
     pub(crate) index: u64,
-    /// What the rule book said; `None` for entries of Raft's own.
+    /// The state machine's outcome, or `None` for Raft's own blank and membership entries.
     pub(crate) outcome: Option<Outcome>,
 }
 
-/// What the Raft membership says about a node. Where it is reached *now* is in the address book, not here; a founding
-/// voter's entry carries what the `Form` command needs, so that any leader can finish an interrupted formation.
+/// A node's data in the Raft membership. Its *current* addresses are in the address book instead. A founding voter's
+/// entry has all that the `Form` command needs, so any leader can finish an interrupted formation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Peer {
-    /// `host:port` of its internal port when it was added.
+    /// The `host:port` of the node's internal port when the node was added.
     pub(crate) rpc: String,
-    /// `host:port` of its health port when it was added.
+    /// The `host:port` of the node's health endpoint when the node was added.
     pub(crate) health: String,
-    /// Identity of its data folder.
+    /// The id of the node's data folder.
     pub(crate) birth: u64,
 }
 
-/// The Raft node as this crate uses it.
+/// A handle to the running openraft instance.
 pub(crate) type Raft = openraft::Raft<TypeConfig>;
-/// Where the answer to a proposal arrives that was given to Raft.
+/// The receiver for the result of a proposal that was passed to Raft.
 pub(crate) type Written = tokio::sync::oneshot::Receiver<openraft::raft::ClientWriteResult<TypeConfig>>;
-/// One log entry.
+/// An entry of the Raft log.
 pub(crate) type Entry = openraft::Entry<TypeConfig>;
-/// A log id.
+/// The id of a log entry: the term and node id of its leader, and its index.
 pub(crate) type LogId = openraft::LogId<u64>;
-/// A vote.
+/// A term, the node that was voted for in it, and whether a majority has granted that vote.
 pub(crate) type Vote = openraft::Vote<u64>;
-/// What openraft expects of a failing store.
+/// The error that a store returns to openraft.
 pub(crate) type StorageError = openraft::StorageError<u64>;
-/// The membership as stored.
+/// A Raft membership, with the id of the log entry that set it.
 pub(crate) type StoredMembership = openraft::StoredMembership<u64, Peer>;
-/// A snapshot's description.
+/// A snapshot's metadata: its id, and the last log id and membership that it covers.
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<u64, Peer>;

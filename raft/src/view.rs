@@ -1,4 +1,4 @@
-//! The newest applied state, for everyone to read.
+//! Publishes the newest applied cluster state to all threads.
 
 use std::sync::Arc;
 
@@ -6,13 +6,14 @@ use arc_swap::ArcSwap;
 use ringhold_model::cluster::ClusterState;
 use tokio::sync::watch;
 
-/// Written by the state machine and, while that stands still, with what others have applied; read from any thread. The cell is for reads that must not lock, the channel for
-/// those who wait for changes.
+/// This process's copy of the cluster state. The state machine writes it, and so does `borrow` while the local Raft is
+/// stalled. `cell` serves lock-free reads, and `changes` serves readers that wait for a newer state.
 #[derive(Debug)]
 pub(crate) struct View {
     cell: ArcSwap<ClusterState>,
     changes: watch::Sender<Arc<ClusterState>>,
-    /// What this node's own state machine has applied: whole, while states of others come without the audit log.
+    /// The state that this node's own state machine has applied. Unlike a state from another node, it includes the
+    /// audit log and the outcomes of recent proposals.
     own: watch::Sender<Arc<ClusterState>>,
 }
 
@@ -25,28 +26,29 @@ impl Default for View {
 }
 
 impl View {
-    /// The newest state.
+    /// Returns the newest state.
     pub(crate) fn state(&self) -> Arc<ClusterState> {
         self.cell.load_full()
     }
 
-    /// Tells of every newer state.
+    /// Returns a receiver that is notified of every newer state.
     pub(crate) fn watch(&self) -> watch::Receiver<Arc<ClusterState>> {
         self.changes.subscribe()
     }
 
-    /// Tells of every state that this node has applied itself.
+    /// Returns a receiver that is notified of every state that this node has applied itself.
     pub(crate) fn watch_own(&self) -> watch::Receiver<Arc<ClusterState>> {
         self.own.subscribe()
     }
 
-    /// Takes the state that this node's state machine has reached.
+    /// Publishes a state that this node's state machine has applied.
     pub(crate) fn publish_own(&self, state: &Arc<ClusterState>) {
         self.own.send_replace(Arc::clone(state));
         self.publish(Arc::clone(state));
     }
 
-    /// Takes a state, unless a newer one is there. One of the same index takes its place: that of others has no memory of answers.
+    /// Publishes a state, unless the current one is newer. An equal index replaces the current state, so that the
+    /// node's own complete state replaces a fetched one, which lacks the outcomes of proposals.
     pub(crate) fn publish(&self, state: Arc<ClusterState>) {
         self.changes.send_if_modified(|newest| {
             let is_news = state.applied >= newest.applied;

@@ -1,8 +1,9 @@
-//! What a leader or a candidate says to one peer.
+//! The Raft client for one peer, which pipelines appends.
 //!
-//! openraft waits for each answer before it sends the next message. Over a long way an entry would wait for those before it, or for a mere
-//! heartbeat, and a new leader would look for the end of every log, one way there and back after the other. So entries are sent before openraft
-//! asks for it, and what is known by then is answered here.
+//! openraft waits for each response before it sends the next message. On a high-latency link, an entry would wait a
+//! round trip for earlier entries or even for a heartbeat, and a new leader would need several round trips to find the
+//! end of each log. So this client sends new entries before openraft asks for them, and responds to openraft locally
+//! where it already knows the result.
 
 use std::{collections::VecDeque, future::pending, time::Duration};
 
@@ -30,38 +31,41 @@ use crate::{
     types::{Entry, LogId, TypeConfig, Vote},
 };
 
-/// Pause of openraft's replication after a peer could not be reached.
+/// The pause in openraft's replication after a peer was unreachable.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(150);
-/// Messages that are under way to a peer at the same time: a leader sends ten a second without entries, and each may take a second.
+/// The most messages in flight to one peer. A leader sends ten heartbeats per second, and each may take a second.
 const CALLS_MAX: usize = 24;
-/// Those with entries among them.
+/// The most messages with entries in flight to one peer.
 const FLIGHTS_MAX: usize = 8;
-/// New entries wait so long for the answer to those before them. Near peers answer sooner, and then take many at once.
+/// The time that new entries wait for the previous append's response before they are sent ahead. A nearby peer responds
+/// sooner, and so gets larger batches.
 const AHEAD_AFTER: Duration = Duration::from_millis(25);
 
 type Request = AppendEntriesRequest<TypeConfig>;
 type Answer = Result<AppendEntriesResponse<u64>, Failure<RaftError<u64>>>;
 
-/// A leader that stepped down says nothing, so that the others elect another.
+/// The error for appends and heartbeats after this leader has stepped down. It sends none, so that the others elect a
+/// successor.
 #[derive(Debug, thiserror::Error)]
 #[error("this node leads no more")]
 struct Resigned;
 
-/// See the module. openraft makes one for each leadership, and some for a single call.
+/// The Raft client for one peer. openraft creates one for each leadership's replication, and others for single calls.
 pub(crate) struct Client<L> {
     link: Link,
     log: L,
-    /// Messages under way, and whether they were taken.
+    /// The messages in flight. Each task returns whether the peer accepted its message.
     calls: JoinSet<bool>,
-    /// Whether the peer took the last message whose answer is known; `None`: nothing was sent yet.
+    /// Whether the peer accepted the last message whose response is known. `None` if there has been no response yet.
     follows: Option<bool>,
-    /// The peer surely has this entry, and with it all before.
+    /// The last entry that the peer is known to have, along with all earlier ones.
     known: Option<LogId>,
-    /// The answers to messages with the entries that follow, without a gap; each with the message's last one.
+    /// The appends in flight, each with its last entry and the receiver of its response. They continue from `known`
+    /// without a gap.
     flights: VecDeque<(LogId, oneshot::Receiver<Answer>)>,
-    /// The last entry that was sent, and when.
+    /// The last entry that was sent, and the time of sending.
     sent: Option<(LogId, Instant)>,
-    /// What the peer was last told is committed.
+    /// The highest commit position that was sent to the peer.
     told: Option<LogId>,
 }
 
@@ -71,7 +75,9 @@ impl<L: RaftLogReader<TypeConfig>> Client<L> {
         Self { link, log, calls, follows: None, known: None, flights, sent: None, told: None }
     }
 
-    /// Sends a message without entries. The first one, and those after one that was not taken, wait for their answers.
+    /// Sends a message without entries. If the peer accepted the previous message, this reports success at once;
+    /// otherwise it waits for the response. A client's first message always waits, so the single calls that confirm a
+    /// leader (rule L2) get real responses.
     async fn tell(&mut self, request: Request) -> Answer {
         while let Some(taken) = self.calls.try_join_next() {
             self.follows = self.follows.map(|follows| follows && taken.unwrap_or(false));
@@ -85,21 +91,22 @@ impl<L: RaftLogReader<TypeConfig>> Client<L> {
         Ok(AppendEntriesResponse::Success)
     }
 
-    /// Sends a message without entries for whose answer nobody waits.
+    /// Sends a message without entries, and does not wait for the response.
     fn say(&mut self, request: Request) {
         let link = self.link.clone();
         self.told = self.told.max(request.leader_commit);
         self.calls.spawn(async move { is_taken(&link.append(&request).await) });
     }
 
-    /// Sends entries from number `first` to `last`, unless they are under way, and newer ones while it waits for the answer.
+    /// Sends the entries from index `first` to `last`, unless they are already in flight, and waits for the oldest
+    /// outstanding response. Newer entries are sent ahead during the wait.
     async fn append(&mut self, request: Request, first: u64, last: LogId) -> Answer {
         let (vote, leader_commit) = (request.vote, request.leader_commit);
         if self.flights.is_empty() || self.known.is_none_or(|known| known.index + 1 != first) {
             self.flights.clear();
             self.send(request, last);
         } else if leader_commit > self.told && self.calls.len() < CALLS_MAX {
-            // openraft says it with the entries only, and those are under way.
+            // The entries are already in flight, but with an older commit position, so send the new one separately.
             self.say(Request { entries: Vec::new(), ..request });
         }
         loop {
@@ -138,7 +145,7 @@ impl<L: RaftLogReader<TypeConfig>> Client<L> {
         self.calls.spawn(async move {
             let answer = link.append(&request).await;
             let is_taken = is_taken(&answer);
-            // Nobody waits any more when one before it was not taken.
+            // The receiver is gone if the peer has rejected an earlier append.
             drop(done.send(answer));
             is_taken
         });
@@ -149,7 +156,8 @@ fn lost() -> Failure<RaftError<u64>> {
     RPCError::Network(NetworkError::new(&CallError::Lost))
 }
 
-/// Waits for entries of this leader's that follow the last one sent, and returns both.
+/// Waits for new entries of this leader after the last one sent. Returns the id of that last entry, and the new
+/// entries.
 async fn newer(
     link: &Link,
     log: &mut impl RaftLogReader<TypeConfig>,
@@ -163,7 +171,7 @@ async fn newer(
     let last = metrics.wait_for(|metrics| metrics.last_log.is_some_and(is_newer)).await.ok().and_then(|of| of.last_log);
     let Some(last) = last else { return pending().await };
     match log.limited_get_log_entries(end.index + 1, last.index + 1).await {
-        // After a change of leaders they would be another's.
+        // After a change of leader, the log may hold another leader's entries at these indexes.
         Ok(entries) if entries.last().is_some_and(|entry| entry.log_id.leader_id == *vote.leader_id()) => {
             if may_send(link, &entries).await { (end, entries) } else { pending().await }
         }
@@ -175,7 +183,8 @@ async fn may_send(link: &Link, entries: &[Entry]) -> bool {
     link.shared.may_send(NodeId(link.target), entries, Deadline::after(CALL_MAX)).await
 }
 
-/// What openraft is told that asked for entries up to `last` when the peer has all up to `known`.
+/// Returns the response for openraft, which asked to send the entries up to `last`, if the peer has those up to
+/// `known`.
 fn reached(known: LogId, last: LogId) -> AppendEntriesResponse<u64> {
     if known.index < last.index {
         AppendEntriesResponse::PartialSuccess(Some(known))
@@ -237,7 +246,8 @@ impl<L: RaftLogReader<TypeConfig>> RaftNetwork<TypeConfig> for Client<L> {
     }
 }
 
-/// Up to where the logs of a candidate and of a voter are equal, if their ends tell: both are of the same leader, which wrote one log.
+/// Returns the entry up to which a candidate's and a voter's logs match, if their last entries prove it. They do if
+/// both come from the same leader, because one log is then a prefix of the other.
 fn common_end(candidates: Option<LogId>, voters: Option<LogId>) -> Option<LogId> {
     let (candidates, voters) = (candidates?, voters?);
     (candidates.leader_id == voters.leader_id).then_some(candidates.min(voters))
