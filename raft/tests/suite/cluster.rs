@@ -1,4 +1,4 @@
-//! A cluster as a value: build, start, wait, act, assert.
+//! The test harness, which starts, stops and inspects a cluster of real control planes.
 
 use std::{
     future::Future,
@@ -21,42 +21,44 @@ use ringhold_rpc::Deadline;
 use tempfile::TempDir;
 use tokio::sync::mpsc;
 
-/// Debug builds on a loaded machine are slow; what is waited for usually takes a hundredth of this.
+/// The timeout of every wait. It is generous for debug builds on a loaded machine; most waits take a hundredth of it.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Each node gets a loopback address to itself. On 127.0.0.1, any other socket could take its port while it is stopped.
+/// Returns a loopback address for one node alone. On 127.0.0.1, any other socket could take the node's port while it is
+/// stopped.
 fn own_loopback_address() -> std::net::Ipv4Addr {
     static NODES: std::sync::atomic::AtomicU16 = std::sync::atomic::AtomicU16::new(1);
     let [high, low] = NODES.fetch_add(1, std::sync::atomic::Ordering::Relaxed).to_be_bytes();
     [127, 1 + (std::process::id() % 250) as u8, high, low].into()
 }
 
-/// Nodes and their folders.
+/// The nodes of a test cluster, and their data folders.
 pub(crate) struct Cluster {
     dir: TempDir,
     pub(crate) slots: Vec<NodeSlot>,
     pub(crate) store: StoreKind,
     pub(crate) compaction: Compaction,
-    /// Nodes are given a data plane that takes connections here.
+    /// The queue for the nodes' data connections. If it is set, the nodes expect a data plane to report its applied
+    /// index.
     pub(crate) data_sink: Option<mpsc::Sender<DataConnection>>,
-    /// By which all nodes say that they encrypt values.
+    /// The fingerprints of the encryption keys that all nodes report.
     pub(crate) value_keys: Vec<ValueKey>,
 }
 
-/// One node's address and folder, and the node while it runs.
+/// One node's address and data folder, and its thread while it runs.
 pub(crate) struct NodeSlot {
     pub(crate) address: String,
     folder: PathBuf,
-    /// Holds the port until the node takes it.
+    /// The listener that reserves the port until the node starts.
     reserved: Option<TcpListener>,
     pub(crate) formation: Formation,
     thread: Option<NodeThread>,
 }
 
 impl Cluster {
-    /// Places for `count` seeds; nothing runs yet.
+    /// Creates the slots of `count` seeds, without starting them.
     pub(crate) fn of_seeds(count: usize) -> Self {
-        // The first caller wins.
+        // Only the first test in the process installs the subscriber; later attempts fail harmlessly.
         let filter = tracing_subscriber::EnvFilter::from_default_env();
         drop(tracing_subscriber::fmt().with_env_filter(filter).with_test_writer().try_init());
         let mut cluster = Self {
@@ -77,7 +79,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts all and waits until they are one healthy cluster.
+    /// Starts `count` seeds, and waits until they form a healthy cluster.
     pub(crate) fn started(count: usize) -> Self {
         let mut cluster = Self::of_seeds(count);
         cluster.start_all();
@@ -102,7 +104,7 @@ impl Cluster {
         self.slots[at].thread = Some(node.spawn_thread().unwrap());
     }
 
-    /// What the node at `at` is started with.
+    /// Returns the options for starting the node in slot `at`.
     pub(crate) fn options(&mut self, at: usize) -> Options {
         let (store, compaction, data_sink) = (self.store, self.compaction, self.data_sink.clone());
         let value_keys = self.value_keys.clone();
@@ -136,18 +138,18 @@ impl Cluster {
         self.slots[at].thread.take().expect("it runs").stop().unwrap();
     }
 
-    /// Waits for a node that ends by itself.
+    /// Waits for a node to stop on its own, and returns its result.
     pub(crate) fn end_of(&mut self, at: usize) -> Result<(), RunError> {
         wait_for("the node to end", || self.is_finished(at));
         self.slots[at].thread.take().expect("it ran").wait()
     }
 
-    /// Where a node keeps what it knows.
+    /// Returns the data folder of the node in slot `at`.
     pub(crate) fn folder(&self, at: usize) -> PathBuf {
         self.slots[at].folder.clone()
     }
 
-    /// Another port for the next start; the folder stays.
+    /// Gives the node a new address for its next start. It keeps its data folder.
     pub(crate) fn move_away(&mut self, at: usize) {
         let reserved = TcpListener::bind((own_loopback_address(), 0)).unwrap();
         self.slots[at].address = reserved.local_addr().unwrap().to_string();
@@ -159,7 +161,8 @@ impl Cluster {
         std::fs::remove_dir_all(&self.slots[at].folder).unwrap();
     }
 
-    /// Swaps the folder with the one set aside under `name`, if there is one.
+    /// Moves the node's data folder aside under `name`. A folder that was set aside under that name before takes its
+    /// place.
     pub(crate) fn set_aside(&mut self, at: usize, name: &str) {
         assert!(self.slots[at].thread.is_none(), "stop it first");
         let (folder, aside) = (&self.slots[at].folder, self.dir.path().join(name));
@@ -179,7 +182,7 @@ impl Cluster {
         self.slots[at].thread.as_ref().expect("it runs").handle().clone()
     }
 
-    /// The running ones.
+    /// Returns the slots of the running nodes.
     pub(crate) fn running(&self) -> Vec<usize> {
         (0..self.slots.len()).filter(|at| self.slots[*at].thread.is_some()).collect()
     }
@@ -188,7 +191,8 @@ impl Cluster {
         self.running().into_iter().map(|at| self.handle(at)).collect()
     }
 
-    /// All running nodes are ready, active, of one cluster, follow one leader, have a plan, and vote as they should.
+    /// Waits until all running nodes are ready and active in one cluster, follow one leader, have a plan, and see the
+    /// expected number of voters.
     pub(crate) fn wait_healthy(&self) {
         let handles = self.handles();
         wait_for("a healthy cluster", || {
@@ -204,7 +208,7 @@ impl Cluster {
         });
     }
 
-    /// Place of the leader that the running nodes agree on.
+    /// Waits until the running nodes agree on a leader, and returns its slot.
     pub(crate) fn leader(&self) -> usize {
         let mut leader = None;
         wait_for("a leader that all agree on", || {
@@ -215,13 +219,13 @@ impl Cluster {
         leader.unwrap()
     }
 
-    /// A running place that does not lead.
+    /// Returns the slot of a running node that is not the leader.
     pub(crate) fn follower(&self) -> usize {
         let leader = self.leader();
         self.running().into_iter().find(|at| *at != leader).expect("more than one runs")
     }
 
-    /// All running nodes have applied what the first of them has.
+    /// Waits until all running nodes have the same cluster state.
     pub(crate) fn wait_equal(&self) {
         let handles = self.handles();
         wait_for("equal states", || {
@@ -231,7 +235,7 @@ impl Cluster {
     }
 }
 
-/// Slow enough for debug builds that share two cores, fast enough to fail over within 3 s.
+/// Returns timings that are slow enough for debug builds on two shared cores, but still fail over within 3 s.
 pub(crate) fn timings() -> Timings {
     Timings {
         heartbeat: Duration::from_millis(100),
@@ -256,7 +260,7 @@ fn voters_of(state: &ClusterState) -> usize {
     }
 }
 
-/// Waits for a condition; fails with `what` after [`PATIENCE`].
+/// Waits until `condition` holds. After [`PATIENCE`], it panics with a message that names `what`.
 pub(crate) fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while !condition() {
@@ -265,7 +269,7 @@ pub(crate) fn wait_for(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// That nothing happens can only be watched for a while.
+/// Asserts that `condition` keeps holding for the duration `during`.
 pub(crate) fn stays(what: &str, during: Duration, mut condition: impl FnMut() -> bool) {
     let start = Instant::now();
     while start.elapsed() < during {
@@ -278,7 +282,7 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(future)
 }
 
-/// Makes a namespace, the smallest change there is.
+/// Creates a namespace, which is the simplest change to the cluster state, and returns the entry's log index.
 pub(crate) fn write(handle: &Handle, name: &str, timeout: Duration) -> Result<u64, ProposeError> {
     let command = Command::CreateNamespace { name: name.to_owned() };
     let written = block_on(async { handle.propose(command, Deadline::after(timeout)).await });
@@ -288,7 +292,7 @@ pub(crate) fn write(handle: &Handle, name: &str, timeout: Duration) -> Result<u6
     })
 }
 
-/// As [`write`], with patience.
+/// Like [`write`], but with the longest timeout, and panics if the proposal fails.
 pub(crate) fn write_surely(handle: &Handle, name: &str) -> u64 {
     write(handle, name, PATIENCE).unwrap()
 }

@@ -1,4 +1,4 @@
-//! Formation with seeds that crash or lose their disk in the middle of it.
+//! Tests of seeds that crash or lose their disk while the cluster is being formed.
 
 use std::{sync::Arc, thread, time::Duration};
 
@@ -10,7 +10,7 @@ use ringhold_rpc::{CallError, Caller, CallerOptions, Deadline, Hello, TcpConnect
 
 use crate::cluster::{Cluster, PATIENCE, block_on, wait_for, write_surely};
 
-/// Place of the seed that forms the cluster.
+/// Returns the slot of the seed with the lowest address, which proposes the cluster.
 fn proposer(cluster: &Cluster) -> usize {
     (0..cluster.slots.len()).min_by_key(|at| cluster.slots[*at].address.clone()).unwrap()
 }
@@ -52,7 +52,7 @@ fn a_seed_consents_to_one_cluster_until_a_later_proposal_supersedes_it_for_ever(
     assert_ne!(first, second, "for the new cluster it is a new node");
     assert!(ask_consent(&cluster, others[0], old).is_err(), "the old cluster is refused");
 
-    // The seat in the old cluster is not served any more, the one in the new cluster is.
+    // The seed now refuses connections for the old cluster, and accepts those for the new one.
     let seat = cluster.handle(others[0]).node_id();
     let reach = |id| {
         let caller = caller(&cluster.slots[others[0]].address, id, seat);
@@ -61,7 +61,7 @@ fn a_seed_consents_to_one_cluster_until_a_later_proposal_supersedes_it_for_ever(
     assert!(matches!(reach(old), CallError::Unreachable(_)));
     assert!(matches!(reach(newer), CallError::Fault(_)));
 
-    // The seed that proposes never heard of either: it forms a third.
+    // The proposer knows neither of the two cluster ids, so it forms a third cluster.
     cluster.start(proposer);
     cluster.wait_healthy();
     let id = cluster.handle(proposer).cluster_id();

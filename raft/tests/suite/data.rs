@@ -1,4 +1,4 @@
-//! Connections of the data channel and barriers that wait for the data plane.
+//! Tests that data connections are passed to the data plane, and that barriers wait for the data plane.
 
 use std::{sync::Arc, time::Duration};
 
@@ -30,7 +30,7 @@ fn data_connections_go_to_the_sink_and_barriers_wait_for_what_it_acts_by() {
     };
     let caller = |channel| Caller::new(CallerOptions::new(&address, hello(channel)), Arc::new(TcpConnector::default()));
     block_on(async {
-        // Nobody serves it, but it was welcomed and handed on with its hello.
+        // The call never gets a response, but its connection completes the handshake and reaches the sink.
         let data = caller(Channel::Data);
         let taken = tokio::select! {
             answer = data.call(Method::Stats, b"", Deadline::after(Duration::from_secs(30))) => panic!("{answer:?}"),

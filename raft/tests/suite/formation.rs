@@ -1,4 +1,4 @@
-//! How nodes become one cluster, and never two.
+//! Tests that nodes form exactly one cluster.
 
 use std::{thread, time::Duration};
 
@@ -90,7 +90,7 @@ fn seeds_with_different_lists_do_not_form_a_cluster() {
     });
 }
 
-/// Who consented under the wrong list had another seat than the right one gives it.
+/// A seed that consented under the wrong list got a different node id than the corrected list gives it.
 #[test]
 fn a_list_of_seeds_can_be_corrected_before_the_cluster_is_formed() {
     let mut cluster = Cluster::of_seeds(3);
@@ -175,7 +175,7 @@ fn joining_nodes_make_a_single_node_cluster_one_of_three_voters() {
 #[test]
 fn a_wiped_seed_that_is_cut_off_forms_no_cluster_of_its_own() {
     let mut cluster = Cluster::started(3);
-    // The one that would propose is the dangerous one.
+    // Wipe the seed with the lowest address, because only that seed could propose a second cluster.
     let lowest = (0..3).min_by_key(|at| cluster.slots[*at].address.clone()).unwrap();
     for at in 0..3 {
         cluster.stop(at);
@@ -214,10 +214,10 @@ fn a_wiped_seed_comes_back_under_a_new_id_and_the_voters_are_three_again() {
     });
 }
 
-/// A removed node that still votes would cost the others their majority, and a removed leader must not go on leading.
+/// A removed node that still votes would cost the others their majority, and a removed leader must not keep leading.
 #[test]
 fn a_cluster_is_scaled_in_to_one_node() {
-    // Whom the leader is removed as: the first, the second, or not at all.
+    // The leader is removed first, second, or not at all.
     for slot in 0..3 {
         let mut cluster = Cluster::started(3);
         let leader = cluster.leader();

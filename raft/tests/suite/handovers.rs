@@ -1,4 +1,4 @@
-//! Planned handovers wait for the holds at their primary, within a bound. Failovers do not.
+//! Tests that planned handovers wait for the holds at their primary, but only for a limited time.
 
 use std::{
     collections::BTreeSet,
@@ -16,7 +16,7 @@ use ringhold_raft::Handle;
 
 use crate::cluster::{Cluster, block_on, wait_for};
 
-/// The longest that a hold lasts.
+/// The longest lifetime of a hold.
 const HOLD_MAX: Duration = Duration::from_millis(2_500);
 
 /// A follower whose data plane has open holds until the test ends them.

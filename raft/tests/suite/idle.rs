@@ -6,7 +6,7 @@ use ringhold_raft::Handle;
 
 use crate::cluster::{Cluster, stays, wait_for};
 
-/// Longer than it takes a healthy cluster to become idle.
+/// An observation period that is longer than a healthy cluster needs to become idle.
 const WATCHED_FOR: Duration = Duration::from_secs(2);
 
 fn idle_cluster() -> Cluster {
@@ -15,11 +15,12 @@ fn idle_cluster() -> Cluster {
     cluster
 }
 
-/// On a busy machine another node may take over, and the former leader may then be idle as a follower.
+/// Asserts that the node leaves idle mode and stays active while it leads. On a busy machine another node may take
+/// over, and the former leader may then be idle as a follower.
 fn assert_active_while_it_leads(leader: &Handle) {
     let is_active = || !leader.is_idle() || leader.status().leader != leader.node_id();
     wait_for("the leader to resume", is_active);
-    // A node whose lease has ended causes log entries, which keep the leader active for a while by themselves.
+    // An expired lease causes log entries, which keep the leader active for a while anyway, so observe for longer.
     stays("the leader's usual pace", WATCHED_FOR * 3, is_active);
 }
 

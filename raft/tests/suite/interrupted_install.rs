@@ -1,4 +1,5 @@
-//! Release 0.2.0 purged the log before the leader's snapshot was on disk. A node starts from the folder that a crash in between left.
+//! Tests that a node starts from a folder in which release 0.2.0 purged the log and then crashed before the leader's
+//! snapshot was on disk.
 
 use std::{
     fs,
@@ -37,7 +38,8 @@ fn restart_after_interrupted_install(store: StoreKind, snapshots_kept: usize) {
     cluster.stop(whole);
     cluster.stop(crashed);
 
-    // The log ends at its purge marker, the commit marker is far behind, and no snapshot reaches the purge marker.
+    // Recreate that folder: the log ends at its purge marker, the commit marker is far behind, and no snapshot reaches
+    // the purge marker.
     let folder = raft_folder(&cluster.folder(crashed));
     let committed = open(store, &raft_folder(&cluster.folder(behind))).meta(Meta::Committed).unwrap().unwrap();
     let disk = open(store, &folder);

@@ -1,4 +1,4 @@
-//! Leaders, followers and what a proposal sees of them.
+//! Tests of proposals at leaders and followers, including after the loss of the leader or of the majority.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ use ringhold_rpc::Deadline;
 
 use crate::cluster::{Cluster, block_on, wait_for, write, write_surely};
 
-/// The promise is 3 seconds; machines that run tests may be slow and busy.
+/// The time allowed for a failover. The target is 3 s, but test machines may be slow and busy.
 const ELECTION_MAX: Duration = Duration::from_secs(10);
 
 #[test]

@@ -1,4 +1,4 @@
-//! Leases: who gets one, who loses it, and what the leader does then.
+//! Tests of leases in a real cluster: which nodes get and lose them, and how the leader reacts.
 
 use std::{
     collections::BTreeSet,
@@ -22,7 +22,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use crate::cluster::{Cluster, PATIENCE, block_on, stays, wait_for, write_surely};
 
-/// The clock of leases.
+/// Returns the current time on the lease clock, in milliseconds.
 fn now_ms() -> u64 {
     let now = clock_gettime(ClockId::Boottime);
     now.tv_sec as u64 * 1_000 + now.tv_nsec as u64 / 1_000_000
@@ -52,7 +52,7 @@ fn holds(state: &ClusterState, id: NodeId) -> bool {
     state.ranges.iter().any(|range| range.in_sync.iter().any(|member| member.node == id))
 }
 
-/// Watches from now on when `id` is in no range's list any more.
+/// Spawns a thread that waits until node `id` is a member of no range, and returns that time on the lease clock.
 fn watch_removal(handle: Handle, id: NodeId) -> thread::JoinHandle<u64> {
     thread::spawn(move || {
         wait_for("the node to leave its ranges", || !holds(&handle.state(), id));
@@ -60,7 +60,7 @@ fn watch_removal(handle: Handle, id: NodeId) -> thread::JoinHandle<u64> {
     })
 }
 
-/// A lease that is renewed, and again.
+/// Waits until the lease has been renewed twice.
 fn wait_renewed(lease: &Lease) {
     for _ in 0..2 {
         let before = lease.until_ms();
@@ -91,7 +91,7 @@ fn a_data_plane_that_does_not_act_gets_no_lease_and_loses_the_one_it_has() {
     cluster.start_all();
     let handle = cluster.handle(0);
     wait_for("the first plan", || handle.state().plan.is_some());
-    // Before it had any role there was nothing to act by.
+    // Before the first plan the node had no ranges, so it could get a lease without applying any state (rule L5).
     wait_for("a lease of before the plan to end", || !handle.lease().holds_now());
     stays("without a lease", Duration::from_millis(500), || !handle.lease().holds_now() && !handle.is_ready());
     handle.set_data_plane_index(handle.state().applied);
@@ -130,7 +130,7 @@ fn a_node_that_died_leaves_its_ranges_after_its_lease_and_is_filled_again_when_i
             })
             .collect()
     };
-    // The primaries' part: what is pending is filled at once.
+    // The test stands in for the primaries, and promotes every pending replica at once.
     let planned = survivor.state().plan.clone().unwrap().owners;
     wait_for("all copies to be back", || {
         let changes = pending(&survivor.state());
@@ -195,7 +195,7 @@ fn a_node_cut_off_from_a_majority_loses_its_lease_and_keeps_its_data() {
 #[test]
 fn a_leader_that_stood_still_takes_nobodys_memory_for_lost() {
     let mut cluster = Cluster::of_seeds(2);
-    // The lowest address is the one voter, so that it keeps the lead.
+    // The seed with the lowest address is the only voter, so it remains the leader while it is paused.
     let leader = (0..2).min_by_key(|at| cluster.slots[*at].address.clone()).unwrap();
     let node = Node::build(cluster.options(leader)).unwrap();
     let handle = node.handle();
@@ -219,7 +219,7 @@ fn a_leader_that_stood_still_takes_nobodys_memory_for_lost() {
     wait_for("both to be ready", || handle.is_ready() && other.is_ready() && other.state().plan.is_some());
     let before = handle.state().ranges.clone();
     assert!(before.iter().all(|range| range.in_sync.len() == 2));
-    // No lease can be renewed for two of them.
+    // Pause the leader's thread for two lease durations, so that no lease can be renewed.
     brake.send(crate::cluster::timings().lease * 2).unwrap();
     wait_for("the leases to end", || !other.lease().holds_now() && !handle.lease().holds_now());
     wait_for("both to hold one again", || other.lease().holds_now() && handle.lease().holds_now());

@@ -1,4 +1,4 @@
-//! Snapshots, log compaction and the calls of the control channel.
+//! Tests of snapshots, log compaction and the calls of the control channel.
 
 use std::{sync::Arc, time::Duration};
 
@@ -27,7 +27,7 @@ fn a_node_that_missed_the_purged_log_is_brought_up_by_a_snapshot() {
     cluster.wait_healthy();
     cluster.wait_equal();
     assert!(cluster.handle(behind).state().namespace_id("n0").is_some());
-    // And from its own snapshot, once more.
+    // Restart all nodes, so that each restores its state from its own snapshot.
     for at in 0..3 {
         cluster.stop(at);
     }

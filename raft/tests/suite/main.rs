@@ -1,6 +1,6 @@
-//! Clusters of real nodes in this process: loopback TCP, files in temporary folders, real clocks.
+//! Integration tests with clusters of real nodes in one process, using loopback TCP, temporary folders and real clocks.
 //!
-//! `RUST_LOG=ringhold_raft=debug,openraft=warn` shows what the nodes do.
+//! Set `RUST_LOG=ringhold_raft=debug,openraft=warn` to see the nodes' logs.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot set up its cluster fails")]
 

@@ -1,4 +1,4 @@
-//! Clusters that begin again from one folder.
+//! Tests of disaster recovery from one data folder or a saved state.
 
 use ringhold_model::{
     FeatureLevel, NodeId,
@@ -42,7 +42,7 @@ fn a_survivor_goes_on_alone_with_all_that_was_agreed_and_others_join_anew() {
     assert!(state.ranges.iter().all(|range| range.primary == Some(id)));
     write_surely(&handle, "since");
 
-    // Those that return are strangers, though they are a majority of the old voters.
+    // The returning nodes must not affect the new cluster, although they are a majority of the old voters.
     let others: Vec<usize> = (0..3).filter(|at| *at != survivor).collect();
     for at in &others {
         cluster.start(*at);

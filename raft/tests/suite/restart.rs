@@ -1,4 +1,4 @@
-//! Nodes stop and start again on their folders.
+//! Tests of nodes that stop and then restart from their data folders.
 
 use ringhold_model::cluster::NodeState;
 use ringhold_raft::{RunError, StoreKind};

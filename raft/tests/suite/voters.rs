@@ -1,4 +1,4 @@
-//! Voters that stay away lose their vote, and get it back when they return.
+//! Tests that voters lose their vote if they stay down, and regain it when they return.
 
 use ringhold_model::cluster::{Command, SettingsPatch};
 use ringhold_rpc::Deadline;
@@ -17,7 +17,7 @@ fn nodes_that_stay_away_lose_their_votes_and_regain_them() {
     cluster.stop(4);
     wait_for("the three living nodes to be the only voters", || handle.status().voters == living);
 
-    // Two of five would be no majority.
+    // Stop a third node. The remaining two are a majority of three voters, but would not be one of five.
     let third = cluster.handle(2).node_id().unwrap();
     cluster.stop(2);
     wait_for("a plan without the third node", || {
