@@ -11,7 +11,7 @@ use tokio::{
 use super::inside::Tls;
 use crate::transport::{BoxedStream, Connector, TcpConnector};
 
-/// How a process reaches nodes: over TLS, or by TCP alone.
+/// Returns the connector for calls to nodes: TLS if `tls` is set, and plain TCP otherwise.
 pub fn connector(tls: Option<Arc<Tls>>) -> Arc<dyn Connector> {
     match tls {
         Some(tls) => Arc::new(Encrypted { tls, tcp: TcpConnector::default() }),
@@ -19,12 +19,13 @@ pub fn connector(tls: Option<Arc<Tls>>) -> Arc<dyn Connector> {
     }
 }
 
-/// Longest wait for the answer to a greeting.
+/// The timeout of the check whether a server requires TLS.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 /// The first byte of a TLS alert.
 const ALERT: u8 = 21;
 
-/// Whether somebody listens at `address` who speaks TLS only, so that without a certificate nothing more can be learned.
+/// Returns whether the server at `address` requires TLS, by checking that it responds to plain text with a TLS alert.
+/// It needs no certificate.
 pub async fn speaks_only_tls(address: &str) -> bool {
     let greeted = timeout(ANSWER_MAX, async {
         let mut stream = TcpConnector::default().open(address).await?;

@@ -1,4 +1,4 @@
-//! The files of the internal protocol, and why files cannot be used.
+//! The TLS files of the internal protocol, and the errors of loading TLS files.
 
 use std::path::PathBuf;
 
@@ -6,58 +6,59 @@ use thiserror::Error;
 
 use super::pem::{PemFile, Unfit};
 
-/// What a process brings to the internal protocol, and whom it trusts.
+/// The paths of a process's certificate, private key and trusted CAs for the internal protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Files {
-    /// The certificate and what leads from it to its authority, PEM.
+    /// The PEM file with the certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
-    /// Its private key, PEM.
+    /// The PEM file with the certificate's private key.
     pub key: PathBuf,
-    /// Authorities that the others' certificates may come from, PEM.
+    /// The PEM file with the CAs that may issue peers' certificates.
     pub ca: PathBuf,
 }
 
-/// Why files cannot be used.
+/// The reason why a TLS configuration cannot be loaded.
 #[derive(Debug, Error)]
 pub enum Fault {
-    /// A file cannot be read, or holds something else.
+    /// A file cannot be read, or does not have the expected content.
     #[error("{setting}: {path} {fault}", path = .path.display())]
     File {
-        /// What names it.
+        /// The setting that names the file.
         setting: &'static str,
-        /// Which.
+        /// The path of the file.
         path: PathBuf,
-        /// Why.
+        /// The problem with the file.
         fault: Unfit,
     },
-    /// A setting holds what should stand in the file that it names. It is not shown.
+    /// A setting contains PEM text instead of a path. The text is not shown, because it may be a private key.
     #[error("{setting} is PEM text itself; give the path of a file that holds it")]
     Inline {
-        /// Which.
+        /// The name of the setting.
         setting: &'static str,
     },
-    /// The certificate does not say whom it is for.
+    /// The certificate does not name exactly one cluster and role.
     #[error("{path}: {fault}", path = .path.display())]
     Identity {
-        /// The certificate.
+        /// The path of the certificate.
         path: PathBuf,
-        /// What is wrong with it.
+        /// The problem with the certificate.
         fault: String,
     },
-    /// They do not fit together.
+    /// The TLS library rejected the certificate, the key or the CAs, for example because the key does not match the
+    /// certificate.
     #[error("the certificate, its private key or the CA certificates cannot be used: {0}")]
     Unfit(String),
 }
 
 impl Fault {
-    /// An [`Unfit`](Self::Unfit).
+    /// Wraps an error of the TLS library in [`Unfit`](Self::Unfit).
     pub fn unfit(error: impl ToString) -> Self {
         Self::Unfit(error.to_string())
     }
 }
 
 impl Files {
-    /// The certificate, its key and the authorities, each with the setting that names it.
+    /// Returns the files of the certificate, the key and the CAs, each with the setting that names it.
     pub fn named(&self) -> [PemFile<'_>; 3] {
         [
             PemFile { setting: "RINGHOLD_INTERNAL_CERT_FILE", path: &self.certificate },

@@ -1,4 +1,4 @@
-//! What is made of files, and made anew when they change: so a process takes a new certificate without a restart.
+//! Reloads a TLS configuration when its files change, so that a process picks up a new certificate without a restart.
 
 use std::{
     collections::BTreeMap,
@@ -19,23 +19,25 @@ use super::{
     pem::PemFile,
 };
 
-/// How often the files are looked at.
+/// The interval at which the files are checked for changes.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
-/// How often it is said that a certificate ends soon.
+/// The interval between log warnings about a certificate that expires soon.
 const REMINDER_PAUSE: Duration = Duration::from_secs(24 * 3_600);
 
-/// Days before its end from which on everybody who asks is told of it, as the alert has it.
+/// The number of days before a certificate's expiry from which [`certificate_warnings`] reports it. It matches the
+/// Prometheus alert.
 const DAYS_FEW: i64 = 14;
 
-/// By whose certificate it is. Of the process, as what it tells Prometheus is.
+/// The expiry time of each loaded certificate, by the name of its owner. It is global to the process, like the metrics
+/// that expose it.
 static ENDS: Mutex<BTreeMap<&'static str, i64>> = Mutex::new(BTreeMap::new());
 
-/// When each certificate that this process shows ends, in seconds since 1970, with whose it is.
+/// Returns the owner's name and the expiry time, in Unix seconds, of each certificate that this process presents.
 pub fn certificate_ends() -> Vec<(&'static str, i64)> {
     ENDS.lock().iter().map(|(name, end)| (*name, *end)).collect()
 }
 
-/// Those that end soon or have ended, in words.
+/// Returns a warning for each certificate that has expired or expires within two weeks.
 pub fn certificate_warnings() -> Vec<String> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs() as i64);
     certificate_ends()
@@ -53,14 +55,14 @@ fn ends_soon(name: &str, days: i64) -> Option<String> {
     Some(format!("the certificate of {name} {when}; put a new one in its place, which needs no restart"))
 }
 
-/// A value made of files.
+/// A value, such as a TLS configuration, that is built from files and rebuilt when they change.
 pub struct Followed<T> {
-    /// Whose certificate it is, as the log says it.
+    /// The name of the certificate's owner, for logs and metrics.
     name: &'static str,
-    /// The certificate first.
+    /// The files to monitor. The first is the certificate.
     files: Vec<PathBuf>,
     make: Box<dyn Fn() -> Result<T, Fault> + Send + Sync>,
-    /// Written by whoever follows the files, read by every new connection.
+    /// The current value. [`Self::follow`] replaces it, and every new connection reads it.
     current: ArcSwap<T>,
 }
 
@@ -71,7 +73,8 @@ impl<T> fmt::Debug for Followed<T> {
 }
 
 impl<T> Followed<T> {
-    /// Makes the first one. `name` is whose certificate it is, which is the first of the files.
+    /// Builds the initial value with `make`. The first of `files` must be the certificate, and `name` names its owner
+    /// in logs.
     pub fn load(
         name: &'static str,
         files: Vec<PathBuf>,
@@ -83,13 +86,13 @@ impl<T> Followed<T> {
         Ok(followed)
     }
 
-    /// The one in force.
+    /// Returns the current value.
     pub fn current(&self) -> Arc<T> {
         self.current.load_full()
     }
 
-    /// Takes new files when they change, for as long as it is polled. Files that cannot be used change nothing. Says every day
-    /// when the certificate ends soon.
+    /// Rebuilds the value whenever the files change, for as long as this future is polled. Unusable files leave the
+    /// current value in place. It also logs a daily warning when the certificate expires soon.
     pub async fn follow(&self) {
         tokio::join!(self.take_changes(), self.remind());
     }
@@ -130,7 +133,8 @@ impl<T> Followed<T> {
                     tracing::info!("{} has a new certificate", self.name);
                     false
                 }
-                // A certificate whose key is still being written, most likely.
+                // The files have just changed, so the key is probably still being written. Retry once before logging an
+                // error.
                 Err(_) if !is_settled => true,
                 Err(error) => {
                     tracing::error!(
@@ -145,7 +149,7 @@ impl<T> Followed<T> {
         }
     }
 
-    /// When each file changed last, and how long it is.
+    /// Returns the modification time and the size of each file.
     fn stamps(&self) -> Vec<Option<(SystemTime, u64)>> {
         let stamp = |path: &Path| {
             let known = fs::metadata(path).ok()?;

@@ -1,4 +1,4 @@
-//! Whom a certificate is for.
+//! Reads the holder's cluster and role, and the expiry time, from a certificate.
 
 use std::{
     fmt,
@@ -10,12 +10,12 @@ use x509_parser::{extensions::GeneralName, prelude::FromDer as _, prelude::X509C
 
 const SCHEME: &str = "spiffe://";
 
-/// What a certificate's holder is to the cluster.
+/// The role of a certificate's holder in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// Holds data and takes part in decisions; may do all that a router may.
+    /// A node, which holds data and takes part in Raft. It may also make every call that a router may.
     Node,
-    /// Brings the calls of clients.
+    /// A router, which forwards the requests of clients.
     Router,
 }
 
@@ -28,12 +28,12 @@ impl fmt::Display for Role {
     }
 }
 
-/// A member of a cluster: `spiffe://CLUSTER/node` or `spiffe://CLUSTER/router`.
+/// The identity in a certificate: `spiffe://CLUSTER/node` or `spiffe://CLUSTER/router`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// The name that the operator gave to the cluster.
+    /// The name that the operator has given to the cluster.
     pub cluster: String,
-    /// What the holder is to it.
+    /// The holder's role in the cluster.
     pub role: Role,
 }
 
@@ -44,10 +44,10 @@ impl fmt::Display for Identity {
 }
 
 impl Identity {
-    /// Whom `certificate` is for. Its authority is checked elsewhere.
+    /// Reads the identity from `certificate`. This does not verify the certificate's issuer.
     ///
     /// # Errors
-    /// Says what is wrong with it.
+    /// Returns a message if the certificate cannot be parsed, or does not contain exactly one identity.
     pub fn of(certificate: &CertificateDer<'_>) -> Result<Self, String> {
         let (_, parsed) = X509Certificate::from_der(certificate).map_err(|error| error.to_string())?;
         let names = parsed.subject_alternative_name().map_err(|error| error.to_string())?;
@@ -79,13 +79,13 @@ impl Identity {
     }
 }
 
-/// When `certificate` ends, in seconds since 1970.
+/// Returns the expiry time of `certificate`, in Unix seconds.
 pub(super) fn ends_at(certificate: &CertificateDer<'_>) -> Option<i64> {
     let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
     Some(parsed.validity().not_after.timestamp())
 }
 
-/// Days for which `certificate` is still good, once they are less than a tenth of all that it was given.
+/// Returns the days until `certificate` expires, if less than a tenth of its validity period is left.
 pub(super) fn days_left_when_few(certificate: &CertificateDer<'_>) -> Option<i64> {
     let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
     let life = (parsed.validity().not_before.timestamp(), parsed.validity().not_after.timestamp());

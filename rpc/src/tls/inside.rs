@@ -1,4 +1,4 @@
-//! The internal protocol over TLS: both sides show a certificate, and check the other's.
+//! Mutual TLS for the internal protocol: each side presents a certificate, and verifies the other's.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -22,22 +22,23 @@ use super::{
     stream::{ServerStream, Socket},
 };
 
-/// The first byte of whoever greets over TLS: a record of the handshake. Ringhold's own protocol begins with a letter.
+/// The first byte of a TLS connection, which is the type of a handshake record. The plain protocol begins with a letter
+/// instead.
 const HANDSHAKE: u8 = 22;
-/// Shortest time between two lines of the log about strangers.
+/// The shortest interval between two log warnings about failed handshakes.
 const COMPLAINT_PAUSE: Duration = Duration::from_secs(10);
 
-/// The certificate in force, for all internal connections of a process.
+/// The TLS configuration of all internal connections of a process.
 #[derive(Debug)]
 pub struct Tls {
     followed: Followed<Configs>,
-    /// Whether those who do not speak TLS yet are spoken to.
+    /// Whether unencrypted connections are allowed too, while a cluster migrates to TLS.
     allows_plain: bool,
-    /// When a stranger was last noted. Locked for as long as it takes to look.
+    /// The instant of the last warning about a failed handshake. The lock is held only to check and update it.
     complained_at: Mutex<Option<Instant>>,
 }
 
-/// What is made of the files.
+/// The identity and the rustls configurations that are built from the files.
 #[derive(Debug)]
 struct Configs {
     me: Identity,
@@ -46,20 +47,21 @@ struct Configs {
     health: Arc<ServerConfig>,
 }
 
-/// Who is on the other side of a connection that was accepted.
+/// The authenticated peer of a connection.
 #[derive(Clone, Debug)]
 pub struct Peer {
-    /// What it may ask for.
+    /// The peer's role, which determines the methods that it may call.
     pub role: Role,
-    /// `None`: it was not asked for one.
+    /// The peer's certificate, or `None` on an unencrypted connection.
     certificate: Option<CertificateDer<'static>>,
 }
 
 impl Peer {
-    /// Somebody on a network on which everybody is trusted.
+    /// The peer of an unencrypted connection, which is trusted as a node.
     const TRUSTED: Self = Self { role: Role::Node, certificate: None };
 
-    /// Whether it may be the node that is reached at `address` (`host:port`).
+    /// Returns whether the peer has a node certificate that is valid for the host of `address` (`host:port`). Always
+    /// true on an unencrypted connection.
     pub fn is_at(&self, address: &str) -> bool {
         let Some(certificate) = &self.certificate else { return true };
         let is_good = |name| verify_server_name(&ParsedCertificate::try_from(certificate)?, &name);
@@ -68,36 +70,37 @@ impl Peer {
 }
 
 impl Tls {
-    /// Reads the files. With `allows_plain`, connections in the clear are accepted too, and opened to those who speak nothing
-    /// else: for the time in which a cluster changes to TLS.
+    /// Loads the files. `allows_plain` is for migrating a cluster to TLS: unencrypted connections are then accepted
+    /// too, and are used for peers that do not support TLS.
     pub fn load(files: Files, allows_plain: bool) -> Result<Self, Fault> {
         let watched = vec![files.certificate.clone(), files.key.clone(), files.ca.clone()];
         let followed = Followed::load("the internal protocol", watched, move || Configs::read(&files))?;
         Ok(Self { followed, allows_plain, complained_at: Mutex::new(None) })
     }
 
-    /// Takes new files when they change, for as long as it is polled.
+    /// Reloads the files whenever they change, for as long as this future is polled.
     pub async fn follow(&self) {
         self.followed.follow().await;
     }
 
-    /// Whom the own certificate is for.
+    /// Returns the identity in this process's own certificate.
     pub fn identity(&self) -> Identity {
         self.followed.current().me.clone()
     }
 
-    /// For a port that shows the same certificate and asks for none, such as that of health and metrics.
+    /// Returns a server configuration that presents the same certificate but requests no client certificate, for ports
+    /// such as that of health and metrics.
     pub fn without_clients_certificate(&self) -> Arc<ServerConfig> {
         Arc::clone(&self.followed.current().health)
     }
 
-    /// Whether a peer that fails with `error` may be spoken to in the clear.
+    /// Returns whether to fall back on an unencrypted connection after the TLS handshake has failed with `error`.
     pub(super) fn may_be_plain(&self, error: &io::Error) -> bool {
         use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
         self.allows_plain && matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof)
     }
 
-    /// Greets the node at `address` and checks who answers.
+    /// Performs the TLS handshake with the node at `address`, and verifies that it is a node of this cluster.
     pub(super) async fn connect(&self, address: &str, stream: TcpStream) -> io::Result<client::TlsStream<TcpStream>> {
         let configs = self.followed.current();
         let connected = TlsConnector::from(Arc::clone(&configs.client)).connect(host_of(address)?, stream).await;
@@ -126,8 +129,9 @@ impl Tls {
         accepted.inspect_err(|error| self.complain(&from.to_string(), error))
     }
 
-    /// Notes a peer that is refused, now and then: strangers must not fill the log. One that only looks whether somebody
-    /// listens is none.
+    /// Logs a handshake that failed because of its certificate or protocol. The warnings are rate-limited, so that
+    /// unknown peers cannot flood the log. A peer that only connects and disconnects, such as a port probe, is not
+    /// logged.
     fn complain(&self, peer: &str, error: &io::Error) {
         let now = Instant::now();
         let mut last = self.complained_at.lock();
@@ -162,7 +166,8 @@ impl Configs {
         Ok(Self { me, server: Arc::new(inside), client: Arc::new(client), health: Arc::new(health) })
     }
 
-    /// Who shows `certificates`, of which the authority and the time were checked.
+    /// Checks that the peer's certificate names this cluster, and returns the peer. rustls has already verified the
+    /// issuer and the validity period.
     fn check(&self, certificates: Option<&[CertificateDer<'static>]>) -> io::Result<Peer> {
         let certificate = certificates.and_then(<[_]>::first).ok_or_else(|| stranger("there is no certificate"))?;
         let Identity { cluster, role } = Identity::of(certificate).map_err(|fault| stranger(&fault))?;
@@ -176,11 +181,12 @@ impl Configs {
     }
 }
 
-/// Greets a caller, over TLS where that is set up. The caller of this bounds the time.
+/// Performs the server's TLS handshake if `tls` is set, and returns the stream and the peer. It has no timeout of its
+/// own.
 pub async fn greet(stream: TcpStream, tls: Option<&Tls>) -> io::Result<(ServerStream, Peer)> {
     match tls {
         None => Ok((ServerStream::Plain(Socket::Live(stream)), Peer::TRUSTED)),
-        // Apart, so that plain connections do not pay for what only this one holds.
+        // The future is boxed, so that plain connections do not pay for the size of the TLS state.
         Some(tls) => Box::pin(tls.accept(stream)).await,
     }
 }
@@ -193,7 +199,7 @@ async fn is_tls(stream: &TcpStream) -> io::Result<bool> {
     }
 }
 
-/// The name that a certificate must be good for to answer at `address` (`host:port`).
+/// Returns the host of `address` (`host:port`), as the name for which a certificate must be valid.
 fn host_of(address: &str) -> io::Result<ServerName<'static>> {
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     ServerName::try_from(host.to_owned()).map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "no host name"))

@@ -1,16 +1,16 @@
-//! TLS: certificates from files that are followed while the process runs, and the internal protocol over TLS 1.3 with
-//! certificates on both sides.
+//! Mutual TLS 1.3 for the internal protocol, and certificates that are reloaded when their files change.
 //!
-//! Whom a certificate is for stands in a URI name of its own, `spiffe://CLUSTER/node` or `spiffe://CLUSTER/router`:
+//! A certificate names its holder's cluster and role in a URI subject alternative name, `spiffe://CLUSTER/node` or
+//! `spiffe://CLUSTER/router`.
 //!
-//! | who checks | what |
+//! | side | checks that |
 //! | --- | --- |
-//! | both | the authority, the time, and that the other belongs to the same cluster |
-//! | the caller | that the certificate is a node's, and good for the host that was called |
-//! | the node | that whoever calls as a node brings a node's certificate, good for the host at which that node is known |
+//! | both | the peer's certificate is from a trusted CA, is within its validity period, and names the same cluster |
+//! | the caller | the server has a node certificate that is valid for the host that was called |
+//! | the node | a caller that claims to be a node has a node certificate that is valid for that node's known host |
 //!
-//! A session is never resumed, so that every connection is checked anew, and nothing is sent before the handshake is over, so
-//! that nothing can be replayed.
+//! Sessions are never resumed, so every connection is verified anew. No data is sent before the handshake is complete,
+//! so none can be replayed.
 //!
 //! Reading order: `files` → `pem` → `followed` → `identity` → `inside` → `stream` → `connector`.
 

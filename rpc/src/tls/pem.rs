@@ -1,8 +1,8 @@
-//! PEM files as people have them: with a byte order mark, in UTF-16, indented, or with the line ends lost on the way through a
-//! variable or a form.
+//! A tolerant reader of PEM files. It accepts a byte order mark, UTF-16, indentation, and line breaks that were lost or
+//! escaped in an environment variable or a web form.
 //!
-//! What a library says about such a file may quote it, and it may be a private key. So nothing of the file is in any message here
-//! but the names of its sections.
+//! A library's error message may quote the file, which may be a private key. So the errors here contain nothing from
+//! the file except the labels of its sections.
 
 use std::{fs, io, path::Path};
 
@@ -17,60 +17,61 @@ use super::files::Fault;
 
 const BEGIN: &str = "-----BEGIN ";
 const DASHES: &str = "-----";
-/// Longest name of a section that is believed to be one.
+/// The longest section label that is accepted, in bytes. Longer text might be key material, and must not appear in an
+/// error.
 const LABEL_BYTES_MAX: usize = 40;
-/// Length of a line (RFC 7468, 2).
+/// The length of a base64 line in PEM (RFC 7468, section 2).
 const LINE_BYTES: usize = 64;
-/// What DER and PKCS #12 begin with: a sequence whose length takes more than a byte.
+/// The ASN.1 `SEQUENCE` tag. DER and PKCS #12 files begin with it, followed by a multi-byte length.
 const SEQUENCE: u8 = 0x30;
 
 /// A PEM file, and the setting that names it.
 #[derive(Clone, Copy, Debug)]
 pub struct PemFile<'a> {
-    /// The setting or flag.
+    /// The name of the setting or flag, for error messages.
     pub setting: &'static str,
-    /// The file.
+    /// The path of the file.
     pub path: &'a Path,
 }
 
-/// What is wrong with a file that should be PEM.
+/// The reason why a PEM file cannot be used.
 #[derive(Debug, Error)]
 pub enum Unfit {
-    /// The system does not give it.
+    /// The file cannot be read.
     #[error("cannot be read: {0}")]
     Unreadable(io::Error),
-    /// It is no text.
+    /// The file is not text in a supported encoding.
     #[error("cannot be read: {0}")]
     NotText(NotText),
-    /// It is DER or PKCS #12.
+    /// The file is in a binary format, DER or PKCS #12.
     #[error(
         "is binary (DER or PKCS #12), not PEM; `openssl x509 -inform der`, `openssl pkey -inform der` and `openssl pkcs12 -nodes` \
          make PEM of such files"
     )]
     Binary,
-    /// It is another text.
+    /// The file is text, but has no PEM section.
     #[error("is not PEM: it has no line such as -----BEGIN CERTIFICATE-----")]
     NotPem,
-    /// A section has no end, or holds something else than base64.
+    /// A section has no end line, or its content is not valid base64.
     #[error("is damaged: its section {0} is cut or changed")]
     Damaged(String),
-    /// Only who has the passphrase can read the key.
+    /// The private key is encrypted with a passphrase.
     #[error(
         "holds an encrypted private key; `openssl pkey -in FILE -out NEW_FILE` asks for its passphrase and decrypts it"
     )]
     Encrypted,
-    /// It holds something else.
+    /// The file has no section of the expected kind.
     #[error("holds {found} and no {wanted}; are the files swapped?")]
     Missing {
-        /// The sections that are there.
+        /// The labels of the sections in the file.
         found: String,
-        /// What was looked for.
+        /// The kind of section that was expected.
         wanted: &'static str,
     },
 }
 
 impl PemFile<'_> {
-    /// The certificates, at least one.
+    /// Reads the file's certificates. Fails if there is none.
     pub fn certificates(self) -> Result<Vec<CertificateDer<'static>>, Fault> {
         self.read(|sections| {
             let found: Vec<CertificateDer<'static>> = sections.parse()?;
@@ -78,7 +79,7 @@ impl PemFile<'_> {
         })
     }
 
-    /// The private key.
+    /// Reads the file's first private key.
     pub fn private_key(self) -> Result<PrivateKeyDer<'static>, Fault> {
         self.read(|sections| {
             let key = sections.parse()?.into_iter().next();
@@ -86,7 +87,7 @@ impl PemFile<'_> {
         })
     }
 
-    /// The certificates as authorities.
+    /// Reads the file's certificates as trusted CAs.
     pub fn roots(self) -> Result<RootCertStore, Fault> {
         let mut roots = RootCertStore::empty();
         for root in self.certificates()? {
@@ -95,7 +96,7 @@ impl PemFile<'_> {
         Ok(roots)
     }
 
-    /// The whole file in the form that every library takes, for those that want to read it themselves.
+    /// Returns the file as normalised PEM text, for libraries that parse it themselves.
     pub fn text(self) -> Result<String, Fault> {
         self.read(|sections| Ok(std::mem::take(&mut sections.text)))
     }
@@ -110,10 +111,10 @@ impl PemFile<'_> {
     }
 }
 
-/// A file that was read.
+/// The parsed sections of a PEM file.
 #[derive(Debug)]
 struct Sections {
-    /// PEM as it should be, without what stands between the sections.
+    /// The sections as normalised PEM, without any text between them.
     text: String,
     labels: Vec<String>,
     is_encrypted: bool,
@@ -125,7 +126,7 @@ impl Sections {
             return Err(Unfit::Binary);
         }
         let text = text::decode(bytes).map_err(Unfit::NotText)?;
-        // As JSON and many forms write line ends.
+        // JSON and many web forms escape line breaks.
         let text = text.replace("\\r", "\n").replace("\\n", "\n");
         let mut sections = Self { text: String::with_capacity(text.len()), labels: Vec::new(), is_encrypted: false };
         let mut rest = text.as_str();
@@ -135,7 +136,7 @@ impl Sections {
         if sections.labels.is_empty() { Err(Unfit::NotPem) } else { Ok(sections) }
     }
 
-    /// Takes the section whose label `text` begins with; gives what follows it.
+    /// Parses the section whose label `text` begins with, and returns the text after that section.
     fn take<'a>(&mut self, text: &'a str) -> Result<&'a str, Unfit> {
         let is_label = |label: &str| {
             let is_plain =
@@ -150,7 +151,7 @@ impl Sections {
             after.split_once(&format!("-----END {label}-----")).ok_or_else(|| Unfit::Damaged(label.to_owned()))?;
         self.is_encrypted |= label.starts_with("ENCRYPTED ") || body.contains("ENCRYPTED");
         self.labels.push(label.to_owned());
-        // Only encrypted keys have headers.
+        // Skip a section with header lines. Only encrypted keys have them, and those cannot be used.
         if !body.contains(':') {
             self.text.extend([BEGIN, label, DASHES]);
             for (at, letter) in body.split_whitespace().flat_map(str::chars).enumerate() {

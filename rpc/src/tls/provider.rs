@@ -1,8 +1,8 @@
-//! The cryptography behind every TLS connection.
+//! The cryptography provider of every TLS connection.
 
 use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
 
-/// The algorithms of the `ring` crate, which also encrypts values.
+/// Returns rustls' provider for the `ring` crate, which Ringhold also uses to encrypt values.
 #[expect(
     deprecated,
     reason = "ring has no post-quantum key exchange, but the alternative adds a large C library to every build"

@@ -1,4 +1,4 @@
-//! A node's end of a connection, plain or encrypted, which can go on on another runtime.
+//! The server's end of a plain or TLS connection, which can be moved to another tokio runtime.
 
 use std::{
     io,
@@ -12,32 +12,32 @@ use tokio::{
 };
 use tokio_rustls::server::TlsStream;
 
-/// A connection that was accepted.
+/// An accepted connection, with or without TLS.
 #[derive(Debug)]
 pub enum ServerStream {
-    /// In the clear.
+    /// An unencrypted connection.
     Plain(Socket),
-    /// Over TLS.
+    /// A TLS connection.
     Encrypted(Box<TlsStream<Socket>>),
 }
 
-/// A connection between two runtimes.
+/// A connection that is detached from its runtime, so that it can be resumed on another one.
 #[derive(Debug)]
 pub struct ParkedStream(ServerStream);
 
-/// A TCP connection: a runtime's, or nobody's while it is handed over.
+/// A TCP socket that can be moved between runtimes.
 #[derive(Debug)]
 pub enum Socket {
-    /// Its runtime waits for it.
+    /// The socket is registered with a runtime.
     Live(TcpStream),
-    /// Between two runtimes.
+    /// The socket is registered with no runtime, while it is being moved.
     Parked(std::net::TcpStream),
-    /// It could not be handed over.
+    /// Moving the socket failed, and it is closed.
     Lost,
 }
 
 impl ServerStream {
-    /// Takes it off the present runtime. What has arrived and was not read yet stays with it.
+    /// Detaches the connection from the current runtime. Data that has arrived but was not read yet is preserved.
     pub fn park(mut self) -> io::Result<ParkedStream> {
         self.socket().change(|socket| match socket {
             Socket::Live(stream) => stream.into_std().map(Socket::Parked),
@@ -55,7 +55,7 @@ impl ServerStream {
 }
 
 impl ParkedStream {
-    /// Goes on on the present runtime.
+    /// Attaches the connection to the current runtime.
     pub fn resume(self) -> io::Result<ServerStream> {
         let Self(mut stream) = self;
         stream.socket().change(|socket| match socket {
@@ -100,7 +100,7 @@ impl AsyncWrite for Socket {
     }
 }
 
-/// Calls the same function of whichever it is.
+/// Forwards a method call to the plain or the TLS stream.
 macro_rules! either {
     ($stream:expr, $call:ident($($argument:expr),*)) => {
         match $stream.get_mut() {
