@@ -1,4 +1,4 @@
-//! A timer that is moved only when it must ring earlier: moving one costs more than letting it ring in vain.
+//! A pending timer is reset only when it must fire earlier, because a reset costs more than a spurious wake-up.
 
 use std::{
     pin::Pin,
@@ -16,7 +16,7 @@ impl Alarm {
         Self { sleep: Box::pin(sleep_until(at)) }
     }
 
-    /// Ready at `at`, or before.
+    /// Becomes ready at `at`, or earlier if the timer was already set to an earlier instant.
     pub(crate) fn poll(&mut self, cx: &mut Context<'_>, at: Instant) -> Poll<()> {
         if at < self.sleep.deadline() || self.sleep.is_elapsed() {
             self.sleep.as_mut().reset(at);

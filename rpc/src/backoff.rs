@@ -1,10 +1,10 @@
-//! Pauses between attempts: doubling, bounded, jittered, so that many callers do not come back in step.
+//! Capped exponential backoff, with jitter so that many callers do not retry in lockstep.
 
 use std::time::Duration;
 
 use rand::Rng as _;
 
-/// An endless iterator over pauses.
+/// An endless iterator over the pauses between retries.
 #[derive(Clone, Debug)]
 pub struct Backoff {
     min: Duration,
@@ -13,18 +13,19 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Pauses that grow from `min` to `max`, each drawn from the upper half of its step.
+    /// Creates a backoff whose step doubles from `min` up to `max`. Each pause is drawn from the upper half of its
+    /// step, but is at least `min`.
     pub fn new(min: Duration, max: Duration) -> Self {
         let max = max.max(min);
         Self { min, max, next: min }
     }
 
-    /// Starts over; after a success.
+    /// Returns to the shortest pause. Call it after a success.
     pub const fn reset(&mut self) {
         self.next = self.min;
     }
 
-    /// The next pause.
+    /// Returns the next pause, and doubles the step.
     pub fn pause(&mut self) -> Duration {
         let step = self.next;
         self.next = step.saturating_mul(2).min(self.max);

@@ -1,4 +1,4 @@
-//! The client's side: calls to one address over one connection, opened when it is needed.
+//! The RPC client, which sends calls to one address over one lazily opened connection.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -15,38 +15,39 @@ use crate::{
     transport::Connector,
 };
 
-/// How a [`Caller`] behaves. The fields left at their defaults by [`CallerOptions::new`] suit both channels.
+/// The options of a [`Caller`]. The defaults of [`CallerOptions::new`] suit both the control and the data channel.
 #[derive(Clone, Debug)]
 pub struct CallerOptions {
-    /// Whom to call: `host:port`.
+    /// The peer's `host:port`.
     pub address: String,
-    /// What to say first.
+    /// The handshake message that opens each connection.
     pub hello: Hello,
-    /// Longest time for connecting and the handshake together.
+    /// The timeout for connecting and the handshake together.
     pub connect_timeout: Duration,
-    /// Most calls that wait for an answer at the same time; above it calls fail with `Overloaded`.
+    /// The most calls that may wait for a response. Further calls fail with `Overloaded`.
     pub queue_calls_max: usize,
-    /// Most bytes of requests not yet given to the socket; above it calls fail with `Overloaded`.
+    /// The most bytes of requests that may be queued for the connection. Further calls fail with `Overloaded`.
     pub queue_bytes_max: usize,
-    /// While so many calls wait, one fails with `Overloaded` if at the pace of the peer's answers its deadline would pass first.
+    /// The number of waiting calls from which load is shed. A new call then fails with `Overloaded` if it would miss
+    /// its deadline at the peer's current response rate.
     pub shed_calls_min: usize,
-    /// A connection on which nothing arrives for so long although an answer is due is given up.
+    /// The time after which the connection is closed if a response is due and nothing at all has arrived.
     pub silence_max: Duration,
-    /// An idle connection is probed after so long.
+    /// The time after which an idle connection is probed.
     pub idle_probe: Duration,
-    /// Shortest pause after a failed attempt to connect, in which calls fail at once.
+    /// The shortest backoff after a failed attempt to connect. Calls fail at once during the backoff.
     pub backoff_min: Duration,
-    /// Longest such pause.
+    /// The longest backoff after a failed attempt to connect.
     pub backoff_max: Duration,
 }
 
 impl CallerOptions {
-    /// The defaults for a peer.
+    /// Returns the default options for calls to `address`.
     pub fn new(address: impl Into<String>, hello: Hello) -> Self {
         Self {
             address: address.into(),
             hello,
-            // Three round trips (TCP, TLS, hello) to a peer that is 350 ms away.
+            // This allows three round trips (TCP, TLS, hello) to a peer that is 350 ms away.
             connect_timeout: Duration::from_millis(2_500),
             queue_calls_max: 16 * 1024,
             queue_bytes_max: 64 << 20,
@@ -59,9 +60,9 @@ impl CallerOptions {
     }
 }
 
-/// Calls one peer. Cheap to clone; the connection is closed with the last clone.
+/// An RPC client for one peer. It is cheap to clone, and dropping the last clone closes the connection.
 ///
-/// The connection's task runs on the runtime of the call that opened it.
+/// The connection's task runs on the runtime of the call that opened the connection.
 #[derive(Clone)]
 pub struct Caller(Arc<Owner>);
 
@@ -82,14 +83,15 @@ impl fmt::Debug for Caller {
 }
 
 impl Caller {
-    /// A caller that is not connected yet.
+    /// Creates a caller. It connects when the first call is made.
     pub fn new(options: CallerOptions, connector: Arc<dyn Connector>) -> Self {
         Self(Arc::new(Owner { link: Arc::new(Link::new(options, connector)) }))
     }
 
-    /// Sends `body` and waits for the answer, a slice of the read buffer: copy out of it what is to be kept for long.
+    /// Sends `body` and waits for the response. The response is a slice of the read buffer, so copy any part that is
+    /// kept for long.
     ///
-    /// Dropping the future gives the call up; a request that was not sent by then is not executed.
+    /// Dropping the future cancels the call. A request that has not been sent by then is not executed.
     pub async fn call(&self, method: Method, body: impl AsRef<[u8]>, deadline: Deadline) -> Result<Bytes, CallError> {
         let write = |out: &mut Vec<u8>| {
             out.extend_from_slice(body.as_ref());
@@ -98,8 +100,10 @@ impl Caller {
         self.start(method, (deadline, None), write)?.await
     }
 
-    /// Begins a call, whose request `write` appends to what is to leave, and returns at once. At `slow_at` its owner is told if there
-    /// is no answer yet: that costs no timer, the connection's task looks after it together with the deadlines.
+    /// Starts a call and returns at once. `write` must append the request's body to the given buffer.
+    ///
+    /// If there is no response by `slow_at`, [`PendingCall::poll_progress`] reports the call as slow. That needs no
+    /// extra timer, because the connection's task checks it along with the deadlines.
     pub fn start(
         &self,
         method: Method,
@@ -109,7 +113,7 @@ impl Caller {
         Link::start(&self.0.link, method, (deadline, slow_at), write)
     }
 
-    /// Like [`Caller::call`]; encodes `request` straight into the outgoing buffer.
+    /// Like [`Caller::call`], but encodes `request` directly into the send buffer.
     pub async fn call_encoded<Req: Serialize + ?Sized>(
         &self,
         method: Method,
@@ -119,7 +123,7 @@ impl Caller {
         self.start(method, (deadline, None), |out| encode_onto(request, out))?.await
     }
 
-    /// A call with messages that borrow nothing.
+    /// Encodes `request`, waits for the response, and decodes it into an owned value.
     pub async fn call_typed<Req: Serialize + ?Sized, Rep: DeserializeOwned>(
         &self,
         method: Method,
@@ -130,33 +134,33 @@ impl Caller {
         Ok(wire::decode(&reply)?)
     }
 
-    /// Whom this calls.
+    /// Returns the peer's address.
     pub fn address(&self) -> &str {
         self.0.link.address()
     }
 
-    /// What the peer said of itself when it was last connected; `None`: never yet.
+    /// Returns the peer's handshake response from the latest connection, or `None` if there has been no connection yet.
     pub fn welcome(&self) -> Option<Welcome> {
         self.0.link.welcome()
     }
 
-    /// Whether the connection is open, as far as this side has noticed.
+    /// Returns whether the connection is open, as far as this side has noticed.
     pub fn is_connected(&self) -> bool {
         self.0.link.is_connected()
     }
 
-    /// How many calls wait for an answer.
+    /// Returns the number of calls that are waiting for a response.
     pub fn waiting(&self) -> usize {
         self.0.link.waiting()
     }
 
-    /// Closes the connection for good: waiting calls end with `Lost` (or `Unreachable` when unsent), later ones with
+    /// Closes the caller permanently. Calls that were sent fail with `Lost`, and unsent or later calls with
     /// `Unreachable`.
     pub fn close(&self) {
         self.0.link.close();
     }
 
-    /// Waits until the connection's task has ended; after [`Caller::close`].
+    /// Waits until the connection's task has ended. Call it after [`Caller::close`].
     pub async fn closed(&self) {
         self.0.link.ended().await;
     }

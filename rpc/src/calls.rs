@@ -1,7 +1,7 @@
-//! The calls of a link that wait for an answer: a slab whose slots are reused, so that a call costs no allocation.
+//! The table of a link's pending calls. It is a slab whose slots are reused, so that a call needs no allocation.
 //!
-//! A call's id is its slot and the slot's generation; an answer that comes after its call was given up meets another
-//! generation and is dropped.
+//! A call's id combines its slot with the slot's generation. A late response to a cancelled call has an old generation,
+//! and is dropped.
 
 use std::{
     mem,
@@ -15,40 +15,40 @@ use crate::{deadline::Deadline, error::CallError};
 
 pub(crate) type Outcome = Result<Bytes, CallError>;
 
-/// Where a call is.
+/// The state of one slot of the slab.
 #[derive(Debug)]
 enum Slot {
-    /// Nobody's; the next free slot.
+    /// The slot is unused, and holds the index of the next free slot.
     Free(Option<u32>),
     Waiting(Waiting),
-    /// Answered; the caller has not looked yet.
+    /// The call has finished, and its caller has yet to collect the outcome.
     Over(Outcome),
 }
 
 #[derive(Debug)]
 struct Waiting {
     deadline: Deadline,
-    /// When the caller wants to be told that there is no answer yet.
+    /// The instant at which the caller is notified if there is no response yet.
     slow_at: Option<Instant>,
-    /// That time has come, and the caller has not looked yet.
+    /// Whether `slow_at` has passed, and the caller has yet to collect that notification.
     is_slow: bool,
     waker: Option<Waker>,
-    /// Whether the request may have left.
+    /// Whether the request may have been sent.
     is_sent: bool,
 }
 
 impl Waiting {
-    /// When something has to be done about it if no answer comes.
+    /// Returns the instant at which the call becomes slow or times out, whichever comes first.
     fn due_at(&self) -> Instant {
         self.slow_at.map_or(self.deadline.instant(), |slow_at| slow_at.min(self.deadline.instant()))
     }
 }
 
-/// What a caller finds when it looks.
+/// The event that a caller collects when it polls its call.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Look {
     Over(Outcome),
-    /// Told once.
+    /// The call has passed its `slow_at` without a response. This is reported only once.
     Slow,
 }
 
@@ -63,29 +63,29 @@ pub(crate) struct Calls {
     entries: Vec<Entry>,
     free: Option<u32>,
     waiting: usize,
-    /// Calls that may have left and have no answer yet.
+    /// The number of calls that may have been sent and have no response yet.
     sent: usize,
-    /// Calls that the peer has answered so far.
+    /// The total number of responses that have arrived.
     answered: u64,
 }
 
 impl Calls {
-    /// Calls without an answer.
+    /// Returns the number of calls without a response, including unsent ones.
     pub(crate) const fn waiting(&self) -> usize {
         self.waiting
     }
 
-    /// Calls that may have left and have no answer yet.
+    /// Returns the number of calls that may have been sent and have no response yet.
     pub(crate) const fn sent(&self) -> usize {
         self.sent
     }
 
-    /// Calls that the peer has answered so far.
+    /// Returns the total number of responses that have arrived.
     pub(crate) const fn answered(&self) -> u64 {
         self.answered
     }
 
-    /// A new call; its id. Its caller is told at `slow_at` if there is no answer by then.
+    /// Adds a call, and returns its id. The caller is notified at `slow_at` if there is no response by then.
     pub(crate) fn open(&mut self, deadline: Deadline, slow_at: Option<Instant>) -> u64 {
         self.waiting += 1;
         let slot = Slot::Waiting(Waiting { deadline, slow_at, is_slow: false, waker: None, is_sent: false });
@@ -105,7 +105,7 @@ impl Calls {
         id_of(self.entries[index as usize].generation, index)
     }
 
-    /// The call's request leaves now; its deadline, or `None` when nobody waits for it any more.
+    /// Marks a call as sent. Returns its deadline, or `None` if it was cancelled or has already failed.
     pub(crate) fn mark_sent(&mut self, id: u64) -> Option<Deadline> {
         let waiting = self.waiting_mut(id)?;
         let deadline = waiting.deadline;
@@ -114,7 +114,8 @@ impl Calls {
         Some(deadline)
     }
 
-    /// The peer's answer to a call; its waker. Nothing happens when nobody waits for it any more.
+    /// Stores the peer's response to a call, and returns the caller's waker. The response is dropped if the call is no
+    /// longer waiting.
     pub(crate) fn finish(&mut self, id: u64, outcome: Outcome) -> Option<Waker> {
         self.answered += 1;
         self.waiting_mut(id)?;
@@ -126,7 +127,8 @@ impl Calls {
         waiting.waker
     }
 
-    /// Looks whether the call is over or slow; if not, `cx` is woken when it is, instead of `old`.
+    /// Polls whether the call has finished or become slow. Otherwise it registers the waker of `cx`, and moves a
+    /// replaced waker to `old`, to be dropped outside the lock.
     pub(crate) fn poll(&mut self, id: u64, cx: &Context<'_>, old: &mut Option<Waker>) -> Poll<Look> {
         match self.entry_mut(id).map(|entry| &mut entry.slot) {
             Some(Slot::Waiting(waiting)) => {
@@ -146,12 +148,12 @@ impl Calls {
         }
     }
 
-    /// Whether the call may have left and has no answer yet.
+    /// Returns whether the call may have been sent and has no response yet.
     pub(crate) fn is_owed(&mut self, id: u64) -> bool {
         self.waiting_mut(id).is_some_and(|waiting| waiting.is_sent)
     }
 
-    /// Nobody waits for the call any more. Returns its waker, to be dropped outside of any lock.
+    /// Cancels a call and frees its slot. Returns its waker, which must be dropped outside the lock.
     pub(crate) fn abandon(&mut self, id: u64) -> Option<Waker> {
         self.entry_mut(id)?;
         let Slot::Waiting(waiting) = self.free_slot(id) else { return None };
@@ -160,7 +162,7 @@ impl Calls {
         waiting.waker
     }
 
-    /// Tells those that wanted to know by `now` that there is no answer yet.
+    /// Marks the calls whose `slow_at` has passed as slow, and collects their wakers.
     pub(crate) fn tell_slow(&mut self, now: Instant, wakers: &mut Vec<Waker>) {
         for entry in &mut self.entries {
             let Slot::Waiting(waiting) = &mut entry.slot else { continue };
@@ -171,8 +173,10 @@ impl Calls {
         }
     }
 
-    /// Ends every call for which `judge` has an error; it sees the deadline and whether the request may have left.
-    /// Returns when one of those that go on has to be looked at next.
+    /// Fails every waiting call for which `judge` returns an error. `judge` gets the call's deadline and whether its
+    /// request may have been sent.
+    ///
+    /// Returns the earliest instant at which one of the remaining calls becomes slow or times out.
     pub(crate) fn finish_where(
         &mut self,
         wakers: &mut Vec<Waker>,

@@ -1,4 +1,5 @@
-//! The task that owns a caller's connection: opens it, then moves requests out and answers in until it ends.
+//! The task that owns a caller's connection. It connects, and then sends requests and delivers responses until the
+//! connection ends.
 
 use std::{
     future::poll_fn,
@@ -23,21 +24,22 @@ use crate::{
     transport::{BoxedStream, Stream},
 };
 
-/// While more than this waits for the socket, requests stay queued, where they still count as not sent.
+/// The size of the send buffer, in bytes, from which further requests stay in the link's queue. There they still count
+/// as not sent.
 const UNSENT_BYTES_MAX: usize = 1 << 20;
-/// So many bytes of requests do not wait for others.
+/// The size of the queued requests, in bytes, from which they are sent without waiting for more.
 const GATHER_BYTES: usize = 16 << 10;
-/// No call has this id.
+/// The call id of a probe, which no real call has.
 const PROBE_ID: u64 = u64::MAX;
 
-/// Runs one connection of `link`, from opening it to its end.
+/// Runs one connection of `link`, from connecting until it ends.
 pub(crate) async fn run(link: Arc<Link>) {
     let mut guard = Guard { link, end: Some(End::Broken { reason: "the runtime ended".to_owned(), was_heard: false }) };
     let end = attempt(&guard.link).await;
     guard.end = Some(end);
 }
 
-/// Ends the calls even when the task is dropped with its runtime.
+/// Fails the pending calls when the task ends, even if it is dropped along with its runtime.
 struct Guard {
     link: Arc<Link>,
     end: Option<End>,
@@ -78,7 +80,7 @@ async fn connect(link: &Link) -> io::Result<(BoxedStream, Welcome)> {
     Ok((stream, welcome))
 }
 
-/// Keeps the deadlines of the calls that wait for the connection; returns when nobody wants it any more.
+/// Times out the calls that are queued while the connection is being opened. Returns when the caller is closed.
 async fn until_closed(link: &Link) {
     let mut alarm = Alarm::new(Instant::now() + link.options.connect_timeout);
     poll_fn(|cx| {
@@ -104,9 +106,9 @@ struct Connection<'a, S> {
     alarm: Alarm,
     is_leaving: bool,
     was_heard: bool,
-    /// Its last turn went to others.
+    /// Whether the previous poll yielded to let more requests gather.
     has_yielded: bool,
-    /// Kept for its capacity.
+    /// A scratch list of the callers to wake, kept to reuse its allocation.
     wakers: Vec<Waker>,
 }
 
@@ -125,11 +127,11 @@ impl<'a, S: Stream> Connection<'a, S> {
         }
     }
 
-    /// Moves what can be moved; ready when the connection is over.
+    /// Sends and receives as much as possible. Becomes ready when the connection has ended.
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<End> {
         if !mem::take(&mut self.has_yielded) && self.is_gathering() {
             self.has_yielded = true;
-            // Polled once, it has the task woken when the runtime has looked at its sockets.
+            // Polling `yield_now` once reschedules this task for after the runtime has polled its sockets.
             let _ = pin!(yield_now()).poll(cx);
             return Poll::Pending;
         }
@@ -145,8 +147,9 @@ impl<'a, S: Stream> Connection<'a, S> {
         }
     }
 
-    /// Whether more calls are likely to come in a moment. A write costs both sides as much as many small calls do, so one that would be
-    /// small lets the worker take what has arrived meanwhile, once. A call that comes alone leaves at once.
+    /// Returns whether to yield once before writing, because more calls are likely to follow. A write costs both sides
+    /// as much as many small calls, so a small batch first lets the worker handle the client requests that have
+    /// arrived. A single call is sent at once.
     fn is_gathering(&self) -> bool {
         let (calls, bytes) = self.link.queued();
         calls > 1 && bytes < GATHER_BYTES
@@ -175,7 +178,7 @@ impl<'a, S: Stream> Connection<'a, S> {
         self.look_at_the_clock(cx, &tended)
     }
 
-    /// True when something left.
+    /// Writes to the socket. Returns whether any bytes were written.
     fn write(&mut self, cx: &mut Context<'_>) -> io::Result<bool> {
         let moved = self.pipe.poll_write(cx)?;
         if moved > 0 && self.pipe.unsent() > 0 {
@@ -226,6 +229,6 @@ impl<'a, S: Stream> Connection<'a, S> {
 enum Step {
     Again,
     Wait,
-    /// The peer asked to leave and owes nothing any more.
+    /// The peer is shutting down, and has responded to all calls that were sent.
     Over,
 }

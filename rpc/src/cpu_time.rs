@@ -7,10 +7,11 @@ use std::{
 
 use rustix::time::{ClockId, clock_gettime};
 
-/// The longest time for which the wall clock stands in for the kernel's count, which takes a system call to read.
+/// The longest time for which CPU time is extrapolated from the wall clock. Reading the real value takes a system call.
 const EXTRAPOLATION_MAX: Duration = Duration::from_micros(200);
 
-/// The CPU time that the current thread has used. It may be up to 200 µs too high, so it can step back by as much.
+/// Returns the CPU time that the current thread has used. It may be up to 200 µs too high, so it can step back by as
+/// much.
 pub fn thread_cpu_time() -> Duration {
     thread_local!(static LAST: Cell<Option<(Instant, Duration)>> = const { Cell::new(None) });
     let now = Instant::now();

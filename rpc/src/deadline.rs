@@ -1,59 +1,59 @@
-//! The moment after which nobody waits for an answer any more. It travels as the milliseconds that remain.
+//! The deadline of a call. On the wire it is sent as the remaining milliseconds, so the two clocks need not agree.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Stands for "never" where a duration cannot be added to the clock.
+/// The timeout that replaces one that is too large to be added to the clock.
 const FAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
-/// When a call must be over. Passed down through everything that serves it.
+/// The instant at which a caller stops waiting. It is passed down to all work that is done for the call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Deadline(Instant);
 
 impl Deadline {
-    /// `timeout` from now on.
+    /// Returns the deadline that is `timeout` from now.
     pub fn after(timeout: Duration) -> Self {
         Self::since(Instant::now(), timeout)
     }
 
-    /// At `instant`.
+    /// Returns the deadline at `instant`.
     pub const fn at(instant: Instant) -> Self {
         Self(instant)
     }
 
-    /// `timeout` from `start` on.
+    /// Returns the deadline that is `timeout` after `start`.
     pub fn since(start: Instant, timeout: Duration) -> Self {
         Self(start.checked_add(timeout).unwrap_or_else(|| start + FAR))
     }
 
-    /// The moment itself.
+    /// Returns the instant of the deadline.
     pub const fn instant(self) -> Instant {
         self.0
     }
 
-    /// Time left; zero when it has passed.
+    /// Returns the time that is left, or zero if the deadline has passed.
     pub fn remaining(self) -> Duration {
         self.0.saturating_duration_since(Instant::now())
     }
 
-    /// Whether nobody waits any more.
+    /// Returns whether the deadline has passed.
     pub fn has_passed(self) -> bool {
         self.0 <= Instant::now()
     }
 
-    /// The earlier of the two.
+    /// Returns the earlier of the two deadlines.
     #[must_use]
     pub fn earlier(self, other: Self) -> Self {
         self.min(other)
     }
 
-    /// Milliseconds left, rounded up, so that 0 always means "passed".
+    /// Returns the milliseconds that are left, rounded up so that 0 always means that the deadline has passed.
     pub fn timeout_ms(self) -> u32 {
         self.timeout_ms_at(Instant::now())
     }
 
-    /// Milliseconds left at `now`, rounded up.
+    /// Returns the milliseconds that are left at `now`, rounded up.
     pub(crate) fn timeout_ms_at(self, now: Instant) -> u32 {
         let micros = self.0.saturating_duration_since(now).as_micros();
         u32::try_from(micros.div_ceil(1000)).unwrap_or(u32::MAX)

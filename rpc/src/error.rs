@@ -1,33 +1,34 @@
-//! Why a call failed, and what that says about its execution.
+//! The errors of a call, and whether each leaves open that the call was executed.
 
 use ringhold_model::wire::{Fault, WireError};
 use thiserror::Error;
 
-/// Why a call has no answer.
+/// The reason why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum CallError {
-    /// The request never left: no connection, refused in the handshake, or the deadline passed in the queue.
+    /// The request was never sent: connecting or the handshake failed, or the deadline passed while it was queued.
     #[error("unreachable: {0}")]
     Unreachable(String),
-    /// The request never left: too many calls wait for this peer already.
+    /// The request was never sent, because too many calls are already waiting for this peer.
     #[error("too many calls wait for this peer")]
     Overloaded,
     /// The connection broke after the request may have been sent.
     #[error("the connection was lost; it is unknown whether the call was executed")]
     Lost,
-    /// No answer within the deadline.
+    /// The request may have been sent, but no response arrived before the deadline.
     #[error("no answer within the deadline; it is unknown whether the call was executed")]
     TimedOut,
-    /// The peer answered that it did not do it.
+    /// The peer responded with an error. After a few of these the call may still have been executed; see
+    /// [`Self::is_surely_not_executed`].
     #[error(transparent)]
     Fault(#[from] Fault),
-    /// The answer (or, before it is sent, the request) cannot be read or written.
+    /// The request could not be encoded, or the response could not be decoded.
     #[error(transparent)]
     Malformed(#[from] WireError),
 }
 
 impl CallError {
-    /// True when the call was surely not executed, so that sending it again cannot do it twice.
+    /// Returns whether the call was certainly not executed, so that a retry cannot execute it twice.
     pub const fn is_surely_not_executed(&self) -> bool {
         match self {
             Self::Unreachable(_) | Self::Overloaded => true,
@@ -36,7 +37,7 @@ impl CallError {
         }
     }
 
-    /// True when the same call may succeed on another attempt *and* was surely not executed by this one.
+    /// Returns whether a retry may succeed *and* this attempt was certainly not executed.
     pub const fn is_retryable(&self) -> bool {
         match self {
             Self::Unreachable(_) | Self::Overloaded => true,

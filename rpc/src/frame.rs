@@ -1,15 +1,19 @@
-//! The outer shape of what travels: frames of tokio-util's length-delimited kind.
+//! The wire framing, which is compatible with tokio-util's length-delimited codec.
 //!
 //! ```text
-//! frame    length u32 BE │ payload
-//! request  call id u64 LE │ method u8 │ timeout_ms u32 LE │ body
-//! reply    call id u64 LE │ status u8 │ body          status: 0 done │ 1 fault (body: encoded Fault) │ 2 goodbye
+//! frame     length u32 BE │ payload
+//! request   call id u64 LE │ method u8 │ timeout_ms u32 LE │ body
+//! response  call id u64 LE │ status u8 │ body          status: 0 done │ 1 error (body: encoded Fault) │ 2 goodbye
 //! ```
 //!
-//! A request with timeout 0 is not executed: so a sender can take back what it has not sent yet. With the id of a call that is being
-//! answered it ends that call; a peer that does not know this refuses it, as any request without time. Method 0 is the probe,
-//! answered at once with an empty body. With the highest bit of the method set, the body begins with the caller's place in a trace; only
-//! those are told one who have the feature level 1. Goodbye (call id 0) asks the caller to send nothing more here and to leave.
+//! - A request with timeout 0 is not executed. A sender uses that to void a cancelled request that is already in its
+//!   buffer.
+//! - If such a request has the id of a long-running call, it cancels that call. A peer that cannot cancel calls rejects
+//!   it like any expired request.
+//! - Method 0 is a liveness probe, which gets an empty response at once.
+//! - If the method's highest bit is set, the body begins with a trace context. Only peers with feature level 1 or
+//!   higher understand that.
+//! - A goodbye (call id 0) asks the caller to send no more requests on this connection, and to close it.
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use ringhold_model::wire::{Fault, Method};
@@ -17,10 +21,10 @@ use thiserror::Error;
 
 use crate::trace::TraceContext;
 
-/// Longest payload of a frame; a longer one closes the connection.
+/// The size limit of a frame's payload, in bytes. A longer frame closes the connection.
 pub const FRAME_BYTES_MAX: usize = 64 << 20;
 
-/// Set in the method's number where the caller's place in a trace follows the head.
+/// The bit of the method byte that is set if a trace context follows the header.
 const TRACED: u8 = 0x80;
 
 /// The method number of a probe.
@@ -31,12 +35,14 @@ const REQUEST_HEAD_BYTES: usize = 13;
 const REPLY_HEAD_BYTES: usize = 9;
 const METHOD_AT: usize = LENGTH_BYTES + 8;
 const TIMEOUT_AT: usize = METHOD_AT + 1;
-/// A long frame's buffer grows with what has arrived, not with what was announced.
+/// The smallest step, in bytes, by which the buffer of a long frame grows. The buffer grows with the data that has
+/// arrived, so a peer cannot force an allocation just by announcing a length.
 const GROWTH_BYTES_MIN: usize = 64 << 10;
-/// It grows by this multiple of what has arrived. Each step copies the buffer, so there should be few.
+/// The buffer of a long frame grows by this multiple of the bytes that have arrived. Each step copies the buffer, so
+/// there should be few.
 const GROWTH_FACTOR: usize = 16;
 
-/// The peer breaks the protocol; the connection cannot be used any more.
+/// A violation of the framing. If the peer caused it, the connection cannot be used any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub(crate) enum FrameError {
     #[error("a frame of {0} bytes is above the limit")]
@@ -48,7 +54,7 @@ pub(crate) enum FrameError {
 }
 
 impl FrameError {
-    /// What the other side is told of a message that cannot be framed.
+    /// Returns the `Fault` that is reported for a message that cannot be framed.
     pub(crate) const fn as_fault(self) -> Fault {
         match self {
             Self::TooLong(bytes) => Fault::TooLarge { bytes: bytes as u64, max: FRAME_BYTES_MAX as u64 },
@@ -57,17 +63,17 @@ impl FrameError {
     }
 }
 
-/// The head of a request.
+/// The header of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RequestHead {
     pub(crate) id: u64,
     pub(crate) method: u8,
     pub(crate) timeout_ms: u32,
-    /// The caller's place in a trace.
+    /// The trace context of the caller's span, if the call is traced.
     pub(crate) trace: Option<TraceContext>,
 }
 
-/// What a reply is.
+/// The kind of a response frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
     Done = 0,
@@ -75,7 +81,8 @@ pub(crate) enum Status {
     Goodbye = 2,
 }
 
-/// Takes the next complete payload off the front of `inbox`.
+/// Removes the next frame from the front of `inbox`, and returns its payload. Returns `None` if the frame is
+/// incomplete.
 pub(crate) fn next_payload(inbox: &mut BytesMut) -> Result<Option<Bytes>, FrameError> {
     let Some(length) = announced(inbox) else { return Ok(None) };
     if length > FRAME_BYTES_MAX {
@@ -89,7 +96,8 @@ pub(crate) fn next_payload(inbox: &mut BytesMut) -> Result<Option<Bytes>, FrameE
     Ok(Some(frame))
 }
 
-/// Methods and bodies of the complete requests in `inbox`, which stay there; up to the first with an unknown method or a place in a trace.
+/// Returns the methods and bodies of the complete requests in `inbox`, without consuming them. It stops at the first
+/// one with an unknown method or a trace context.
 pub(crate) fn peek_requests(mut inbox: &[u8]) -> impl Iterator<Item = (Method, &[u8])> {
     std::iter::from_fn(move || {
         let frame = inbox.split_off(..announced(inbox)?.checked_add(LENGTH_BYTES)?)?;
@@ -98,7 +106,7 @@ pub(crate) fn peek_requests(mut inbox: &[u8]) -> impl Iterator<Item = (Method, &
     })
 }
 
-/// How much room to make in `inbox` before reading on; its front is an incomplete frame.
+/// Returns the bytes of capacity to reserve before the next read, for the incomplete frame at the front of `inbox`.
 pub(crate) fn room_wanted(inbox: &BytesMut) -> usize {
     let whole = announced(inbox).map_or(0, |length| LENGTH_BYTES + length.min(FRAME_BYTES_MAX));
     whole.saturating_sub(inbox.len()).min((inbox.len() * GROWTH_FACTOR).max(GROWTH_BYTES_MIN))
@@ -109,7 +117,7 @@ fn announced(inbox: &[u8]) -> Option<usize> {
     Some(u32::from_be_bytes(*length) as usize)
 }
 
-/// Splits a request's payload.
+/// Splits a request's payload into its header and its body.
 pub(crate) fn split_request(mut payload: Bytes) -> Result<(RequestHead, Bytes), FrameError> {
     if payload.len() < REQUEST_HEAD_BYTES {
         return Err(FrameError::TooShort);
@@ -124,7 +132,7 @@ pub(crate) fn split_request(mut payload: Bytes) -> Result<(RequestHead, Bytes), 
     Ok((head, payload))
 }
 
-/// Splits a reply's payload.
+/// Splits a response's payload into its call id, its status and its body.
 pub(crate) fn split_reply(mut payload: Bytes) -> Result<(u64, Status, Bytes), FrameError> {
     if payload.len() < REPLY_HEAD_BYTES {
         return Err(FrameError::TooShort);
@@ -139,7 +147,7 @@ pub(crate) fn split_reply(mut payload: Bytes) -> Result<(u64, Status, Bytes), Fr
     Ok((id, status, payload))
 }
 
-/// Begins a request at the end of `out`; returns where it starts.
+/// Appends the header of a request to `out`, and returns the offset of the frame.
 pub(crate) fn begin_request(out: &mut Vec<u8>, head: RequestHead) -> usize {
     let start = out.len();
     out.extend_from_slice(&[0; LENGTH_BYTES]);
@@ -152,13 +160,13 @@ pub(crate) fn begin_request(out: &mut Vec<u8>, head: RequestHead) -> usize {
     start
 }
 
-/// Changes the timeout of the request that starts at `start`.
+/// Overwrites the timeout of the request at offset `start`.
 pub(crate) fn set_timeout(out: &mut [u8], start: usize, timeout_ms: u32) {
     let at = start + TIMEOUT_AT;
     out[at..at + 4].copy_from_slice(&timeout_ms.to_le_bytes());
 }
 
-/// Begins a reply at the end of `out`; returns where it starts.
+/// Appends the header of a response to `out`, and returns the offset of the frame.
 pub(crate) fn begin_reply(out: &mut Vec<u8>, id: u64, status: Status) -> usize {
     let start = out.len();
     out.extend_from_slice(&[0; LENGTH_BYTES]);
@@ -167,7 +175,8 @@ pub(crate) fn begin_reply(out: &mut Vec<u8>, id: u64, status: Status) -> usize {
     start
 }
 
-/// Completes the frame that starts at `start` and ends with `out`. One that is too long is taken back.
+/// Writes the length of the frame that extends from offset `start` to the end of `out`. A frame that is too long is
+/// removed instead.
 pub(crate) fn finish(out: &mut Vec<u8>, start: usize) -> Result<(), FrameError> {
     let length = out.len() - start - LENGTH_BYTES;
     match u32::try_from(length) {
@@ -206,7 +215,7 @@ mod tests {
         assert_eq!(peek_requests(&[0, 0, 0, 3, 1, 2, 3]).count(), 0, "too short for a head");
     }
 
-    /// Feeds `bytes` in pieces of `step`, the way a connection reads, and returns the payloads.
+    /// Feeds `bytes` to the decoder in pieces of `step` bytes, as a connection would, and returns the payloads.
     fn feed(bytes: &[u8], step: usize) -> Result<Vec<Bytes>, FrameError> {
         let mut inbox = BytesMut::new();
         let mut payloads = Vec::new();

@@ -1,7 +1,8 @@
-//! The handshake: who is speaking to whom, decided before the first call.
+//! The handshake, in which both sides identify themselves before the first call.
 //!
-//! Both messages have a fixed size, so that nothing of the first call is read with them and the stream can be handed to
-//! another runtime afterwards. Magic and version come first and never move: any version can tell any other that it is wrong.
+//! Both messages have a fixed size, so no byte of the first request is read with them, and the stream can move to
+//! another runtime afterwards. The magic bytes and the version come first in every protocol version, so any two
+//! versions can detect that they differ.
 //!
 //! ```text
 //! hello    magic 8 │ version u16 │ channel u8 │ flags u8 │ cluster u64 │ from u64 │ target u64     (36 bytes, LE)
@@ -29,34 +30,35 @@ const WELCOME_BYTES: usize = 28;
 const ACCEPTED: u8 = 0;
 const FIRST_ID: u8 = 1;
 const SECOND_ID: u8 = 2;
-/// The caller's level is in the other bits of its flags, where releases without levels write and read nothing.
+/// The position of the caller's feature level in the flags byte. Releases without feature levels leave those bits zero,
+/// and ignore them.
 const LEVEL_SHIFT: u32 = 2;
 
-/// What the caller says first.
+/// The caller's handshake message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hello {
-    /// What the connection is for.
+    /// The channel that the connection belongs to: control or data.
     pub channel: Channel,
-    /// The caller's cluster; zero: not known yet, or any.
+    /// The caller's cluster. Zero means that it is not known yet, and matches any cluster.
     pub cluster: ClusterId,
-    /// The caller, when it is a node.
+    /// The caller's id, if the caller is a node.
     pub from: Option<NodeId>,
-    /// Whom the caller means to reach; `None`: whoever answers there.
+    /// The node that the caller intends to reach. `None` accepts any node at that address.
     pub target: Option<NodeId>,
-    /// What the caller's program can do.
+    /// The feature level that the caller's release supports.
     pub level: FeatureLevel,
 }
 
-/// What the server answers when it takes the connection.
+/// The server's handshake response when it accepts a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Welcome {
-    /// The server's cluster; zero: none yet.
+    /// The server's cluster, or zero if it has none yet.
     pub cluster: ClusterId,
-    /// The server's id; `None`: it has none yet.
+    /// The server's node id, or `None` if it has none yet.
     pub node: Option<NodeId>,
 }
 
-/// Why a connection is refused.
+/// The reason why a connection is refused in the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Refusal {
     /// The peer speaks another version of the protocol.
@@ -65,16 +67,16 @@ pub enum Refusal {
     /// The peer belongs to another cluster.
     #[error("the peer belongs to another cluster")]
     WrongCluster,
-    /// Another node than the one asked for answers at this address.
+    /// The node at this address is not the one that the caller intended to reach.
     #[error("another node answers at this address")]
     WrongNode,
-    /// The peer takes no more connections.
+    /// The peer has reached its connection limit.
     #[error("the peer takes no more connections")]
     Full,
-    /// The peer does not serve this channel (yet).
+    /// The peer does not serve this channel, or does not serve it yet.
     #[error("the peer does not serve this channel")]
     WrongChannel,
-    /// The caller's certificate is not that of the node it says it is.
+    /// The caller's certificate does not belong to the node that it claims to be.
     #[error(
         "the certificate does not belong to this node; a node's certificate must name the host at which it is reached"
     )]
@@ -82,7 +84,7 @@ pub enum Refusal {
 }
 
 impl Welcome {
-    /// Whether the two belong together; both sides ask.
+    /// Checks that this server is in the cluster, and is the node, that `hello` asks for. Both sides make this check.
     pub fn check(&self, hello: &Hello) -> Result<(), Refusal> {
         let unknown = ClusterId::default();
         if hello.cluster != unknown && self.cluster != unknown && hello.cluster != self.cluster {
@@ -95,10 +97,11 @@ impl Welcome {
     }
 }
 
-/// Reads the peer's hello and answers as `me` says. A stranger, a refused or a slow peer is an error, and the stream closed.
+/// Performs the server's side of the handshake: reads the hello, and responds with the result of `me`. It fails, and
+/// closes the stream, if the peer speaks another protocol, is refused, or misses the deadline.
 ///
-/// `me` usually makes a [`Welcome`] and returns it after [`Welcome::check`]. The stream comes back unbuffered, so it may be
-/// moved to another runtime before [`serve_connection`](crate::serve_connection).
+/// `me` usually builds a [`Welcome`] and returns it after [`Welcome::check`]. The returned stream is unbuffered, so it
+/// may be moved to another runtime before [`serve_connection`](crate::serve_connection).
 pub async fn accept_hello<S: Stream>(
     mut stream: S,
     me: impl Fn(&Hello) -> Result<Welcome, Refusal>,
@@ -119,15 +122,17 @@ pub async fn accept_hello<S: Stream>(
     Ok((stream, hello))
 }
 
-/// Lets the refused peer read why: closing TCP with its bytes unread would throw the answer away.
+/// Closes a refused connection gracefully. Closing a TCP socket with unread data resets it, and the peer could then
+/// lose the refusal.
 async fn dismiss<S: Stream>(stream: &mut S, refusal: Refusal) -> io::Error {
-    // Whether it reads or not makes no difference any more.
+    // Errors are ignored, because the connection is refused either way.
     let _ = stream.shutdown().await;
     let _ = stream.take(HELLO_BYTES as u64).read_to_end(&mut Vec::new()).await;
     refused(refusal)
 }
 
-/// Says `hello` and returns the server's welcome, checked. The caller bounds the time.
+/// Performs the caller's side of the handshake, and returns the server's verified welcome. It has no timeout of its
+/// own.
 pub(crate) async fn say_hello<S: Stream>(stream: &mut S, hello: &Hello) -> io::Result<Welcome> {
     stream.write_all(&hello_bytes(hello)).await?;
     stream.flush().await?;
@@ -162,7 +167,8 @@ async fn read_hello<S: Stream>(stream: &mut S) -> io::Result<Result<Hello, Refus
     }))
 }
 
-/// Fills `bytes`, which begin with the magic. Fails at the first byte that differs: a stranger is not waited for.
+/// Fills `bytes` with a message that must begin with the magic bytes. It fails at the first byte that differs, so that
+/// a client of another protocol is rejected at once.
 async fn read_checked<S: Stream>(stream: &mut S, bytes: &mut [u8]) -> io::Result<()> {
     let mut filled = 0;
     while filled < bytes.len() {

@@ -1,4 +1,5 @@
-//! The replies of a connection that are still to come. They have no timer each: the connection's task looks after their deadlines.
+//! The deferred responses of a served connection. They have no timer each: the connection's task checks all their
+//! deadlines.
 
 use std::{
     collections::HashMap,
@@ -17,16 +18,17 @@ use tokio::time::Instant;
 
 use crate::{deadline::Deadline, serve::LaterReply};
 
-/// The id of a call, and its encoded reply.
+/// The id of a call, and its encoded response or error.
 type Answered = (u64, Result<Vec<u8>, Fault>);
 
-/// See the module.
+/// The futures of one connection's calls for which the service returned `Handled::Later`.
 #[derive(Default)]
 pub(crate) struct LaterReplies {
     all: FuturesUnordered<Later>,
-    /// Those that may take long, by the ids of their calls: their callers say when they give one up.
+    /// The abort handles of the calls that may take long, by call id. A caller sends a cancellation when it drops such
+    /// a call.
     long: HashMap<u64, AbortHandle>,
-    /// No deadline passes before this.
+    /// A lower bound on the deadlines of all pending calls.
     earliest: Option<Instant>,
 }
 
@@ -35,7 +37,7 @@ struct Later {
     deadline: Deadline,
     reply: LaterReply,
     is_expired: bool,
-    /// Has it polled again.
+    /// The waker that gets this future polled again when its deadline expires.
     waker: Option<Waker>,
 }
 
@@ -48,12 +50,13 @@ impl LaterReplies {
         self.all.is_empty()
     }
 
-    /// When to call [`LaterReplies::expire`]: a tick of the timers after the first deadline, so that one look at all is for all of that tick.
+    /// Returns when to call [`LaterReplies::expire`]. That is one timer tick after the earliest deadline, so that one
+    /// scan covers all deadlines of that tick.
     pub(crate) fn due_at(&self) -> Option<Instant> {
         self.earliest.map(|earliest| earliest + Duration::from_millis(1))
     }
 
-    /// Adds one; if it `may_take_long`, it can be given up.
+    /// Adds a deferred response. If `may_take_long` is set, the caller can cancel it.
     pub(crate) fn add(&mut self, id: u64, deadline: Deadline, mut reply: LaterReply, may_take_long: bool) {
         if may_take_long {
             let (answer, handle) = abortable(reply);
@@ -64,12 +67,12 @@ impl LaterReplies {
         self.all.push(Later { id, deadline, reply, is_expired: false, waker: None });
     }
 
-    /// Ends one that may take long. False: there is none of this id.
+    /// Cancels a call that may take long. Returns false if there is no such call with this id.
     pub(crate) fn give_up(&mut self, id: u64) -> bool {
         self.long.remove(&id).inspect(AbortHandle::abort).is_some()
     }
 
-    /// The next one that is ready; if there is none, `cx` is woken when there is.
+    /// Returns the next finished response. If there is none, `cx` is woken when one finishes.
     pub(crate) fn next_ready(&mut self, cx: &mut Context<'_>) -> Option<Answered> {
         if self.all.is_empty() {
             return None;
@@ -81,8 +84,11 @@ impl LaterReplies {
         Some((id, reply))
     }
 
-    /// Ends those whose deadline is not after `passed`: they are polled once more, and then answered with a fault. Timers up to that moment
-    /// have to have rung, so that a wait inside with the same deadline comes to its own end: backends count it as their failure.
+    /// Expires the calls whose deadline is at or before `passed`. Each is polled once more, and fails with
+    /// `DeadlinePassed` if it is still pending.
+    ///
+    /// All timers up to `passed` must have fired. A wait inside the call that has the same deadline then sees its own
+    /// timeout, which a backend needs in order to count the failure.
     pub(crate) fn expire(&mut self, passed: Instant) {
         if self.earliest.is_none_or(|earliest| passed < earliest) {
             return;
@@ -102,7 +108,7 @@ impl Future for Later {
         match self.reply.as_mut().poll(cx) {
             Poll::Pending if self.is_expired => Poll::Ready((self.id, Err(Fault::DeadlinePassed))),
             Poll::Pending => {
-                // The set gives each of its futures the same one every time.
+                // `FuturesUnordered` passes the same waker to a future on every poll, so it is stored only once.
                 self.waker.get_or_insert_with(|| cx.waker().clone());
                 Poll::Pending
             }

@@ -1,15 +1,19 @@
-//! The one way a Ringhold process calls another: framing, connections, deadlines, retry.
+//! The RPC layer between Ringhold processes: framing, the handshake, connections and deadlines.
 //!
 //! ```text
 //!  Caller ──► Link (calls, queued frames) ──► connection task ══ TCP ══► session task ──► Service
-//!    ▲                                        one write a batch          one write a batch
-//!    └────────────── reply: a slice of the read buffer ◄──────────────────────┘
+//!    ▲                                        one write per batch        one write per batch
+//!    └─────────── response: a slice of the read buffer ◄───────────────────────┘
 //! ```
 //!
-//! One connection carries any number of calls in any order. On each side one task owns it: it decodes everything that has
-//! arrived, handles it, and writes everything that became ready in one go. What a call's failure says about its execution is
-//! in [`CallError`]. Deliberately absent: what the calls mean (`ringhold_model::wire`) and any repetition of a call: only
-//! the caller knows whether a repetition is safe.
+//! One connection carries many concurrent calls, whose responses may arrive in any order. On each side one task owns
+//! the connection. It decodes all frames that have arrived, handles them, and sends all frames that are ready in one
+//! write.
+//!
+//! - Every call has a deadline, and the server does not start a request whose deadline has passed.
+//! - A call is never retried here, because only the caller knows whether that is safe. [`CallError`] tells the caller
+//!   whether a failed call may have been executed.
+//! - The meaning of each call is defined elsewhere, in `ringhold_model::wire`.
 //!
 //! Reading order: `deadline` → `error` → `frame` → `hello` → `transport` → `caller` → `link` → `connection` → `pool` →
 //! `serve` → `session` → `later` → `listen` → `tls` → `trace` → `memory`.

@@ -1,5 +1,7 @@
-//! What callers and the connection's task share: the calls that wait, the requests that are to leave, and whether there is
-//! a connection. Every function here is short and never waits.
+//! The state that callers share with their connection's task: the pending calls, the queue of requests to send, and the
+//! connection's phase. Every method is short, and holds the lock without awaiting.
+//!
+//! Reading order: `state` → this file → `pace`.
 
 mod pace;
 mod state;
@@ -34,35 +36,35 @@ pub(crate) struct Link {
     pub(crate) options: CallerOptions,
     pub(crate) connector: Arc<dyn Connector>,
     tracker: TaskTracker,
-    /// Written by callers (new calls, calls given up) and by the connection's task (answers, phase). On the data channel
-    /// both are on one thread, so it is never contended there.
+    /// Written by callers, which add and cancel calls, and by the connection's task, which delivers responses and
+    /// changes the phase. On the data channel both run on one thread, so the lock is never contended there.
     state: Mutex<State>,
 }
 
-/// How a connection ended.
+/// The way in which a connection ended.
 pub(crate) enum End {
-    /// It never came about.
+    /// The connection could not be established.
     Failed(String),
-    /// It broke. `was_heard`: the peer answered something before.
+    /// The open connection broke. `was_heard` is true if the peer had sent any data after the handshake.
     Broken { reason: String, was_heard: bool },
-    /// The peer shuts down and everything it owed has arrived.
+    /// The peer is shutting down, and has responded to all calls that were sent.
     Left,
 }
 
-/// What the task finds when it looks.
+/// The state of the link that the connection's task acts on.
 pub(crate) struct Tended {
     pub(crate) is_closed: bool,
-    /// When a call is over its deadline or slow.
+    /// The earliest instant at which a call times out or becomes slow.
     pub(crate) earliest: Option<Instant>,
-    /// When requests were taken, if any were.
+    /// The instant at which queued requests were moved to the send buffer, if any were.
     pub(crate) took_at: Option<Instant>,
 }
 
-/// What has arrived.
+/// The result of delivering the responses that have arrived.
 pub(crate) struct Delivered {
-    /// The peer asks to leave.
+    /// Whether the peer has announced that it is shutting down.
     pub(crate) is_goodbye: bool,
-    /// Calls that may have left have no answer yet.
+    /// Whether any sent call is still waiting for its response.
     pub(crate) is_more_due: bool,
 }
 
@@ -88,13 +90,13 @@ impl Link {
         self.state.lock().calls.waiting()
     }
 
-    /// How many requests the task has not taken yet, and their bytes.
+    /// Returns the number and the total size of the requests that the connection's task has not picked up yet.
     pub(crate) fn queued(&self) -> (usize, usize) {
         let state = self.state.lock();
         (state.queued.len(), state.queue.len())
     }
 
-    /// Queues a call whose body `write` appends, and sees to it that there is a task to send it.
+    /// Queues a call whose body `write` appends. It wakes the connection's task, or spawns one if there is none.
     pub(crate) fn start(
         link: &Arc<Self>,
         method: Method,
@@ -118,8 +120,8 @@ impl Link {
         Ok(PendingCall { link: Arc::clone(link), id, method, is_over: false })
     }
 
-    /// The task's look at the link: it is woken from now on when something changes; with an `outbox` it takes the queued
-    /// requests.
+    /// Registers the waker of the connection's task, and returns the link's state. If `outbox` is given, the queued
+    /// requests are moved into it.
     pub(crate) fn tend(&self, cx: &Context<'_>, outbox: Option<&mut Vec<u8>>) -> Tended {
         let mut state = self.state.lock();
         match &mut state.task {
@@ -130,7 +132,7 @@ impl Link {
         Tended { is_closed: matches!(state.phase, Phase::Closed), earliest: state.earliest, took_at }
     }
 
-    /// Ends the calls whose deadline has passed, and tells which are slow.
+    /// Fails the calls whose deadline has passed, and notifies the callers of slow calls.
     pub(crate) fn expire(&self, now: Instant) {
         let mut wakers = Vec::new();
         let mut state = self.state.lock();
@@ -145,7 +147,7 @@ impl Link {
         wake(&mut wakers);
     }
 
-    /// Hands out the answers that have arrived.
+    /// Passes the responses that have arrived to their callers.
     pub(crate) fn deliver<S: Stream>(
         &self,
         pipe: &mut Pipe<S>,
@@ -179,12 +181,12 @@ impl Link {
         read.map(|()| Delivered { is_goodbye, is_more_due })
     }
 
-    /// Whether a call that may have left has no answer yet.
+    /// Returns whether any sent call is still waiting for its response.
     pub(crate) fn is_owed(&self) -> bool {
         self.state.lock().calls.sent() > 0
     }
 
-    /// The handshake is done.
+    /// Records that the handshake has succeeded.
     pub(crate) fn opened(&self, welcome: Welcome) {
         let mut state = self.state.lock();
         state.welcome = Some(welcome);
@@ -193,7 +195,8 @@ impl Link {
         }
     }
 
-    /// The connection's task is over.
+    /// Records that the connection has ended, and fails all pending calls. The next call reconnects at once if a
+    /// working connection broke, and otherwise after a backoff.
     pub(crate) fn over(&self, end: End) {
         let mut wakers = Vec::new();
         let mut state = self.state.lock();
@@ -222,7 +225,7 @@ impl Link {
         wake(&mut wakers);
     }
 
-    /// No calls any more.
+    /// Closes the link permanently, and fails all pending calls.
     pub(crate) fn close(&self) {
         let mut wakers = Vec::new();
         let mut state = self.state.lock();
@@ -236,14 +239,14 @@ impl Link {
         wake(&mut wakers);
     }
 
-    /// Waits for the connection's task.
+    /// Waits until the connection's task has ended.
     pub(crate) async fn ended(&self) {
         self.tracker.close();
         self.tracker.wait().await;
     }
 }
 
-/// A call on its way: a future of its answer. Dropping it gives the call up.
+/// A call in progress, as a future of its response. Dropping it cancels the call.
 pub struct PendingCall {
     link: Arc<Link>,
     id: u64,
@@ -251,21 +254,22 @@ pub struct PendingCall {
     is_over: bool,
 }
 
-/// How a call stands.
+/// An event of a [`PendingCall`].
 #[derive(Debug)]
 pub enum Progress {
-    /// It is over; do not poll it again.
+    /// The call has finished with this outcome, and must not be polled again.
     Over(Result<Bytes, CallError>),
-    /// The time at which its caller wanted to be told has come without an answer. Told once; the call goes on.
+    /// The call has passed its `slow_at` without a response. This is reported only once, and the call continues.
     Slow,
 }
 
 impl PendingCall {
-    /// Ready when the call is over, and once before when it is slow.
+    /// Polls the call. It becomes ready when the call finishes, and once before that if the call becomes slow.
     pub fn poll_progress(&mut self, cx: &mut Context<'_>) -> Poll<Progress> {
         let mut old = None;
         let look = self.link.state.lock().calls.poll(self.id, cx, &mut old);
-        // Outside the lock: the last waker of a task may drop the task, and with it other calls of this link.
+        // The old waker is dropped outside the lock. Dropping a task's last waker may drop the task, and with it other
+        // calls of this link.
         drop(old);
         look.map(|look| match look {
             Look::Over(outcome) => {

@@ -1,4 +1,4 @@
-//! An accept loop for those who need nothing special: every connection is served on the runtime that accepts it.
+//! A simple accept loop, which serves every connection on the runtime that accepts it.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -13,15 +13,17 @@ use crate::{
     transport::BoxedStream,
 };
 
-/// Pause after a failed accept (out of file descriptors, most likely), so that the loop does not spin.
+/// The pause after a failed accept, which usually means that file descriptors have run out. It keeps the loop from
+/// spinning.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-/// Peers that are told that the server is full, at the same time; more are dropped unheard.
+/// The most connections beyond the limit that are being refused with `Refusal::Full` at once. Further ones are closed
+/// without a handshake.
 const TURNED_AWAY_MAX: usize = 64;
 
-/// Yields connections.
+/// A source of incoming connections.
 pub trait Listener: Send + 'static {
-    /// The next connection. Must be safe to drop and ask again.
+    /// Accepts the next connection. The future must be cancel safe.
     fn accept(&mut self) -> BoxFuture<'_, io::Result<BoxedStream>>;
 }
 
@@ -35,14 +37,14 @@ impl Listener for TcpListener {
     }
 }
 
-/// How [`serve_listener`] behaves.
+/// The options of [`serve_listener`].
 #[derive(Clone, Copy, Debug)]
 pub struct ServeOptions {
-    /// Longest time for a peer's hello.
+    /// The timeout for a peer's handshake.
     pub hello_timeout: Duration,
-    /// Most connections at the same time, those in the handshake included; above it peers are turned away.
+    /// The most open connections, including those in the handshake. Further peers are refused.
     pub connections_max: usize,
-    /// What one connection may take.
+    /// The limits of each connection.
     pub limits: ServeLimits,
 }
 
@@ -52,7 +54,8 @@ impl Default for ServeOptions {
     }
 }
 
-/// Accepts and serves connections until `cancel` fires and all of them are drained. Dropping the future breaks them.
+/// Accepts and serves connections until `cancel` fires, and then waits for them to drain. Dropping the future aborts
+/// all connections.
 pub async fn serve_listener(
     mut listener: impl Listener,
     me: impl Fn(&Hello) -> Result<Welcome, Refusal> + Send + Sync + 'static,

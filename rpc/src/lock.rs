@@ -2,22 +2,23 @@
 
 use std::fs::{File, TryLockError};
 
-/// The lock of an open file or folder, held as long as this lives, at most until the process ends.
+/// An exclusive lock on an open file or folder. It is released when this value is dropped, or when the process ends.
 #[derive(Debug)]
 pub struct Lock(File);
 
 impl Lock {
-    /// Takes it, or says at once that it cannot.
+    /// Acquires the lock without blocking.
     ///
     /// # Errors
-    /// Somebody else holds it, or the file system knows no locks.
+    /// Fails if the file is already locked, or if the file system does not support locks.
     pub fn take(file: File) -> Result<Self, TryLockError> {
         file.try_lock().map(|()| Self(file))
     }
 }
 
 impl Drop for Lock {
-    /// Closing the file would not do: a process that is being started has a copy of it until it runs its own program.
+    /// Unlocks explicitly. Closing the file is not enough, because a child process shares the descriptor between `fork`
+    /// and `exec`.
     fn drop(&mut self) {
         if let Err(error) = self.0.unlock() {
             tracing::warn!(%error, "cannot unlock a file");

@@ -1,8 +1,8 @@
-//! A network inside the process, for tests: connections over buffers, addresses as names, and a link between two
-//! addresses that can be cut and healed.
+//! An in-process network for tests. Connections are in-memory buffers, addresses are plain names, and the link between
+//! two addresses can be cut, healed or reset.
 //!
-//! A cut is what a firewall that drops packets does: nothing arrives, nothing fails, connecting hangs; after healing the
-//! bytes under way arrive. A reset is what a crash does: connections break at once.
+//! A cut acts like a firewall that drops packets: nothing arrives, nothing fails, and connecting hangs. After healing,
+//! the bytes in flight arrive. A reset acts like a crash: connections break at once.
 
 use std::{
     collections::HashMap,
@@ -24,12 +24,12 @@ use crate::{
     transport::{BoxedStream, Connector},
 };
 
-/// Bytes that are under way in one direction before a writer has to wait: about a socket's buffer.
+/// The bytes that may be in flight in one direction before a writer blocks. That is about the size of a socket buffer.
 const BUFFER_BYTES: usize = 64 << 10;
-/// Connections that wait to be accepted.
+/// The most connections that may wait to be accepted.
 const BACKLOG: usize = 64;
 
-/// The network. Cheap to clone.
+/// An in-process network. It is cheap to clone, and clones share the same network.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryNetwork(Arc<Mutex<Addresses>>);
 
@@ -39,43 +39,43 @@ struct Addresses {
     wires: HashMap<(String, String), Arc<Wire>>,
 }
 
-/// What two addresses share: the state of everything between them.
+/// The link between two addresses, which all connections between them share.
 #[derive(Debug, Default)]
 struct Wire(Mutex<WireState>);
 
 #[derive(Debug, Default)]
 struct WireState {
     is_cut: bool,
-    /// Connections of an earlier generation are broken.
+    /// The number of resets so far. Connections from an earlier generation are broken.
     generation: u64,
-    /// Everyone who waits on any connection of this wire since the last change.
+    /// The tasks to wake at the next cut, heal or reset.
     wakers: Vec<Waker>,
 }
 
 impl MemoryNetwork {
-    /// Listens at `address`; an earlier listener there no longer gets connections.
+    /// Listens at `address`, replacing any earlier listener there.
     pub fn bind(&self, address: &str) -> MemoryListener {
         let (sender, accepted) = mpsc::channel(BACKLOG);
         self.0.lock().listeners.insert(address.to_owned(), sender);
         MemoryListener { accepted }
     }
 
-    /// Connects in the name of `from`.
+    /// Returns a connector whose connections originate at the address `from`.
     pub fn connector(&self, from: &str) -> Arc<dyn Connector> {
         Arc::new(MemoryConnector { network: self.clone(), from: from.to_owned() })
     }
 
-    /// From now on nothing passes between the two.
+    /// Blocks all traffic between the two addresses.
     pub fn cut(&self, one: &str, other: &str) {
         self.wire(one, other).change(|state| state.is_cut = true);
     }
 
-    /// Lets everything pass again, what was under way included.
+    /// Lets traffic between the two addresses flow again, including the bytes that were in flight.
     pub fn heal(&self, one: &str, other: &str) {
         self.wire(one, other).change(|state| state.is_cut = false);
     }
 
-    /// Breaks the connections between the two; new ones can be opened.
+    /// Breaks the open connections between the two addresses. New ones can still be opened.
     pub fn reset(&self, one: &str, other: &str) {
         self.wire(one, other).change(|state| state.generation += 1);
     }
@@ -107,7 +107,7 @@ impl Wire {
         wakers.into_iter().for_each(Waker::wake);
     }
 
-    /// Waits until the wire is not cut; its generation.
+    /// Waits until the link is not cut, and returns its generation.
     async fn passable(&self) -> u64 {
         std::future::poll_fn(|cx| {
             let mut state = self.0.lock();
@@ -137,7 +137,7 @@ impl Connector for MemoryConnector {
     }
 }
 
-/// Where connections to an address arrive. Dropping it refuses further ones.
+/// A listener on a [`MemoryNetwork`]. Once it is dropped, connections to its address are refused.
 pub struct MemoryListener {
     accepted: mpsc::Receiver<MemoryStream>,
 }
@@ -166,7 +166,7 @@ struct MemoryStream {
 }
 
 impl MemoryStream {
-    /// Pending while the wire is cut, an error once it was reset.
+    /// Returns `Pending` while the link is cut, and an error once it has been reset.
     fn poll_wire(&self, cx: &Context<'_>) -> Poll<io::Result<()>> {
         let mut state = self.wire.0.lock();
         if state.generation != self.generation {

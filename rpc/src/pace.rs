@@ -18,15 +18,17 @@ const WATCH_PERIOD: Duration = Duration::from_millis(100);
 pub struct Pace {
     ticks: Ticks,
     idle_period: Duration,
-    /// The loops are idle after this many watch periods without activity.
+    /// The number of [`WATCH_PERIOD`]s without activity after which the loops are idle.
     idle_after: u32,
-    /// The number of periods since the last activity, up to `idle_after`. Relaxed: a loop that misses a change is late by one period.
+    /// The number of periods since the last activity, up to `idle_after`. Relaxed ordering suffices, because a loop
+    /// that misses a change is only late by one period.
     quiet_periods: AtomicU32,
     resumed: Notify,
 }
 
 impl Pace {
-    /// After `idle_after` without activity, all loops run once per `idle_period`, which should be a multiple of their usual periods.
+    /// Creates the timer. After `idle_after` without activity, all loops run once per `idle_period`, which should be a
+    /// multiple of their usual periods.
     pub fn new(idle_after: Duration, idle_period: Duration) -> Self {
         let idle_after = idle_after.div_duration_f64(WATCH_PERIOD).ceil() as u32;
         Self {
@@ -38,12 +40,12 @@ impl Pace {
         }
     }
 
-    /// Whether the loops have slowed down.
+    /// Returns whether the loops have slowed down.
     pub fn is_idle(&self) -> bool {
         self.quiet_periods.load(Relaxed) >= self.idle_after
     }
 
-    /// Records that the background loops may get work.
+    /// Records activity that may give the loops work, and restores their usual periods.
     #[inline]
     pub fn note_activity(&self) {
         if self.quiet_periods.load(Relaxed) != 0 && self.quiet_periods.swap(0, Relaxed) >= self.idle_after {
@@ -70,7 +72,7 @@ impl Pace {
         self.ticks.next(period).deadline()
     }
 
-    /// Counts the periods without activity. It never returns.
+    /// Counts the periods without activity, and never returns. The loops slow down only while this future is polled.
     pub async fn watch(&self) {
         loop {
             self.next(WATCH_PERIOD).await;

@@ -1,6 +1,6 @@
-//! A connection's bytes in both directions: what has arrived and what is to leave.
+//! A connection's stream with its receive buffer (the inbox) and its send buffer (the outbox).
 //!
-//! Reads and writes go on independently, in one task and without splitting the stream.
+//! Reads and writes make progress independently, in one task and without splitting the stream.
 
 use std::{
     io, mem,
@@ -17,14 +17,14 @@ use crate::{
     transport::Stream,
 };
 
-/// Room that is made for reading when little is left: many small frames a read.
+/// The extra capacity that is reserved when the inbox grows, in bytes, so that one read can return many small frames.
 const READ_BYTES: usize = 64 << 10;
-/// Below this much room, more is made.
+/// The free capacity, in bytes, below which the inbox tries to reclaim the space of consumed frames.
 const READ_BYTES_MIN: usize = 8 << 10;
-/// An empty buffer of up to this size is always kept.
+/// The capacity, in bytes, up to which an empty buffer is always kept for reuse.
 pub(crate) const KEEP_BYTES_MAX: usize = 1 << 20;
-/// A larger one is kept up to this size, for [`LARGE_KEPT`] after the last large frame. Growing it again for each such frame would copy
-/// it several times, and fault its pages in.
+/// The capacity, in bytes, up to which an empty buffer is kept for [`LARGE_KEPT`] after the last large frame. Growing
+/// it anew for each such frame would copy it several times, and cause page faults.
 const LARGE_BYTES_MAX: usize = 16 << 20;
 const LARGE_KEPT: Duration = Duration::from_secs(1);
 const LARGE_FRAME_BYTES: usize = 256 << 10;
@@ -32,21 +32,21 @@ const LARGE_FRAME_BYTES: usize = 256 << 10;
 pub(crate) struct Pipe<S> {
     stream: S,
     inbox: BytesMut,
-    /// What is to leave; the first `written` bytes have left.
+    /// The send buffer. Its first `written` bytes have been written to the stream.
     outbox: Vec<u8>,
     written: usize,
-    /// The stream holds bytes back that the socket did not take: an encrypted one does.
+    /// Whether the stream needs another flush. A TLS stream buffers the bytes that the socket did not accept.
     is_held_back: bool,
-    /// When the last large frame came or left.
+    /// The instant at which the last large frame was received or sent.
     large_at: Option<Instant>,
 }
 
-/// What moved.
+/// The result of one read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Moved {
-    /// Bytes arrived.
+    /// Some bytes were read.
     Read,
-    /// The peer sends nothing more.
+    /// The peer has closed its side of the stream.
     Ended,
 }
 
@@ -55,39 +55,40 @@ impl<S: Stream> Pipe<S> {
         Self { stream, inbox: BytesMut::new(), outbox: Vec::new(), written: 0, is_held_back: false, large_at: None }
     }
 
-    /// The next complete payload that has arrived.
+    /// Removes and returns the payload of the next complete frame in the inbox.
     pub(crate) fn next_payload(&mut self) -> Result<Option<Bytes>, FrameError> {
         let payload = frame::next_payload(&mut self.inbox)?;
         self.note_size(payload.as_ref().map_or(0, Bytes::len));
         Ok(payload)
     }
 
-    /// What has arrived and was not taken yet.
+    /// Returns the received bytes that have not been consumed yet.
     pub(crate) fn inbox(&self) -> &[u8] {
         &self.inbox
     }
 
-    /// Bytes that are to leave.
+    /// Returns the number of bytes that have yet to be written.
     pub(crate) const fn unsent(&self) -> usize {
         self.outbox.len() - self.written
     }
 
-    /// Lends the outgoing bytes to append to; give them back with [`Pipe::put_outbox`].
+    /// Takes the send buffer, so that the caller can append to it. Return it with [`Pipe::put_outbox`].
     pub(crate) fn take_outbox(&mut self) -> Vec<u8> {
         mem::take(&mut self.outbox)
     }
 
-    /// Takes the outgoing bytes back.
+    /// Puts back the send buffer that [`Pipe::take_outbox`] returned.
     pub(crate) fn put_outbox(&mut self, outbox: Vec<u8>) {
         self.outbox = outbox;
     }
 
-    /// The outgoing bytes, to append to or, when nothing is unsent, to swap.
+    /// Returns the send buffer. The caller may append to it, or swap it if it has no unsent bytes.
     pub(crate) const fn outbox(&mut self) -> &mut Vec<u8> {
         &mut self.outbox
     }
 
-    /// Writes what can be written. Returns how much left; the waker is registered if something stays.
+    /// Writes as much as the stream accepts, and returns the number of bytes written. If some remain, `cx` is woken
+    /// when the stream is writable.
     pub(crate) fn poll_write(&mut self, cx: &mut Context<'_>) -> io::Result<usize> {
         let mut moved = 0;
         while self.written < self.outbox.len() {
@@ -107,7 +108,7 @@ impl<S: Stream> Pipe<S> {
         Ok(moved)
     }
 
-    /// Reads once.
+    /// Reads from the stream into the inbox once.
     pub(crate) fn poll_read(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<Moved>> {
         self.make_room();
         let reading = pin!(self.stream.read_buf(&mut self.inbox));
@@ -115,7 +116,7 @@ impl<S: Stream> Pipe<S> {
         Poll::Ready(Ok(if read == 0 { Moved::Ended } else { Moved::Read }))
     }
 
-    /// Says that nothing more will be sent.
+    /// Shuts down the sending side of the stream.
     pub(crate) fn poll_shutdown(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Pin::new(&mut self.stream).poll_shutdown(cx)
     }
@@ -126,7 +127,8 @@ impl<S: Stream> Pipe<S> {
         }
     }
 
-    /// Whether an empty buffer is kept. Both ends of a connection poll it at least once per second, so a large one is freed in time.
+    /// Returns whether an empty buffer of this capacity is kept. Both ends poll their connection about once per second,
+    /// so a large buffer is freed in time.
     fn keeps(&self, capacity: usize) -> bool {
         capacity <= KEEP_BYTES_MAX
             || (capacity <= LARGE_BYTES_MAX && self.large_at.is_some_and(|at| at.elapsed() < LARGE_KEPT))
@@ -134,7 +136,7 @@ impl<S: Stream> Pipe<S> {
 
     fn make_room(&mut self) {
         if self.inbox.is_empty() {
-            // From its beginning again, which is still near the processor.
+            // Reuse the buffer from its start, which is still in the CPU cache.
             let _ = self.inbox.try_reclaim(self.inbox.capacity() + 1);
             if !self.keeps(self.inbox.capacity()) {
                 self.inbox = BytesMut::new();
@@ -142,8 +144,9 @@ impl<S: Stream> Pipe<S> {
         }
         let wanted = frame::room_wanted(&self.inbox);
         let room = self.inbox.capacity() - self.inbox.len();
-        // What arrived last is dealt with by the time more arrives; then its room can be used again, whose pages are there already.
-        // Until then a small rest is enough to find out that there is nothing to read.
+        // Avoid allocating while any capacity is left. The last frames are usually dropped before more data arrives,
+        // and their space can then be reclaimed without page faults. Until then, a small remainder suffices to find
+        // that there is nothing to read.
         if room < wanted.max(READ_BYTES_MIN)
             && !self.inbox.try_reclaim(wanted.max(READ_BYTES_MIN))
             && room < wanted.max(1)

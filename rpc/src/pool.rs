@@ -1,4 +1,4 @@
-//! One caller for each peer and channel.
+//! A pool with one [`Caller`] for each peer and channel.
 
 use std::{collections::HashMap, fmt, sync::Arc};
 
@@ -11,24 +11,25 @@ use crate::{
     transport::Connector,
 };
 
-/// How the callers of a pool introduce themselves.
+/// The identity that a pool's callers send in their handshakes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CallersOptions {
-    /// The own cluster; zero: not known yet.
+    /// This process's cluster, or zero if it is not known yet.
     pub cluster: ClusterId,
-    /// The own id, for nodes.
+    /// This process's node id, if it is a node.
     pub from: Option<NodeId>,
 }
 
 type Key = (String, Channel, Option<NodeId>);
 
-/// Callers by (address, channel, meant node). Cheap to clone. Make one for each runtime, so that no call wakes another thread.
+/// A pool of callers, keyed by address, channel and target node. It is cheap to clone. Create one pool per runtime, so
+/// that no call has to wake another thread.
 #[derive(Clone)]
 pub struct Callers(Arc<Shared>);
 
 struct Shared {
     connector: Arc<dyn Connector>,
-    /// Read and written by whoever asks for a caller; never held while anything waits.
+    /// Read and written by every lookup of a caller. The lock is never held across an await.
     state: Mutex<State>,
 }
 
@@ -44,14 +45,15 @@ impl fmt::Debug for Callers {
 }
 
 impl Callers {
-    /// An empty pool.
+    /// Creates an empty pool.
     pub fn new(options: CallersOptions, connector: Arc<dyn Connector>) -> Self {
         Self(Arc::new(Shared { connector, state: Mutex::new(State { options, callers: HashMap::new() }) }))
     }
 
-    /// The caller for `address`. With a `target`, another node that answers there refuses the connection.
+    /// Returns the caller for `address`, and creates it if necessary. If `target` is set, the handshake fails with any
+    /// other node.
     ///
-    /// Look it up once a layout, not once a call: this hashes and locks.
+    /// This hashes the key and takes a lock, so on hot paths look a caller up once per layout, not once per call.
     pub fn to(&self, address: &str, channel: Channel, target: Option<NodeId>) -> Caller {
         let mut state = self.0.state.lock();
         let CallersOptions { cluster, from } = state.options;
@@ -62,8 +64,8 @@ impl Callers {
         caller.clone()
     }
 
-    /// Changes how callers introduce themselves (the cluster was formed, the id was assigned). Callers that said
-    /// something else are closed.
+    /// Changes the identity for new handshakes, for example after the node has got its id. If the identity differs, all
+    /// existing callers are closed.
     pub fn identify(&self, options: CallersOptions) {
         let mut state = self.0.state.lock();
         if state.options != options {
@@ -72,7 +74,7 @@ impl Callers {
         }
     }
 
-    /// Closes the callers of `address`, on every channel.
+    /// Closes and removes the callers of `address`, on every channel.
     pub fn forget(&self, address: &str) {
         let mut state = self.0.state.lock();
         close_all(state.callers.extract_if(|(known, _, _), _| known == address).map(|(_, caller)| caller));

@@ -1,4 +1,4 @@
-//! The server's side: what a service is and how a connection is served.
+//! The server's interface: the [`Service`] trait, and the function that serves one connection.
 
 use std::{fmt, io, pin::Pin, sync::Arc, time::Duration};
 
@@ -9,44 +9,44 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{deadline::Deadline, hello::Hello, session::Session, tls::Role, trace::TraceContext, transport::Stream};
 
-/// Answers calls.
+/// A handler of calls.
 pub trait Service: Send + Sync + 'static {
-    /// Answers one call. Runs on the connection's task: it must not block, and what takes long is answered
+    /// Handles one call. It runs on the connection's task and must not block, so slow work must return
     /// [`Later`](Handled::Later).
     fn call(&self, call: Call<'_>) -> Handled;
 
-    /// Is shown the calls that arrived together before the first is made, to load what they need all at once. Only a hint: a call may be
-    /// shown twice, or never be made.
+    /// Previews a batch of calls before the first is handled, so that the service can prefetch their data together. It
+    /// is only a hint: a call may be previewed twice, or never be handled.
     fn prefetch(&self, _calls: &mut dyn Iterator<Item = (Method, &[u8])>) {}
 }
 
-/// One call.
+/// One incoming call.
 pub struct Call<'a> {
-    /// Which.
+    /// The method that is called.
     pub method: Method,
-    /// The encoded request: a slice of the connection's read buffer.
+    /// The encoded request, as a slice of the connection's read buffer.
     pub body: Bytes,
-    /// When the caller stops waiting. A call whose deadline has passed never gets here.
+    /// The instant at which the caller stops waiting. A call that has already expired is not passed to the service.
     pub deadline: Deadline,
-    /// Where the encoded reply goes, for [`Handled::Replied`]. Whatever is in it is dropped otherwise.
+    /// The buffer for the encoded response. Its content is sent only if the service returns [`Handled::Replied`].
     pub reply: &'a mut ReplyBuffer,
-    /// Who calls.
+    /// The caller's handshake message, which identifies the caller.
     pub hello: &'a Hello,
-    /// For which span, if the caller keeps one.
+    /// The trace context of the caller's span, if the call is traced.
     pub trace: Option<TraceContext>,
 }
 
-/// The encoded reply, or why there is none. Dropped unfinished when the connection ends, the call's deadline passes, or its caller
-/// gives it up ([`Method::may_take_long`]): what works for it then stops.
+/// A future of an encoded response or an error. It is dropped, which stops its work, if the connection ends, the
+/// deadline passes, or the caller cancels a call that [may take long](Method::may_take_long).
 pub type LaterReply = Pin<Box<dyn Future<Output = Result<Vec<u8>, Fault>> + Send>>;
 
-/// What became of a call.
+/// The result of [`Service::call`].
 pub enum Handled {
-    /// The reply is in the call's buffer.
+    /// The response is in the call's buffer.
     Replied,
-    /// It was not done.
+    /// The call failed with this error.
     Failed(Fault),
-    /// The reply will come; other calls of the connection go on meanwhile.
+    /// The future will produce the response. The connection handles other calls meanwhile.
     Later(LaterReply),
 }
 
@@ -61,13 +61,13 @@ impl fmt::Debug for Handled {
 }
 
 impl Handled {
-    /// Replies later with what `future` says.
+    /// Defers the response until `future` completes.
     pub fn later(future: impl Future<Output = Result<Vec<u8>, Fault>> + Send + 'static) -> Self {
         Self::Later(Box::pin(future))
     }
 }
 
-/// `service` as far as it is for `role`: what nodes ask of each other is refused to a router.
+/// Restricts `service` to the methods that `role` may call. A router is refused the methods that only nodes call.
 pub fn for_role(service: Arc<dyn Service>, role: Role) -> Arc<dyn Service> {
     match role {
         Role::Node => service,
@@ -75,7 +75,7 @@ pub fn for_role(service: Arc<dyn Service>, role: Role) -> Arc<dyn Service> {
     }
 }
 
-/// What a router is told that asks for something that is between nodes.
+/// Returns the error for a router that makes a request that only nodes may make.
 pub fn not_for_routers() -> Fault {
     Fault::Unsupported("only nodes may ask for this, and the caller's certificate is a router's".to_owned())
 }
@@ -92,7 +92,7 @@ impl Service for ForRouters {
     }
 }
 
-/// The body of a reply, at the end of the connection's outgoing buffer.
+/// The buffer for a response's body. It appends directly to the connection's send buffer.
 #[derive(Debug, Default)]
 pub struct ReplyBuffer {
     bytes: Vec<u8>,
@@ -100,43 +100,43 @@ pub struct ReplyBuffer {
 }
 
 impl ReplyBuffer {
-    /// Appends an encoded message.
+    /// Encodes `message` and appends it.
     pub fn write<T: Serialize + ?Sized>(&mut self, message: &T) -> Result<(), WireError> {
         encode_onto(message, &mut self.bytes)
     }
 
-    /// To append to by other means.
+    /// Returns the underlying buffer, for appending only. It also holds earlier responses, which must not be changed.
     pub const fn end(&mut self) -> &mut Vec<u8> {
         &mut self.bytes
     }
 
-    /// Appends bytes that are encoded already.
+    /// Appends bytes that are already encoded.
     pub fn extend_from_slice(&mut self, bytes: &[u8]) {
         self.bytes.extend_from_slice(bytes);
     }
 
-    /// Length of the body so far.
+    /// Returns the length of the body so far, in bytes.
     pub fn len(&self) -> usize {
         self.bytes.len() - self.body_start
     }
 
-    /// Whether nothing was written yet.
+    /// Returns whether the body is still empty.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// Drops what was written of this reply.
+    /// Discards the body that was written so far.
     pub fn clear(&mut self) {
         self.bytes.truncate(self.body_start);
     }
 
-    /// A buffer whose body begins at the end of `bytes`.
+    /// Creates a buffer whose body begins at the end of `bytes`.
     pub(crate) const fn begin(bytes: Vec<u8>) -> Self {
         let body_start = bytes.len();
         Self { bytes, body_start }
     }
 
-    /// The bytes it began with and the body.
+    /// Returns the underlying buffer: its earlier content, followed by the body.
     pub fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
@@ -148,19 +148,21 @@ impl Extend<u8> for ReplyBuffer {
     }
 }
 
-/// What one connection may take.
+/// The limits and timeouts of one served connection.
 #[derive(Clone, Copy, Debug)]
 pub struct ServeLimits {
-    /// Most calls of a connection that are answered later at the same time; above it they fail with `Overloaded`, or with `Unknown` if they
-    /// [may have written](Method::writes_at_once).
+    /// The most deferred responses that may be pending. Further deferred calls fail with `Overloaded`, or with
+    /// `Unknown` if they [may have written](Method::writes_at_once).
     pub in_flight_max: usize,
-    /// While more bytes of replies wait for the peer to read them, no request of it is read.
+    /// The most bytes of responses that may wait to be sent. Above that, no more requests are read, which applies
+    /// backpressure.
     pub reply_bytes_max: usize,
-    /// A peer that takes nothing of what waits for it for so long is cut off.
+    /// The time after which the connection is closed if the peer reads none of the waiting responses.
     pub write_stall_max: Duration,
-    /// A connection without requests for so long is closed. Callers probe far more often.
+    /// The time without any request after which the connection is closed. Callers probe an idle connection far more
+    /// often.
     pub idle_max: Duration,
-    /// How long a shutdown waits for answers that are still to come and for the peer to leave.
+    /// The time that a shutdown waits for deferred responses, and for the peer to disconnect.
     pub drain_grace: Duration,
 }
 
@@ -176,11 +178,11 @@ impl Default for ServeLimits {
     }
 }
 
-/// Serves a connection whose hello was accepted, until the peer leaves or breaks the protocol, or `cancel` fires: then
-/// the peer is told to leave, new calls fail with `ShuttingDown`, and answers still to come have `drain_grace`.
+/// Serves a connection that has completed its handshake, until the peer disconnects or `cancel` fires. On cancellation
+/// the peer is sent a goodbye, new calls fail with `ShuttingDown`, and deferred responses get `drain_grace` to finish.
 ///
-/// `Ok`: the peer left or the shutdown is complete. `Err`: the connection broke, or was broken off for a breach of protocol
-/// or a limit.
+/// Returns `Ok` if the peer has disconnected or the shutdown is complete. Returns `Err` if the connection broke, or was
+/// closed because of a protocol violation or a limit.
 pub async fn serve_connection<S: Stream>(
     stream: S,
     hello: Hello,

@@ -1,4 +1,4 @@
-//! The task that owns a served connection: reads requests, handles them, writes the replies, until it ends.
+//! The task that owns a served connection. It reads requests, passes them to the service, and writes the responses.
 
 use std::{
     future::poll_fn,
@@ -26,9 +26,9 @@ use crate::{
     transport::Stream,
 };
 
-/// How often the limits of time are looked at.
+/// The interval at which the idle and write timeouts are checked.
 const CHECK: Duration = Duration::from_secs(1);
-/// After so long a timer has rung, also on a busy thread.
+/// The longest delay that is assumed between a timer's deadline and its firing, even on a busy thread.
 const TIMERS_LATE_MAX: Duration = Duration::from_millis(100);
 
 pub(crate) struct Session<S> {
@@ -39,11 +39,11 @@ pub(crate) struct Session<S> {
     later: LaterReplies,
     alarm: Alarm,
     next_check: Instant,
-    /// When the requests in the inbox arrived.
+    /// The instant of the last read. The timeouts of the requests in the inbox count from it.
     received_at: Instant,
-    /// Since when the peer takes nothing of what waits for it.
+    /// The instant since which the peer has read none of the waiting responses.
     stalled_since: Option<Instant>,
-    /// Set by a shutdown: when it stops waiting.
+    /// The end of the grace period, once a shutdown has begun.
     leave_at: Option<Instant>,
 }
 
@@ -69,11 +69,11 @@ impl<S: Stream> Session<S> {
             let mut cancelled = pin!(cancel.cancelled());
             poll_fn(|cx| self.poll(cx, cancelled.as_mut())).await?;
         }
-        // The peer is gone or has had its time: closing in good order is a courtesy.
+        // The peer has disconnected or its grace period is over, so a failure to close cleanly is ignored.
         poll_fn(|cx| self.pipe.poll_shutdown(cx)).await.or(Ok(()))
     }
 
-    /// Moves what can be moved; ready when the connection is over.
+    /// Reads, handles and writes as much as possible. Becomes ready when the connection has ended.
     fn poll(
         &mut self,
         cx: &mut Context<'_>,
@@ -97,7 +97,7 @@ impl<S: Stream> Session<S> {
         let was_full = self.is_full();
         self.write(cx)?;
         if was_full && !self.is_full() {
-            // Requests may have been left in the inbox.
+            // Backpressure may have left complete requests in the inbox.
             self.handle_arrived()?;
             return Ok(Step::Again);
         }
@@ -114,7 +114,7 @@ impl<S: Stream> Session<S> {
         self.look_at_the_clock(cx)
     }
 
-    /// The peer does not read its replies: nothing more is taken from it.
+    /// Returns whether so many response bytes are unsent that no more requests may be handled.
     const fn is_full(&self) -> bool {
         self.pipe.unsent() > self.limits.reply_bytes_max
     }
@@ -129,7 +129,7 @@ impl<S: Stream> Session<S> {
         Ok(())
     }
 
-    /// Appends the replies that have become ready.
+    /// Appends the deferred responses that have finished to the send buffer.
     fn collect_later(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         while !self.is_full()
             && let Some((id, reply)) = self.later.next_ready(cx)
@@ -142,10 +142,10 @@ impl<S: Stream> Session<S> {
         Ok(())
     }
 
-    /// Handles the complete requests in the inbox, as long as there is room for their replies.
+    /// Handles the complete requests in the inbox, until the send buffer is full.
     fn handle_arrived(&mut self) -> io::Result<()> {
         let now = Instant::now();
-        // Here too: a connection that always has something to read never gets to its alarm.
+        // Deadlines are checked here too, because a connection that always has data to read never polls its timer.
         if let Some(passed) = now.checked_sub(TIMERS_LATE_MAX) {
             self.later.expire(passed);
         }
@@ -180,7 +180,7 @@ impl<S: Stream> Session<S> {
         self.serve((head.id, head.trace), method, body, deadline)
     }
 
-    /// Lets the service write its reply straight behind those that wait to leave.
+    /// Calls the service, which writes its response directly into the send buffer.
     fn serve(
         &mut self,
         (id, trace): (u64, Option<TraceContext>),

@@ -1,17 +1,17 @@
-//! Tells a slow peer from a dead one. A call may take as long as it likes; a peer that owes an answer must at least answer
-//! a probe.
+//! Distinguishes a slow peer from a dead one. A call may take any time, but a peer with outstanding calls must at least
+//! respond to a probe.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// What a look at the clock says.
+/// The result of a liveness check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Fine,
-    /// Time to ask for a sign of life.
+    /// The peer has been quiet, and should be sent a probe.
     Probe,
-    /// Nothing was heard for too long.
+    /// The peer has not responded for too long.
     Dead,
 }
 
@@ -20,7 +20,7 @@ pub(crate) struct Silence {
     max: Duration,
     idle_probe: Duration,
     heard_at: Instant,
-    /// Since when an answer is due, or any other sign of life.
+    /// The instant since which a response has been due without any sign of life from the peer.
     due_since: Option<Instant>,
     is_probed: bool,
     checked_at: Instant,
@@ -31,34 +31,34 @@ impl Silence {
         Self { max, idle_probe, heard_at: now, due_since: None, is_probed: false, checked_at: now }
     }
 
-    /// Something was sent that will be answered.
+    /// Records that a request or a probe was sent.
     pub(crate) fn sent(&mut self, now: Instant) {
         self.due_since.get_or_insert(now);
     }
 
-    /// Part of what waits to be sent was taken by the peer: it is slow, not dead.
+    /// Records that the socket accepted part of a backlog of data, which shows that the peer is slow but alive.
     pub(crate) const fn wrote_part(&mut self, now: Instant) {
         self.due_since = Some(now);
     }
 
-    /// Something arrived.
+    /// Records that data has arrived. `is_more_due` is true if other calls still wait for a response.
     pub(crate) fn heard(&mut self, now: Instant, is_more_due: bool) {
         self.heard_at = now;
         self.due_since = is_more_due.then_some(now);
         self.is_probed = false;
     }
 
-    /// When to look again.
+    /// Returns the instant of the next check.
     pub(crate) fn next_check(&self) -> Instant {
         self.checked_at + self.max / 4
     }
 
-    /// A look at the clock. Whatever has arrived must have been read before.
+    /// Checks the peer's liveness. The caller must first read all data that has arrived.
     pub(crate) fn check(&mut self, now: Instant) -> Verdict {
         let since_check = now - self.checked_at;
         self.checked_at = now;
         if since_check > self.max / 2 && self.due_since.is_some() {
-            // This process stood still; that says nothing about the peer.
+            // This process was paused, so the gap is not the peer's fault.
             self.due_since = Some(now);
             return Verdict::Fine;
         }
@@ -86,7 +86,7 @@ mod tests {
     const MAX: Duration = Duration::from_secs(4);
     const IDLE: Duration = Duration::from_secs(30);
 
-    /// Looks every second, as a connection does, from `from` to `to` (exclusive).
+    /// Runs a check at each second in `from..to`, and returns the verdicts other than `Fine`.
     fn watch(silence: &mut Silence, start: Instant, from: u64, to: u64) -> Vec<(u64, Verdict)> {
         (from..to)
             .map(|second| (second, silence.check(start + Duration::from_secs(second))))

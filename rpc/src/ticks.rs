@@ -1,11 +1,11 @@
-//! Timer coalescing for loops that look at something from time to time.
+//! Timer coalescing for periodic loops.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, Sleep, sleep_until};
 
-/// Loops that share it wake at the same moments, as far as their periods divide each other. To wake a thread costs more than most looks
-/// do, and takes the processor's caches from those that serve requests.
+/// A common origin for timers, so that loops whose periods divide each other wake at the same instants. Waking a thread
+/// costs more than most periodic checks do, and evicts the CPU caches of the threads that serve requests.
 #[derive(Clone, Copy, Debug)]
 pub struct Ticks {
     origin: Instant,
@@ -18,7 +18,7 @@ impl Default for Ticks {
 }
 
 impl Ticks {
-    /// Ends at the next multiple of `period`, which is not zero. Those that were missed are not made up for.
+    /// Returns a timer that fires at the next multiple of `period`, which must not be zero. Missed ticks are skipped.
     pub fn next(&self, period: Duration) -> Sleep {
         let now = Instant::now();
         let passed = (now - self.origin).as_nanos() % period.as_nanos();

@@ -1,103 +1,105 @@
-//! Traces: which client's request a call belongs to, and how long each part of it took.
+//! Distributed tracing: links each call to the client request that caused it, and times its parts.
 //!
-//! A place in a trace is named as the W3C's Trace Context names it, and travels behind the head of a request. Who keeps spans is told
-//! once by the program ([`keep`]); until then nothing is begun or sent, and a call costs a look at a flag.
+//! Spans are identified as in W3C Trace Context, and a request carries its context after the header. The program
+//! installs a span recorder once, with [`keep`]. Without one, no span is created or sent, and a call only checks a
+//! flag.
 
 use std::{borrow::Cow, fmt, sync::OnceLock};
 
 static KEEPER: OnceLock<Box<dyn Keeper>> = OnceLock::new();
 
 tokio::task_local! {
-    /// The span that the task works for.
+    /// The context of the span that the current task runs in.
     static CURRENT: TraceContext;
 }
 
-/// A span's name in the world.
+/// The ids that identify a span across processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TraceContext {
-    /// The trace; not zero.
+    /// The trace id, which is never zero.
     pub trace: u128,
-    /// The span in it; not zero.
+    /// The span id, which is never zero.
     pub span: u64,
-    /// Whether whoever began it keeps its spans.
+    /// Whether the trace is sampled, so that its spans are recorded.
     pub is_sampled: bool,
 }
 
-/// Takes spans; told to the process once.
+/// A span recorder. A process installs one with [`keep`].
 pub trait Keeper: Send + Sync {
-    /// A span begins now; `None`: it is not one of those that are kept. Without a `parent` a trace begins with it.
+    /// Starts a span, or returns `None` if it is not sampled. A span without a `parent` starts a new trace.
     fn begin(&self, kind: Kind, name: Cow<'static, str>, parent: Option<TraceContext>) -> Option<Box<dyn Kept>>;
 }
 
-/// A span that is kept. It ends when it is dropped.
+/// A span that a [`Keeper`] is recording. It ends when it is dropped.
 pub trait Kept: Send {
-    /// Its name.
+    /// Returns the span's trace context.
     fn context(&self) -> TraceContext;
-    /// Says something about it.
+    /// Sets an attribute of the span.
     fn note(&mut self, name: &'static str, value: Value);
-    /// What it is for has failed.
+    /// Marks the span as failed, with the given message.
     fn fail(&mut self, why: String);
 }
 
-/// What a span is, seen from the process.
+/// The kind of a span, as in OpenTelemetry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// Somebody's call is answered.
+    /// The span covers the handling of an incoming request.
     Server,
-    /// Somebody is called.
+    /// The span covers an outgoing request.
     Client,
 }
 
-/// What is said about a span.
+/// The value of a span attribute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
-    /// A word.
+    /// A string.
     Text(Cow<'static, str>),
-    /// A number.
+    /// An integer.
     Number(i64),
 }
 
-/// A span that is kept.
+/// A span that is being recorded. It ends when it is dropped.
 pub struct Span(Box<dyn Kept>);
 
-/// Sets who keeps spans. The first word counts.
+/// Installs the process's span recorder. Only the first call has an effect.
 pub fn keep(keeper: Box<dyn Keeper>) {
     let _ = KEEPER.set(keeper);
 }
 
-/// Whether anybody keeps spans.
+/// Returns whether a span recorder is installed.
 pub fn is_kept() -> bool {
     KEEPER.get().is_some()
 }
 
-/// The span that this task works for, if any is kept.
+/// Returns the context of the span that the current task runs in, if there is one.
 pub fn current() -> Option<TraceContext> {
     if is_kept() { CURRENT.try_with(|context| *context).ok() } else { None }
 }
 
 impl Span {
-    /// A span that begins now, if it is to be kept. Without a `parent` a trace begins with it.
+    /// Starts a span, if a recorder is installed and samples it. A span without a `parent` starts a new trace.
     pub fn begin(kind: Kind, name: impl Into<Cow<'static, str>>, parent: Option<TraceContext>) -> Option<Self> {
         KEEPER.get()?.begin(kind, name.into(), parent).map(Self)
     }
 
-    /// A part of what this task works for, if that is kept.
+    /// Starts a child of the current task's span. Returns `None` if the task is not traced.
     pub fn part(kind: Kind, name: impl Into<Cow<'static, str>>) -> Option<Self> {
         let parent = current()?;
         Self::begin(kind, name, Some(parent))
     }
 
-    /// Runs `future` for this span: calls carry its name, and parts of it are its parts.
+    /// Runs `future` in this span. Its calls carry the span's context, and [`Span::part`] creates children of this
+    /// span.
     pub fn run<F: Future>(&self, future: F) -> impl Future<Output = F::Output> + use<F> {
         CURRENT.scope(self.0.context(), future)
     }
 
-    /// Says something about it.
+    /// Sets an attribute of the span.
     pub fn note(&mut self, name: &'static str, value: Value) {
         self.0.note(name, value);
     }
 
-    /// What it is for has failed.
+    /// Marks the span as failed, with the given message.
     pub fn fail(&mut self, why: impl fmt::Display) {
         self.0.fail(why.to_string());
     }
@@ -110,10 +112,11 @@ impl fmt::Debug for Span {
 }
 
 impl TraceContext {
-    /// Its length in a frame.
+    /// The size of an encoded trace context, in bytes.
     pub(crate) const BYTES: usize = 25;
 
-    /// Reads the header `traceparent`. Of later versions of it only what the first one has is read, as the standard asks.
+    /// Parses a `traceparent` header. As the standard requires, only the fields of version 0 are read from later
+    /// versions.
     pub fn from_header(text: &[u8]) -> Option<Self> {
         const LENGTH: usize = 55;
         let (known, more) = text.split_at_checked(LENGTH)?;
@@ -141,7 +144,7 @@ impl TraceContext {
     }
 }
 
-/// Lower case hexadecimal digits, as the standard wants them.
+/// Parses hexadecimal digits, which the standard requires to be in lower case.
 fn number(digits: &[u8]) -> Option<u128> {
     digits.iter().try_fold(0, |sum, digit| {
         let digit = match digit {

@@ -1,4 +1,4 @@
-//! How a connection comes about: TCP, or whatever a test or a simulation puts in its place.
+//! The transport abstraction: TCP, or the replacement that a test or a simulation provides.
 
 use std::{io, time::Duration};
 
@@ -8,24 +8,24 @@ use tokio::{
     net::TcpStream,
 };
 
-/// A connection: bytes in both directions.
+/// A bidirectional byte stream.
 pub trait Stream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<S: AsyncRead + AsyncWrite + Send + Unpin + 'static> Stream for S {}
 
-/// Any connection.
+/// A stream of any transport.
 pub type BoxedStream = Box<dyn Stream>;
 
 /// Opens connections.
 pub trait Connector: Send + Sync + 'static {
-    /// Connects to `address` (`host:port`). The caller bounds the time by dropping the future.
+    /// Connects to `address` (`host:port`). The caller applies a timeout by dropping the future.
     fn connect<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxedStream>>;
 }
 
-/// Connects by TCP, without Nagle's delay; every address that the name resolves to is tried in turn.
+/// A TCP connector that sets `TCP_NODELAY`. It tries each address that the host name resolves to in turn.
 #[derive(Clone, Debug)]
 pub struct TcpConnector {
-    /// Longest time for one attempt, name resolution included.
+    /// The timeout of one attempt to connect, including name resolution.
     pub connect_timeout: Duration,
 }
 

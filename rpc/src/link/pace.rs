@@ -1,27 +1,29 @@
-//! How long a call that is queued now would wait, told by how fast the peer answers.
+//! Estimates how long a newly queued call would wait, from the peer's response rate.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Length of a measurement, at least.
+/// The shortest duration of one measurement.
 const WINDOW: Duration = Duration::from_millis(100);
-/// A measurement that began so long ago says nothing about now: the queue was short meanwhile.
+/// The age at which a measurement is discarded. Measurements only run while the queue is long, so an old one does not
+/// describe the current load.
 const STALE: Duration = Duration::from_secs(1);
 
-/// Answers a second, measured only while the queue is long.
+/// The peer's response rate, which is measured only while the queue is long.
 #[derive(Debug, Default)]
 pub(super) struct Pace {
-    /// When the measurement under way began, and how many answers there had been by then.
+    /// The start of the current measurement, and the total number of responses at that instant.
     begun: Option<(Instant, u64)>,
-    /// What the one before found.
+    /// The responses per second in the previous measurement.
     per_s: Option<f64>,
 }
 
 impl Pace {
-    /// How long `waiting` calls will take; `None`: it cannot be told. `answered` counts all answers so far.
+    /// Returns the expected time for `waiting` calls to finish. `answered` is the total number of responses so far.
     ///
-    /// Without any answer it is silence, not load: it cannot be told how long that lasts.
+    /// Returns `None` if there is no measurement yet, or if it saw no response at all. The peer is then silent rather
+    /// than overloaded, and the wait cannot be estimated.
     pub(super) fn wait_of(&mut self, waiting: usize, answered: u64, now: Instant) -> Option<Duration> {
         match self.begun {
             Some((start, before)) if now - start < STALE => {

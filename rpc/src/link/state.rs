@@ -1,4 +1,4 @@
-//! What is behind a link's lock, and what a call does to it.
+//! The state behind a link's lock, and how calls are admitted, queued and cancelled.
 
 use std::{mem, task::Waker};
 
@@ -17,35 +17,37 @@ use crate::{
     trace,
 };
 
-/// Everything behind the link's lock.
+/// The mutable state of a link.
 pub(super) struct State {
     pub(super) phase: Phase,
     pub(super) calls: Calls,
-    /// Encoded requests that the task has not taken yet, and where each starts.
+    /// The encoded requests that the connection's task has not picked up yet. `queued` has the call id and the offset
+    /// of each.
     pub(super) queue: Vec<u8>,
     pub(super) queued: Vec<(u64, usize)>,
-    /// Wakes the task; taken by the first call, so that a burst of calls wakes it once.
+    /// The waker of the connection's task. The first new call takes it, so that a burst of calls wakes the task only
+    /// once.
     pub(super) task: Option<Waker>,
-    /// No call is over its deadline or slow before this.
+    /// A lower bound on the instants at which calls time out or become slow.
     pub(super) earliest: Option<Instant>,
-    /// How fast the peer answers, while many calls wait.
+    /// The peer's response rate, for load shedding.
     pace: Pace,
     pub(super) backoff: Backoff,
     pub(super) welcome: Option<Welcome>,
 }
 
 pub(super) enum Phase {
-    /// No connection; the next call opens one.
+    /// There is no connection, and the next call opens one.
     Idle,
-    /// The last attempt failed; calls fail at once until then.
+    /// The last connection failed. Calls fail at once with `reason` until the backoff ends.
     Resting {
         until: Instant,
         reason: String,
     },
-    /// A task opens a connection; calls queue.
+    /// The task is connecting, and calls are queued meanwhile.
     Connecting,
     Open,
-    /// The peer asked to leave; what was sent is waited for, new calls fail.
+    /// The peer is shutting down. Sent calls still wait for their responses, and new calls fail.
     Leaving,
     Closed,
 }
@@ -65,7 +67,7 @@ impl State {
         }
     }
 
-    /// Whether a call may be queued; true when a connection must be opened for it.
+    /// Checks that a new call may be queued. Returns whether a connection must be opened for it.
     pub(super) fn admit(&mut self, options: &CallerOptions, deadline: Deadline) -> Result<bool, CallError> {
         let must_connect = match &self.phase {
             Phase::Idle => true,
@@ -110,10 +112,11 @@ impl State {
         Ok(id)
     }
 
-    /// Moves the queued requests to `outbox`, each with the time it has left; those that were given up have none.
+    /// Moves the queued requests to `outbox`, and sets each one's remaining timeout. A cancelled request gets timeout
+    /// 0, so the peer does not execute it. Returns the current instant, or `None` if the queue was empty.
     pub(super) fn take_queued(&mut self, outbox: &mut Vec<u8>) -> Option<Instant> {
         if self.queue.is_empty() {
-            // The two buffers take turns, and only the outbox is freed when it is no longer needed.
+            // The queue and the outbox swap buffers, but only the outbox frees an oversized one, so hand it over.
             if outbox.is_empty() && self.queue.capacity() > outbox.capacity().max(crate::pipe::KEEP_BYTES_MAX) {
                 mem::swap(outbox, &mut self.queue);
             }
@@ -132,8 +135,9 @@ impl State {
         Some(now)
     }
 
-    /// Nobody waits for a call any more. A peer that may work on it for long is told. Returns the wakers of the call, to be dropped,
-    /// and of the task, to be woken; both outside of the lock.
+    /// Cancels a call. If its request was sent and may take long, a cancellation is queued for the peer.
+    ///
+    /// Returns the call's waker, to be dropped, and the task's waker, to be woken. Both must happen outside the lock.
     pub(super) fn give_up(&mut self, id: u64, method: Method) -> (Option<Waker>, Option<Waker>) {
         let mut task = None;
         if method.may_take_long() && matches!(self.phase, Phase::Open) && self.calls.is_owed(id) {
@@ -145,7 +149,7 @@ impl State {
         (self.calls.abandon(id), task)
     }
 
-    /// The peer shuts down: what it was not sent it will not execute.
+    /// Handles the peer's goodbye. Unsent calls fail with `ShuttingDown`, because they were certainly not executed.
     pub(super) fn leave(&mut self, wakers: &mut Vec<Waker>) {
         if matches!(self.phase, Phase::Closed) {
             return;

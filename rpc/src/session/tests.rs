@@ -1,4 +1,4 @@
-//! The server against peers that speak in raw frames, and not always as they should.
+//! Tests the server with peers that send raw frames, including invalid ones.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -15,13 +15,13 @@ use crate::serve::serve_connection;
 
 const ECHO: u8 = Method::Point as u8;
 const NEVER: u8 = Method::Replicate as u8;
-/// Waits until its deadline, and then has a fault of its own.
+/// A method that waits until its deadline, and then fails with its own error, `Fault::Busy`.
 const GIVES_UP: u8 = Method::Settle as u8;
 const HELLO: Hello =
     Hello { channel: Channel::Data, cluster: ClusterId(0), from: None, target: None, level: FeatureLevel::CURRENT };
 const REPLY_BYTES: usize = 10_000;
 
-/// Replies to everything else with 10 kB and counts.
+/// A service that counts its calls. It responds with 10 kB to every method except `NEVER` and `GIVES_UP`.
 #[derive(Default)]
 struct Counting(AtomicUsize);
 
@@ -122,7 +122,7 @@ async fn each_reply_that_does_not_come_ends_at_its_own_deadline() {
 #[tokio::test(start_paused = true)]
 async fn a_wait_with_the_deadline_of_its_call_comes_to_its_own_end_while_others_arrive() {
     let mut peer = Peer::new(ServeLimits::default());
-    // Between two ticks of the timers, so that the deadline passes before its timer rings.
+    // Start between two timer ticks, so that the deadline passes before its timer fires.
     tokio::time::advance(Duration::from_micros(300)).await;
     peer.send(1, GIVES_UP, 250).await;
     for (id, pause_us) in [(2, 0), (3, 250_200)] {
@@ -157,7 +157,7 @@ async fn a_peer_that_does_not_read_is_not_read_from_and_loses_nothing() {
     let limits = ServeLimits { reply_bytes_max: 3 * REPLY_BYTES, ..ServeLimits::default() };
     let mut peer = Peer::new(limits);
     let mut sent = 0u64;
-    // Until the pipe is full: the server reads no more.
+    // Send until a write blocks, which shows that the server has stopped reading.
     while timeout(Duration::from_millis(100), peer.send(sent, ECHO, 60_000)).await.is_ok() {
         sent += 1;
         assert!(sent < 100_000, "the server takes everything");

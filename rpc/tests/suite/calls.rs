@@ -1,4 +1,4 @@
-//! Calls that are answered, one way or the other.
+//! Tests of calls on a working connection: responses, errors, deadlines and overload.
 
 use std::{
     future::poll_fn,
@@ -109,12 +109,12 @@ async fn a_call_over_its_deadline_ends_and_the_connection_goes_on(net: Net) {
     let lab = Lab::new();
     let server = net.serve(&lab).await;
     let caller = net.caller(&server.address);
-    // Connecting may take longer than the short deadline below.
+    // Connect first, because that may take longer than the short deadline below.
     caller.call(ECHO, "", soon()).await.unwrap();
     let gated = caller.call(GATED, 5u64.to_le_bytes(), soon());
     let late = async {
         let outcome = caller.call(NEVER, "", Deadline::after(Duration::from_millis(40))).await;
-        // Whichever side's clock rings first.
+        // The error depends on whether the caller's or the server's timer fires first.
         assert!(matches!(outcome, Err(CallError::TimedOut | CallError::Fault(Fault::DeadlinePassed))), "{outcome:?}");
         lab.gate.send_replace(0);
     };
@@ -149,7 +149,7 @@ async fn a_slow_call_is_told_and_answered_later(net: Net) {
     assert_eq!(number(&answer.unwrap()), 7);
 }
 
-/// The peer answers, but so many wait that the last one would wait for longer than it may.
+/// Tests load shedding: the peer responds, but at its rate a new call would miss its deadline in the queue.
 async fn a_call_that_its_deadline_would_meet_in_the_queue_is_overload(net: Net) {
     let lab = Lab::new();
     let server = net.serve(&lab).await;
@@ -205,7 +205,7 @@ async fn typed_calls_encode_and_decode(net: Net) {
     );
 }
 
-/// Much more than buffers and limits hold, so that both sides stop and go on many times.
+/// The responses far exceed all buffers and limits, so backpressure stops and resumes both sides many times.
 async fn many_large_replies_at_once_all_arrive(net: Net) {
     let lab = Lab::new();
     let limits = ServeLimits { reply_bytes_max: 100_000, ..ServeLimits::default() };
@@ -218,7 +218,7 @@ async fn many_large_replies_at_once_all_arrive(net: Net) {
     wait_until("no call to wait", || caller.waiting() == 0).await;
 }
 
-/// Callers on other threads than the connection's task, which wake each other across them.
+/// The callers run on other threads than the connection's task, so wake-ups have to cross threads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
 async fn calls_from_several_threads_are_all_answered() {
     let lab = Lab::new();
@@ -249,7 +249,8 @@ async fn small_calls_wait_one_turn_for_others_and_one_that_is_alone_does_not() {
         caller.call(ECHO, b"connects", soon()).await.unwrap();
         let start = |caller: &ringhold_rpc::Caller| caller.start(ECHO, (soon(), None), |_| Ok(())).unwrap();
         let calls: Vec<_> = (0..first).map(|_| start(&caller)).collect();
-        // Its turn comes after that of the connection's task, and of the server's if that was woken.
+        // The nested task starts its call after the connection's task has run once, and after the server's task if that
+        // was woken.
         let other = caller.clone();
         let mut tasks = tokio::task::JoinSet::new();
         tasks.spawn(async move {

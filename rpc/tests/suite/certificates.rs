@@ -1,4 +1,4 @@
-//! An authority, and certificates as they should and should not be.
+//! A test CA that issues valid and deliberately invalid certificates.
 
 use std::{fs, path::Path};
 
@@ -9,13 +9,13 @@ use rcgen::{
 use ringhold_rpc::tls::Files;
 use tempfile::TempDir;
 
-/// Vouches for certificates; its files and theirs last as long as it does.
+/// A test CA. Its own files and those of the certificates that it issues are deleted when it is dropped.
 pub(crate) struct Authority {
     issuer: CertifiedIssuer<'static, KeyPair>,
     folder: TempDir,
 }
 
-/// What a certificate says.
+/// The contents of a certificate to issue.
 pub(crate) struct Says<'a> {
     pub(crate) identity: &'a str,
     pub(crate) host: &'a str,

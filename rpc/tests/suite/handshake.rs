@@ -1,4 +1,4 @@
-//! Who may speak to whom.
+//! Tests of which connections the handshake accepts and refuses.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ async fn a_stranger_is_cut_off_at_its_first_bytes(net: Net) {
         let mut stream = net.connector().connect(&server.address).await.unwrap();
         stream.write_all(garbage).await.unwrap();
         let closed = tokio::time::timeout(Duration::from_millis(1500), stream.read(&mut [0; 64])).await;
-        // Unread bytes make TCP reset the connection.
+        // A read error is allowed too, because TCP resets a connection that is closed with unread data.
         assert!(matches!(closed, Ok(Ok(0) | Err(_))), "{garbage:?}: {closed:?}");
     }
     assert!(net.caller(&server.address).call(ECHO, "", soon()).await.is_ok());
@@ -92,7 +92,7 @@ async fn the_caller_learns_who_answered(net: Net) {
     assert_eq!(caller.welcome(), Some(Welcome { cluster: CLUSTER, node: Some(NODE) }));
 }
 
-/// The check is made on both sides: a server that takes everyone is still not the one that was meant.
+/// The caller checks the handshake too, so it rejects a server of another cluster that accepts every caller.
 async fn a_server_that_is_a_stranger_is_refused(net: Net) {
     let (mut listener, address) = net.listen(None).await;
     let serve = async {

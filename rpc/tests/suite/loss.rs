@@ -1,4 +1,4 @@
-//! Connections that break, peers that fall silent, peers that are not there.
+//! Tests of broken connections, and of peers that are silent or absent.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -98,7 +98,7 @@ async fn a_long_call_is_not_silence(net: Net) {
 async fn a_call_that_waits_for_a_connection_keeps_its_deadline(net: Net) {
     let (_listener, address) = net.listen(None).await;
     let caller = net.caller_with(CallerOptions { connect_timeout: Duration::from_secs(30), ..options(&address) });
-    // Nobody answers the hello.
+    // The listener never accepts, so the handshake gets no response.
     let outcome = caller.call(ECHO, "", Deadline::after(Duration::from_millis(50))).await;
     assert!(is_unreachable(&outcome, "deadline"), "{outcome:?}");
     caller.close();
@@ -144,14 +144,14 @@ async fn an_idle_connection_is_probed_and_not_closed(net: Net) {
     });
     caller.call(ECHO, "", soon()).await.unwrap();
     tokio::time::sleep(Duration::from_millis(2300)).await;
-    // A closed connection would show as `Lost` here or there.
+    // If the server had closed the idle connection, one of these calls could fail with `Lost`.
     for _ in 0..3 {
         caller.call(ECHO, "", soon()).await.unwrap();
     }
     assert_eq!(lab.executed.load(Ordering::SeqCst), 4, "probes do not reach the service");
 }
 
-/// Bytes under way when a network is cut arrive when it heals in time; a longer cut is a lost connection.
+/// Bytes in flight survive a short network cut, but a longer cut loses the connection.
 #[tokio::test]
 async fn a_cut_network_loses_calls_only_when_it_lasts() {
     let lab = Lab::new();
@@ -188,7 +188,8 @@ async fn a_cut_network_loses_calls_only_when_it_lasts() {
     drop(server);
 }
 
-/// A runtime that ends takes its connections along; nobody waits for ever on another one.
+/// Dropping a runtime drops its connections. Their calls must then fail, even those that are awaited on another
+/// runtime.
 #[test]
 fn calls_end_when_the_runtime_of_their_connection_ends() {
     let lab = Lab::new();

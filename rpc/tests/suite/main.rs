@@ -1,4 +1,4 @@
-//! One set of tests for every transport: TCP over loopback, TLS, and the network inside the process.
+//! The integration tests. Most run on every transport: loopback TCP, TLS, and the in-process network.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 

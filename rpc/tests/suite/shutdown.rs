@@ -1,4 +1,5 @@
-//! A server that leaves does not make its callers guess.
+//! Tests of graceful shutdown: a server finishes the calls in flight, and rejects new ones with an error that is safe
+//! to retry.
 
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ async fn a_shutdown_answers_what_it_owes_and_refuses_the_rest(net: Net) {
     let shut_down = async {
         lab.wait_executed(10).await;
         server.cancel.cancel();
-        // Until the goodbye is there calls still work; from then on they are refused, and never lost.
+        // Calls succeed until the goodbye arrives. From then on they are refused, but never lost.
         let refused = loop {
             match caller.call(ECHO, "", soon()).await {
                 Ok(_) => tokio::task::yield_now().await,

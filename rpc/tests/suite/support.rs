@@ -1,4 +1,4 @@
-//! A server as a value, a service that does what tests need, and the two transports.
+//! The test fixtures: a running server, a test service, and the transports.
 
 use std::{
     collections::HashSet,
@@ -32,17 +32,17 @@ use crate::certificates::{self, Authority};
 pub(crate) const CLUSTER: ClusterId = ClusterId(77);
 pub(crate) const NODE: NodeId = NodeId(3);
 
-/// Echoes its body.
+/// The method that echoes its body.
 pub(crate) const ECHO: Method = Method::Point;
-/// Echoes its body (a little-endian u64) once the gate is at or below it.
+/// The method that echoes its body, a little-endian u64, once [`Lab::gate`] is at or below that number.
 pub(crate) const GATED: Method = Method::Watch;
-/// Like `GATED`, but a method that may have written before it waits.
+/// Like `GATED`, but a method that counts as possibly having written before it waits.
 pub(crate) const GATED_WRITE: Method = Method::PointWait;
-/// Fails.
+/// The method that always fails with `Fault::NotPrimary`.
 pub(crate) const FAILS: Method = Method::Stats;
-/// Replies with as many zeros as its body (a little-endian u64) says.
+/// The method that responds with as many zero bytes as its body, a little-endian u64, specifies.
 pub(crate) const ZEROS: Method = Method::Scan;
-/// Never answers; counts how often it was dropped.
+/// The method that never responds. [`Lab::dropped`] counts how often its future is dropped.
 pub(crate) const NEVER: Method = Method::Purge;
 
 pub(crate) fn soon() -> Deadline {
@@ -57,14 +57,14 @@ pub(crate) fn number(bytes: &[u8]) -> u64 {
     u64::from_le_bytes(bytes.try_into().unwrap())
 }
 
-/// What the tests call.
+/// The service that the tests call. It records the calls that it receives.
 pub(crate) struct Lab {
     pub(crate) gate: watch::Sender<u64>,
     pub(crate) executed: AtomicU64,
-    /// Answers that were given up, or ended with their connection.
+    /// The number of `NEVER` calls that were dropped, because they were cancelled, expired or lost their connection.
     pub(crate) dropped: Arc<AtomicU64>,
     pub(crate) seen: Mutex<HashSet<Bytes>>,
-    /// How many calls came each time that several did.
+    /// The size of each batch of several calls that arrived together.
     pub(crate) together: Mutex<Vec<usize>>,
 }
 
@@ -97,7 +97,7 @@ impl Service for Lab {
             ECHO => call.reply.extend_from_slice(&call.body),
             ZEROS => call.reply.extend(std::iter::repeat_n(0, usize::try_from(number(&call.body)).unwrap())),
             FAILS => {
-                // Whatever was begun must not reach the caller.
+                // This partial response must not reach the caller.
                 call.reply.extend_from_slice(b"half a reply");
                 return Handled::Failed(Fault::NotPrimary { primary: Some(NodeId(9)), view: 12 });
             }
@@ -130,7 +130,7 @@ impl Drop for CountsDrop {
     }
 }
 
-/// A transport; neither: TCP in the clear.
+/// A transport for tests. If neither field is set, it is plain TCP.
 #[derive(Default)]
 pub(crate) struct Net {
     pub(crate) memory: Option<MemoryNetwork>,
@@ -146,7 +146,7 @@ impl Net {
         Self { memory: Some(MemoryNetwork::default()), tls: None }
     }
 
-    /// Servers and callers show the same certificate.
+    /// Returns a TLS transport on which servers and callers present the same certificate.
     pub(crate) fn over(tls: Arc<Tls>) -> Self {
         Self { memory: None, tls: Some(tls) }
     }
@@ -163,7 +163,7 @@ impl Net {
         }
     }
 
-    /// Listens at `address`, or anywhere.
+    /// Listens at `address`, or at any free address. Returns the listener and its address.
     pub(crate) async fn listen(&self, address: Option<&str>) -> (Box<dyn Listener>, String) {
         match &self.memory {
             Some(network) => (Box::new(network.bind(address.unwrap_or("server"))), "server".to_owned()),
@@ -204,11 +204,11 @@ impl Net {
     }
 }
 
-/// Greets one caller after the other.
+/// A listener that performs one TLS handshake at a time.
 struct TlsListener {
     listener: TcpListener,
     tls: Arc<Tls>,
-    /// Kept, because whoever waits for a connection may turn away and come again.
+    /// The handshake in progress. It is stored here so that `accept` is cancel safe.
     greeting: Option<BoxFuture<'static, io::Result<BoxedStream>>>,
 }
 
@@ -251,7 +251,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// Crashes and waits until everything is gone.
+    /// Aborts the server, and waits until its task has ended.
     pub(crate) async fn crash(self) {
         self.task.abort();
         assert!(self.task.await.unwrap_err().is_cancelled());
@@ -267,7 +267,7 @@ pub(crate) async fn wait_until(what: &str, condition: impl Fn() -> bool) {
     }
 }
 
-/// Echoes until it works; how a caller would retry.
+/// Retries an echo call until it succeeds.
 pub(crate) async fn echo_until_it_works(caller: &Caller) {
     let deadline = soon();
     loop {

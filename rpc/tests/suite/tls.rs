@@ -1,4 +1,4 @@
-//! Who is taken for whom by their certificates. What calls do over TLS is tested with the other transports.
+//! Tests of authentication by certificates. Calls over TLS are tested along with the other transports.
 
 use std::sync::Arc;
 
@@ -54,7 +54,7 @@ async fn a_caller_speaks_only_to_the_node_that_it_means() {
     assert!(Net::over(me).caller(&plain.address).call(ECHO, "", soon()).await.is_err());
 }
 
-/// The callers here check nothing, so that the node alone decides.
+/// These callers are plain rustls clients without Ringhold's checks, so only the node's checks are tested.
 #[tokio::test]
 async fn a_node_takes_only_members_of_its_cluster() {
     let (authority, stranger) = (Authority::new(), Authority::new());
@@ -84,7 +84,8 @@ async fn a_node_may_only_be_where_its_certificate_is_good() {
     assert!(!router.is_at("127.0.0.1:7400"), "a router is no node, wherever it is");
 }
 
-/// Whom the node takes a caller for that shows `files`.
+/// Connects to `node` with the certificate in `files`. Returns the peer that the node sees, or `None` if the node
+/// refuses it.
 async fn greeted(
     node: &Arc<Tls>,
     files: &Files,
