@@ -1,4 +1,4 @@
-//! How keys are used and what is held, against plain counts.
+//! Tests the usage statistics and surveys against exact counts.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ fn the_hottest_keys_are_found_with_their_counts_within_the_bounds() {
     let mut exact = BTreeMap::<String, u64>::new();
     for round in 0..200u64 {
         for rank in 1..=300 {
-            // About as often as one over its rank.
+            // Each key's frequency is about inversely proportional to its rank.
             if round % rank == 0 {
                 let key = format!("user:{rank}");
                 if round == 0 {
@@ -130,7 +130,7 @@ fn use_over_time_follows_the_clock() {
     let start = rig.now.wall_ms / 60_000 + 1;
     rig.advance(start * 60_000 - rig.now.wall_ms);
     rig.settle();
-    // Each minute one operation more, all in its first second.
+    // Each minute has one more operation than the one before, all in its first second.
     for minute in 0..70u64 {
         (0..=minute).for_each(|at| if at == 0 { rig.put("k", b"1") } else { assert!(rig.get("k").is_some()) });
         rig.advance(1_000);
@@ -210,7 +210,7 @@ fn a_look_that_stops_early_answers_for_all() {
     assert!((400..450).contains(&found.looked_at) && found.is_sample(), "{}", found.looked_at);
     assert_eq!((found.total.items, found.total.bytes), (stats.items, stats.bytes));
     let items = found.prefixes.iter().map(|(_, amount)| amount.items);
-    // Each has 1,000; a sample of 400 of two kinds is within a tenth of that by six standard deviations of 2.5 %.
+    // Each prefix has 1,000 keys. With a sample of 400, the bounds are six standard deviations (50 keys each) apart.
     assert!(items.clone().all(|items| (850..1_150).contains(&items)), "{found:?}");
     assert!(found.ttl[6].items >= 1_999, "rounded down");
     let request = SurveyRequest { selection: rig.selection(None), records_max: u64::MAX };

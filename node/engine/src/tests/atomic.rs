@@ -1,4 +1,4 @@
-//! Conditions, increments, swaps and touches: what they change, and that a write that is sent again is done once.
+//! Tests conditional writes, increments, swaps and touches, and that their retries are applied only once.
 
 use ringhold_model::{
     Epoch, Version,
@@ -184,7 +184,7 @@ fn a_swap_that_is_sent_again_is_answered_with_what_it_replaced() {
     assert_eq!(send(&rig, 1, b"1", true, 1).0, None, "there was nothing");
     assert_eq!(send(&rig, 2, b"2", true, 1), second);
     assert_eq!(rig.get("a"), None, "a retry stores nothing");
-    // The answers up to 3 have arrived, as any frame of the router tells.
+    // Any request tells the node which responses its router has received, here those up to operation 3.
     rig.n = 4;
     rig.get("b");
     assert_eq!(

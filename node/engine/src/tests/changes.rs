@@ -1,4 +1,4 @@
-//! The bounds and the lifetime of the logs of changes.
+//! Tests the size limits and the lifetime of the change feed's logs.
 
 use std::task::Poll;
 
@@ -15,7 +15,7 @@ fn listen(rig: &Rig, namespace: &str) -> LogCursor {
     rig.engine.end_of_changes(namespace).unwrap().first
 }
 
-/// The keys from the cursor on; `None` if entries are missing.
+/// Returns the keys of the events from `cursor` on, or `None` if entries are missing.
 fn read(rig: &Rig, namespace: &str, cursor: LogCursor) -> Option<Vec<String>> {
     rig.engine.open_changes(&request(rig, namespace), rig.now).unwrap();
     let Poll::Ready(Ok(page)) = rig.engine.poll_changes(&request(rig, namespace), Some(cursor), None, rig.now) else {

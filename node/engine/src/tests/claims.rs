@@ -1,4 +1,4 @@
-//! Claims to what is missing: never two that hold, and none that outlives a change it should have known of.
+//! Tests stampede protection: a key has at most one valid claim, and any relevant change ends it.
 
 use std::task::{Context, Poll, Waker};
 
@@ -18,7 +18,7 @@ fn claim(rig: &mut Rig, key: &str, seen: Option<Version>) -> Outcome {
     rig.run(key, Action::Claim { n, seen, lease_ms: LEASE_MS })
 }
 
-/// The token of a claim that is the caller's.
+/// Claims a key, asserts that the claim was granted, and returns its token.
 fn own(rig: &mut Rig, key: &str) -> Version {
     match claim(rig, key, None) {
         Outcome::Claimed { token, is_own: true } => token,
@@ -46,7 +46,7 @@ fn is_over(end: &mut Commit) -> bool {
     matches!(std::pin::Pin::new(end).poll(&mut Context::from_waker(Waker::noop())), Poll::Ready(_))
 }
 
-/// Something that happens to a key, by name.
+/// A named action that may affect a claimed key.
 type Change = (&'static str, Box<dyn Fn(&mut Rig)>);
 
 #[test]

@@ -1,20 +1,20 @@
-//! Items whose time is over: hidden at once, freed in bounded steps, whatever the wall clock does.
+//! Tests that expired items are hidden at once and freed in bounded steps, regardless of the wall clock.
 
 use ringhold_model::wire::Ttl;
 
 use super::rig::{New, Rig, unlimited};
 use crate::{Options, records::charge};
 
-/// Slots that one hold of a shard's lock may look at.
+/// The most slots that may be examined per acquisition of a shard's lock.
 const LOOKS_PER_HOLD: u32 = 256;
-/// Records that one call of `step` may free, at the most.
+/// The most records that one call of `step` may free.
 const FREED_PER_STEP: u64 = 4_096;
 
 fn expiring<'a>(value: &'a [u8], ttl_ms: u64) -> New<'a> {
     New { ttl: Ttl::Millis(ttl_ms), ..New::value(value) }
 }
 
-/// The most slots looked at in one hold of any shard's lock, and the number of holds, since the last call.
+/// Returns the most slots examined in one lock acquisition, and the number of acquisitions, since the last call.
 fn looks(rig: &Rig) -> (u32, u32) {
     let looks = rig.engine.shards.iter().map(|shard| std::mem::take(&mut shard.lock().looks));
     looks.fold((0, 0), |all, one| (all.0.max(one.0), all.1 + one.1))

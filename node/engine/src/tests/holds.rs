@@ -1,4 +1,5 @@
-//! Programs and holds on one node: what waits, what is refused before a commit, and what a commit may find.
+//! Tests programs and holds on one node: which operations wait, which are refused before the commit, and what can
+//! change under a hold.
 
 use std::task::{Context, Poll, Waker};
 
@@ -15,7 +16,7 @@ use ringhold_model::{
 use super::rig::{DEFAULT, EPOCH, New, Rig, unlimited};
 use crate::{Commit, Outcome};
 
-/// Packs commands, which are separated by semicolons.
+/// Encodes semicolon-separated commands as a program.
 pub(super) fn packed(commands: &str) -> Vec<u8> {
     let mut packed = Vec::new();
     for command in commands.split(';') {
@@ -29,7 +30,7 @@ pub(super) fn program(packed: &[u8]) -> Program<'_> {
     Program { code: Code::Commands(packed), is_resp3: false, is_access: true, seed: 1, value_bytes_max: 1 << 20 }
 }
 
-/// The replies of a program with spaces for line ends, or its fault.
+/// Returns a program's replies with spaces in place of line ends, or its error.
 pub(super) fn replies(outcome: Outcome) -> Result<String, Fault> {
     match outcome {
         Outcome::Ran { replies, .. } => Ok(String::from_utf8_lossy(&replies).trim_end().replace("\r\n", " ")),

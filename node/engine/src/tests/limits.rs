@@ -1,4 +1,4 @@
-//! Limits hold at every moment, and everything adds up.
+//! Tests that the limits are never exceeded and that the accounting stays exact.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering::SeqCst},
@@ -18,7 +18,7 @@ use crate::{Engine, Now, Options, Outcome};
 const THREADS: u64 = 4;
 const WRITES: u64 = 20_000;
 
-/// One of several writers and readers, each a router of its own.
+/// Runs random reads and writes on one of several threads, each of which acts as a separate router.
 fn churn(engine: &Engine, seed: u64, me: u64) {
     let value = [b'1'; 700];
     let mut random = me.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;

@@ -1,4 +1,4 @@
-//! Lists on one node: encryption, the feature level, and waiting for a key.
+//! Tests lists on one node: encryption, the feature level, and waiting for a key.
 
 use std::{
     pin::Pin,

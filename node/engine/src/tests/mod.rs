@@ -1,4 +1,8 @@
-//! Tests of the engine as a whole.
+//! Tests of the whole engine through its public calls.
+//!
+//! Most files test one topic on a single engine, using `rig`. `model` compares the engine with a simple reference
+//! model, `golden` checks the policies against known miss counts, and `cluster` tests replication between three
+//! engines.
 
 mod analytics;
 mod atomic;

@@ -1,4 +1,4 @@
-//! The engine against a slow and obvious model: a list of records, filtered and searched from end to end.
+//! Compares the engine with a simple reference model, which keeps its records in a vector and searches it linearly.
 
 mod records;
 mod write;
@@ -21,7 +21,7 @@ use crate::Options;
 const TAGS: [&str; 3] = ["red", "green", "blue"];
 const PATTERNS: [&str; 4] = ["a*", "*1", "?[0-4]", "*"];
 
-/// The four patterns of this test, spelled out.
+/// Matches this test's four patterns without using the pattern code under test.
 fn glob(pattern: Option<&str>, key: &str) -> bool {
     match pattern {
         None | Some("*") => true,
@@ -78,7 +78,7 @@ fn setup() -> impl Strategy<Value = Setup> {
     })
 }
 
-/// The strategies whose victims the model knows.
+/// Generates one of the strategies whose victims the model can predict.
 fn order() -> impl Strategy<Value = config::Strategy> {
     use config::Strategy::{Fifo, Lfu, Lru, Ttl};
     prop::sample::select(vec![Lru, Lru, Lfu, Lfu, Fifo, Ttl])

@@ -1,4 +1,4 @@
-//! What an item costs besides its key and value.
+//! Tests the memory overhead of an item beyond its key and value.
 
 use super::rig::{Rig, unlimited};
 use crate::records::charge;

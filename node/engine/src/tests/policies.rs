@@ -1,4 +1,4 @@
-//! What every policy must do, whatever its order: one suite, run on all of them and on mixes.
+//! A conformance suite that every eviction policy must pass, alone and in combination with others.
 
 use proptest::prelude::{Strategy as _, any, prop, proptest};
 use ringhold_model::{
@@ -24,7 +24,8 @@ fn configure(rig: &mut Rig, strategy: Strategy, max_items: u64) {
     rig.apply();
 }
 
-/// Lists, published counts and what the spaces hold add up, and every list can be walked from end to end.
+/// Asserts that the eviction lists, their published counts and the spaces' totals agree, and that every list can be
+/// traversed.
 pub(super) fn check_lists(rig: &Rig) {
     let (mut items, mut bytes) = (0, 0);
     for pool in &rig.engine.view.load().pools {
@@ -214,7 +215,7 @@ fn a_switch_beside_reads_and_writes_loses_nothing() {
     }
 }
 
-/// Keys of a range from the first to go to the last.
+/// Returns a range's keys in their expected eviction order.
 fn in_order_of_going(rig: &Rig, strategy: Strategy, range: RangeId, keys: &[(u64, u64, u64)]) -> Vec<u64> {
     let mut mine: Vec<_> = keys.iter().filter(|(n, ..)| rig.range_of(&format!("k{n}")) == range).collect();
     mine.sort_by_key(|(n, uses, used)| match strategy {
@@ -269,7 +270,7 @@ fn s3fifo_sieve_and_w_tinylfu_keep_what_is_hot_through_a_scan() {
             }
             for n in 0..1_000 {
                 rig.put(&format!("scan{n}"), b"1");
-                // What is hot is used now and then.
+                // The hot keys are still read occasionally during the scan.
                 rig.get(&format!("hot{}", n % 50));
             }
             let hot = (0..50).filter(|n| rig.peek(&format!("hot{n}")).is_some()).count();
@@ -287,7 +288,7 @@ fn a_namespace_over_its_own_limit_does_not_keep_the_nodes_from_being_kept() {
     let version = rig.state.applied + 1;
     rig.state.configs.insert((OTHER, Backend::Memory), ConfigRecord { config, version });
     rig.begin();
-    // The first three do not count towards the new limit before they followed.
+    // The first three records do not count towards the new limit until they have moved to the new pool.
     (3..9).for_each(|n| rig.put(&format!("k{n}"), b"1"));
     configure(&mut rig, Strategy::Lru, 1);
     rig.settle();
@@ -308,7 +309,8 @@ enum Step {
     Delete(u64),
     Advance(u64),
     Switch(usize, u64),
-    /// Another config of the other namespace, and whether its records follow before the next step.
+    /// Sets the other namespace's own strategy and item limit. The flag says whether its records move before the next
+    /// step.
     Own(usize, u64, bool),
 }
 
@@ -328,7 +330,8 @@ fn step() -> impl proptest::prelude::Strategy<Value = Step> {
 }
 
 proptest! {
-    /// All strategies, also those whose victims the model does not know: limits hold, and lists and counts add up.
+    /// Under all strategies, including those that the reference model cannot predict, the limits hold and the lists
+    /// match the counts.
     #[test]
     fn any_mix_of_strategies_keeps_the_limits_and_its_accounts(
         shards in prop::sample::select(vec![1usize, 4]),

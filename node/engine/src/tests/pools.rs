@@ -1,4 +1,4 @@
-//! A namespace that gets limits of its own, while it has many records.
+//! Tests moving a namespace's many records to a new pool when it gets its own limits.
 
 use ringhold_model::{
     cluster::ConfigRecord,
@@ -13,7 +13,8 @@ use crate::{Options, eviction::switch::Target};
 
 const RECORDS: u64 = 1_800;
 
-/// Records `k0`, `k1`, … of a namespace without a config, `k0` used last; `strategy` is that of all.
+/// Returns a rig with the records `k0`, `k1`, … in a namespace that has no configuration of its own. `k0` is the most
+/// recently used.
 fn filled(strategy: Strategy) -> Rig {
     let options = Options { shards: 2, charge: value_only, ..Options::new(6) };
     let mut rig = Rig::with(options, CacheConfig { strategy, ..unlimited() });
@@ -134,7 +135,7 @@ fn what_comes_before_older_records_follow_does_not_go_before_them() {
         rig.begin();
         rig.put("new", b"1");
         if matches!(strategy, Strategy::S3Fifo | Strategy::WTinyLfu) {
-            // They keep nothing that came once.
+            // These policies quickly evict an item that was used only once.
             (0..3).for_each(|_| drop(rig.get("new")));
         }
         rig.engine.finish_switches();

@@ -1,4 +1,4 @@
-//! Quotas: what is refused, and that what is counted is what is led.
+//! Tests quotas: which writes are refused, and that usage covers exactly the ranges that the node leads.
 
 use ringhold_model::{
     NodeId,
@@ -30,7 +30,7 @@ fn assert_refused(outcome: &Outcome, expected: &Outcome) {
     assert_eq!(format!("{outcome:?}"), format!("{expected:?}"));
 }
 
-/// Puts items until one is refused; how many there are then.
+/// Writes items until one is refused, and returns how many were stored.
 fn fill(rig: &mut Rig, value: &[u8], expected: &Outcome) -> u64 {
     for n in 0..10_000 {
         let outcome = rig.set(&format!("fill-{n}"), &New::value(value));
@@ -91,7 +91,7 @@ fn what_is_due_does_not_fill_the_quota_of_a_write_to_a_backend() {
     assert!(matches!(prepare(&rig), Prepared::Go(_)));
 }
 
-/// 1,000 items lie in one slot of the expiry wheel; the one that has expired is the last to be looked at.
+/// Returns a rig with 1,000 items in one slot of the timing wheel. The only expired one is the last to be examined.
 fn with_one_expired(config: CacheConfig, quota: Quota) -> Rig {
     let mut rig = Rig::with(Options { shards: 1, ..Options::new(5) }, config);
     allow(&mut rig, quota);
@@ -143,7 +143,8 @@ fn a_quota_counts_what_is_there_and_what_a_clear_leaves() {
     assert_refused(&rig.set("one more", &New::value(b"1")), &ITEMS);
 }
 
-/// Another node leads half of the ranges: half of the quota is there, and what this node only copies does not count here.
+/// When another node leads half of the ranges, this node has half of the quota, and its replicas do not count towards
+/// it.
 #[test]
 fn a_node_has_the_part_of_the_ranges_that_it_leads() {
     let mut rig = limited(Quota { max_items: 100, ..Quota::default() });
@@ -166,7 +167,7 @@ fn a_node_has_the_part_of_the_ranges_that_it_leads() {
     let names: Vec<String> = (0..60).map(|_| led()).collect();
     let stored = names.iter().filter(|key| matches!(rig.set(key, &New::value(b"1")), Outcome::Stored { .. })).count();
     assert_eq!(rig.stats().items, 50, "{stored} were stored");
-    // Led again: all of it counts.
+    // Once this node leads all ranges again, all items count.
     for record in &mut rig.state.ranges[half..] {
         record.in_sync.truncate(1);
         (record.primary, record.epoch) = (Some(record.in_sync[0].node), epoch);

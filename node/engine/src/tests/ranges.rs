@@ -1,4 +1,4 @@
-//! Roles, epochs, handover, and what a new state changes.
+//! Tests how a new cluster state changes roles and epochs, hands ranges over, and removes data.
 
 use ringhold_model::{
     Epoch, Generation, MembershipId, NodeId, RangeId, RouterId,
@@ -112,7 +112,7 @@ fn a_removed_namespace_is_unknown_at_once_and_its_memory_is_freed() {
     assert_eq!(rig.stats().misses, 1, "its counts begin anew");
 }
 
-/// Two ranges of one shard that are wiped in turn must not throw each other back, or neither is ever done.
+/// Two wipes in one shard must not reset each other's position, or neither would ever finish.
 #[test]
 fn large_lost_ranges_of_one_shard_are_wiped_in_bounded_steps() {
     let mut rig = Rig::new(unlimited());
@@ -138,7 +138,7 @@ fn large_lost_ranges_of_one_shard_are_wiped_in_bounded_steps() {
     assert!(matches!(rig.send(op, false, 0), Outcome::Miss), "it serves again, empty");
 }
 
-/// What is written there from then on would be at the primary alone.
+/// Otherwise later writes to that shard would carry the old generation, and the replicas would ignore them.
 #[test]
 fn a_read_from_before_a_clear_does_not_bring_the_former_generation_to_a_shard_that_was_not_used() {
     let mut rig = Rig::new(unlimited());
@@ -151,7 +151,7 @@ fn a_read_from_before_a_clear_does_not_bring_the_former_generation_to_a_shard_th
     }
 }
 
-/// Above the 64 MiB of a frame the reply never arrives, and the ranges never open.
+/// A response above the frame limit of 64 MiB would never arrive, so the takeovers would never finish.
 #[test]
 fn what_many_ranges_tell_a_new_primary_fits_one_reply() {
     let (engine, mut state, now) = (Engine::new(Options::new(5)), state(5, unlimited()), Now::default());
@@ -202,7 +202,7 @@ fn what_many_ranges_tell_a_new_primary_fits_one_reply() {
     assert!(told.0 < 17 << 20 && told.1 > 15, "{told:?}");
 }
 
-/// To move millions of records first takes longer than a lease lasts.
+/// Moving millions of records into the eviction lists before serving would take longer than a lease lasts.
 #[test]
 fn a_role_holds_before_all_records_have_changed_lists_and_what_is_used_meanwhile_has() {
     let mut rig = Rig::new(unlimited());
@@ -236,7 +236,7 @@ fn a_role_holds_before_all_records_have_changed_lists_and_what_is_used_meanwhile
     }
     let used = listed(&rig);
     assert!(used > before && used < 32, "{used}");
-    // Room is found in ranges that nobody used, too.
+    // Eviction must also find victims in ranges that have not been used since the takeover.
     rig.state.configs.get_mut(&(DEFAULT, Backend::Memory)).expect("it has one").config.max_items = 10;
     rig.apply();
     rig.settle();

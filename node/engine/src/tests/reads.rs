@@ -1,4 +1,4 @@
-//! Frames of reads.
+//! Tests frames that contain many reads.
 
 use ringhold_model::{
     config::{CacheConfig, Strategy},
@@ -10,7 +10,7 @@ use crate::Outcome;
 
 const ITEMS: u64 = 300;
 
-/// The value and how often it was read; `None`: there is none.
+/// Returns a hit's value and access count, or `None` for a miss.
 fn told(outcome: Outcome) -> Option<(Vec<u8>, u64)> {
     match outcome {
         Outcome::Hit(item) => Some((item.full().value.to_vec(), item.access_count)),
@@ -21,9 +21,10 @@ fn told(outcome: Outcome) -> Option<(Vec<u8>, u64)> {
 
 #[test]
 fn a_frame_of_reads_is_the_same_reads_one_by_one_and_what_goes_next_is_the_same() {
-    // More than a round; some keys twice, some not there.
+    // The keys span more than one round. Some occur twice, and some do not exist.
     let keys: Vec<String> = (0..2 * ITEMS).map(|n| format!("k{}", n * n % (ITEMS + 50))).collect();
-    // The segments of W-TinyLFU are balanced over all shards with every use, so their order tells there.
+    // W-TinyLFU is excluded: it rebalances its segments across shards on every access, so the order of the shards
+    // matters.
     for strategy in LISTS.into_iter().filter(|strategy| *strategy != Strategy::WTinyLfu) {
         let read = |at_once: bool| {
             let mut rig = Rig::new(CacheConfig { strategy, max_items: ITEMS, ..unlimited() });

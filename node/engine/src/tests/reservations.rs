@@ -1,4 +1,4 @@
-//! Reservations on a single node.
+//! Tests namespace reservations on a single node.
 
 use ringhold_model::{
     NamespaceId,

@@ -1,4 +1,4 @@
-//! Frames that are sent again after a failover.
+//! Tests frames that are retried after a failover.
 
 use ringhold_model::{
     RouterId,

@@ -1,4 +1,4 @@
-//! An engine with one namespace and all ranges, and short ways to use it.
+//! The test fixture for a single engine that leads all ranges, with helpers for common operations.
 
 use ringhold_model::{
     ClusterId, Epoch, FeatureLevel, Generation, Incarnation, MembershipId, NamespaceId, NodeId, RangeId, RouterId,
@@ -24,7 +24,7 @@ pub(super) const OTHER: NamespaceId = NamespaceId(2);
 pub(super) const EPOCH: Epoch = Epoch(5);
 const ROUTER: RouterId = RouterId(77);
 
-/// The policies, by the numbers of their lists.
+/// The eviction policies, indexed by the numbers of their lists.
 pub(super) const LISTS: [Strategy; UNCACHED] = {
     let (mut lists, mut at) = ([Strategy::Lru; UNCACHED], 0);
     while at < UNCACHED {
@@ -34,14 +34,14 @@ pub(super) const LISTS: [Strategy; UNCACHED] = {
     lists
 };
 
-/// A charge that counts value bytes only.
+/// A charge function that counts only the value's bytes.
 pub(super) fn value_only(block: &Block) -> u64 {
     block.value().len() as u64
 }
 
-/// A test engine with one namespace and all ranges.
+/// A test engine that leads all ranges.
 ///
-/// The state is changed in place and applied by [`Rig::apply`].
+/// Tests change `state` in place and then call [`Rig::apply`].
 pub(super) struct Rig {
     pub(super) engine: Engine,
     pub(super) state: ClusterState,
@@ -50,7 +50,7 @@ pub(super) struct Rig {
     pub(super) namespace: NamespaceId,
 }
 
-/// A record to set.
+/// The parameters of a record that a test writes.
 #[derive(Clone, Debug)]
 pub(super) struct New<'a> {
     pub(super) value: &'a [u8],
@@ -76,19 +76,19 @@ impl<'a> New<'a> {
     }
 }
 
-/// A new record of a value that may come after a stub.
+/// Builds a record from `value`, which may start with an encoded stub.
 pub(super) fn record(value: &[u8]) -> NewRecord<'_> {
     let stub = stub::read(value);
     let value = if stub.is_some() { &value[stub::STUB_BYTES..] } else { value };
     NewRecord { form: Form { stub, is_sealed: false }, ..NewRecord::new(value, Kind::Json) }
 }
 
-/// A config without limits and default TTL.
+/// Returns a configuration with no limits and no default TTL.
 pub(super) fn unlimited() -> CacheConfig {
     CacheConfig { max_items: 0, max_memory: 0, default_ttl: 0, ..CacheConfig::default() }
 }
 
-/// A state in which this node serves every range.
+/// Returns a cluster state in which this node is the primary of every range.
 pub(super) fn state(range_bits: u8, config: CacheConfig) -> ClusterState {
     let member = Member { node: ME, membership: MembershipId(EPOCH.0) };
     let range = RangeRecord { epoch: EPOCH, primary: Some(ME), in_sync: vec![member], pending: None, resets: 0 };
@@ -140,13 +140,13 @@ impl Rig {
         rig
     }
 
-    /// Applies the state after it was changed.
+    /// Applies the changed state, and finishes moving records between eviction lists.
     pub(super) fn apply(&mut self) {
         self.begin();
         self.engine.finish_switches();
     }
 
-    /// The same; records that are to move may still be where they were.
+    /// Applies the changed state without finishing the moves between eviction lists.
     pub(super) fn begin(&mut self) {
         self.state.applied += 1;
         self.engine.apply_view(&self.state, ME, self.now);
@@ -182,7 +182,7 @@ impl Rig {
         PointOp { hash: self.hash(key), epoch: EPOCH, key, action }
     }
 
-    /// One operation; answers of earlier ones have arrived.
+    /// Executes one operation, reporting that all earlier responses have been received.
     pub(super) fn run(&self, key: &str, action: Action<'_>) -> Outcome {
         self.send(self.op(key, action), false, self.n)
     }
@@ -193,13 +193,13 @@ impl Rig {
         outcomes.pop().expect("one operation has one outcome")
     }
 
-    /// The same with a value that a backend outside keeps.
+    /// Executes a write whose value is stored in an external backend.
     pub(super) fn write_stub(&self, op: PointOp<'_>, stub_write: &StubWrite<'_>) -> Outcome {
         let mut executed = self.engine.write_stub(&self.request(op, false, 1), stub_write, self.now);
         executed.outcomes.pop().expect("one operation has one outcome")
     }
 
-    /// A new operation id; answers of earlier ones have arrived.
+    /// Returns a new operation number.
     pub(super) fn next(&mut self) -> u64 {
         self.n += 1;
         self.n
@@ -223,17 +223,17 @@ impl Rig {
         }
     }
 
-    /// The value; counts as an access.
+    /// Reads a value, which counts as an access.
     pub(super) fn get(&self, key: &str) -> Option<Vec<u8>> {
         self.read(key, Action::Get)
     }
 
-    /// The value; no access.
+    /// Reads a value without counting an access.
     pub(super) fn peek(&self, key: &str) -> Option<Vec<u8>> {
         self.read(key, Action::Peek)
     }
 
-    /// Reads in one frame.
+    /// Reads all keys in one frame.
     pub(super) fn get_all(&self, keys: &[String]) -> Vec<Outcome> {
         let ops = keys.iter().map(|key| self.op(key, Action::Get)).collect();
         let request = PointRequest { ops, ..self.request(self.op("", Action::Get), false, self.n) };
@@ -248,7 +248,7 @@ impl Rig {
         }
     }
 
-    /// All ranges as the state has them.
+    /// Selects all ranges, at their epochs in `state`.
     pub(super) fn selection<'a>(&self, pattern: Option<&'a str>) -> Selection<'a> {
         let ranges = self.state.ranges.iter().enumerate();
         Selection {
@@ -271,7 +271,7 @@ impl Rig {
         self.engine.scan(&request, self.now, &|| false).expect("the namespace is there")
     }
 
-    /// All keys in hash order, by pages.
+    /// Scans page by page, and returns all matching keys in hash order.
     pub(super) fn keys(&self, pattern: Option<&str>, records_max: u32) -> Vec<String> {
         let (mut keys, mut next) = (Vec::new(), Some(0));
         while let Some(from) = next {
@@ -290,7 +290,7 @@ impl Rig {
         removal.removed
     }
 
-    /// Clears the namespace; returns how many records that removed.
+    /// Clears the namespace and returns the number of removed records.
     pub(super) fn clear(&mut self) -> u64 {
         let generation = Generation(self.state.applied + 1);
         let namespace = self.state.namespaces.get_mut(&self.namespace).expect("the namespace is there");
@@ -305,7 +305,7 @@ impl Rig {
         memory.next().expect("every namespace has one")
     }
 
-    /// Does all background work.
+    /// Runs the background work until none is left.
     pub(super) fn settle(&self) {
         while self.engine.step(self.now) {}
     }

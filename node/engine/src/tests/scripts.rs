@@ -1,4 +1,4 @@
-//! Scripts at the owner: the ones that it runs, and the ones that it leaves to the router.
+//! Tests which scripts a key's primary runs itself, and which it leaves to the router.
 
 use ringhold_model::wire::{Action, Code, Fault, Program, ScriptCode, append_command};
 use ringhold_script::Sha1;

@@ -1,4 +1,4 @@
-//! Namespaces without reservations: none can take the room or the tables of a node from the others.
+//! Tests that, even without reservations, no namespace can take all of a node's memory or shared tables.
 
 use ringhold_model::{
     config::CacheConfig,

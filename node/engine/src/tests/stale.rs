@@ -1,4 +1,4 @@
-//! Records whose time is over are there for those who take them, and for nobody else.
+//! Tests the stale window: an expired record is visible only to reads that accept stale values.
 
 use ringhold_model::{
     config::{CacheConfig, Strategy},
@@ -11,7 +11,7 @@ use crate::{Block, Outcome, Prepared, table::Record};
 
 const STALE: Ttl = Ttl::ThenStale { ttl_ms: Some(100), stale_ms: 500 };
 
-/// `old` has been stale for a while.
+/// Returns a rig in which the key `old` is within its stale window.
 fn rig() -> Rig {
     let mut rig = Rig::new(unlimited());
     assert!(matches!(rig.set("old", &New { ttl: STALE, tags: vec!["t"], ..New::value(b"1") }), Outcome::Stored { .. }));
@@ -22,7 +22,7 @@ fn rig() -> Rig {
     rig
 }
 
-/// Value and time that is left.
+/// Reads `old`, accepting a stale value. Returns the value and its remaining TTL.
 fn latest(rig: &Rig) -> Option<(Vec<u8>, Option<u64>)> {
     match rig.run("old", Action::Latest) {
         Outcome::Hit(item) => Some((item.full().value.to_vec(), item.ttl_ms)),
@@ -50,7 +50,7 @@ fn a_kept_ttl_keeps_the_deadline_and_the_stale_window() {
     assert_eq!(latest(&rig), Some((b"2".to_vec(), None)), "an expired record has no deadline to keep");
 }
 
-/// Something that ends a record, by name.
+/// A named action that removes a record.
 type End = (&'static str, fn(&mut Rig));
 
 #[test]

@@ -1,4 +1,4 @@
-//! Structures: what edits make of them, what reads find, and what they cost.
+//! Tests hashes and sets: their edits, their reads and their memory charges.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -16,7 +16,7 @@ use crate::{
     seal::{Keys, Sealer, Settings},
 };
 
-/// Members by name.
+/// The reference model of a structure: its members' values by name.
 type Members = BTreeMap<Vec<u8>, Vec<u8>>;
 
 fn edit<'a>(kind: Kind, remove: &'a [Vec<u8>], put: &'a Members) -> Edit<'a> {
@@ -29,7 +29,7 @@ fn change(rig: &mut Rig, key: &str, edit: Edit<'_>) -> Outcome {
     rig.run(key, Action::Edit { n, edit })
 }
 
-/// What a read finds, as values by name; `None`: no record.
+/// Reads from a structure and passes the result to `look`. Returns `None` if the key is missing.
 fn pick<T>(rig: &Rig, key: &str, pick: Pick<'_>, look: impl FnOnce(Found<'_>) -> T) -> Option<T> {
     match rig.run(key, Action::Pick(pick)) {
         Outcome::Hit(item) => Some(look(Found::read(item.full().value).expect("it is a structure"))),
@@ -50,7 +50,7 @@ fn set_of(names: impl IntoIterator<Item = u32>) -> Members {
     names.into_iter().map(|name| (name.to_string().into_bytes(), Vec::new())).collect()
 }
 
-/// Everything that a structure tells of itself is what a plain map says.
+/// Asserts that every kind of read of a structure agrees with the model.
 fn compare(rig: &Rig, key: &str, kind: Kind, model: &Members) {
     let length = model.len() as u64;
     let count = pick(rig, key, Pick::Count, |found| found.length);
@@ -182,11 +182,11 @@ fn names_say_which_members_of_a_sorted_set_are_meant() {
     for (scores, min, max, expected) in [
         ([0.0; 4], bound("b"), bound("c"), 1..3),
         ([0.0; 4], Bound::Excluded(b"b"), Bound::Open, 2..4),
-        // Names are in order all the same.
+        // The scores differ, but they sort the names alphabetically.
         ([1.0, 2.0, 3.0, 4.0], bound("b"), bound("c"), 1..3),
         ([1.0, 2.0, 3.0, 4.0], Bound::Open, Bound::Excluded(b"b"), 0..1),
         ([1.0, 2.0, 3.0, 4.0], bound("x"), Bound::Open, 4..4),
-        // They are not: d, c, b, a.
+        // The scores sort the names in reverse: d, c, b, a.
         ([4.0, 3.0, 2.0, 1.0], bound("b"), bound("c"), 0..0),
         ([4.0, 3.0, 2.0, 1.0], Bound::Open, Bound::Open, 0..4),
     ] {
@@ -319,9 +319,9 @@ fn structures_without_a_time_to_live_are_evicted_last() {
         }
         let is_there = |rig: &Rig, key| pick(rig, key, Pick::Count, |found| found.length).is_some();
         assert!(is_there(&rig, "first") && is_there(&rig, "second"), "{strategy}");
-        // That one may keep what came first.
+        // W-TinyLFU is exempt, because it may keep the oldest items.
         assert!(strategy == config::Strategy::WTinyLfu || !is_there(&rig, "short"), "{strategy}");
-        // The limit holds for them as well.
+        // Structures without a TTL are still evicted when nothing else is left.
         for at in 0..30 {
             change(&mut rig, &format!("tag {at}"), edit(Kind::Set, &[], &set_of([1])));
         }

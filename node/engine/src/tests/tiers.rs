@@ -1,4 +1,4 @@
-//! Records in two tiers: memory lets go of values, never of what there is.
+//! Tests two-tier records: eviction drops their cached values, but the items continue to exist.
 
 use ringhold_model::{
     Epoch, Version,
@@ -15,7 +15,7 @@ use crate::{
 
 pub(super) const TEXT: &str = "\"a value that is longer than the stub that stands for it\"";
 
-/// A record's value whose row has the number `n`, as text.
+/// Returns the stub and value, as text, of a record whose row `n` is in its backend.
 pub(super) fn written(n: u64) -> String {
     with_row(n, Tier::Both)
 }
@@ -59,7 +59,7 @@ fn memory_lets_go_of_what_was_not_used_for_longest_and_takes_it_back() {
     assert_eq!(cached(&rig, &keys), [1, 6, 7]);
     assert_eq!(item(&rig, &keys[1]).expect("it is there").full().value, TEXT.as_bytes());
     assert_eq!(item(&rig, &keys[1]).expect("it is there").block.version(), uncached.block.version());
-    // One that was written meanwhile is not the one that was read.
+    // A value that was read before the key was overwritten must not be cached.
     rig.put(&keys[1], b"1");
     rig.engine.cache_value(location, &whole, rig.now);
     assert_eq!(rig.get(&keys[1]).as_deref(), Some(&b"1"[..]));
@@ -99,7 +99,7 @@ fn it_is_known_where_rows_are_left_until_they_are_gone() {
     assert!(!rig.engine.has_dropped(Backend::Memory, location));
 }
 
-/// Otherwise items that are not in memory fill `max_items` for ever.
+/// Otherwise items that are not in memory would fill `max_items` permanently.
 #[test]
 fn a_record_that_comes_without_its_value_counts_no_item() {
     let mut rig = Rig::new(CacheConfig { max_items: 2, ..unlimited() });
@@ -117,7 +117,7 @@ fn a_record_that_comes_without_its_value_counts_no_item() {
     assert_eq!((rig.engine.shared.total.items(), rig.engine.shared.total.bytes()), (0, 0));
 }
 
-/// The same of a record that its backend does not have yet.
+/// Returns the stub and value, as text, of a write-behind record whose row `n` has not been flushed.
 pub(super) fn unwritten(n: u64) -> String {
     with_row(n, Tier::Dirty)
 }
@@ -146,7 +146,7 @@ fn what_a_backend_lacks_stays_in_memory_until_it_has_it() {
     assert_eq!((rig.engine.dirty_count(), rig.engine.lacks_journal(location)), (3, true));
     let record = rig.engine.dirty(location, rig.now).pop().expect("it waits");
     assert_eq!((record.block.value(), record.row.seq), (TEXT.as_bytes(), 1));
-    // One that was written meanwhile is another one.
+    // A record that was overwritten during the flush stays dirty.
     rig.put(&keys[1], unwritten(7).as_bytes());
     assert!(rig.engine.clean(location, &record.block) && rig.engine.is_dirty(location));
     let record = rig.engine.dirty(location, rig.now).pop().expect("it waits");
@@ -176,7 +176,7 @@ fn the_write_behind_backlog_of_one_namespace_leaves_a_reserve_to_the_others() {
     assert!(rig.engine.has_room_behind(newcomer, 300) && !rig.engine.has_room_behind(newcomer, 275), "it is bounded");
 }
 
-/// A removal that is answered while rows are left brings items back after a restart of all nodes.
+/// If a removal were acknowledged while its rows still exist, the items would reappear after a restart of all nodes.
 #[test]
 fn a_removal_stops_where_too_many_rows_wait_to_be_removed_and_forgets_none() {
     let count = 70_000;

@@ -1,4 +1,4 @@
-//! Walks over many records while others write.
+//! Tests scans and removals of many records, including under concurrent writes.
 
 use std::{
     cell::Cell,
@@ -26,7 +26,7 @@ fn a_cursor_walk_gives_each_stable_key_exactly_once_while_others_come_and_go() {
             *seen.entry(item.block.key().to_string()).or_default() += 1;
         }
         next = page.next_hash;
-        // Enough comes and goes for the index to grow and shrink again and again.
+        // These inserts and deletes make the index grow and shrink repeatedly.
         for at in 0..1_500 {
             let key = format!("churn{at}");
             if round % 8 == 0 {
@@ -77,7 +77,7 @@ fn walks_and_writes_run_side_by_side() {
     });
 }
 
-/// Says stop when it is asked for the `n`th time, and after that.
+/// Returns a stop callback that returns `true` from its `n`th call on.
 fn stop_at(n: u32, asked: &Cell<u32>) -> impl Fn() -> bool {
     move || {
         asked.set(asked.get() + 1);
@@ -173,7 +173,7 @@ fn a_removal_that_is_stopped_tells_in_which_ranges_nothing_is_left() {
     assert_eq!(rig.remove(None, &["red"]), left);
 }
 
-/// Else a new state, for which a lock is needed for each range, would be acted by only after a lease.
+/// Otherwise applying a cluster state, which takes the lock once per range, could take longer than a lease lasts.
 #[test]
 fn who_waits_for_a_shard_gets_it_before_a_walk_takes_it_again() {
     let mut rig = Rig::with(Options { shards: 1, ..Options::new(5) }, unlimited());
@@ -237,7 +237,7 @@ fn a_removal_takes_records_that_are_changed_while_it_runs() {
     let packed = super::holds::packed("incr counter");
     let increment = |n| Action::Run { n, program: super::holds::program(&packed), when: Vec::new() };
     let next = std::cell::Cell::new(rig.next());
-    // The engine asks whether to stop whenever it has released a shard.
+    // The engine calls the stop callback whenever it has released a shard's lock, so the test can write from there.
     let increment_if_present = || {
         if matches!(rig.send(rig.op("counter", Action::Peek), false, 1), Outcome::Hit(_)) {
             let n = next.replace(next.get() + 1);

@@ -1,4 +1,4 @@
-//! Single writes: operation ids, expiry, what an item remembers.
+//! Tests single writes: operation ids, expiry, and an item's access statistics.
 
 use ringhold_model::{
     Version,
@@ -23,7 +23,7 @@ fn a_write_that_is_sent_again_is_applied_once() {
     let Outcome::Stored { version, .. } = rig.send(rig.op("a", set(b"1")), false, 5) else { panic!("not stored") };
     rig.n = 5;
     rig.put("a", b"2");
-    // `put` says that the answer to 5 has arrived only for the same router's range: ask with the old lowest open.
+    // The `put` has reported that the response to operation 5 was received, so a late duplicate of it is refused.
     let again = rig.send(rig.op("a", set(b"1")), true, 5);
     assert!(matches!(again, Outcome::Failed(Fault::Unknown)), "below the lowest open: {again:?}");
     let set = |n, value| Action::Set { n, record: New::value(value).record() };

@@ -1,4 +1,4 @@
-//! Whether an engine's own accounts add up, and whether two engines hold the same.
+//! Checks an engine's accounting against a recount, and extracts a range's contents for comparing replicas.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,7 +15,7 @@ use crate::{
     table::shard::Shard,
 };
 
-/// By (space, key) the version, value and deadline of each record of a range.
+/// The version and value of each record of a range, by space number and key.
 pub(super) type Contents = BTreeMap<(u16, String), (Version, Vec<u8>)>;
 
 impl World {
@@ -38,10 +38,10 @@ impl World {
         })
     }
 
-    /// Counts everything anew.
+    /// Recounts every node's records and asserts that its counters, lists and digests match.
     pub(super) fn check_accounts(&self) {
         for node in &self.nodes {
-            // Lists follow roles a little later.
+            // The eviction lists can lag behind a change of role, so bring them up to date first.
             while node.engine.relist_one() {}
             let (mut items, mut bytes) = (0, 0);
             for shard in &node.engine.shards {
@@ -94,7 +94,7 @@ fn check_shard(engine: &Engine, shard: &Shard) -> (u64, u64) {
     (items, bytes)
 }
 
-/// What a node holds of a range.
+/// Returns the digest and the records that a node holds for a range.
 pub(super) fn held(engine: &Engine, range: usize) -> (Digest, Contents) {
     let shards = engine.shards.iter().map(|shard| shard.lock());
     let of_range = |shard: &parking_lot::MutexGuard<'_, Shard>| {

@@ -1,5 +1,7 @@
-//! How many writes copies have no room for when nobody is asked to make any: each node keeps what it leads below its share of the limit, less
-//! some headroom, and evicts that for copies. ADR 16 rests on these figures.
+//! Measures how many writes would be stuck at a full replica if primaries never evicted for their replicas.
+//!
+//! Each node only keeps the records that it leads below its share of the limit, minus some headroom. Decision 16 is
+//! based on these figures.
 
 use std::collections::VecDeque;
 
@@ -24,11 +26,13 @@ use crate::{
     tests::rig::unlimited,
 };
 
-/// What a node may hold, and the largest value; 0: the limit is one of items.
+/// The workloads: a node's limit and the largest value size. A size of 0 means that the limit counts items instead of
+/// bytes.
 const LOADS: [(u64, usize); 5] = [(30, 0), (300, 0), (3_000, 0), (4 << 20, 1 << 16), (4 << 20, 1 << 20)];
 
 impl World {
-    /// Everything is said and answered; but who has no room is only told again later.
+    /// Exchanges all messages, but drops eviction requests and turns `NoRoom` into `Busy`, so that primaries retry
+    /// without evicting.
     fn flow_alone(&mut self) {
         for pair in Self::pairs().collect::<Vec<_>>() {
             self.nodes[pair.0].engine.shared.ranges.outbox.take_demand(id(pair.1));
@@ -46,7 +50,7 @@ impl World {
         }
     }
 
-    /// Writes six times the limit. Returns how many writes there were, and how many were not held by their copies when all was said.
+    /// Writes six times the limit. Returns the number of writes, and how many of them failed or were never committed.
     fn fill_alone(&mut self, (limit, largest): (u64, usize), headroom: u64) -> (u32, u32) {
         let (mut writes, mut stuck, mut written) = (0, 0, 0);
         let mut led: [(VecDeque<(String, u64)>, u64); 3] = Default::default();

@@ -1,4 +1,4 @@
-//! How operations look on the wire, and what came back.
+//! Converts the simulated clients' operations to requests, and reads values from their outcomes.
 
 use std::{
     pin::Pin,
@@ -18,7 +18,7 @@ use crate::{Commit, Item, tests::rig::record};
 const NUMBER: &[u8] = b"number";
 const OTHERS: [&[u8]; 5] = [b"a", b"b", b"c", b"d", b"e"];
 
-/// True when there is nothing to wait for any more; `settle` was called with what came of it.
+/// Polls a commit once, and passes its outcome to `settle` if it is ready. Returns whether nothing is left to wait for.
 pub(super) fn poll(commit: &mut Option<Commit>, settle: &mut dyn FnMut(crate::CommitOutcome)) -> bool {
     let Some(waited) = commit else { return true };
     match Pin::new(waited).poll(&mut Context::from_waker(Waker::noop())) {
@@ -35,18 +35,18 @@ pub(super) fn number(value: &[u8]) -> i64 {
     std::str::from_utf8(value).ok().and_then(|text| text.trim().parse().ok()).expect("all values are whole numbers")
 }
 
-/// The number that a record holds: as its value, or as a member of a structure.
+/// Returns the number that a record holds, either as its value or as a member of a hash.
 pub(super) fn number_in(item: &Item) -> i64 {
     let member = item.block.structure().map(|structure| structure.get(NUMBER).expect("all have one"));
     number(member.unwrap_or(item.full().value))
 }
 
-/// Whether a key holds its number in a structure, of which most stays as it is.
+/// Returns whether a key stores its number in a hash, so that its writes are replicated as edits.
 pub(super) fn is_structure(key: &str) -> bool {
     key.ends_with('3')
 }
 
-/// An operation with the number `n`.
+/// Builds the request for a client's operation with the number `n`.
 pub(super) fn point<'a>(
     (ask, n): (&Ask, u64),
     (key, hash, epoch): (&'a str, u64, Epoch),
@@ -64,7 +64,7 @@ pub(super) fn point<'a>(
         tags: if n.is_multiple_of(3) { vec!["red"] } else { vec![] },
         ttl,
         when,
-        // All that is done to numbers is done to other text, too.
+        // Alternating the type checks that the operations on numbers also work on text.
         data_type: if n.is_multiple_of(2) { Kind::Text } else { Kind::Number },
         ..record(value.as_bytes())
     };

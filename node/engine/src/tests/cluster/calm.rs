@@ -1,4 +1,4 @@
-//! A world in which only that happens which a test says.
+//! Helpers for scripted scenarios, in which only the events that the test triggers take place.
 
 use std::collections::BTreeSet;
 
@@ -19,24 +19,25 @@ use crate::{
     tests::rig::{New, unlimited},
 };
 
-/// Limits that bind nobody.
+/// Batch limits that are large enough not to matter.
 pub(in crate::tests) const WIDE: GatherLimits =
     GatherLimits { bytes_max: 1 << 20, fill_bytes_max: 1 << 20, tells: true };
 
 impl World {
-    /// Every range has two members, but for the third node: range 0 nodes 1 and 2, range 1 nodes 2 and 3.
+    /// Returns a cluster with two ranges: range 0 is on the nodes at indexes 0 and 1, and range 1 on those at 1 and 2.
+    /// The first of each is the primary.
     pub(super) fn calm() -> Self {
         Self::calm_with(unlimited())
     }
 
-    /// The same with another config.
+    /// Returns the cluster of [`World::calm`] with the given configuration.
     pub(super) fn calm_with(config: CacheConfig) -> Self {
         let mut world = Self::with(config, 2, false, 300);
         world.flow();
         world
     }
 
-    /// Everything that there is to be said is said and answered, at once and in order, until all is quiet.
+    /// Delivers all messages and responses in order, until no node has anything left to send.
     pub(super) fn flow(&mut self) {
         for _ in 0..100 {
             let pairs: Vec<_> = Self::pairs().collect();
@@ -48,7 +49,7 @@ impl World {
         panic!("it never ends");
     }
 
-    /// One round from one node to another. True: something was said.
+    /// Sends one batch from one node to another and delivers all responses. Returns whether there was any traffic.
     pub(super) fn exchange(&mut self, pair: (usize, usize)) -> bool {
         let mut moved = self.send(pair, WIDE);
         while self.deliver(pair, true) {}
@@ -63,13 +64,13 @@ impl World {
         self.flow();
     }
 
-    /// All nodes act by the newest state.
+    /// Applies the newest cluster state on all nodes.
     pub(super) fn act_all(&mut self) {
         let newest = self.log.now().applied;
         (0..NODES).for_each(|at| self.act(at, newest));
     }
 
-    /// The name of a key of the default namespace that lies in a range; each `n` another.
+    /// Returns the `n`th key of the default namespace that hashes into `range`.
     pub(super) fn key_in(&self, range: usize, n: usize) -> String {
         let mut names = (0..).map(|at| format!("key{at}")).filter(|name| self.key_range(name) == range);
         names.nth(n).expect("half of all names are")
@@ -83,7 +84,7 @@ impl World {
         ringhold_model::key::key_hash(self.log.now().hash_seed, self.log.namespaces()[0], name)
     }
 
-    /// One operation of the default namespace at a node.
+    /// Executes one operation in the default namespace on a node.
     pub(super) fn execute(&mut self, node: usize, key: &str, action: Action<'_>, any_copy: bool) -> Executed {
         self.execute_as(node, key, action, any_copy, false)
     }
@@ -100,7 +101,7 @@ impl World {
         self.execute_by(&state, node, key, action, (any_copy, retry))
     }
 
-    /// The same for a client that knows no later state than this.
+    /// Executes one operation for a client whose newest cluster state is `state`.
     pub(super) fn execute_by(
         &mut self,
         state: &ClusterState,
@@ -116,7 +117,7 @@ impl World {
         self.nodes[node].engine.execute(&request, self.now())
     }
 
-    /// A new operation's number.
+    /// Returns a new operation number.
     pub(super) fn n(&mut self) -> u64 {
         self.step += 1;
         self.step
@@ -127,7 +128,7 @@ impl World {
         self.execute(node, key, Action::Set { n, record: New::value(value.as_bytes()).record() }, false)
     }
 
-    /// Sets several keys by one frame.
+    /// Sets several keys in one frame.
     pub(super) fn set_all(&mut self, node: usize, keys: &[String]) -> Executed {
         let state = self.log.now().clone();
         let ops = keys.iter().map(|key| {
@@ -140,7 +141,7 @@ impl World {
         self.nodes[node].engine.execute(&request, self.now())
     }
 
-    /// A frame without operations.
+    /// Returns a request without operations.
     fn request<'a>(&self) -> PointRequest<'a> {
         PointRequest {
             view: 0,
@@ -154,7 +155,7 @@ impl World {
         }
     }
 
-    /// Sets, and waits until that is committed.
+    /// Sets a key and replicates the write until it is committed.
     pub(super) fn put(&mut self, node: usize, key: &str, value: &str) {
         let executed = self.set(node, key, value);
         self.flow();
@@ -162,17 +163,17 @@ impl World {
         assert!(matches!(outcome, Outcome::Stored { .. }), "{key}: {outcome:?}");
     }
 
-    /// What a read at the primary shows.
+    /// Reads a key at its primary.
     pub(super) fn get(&mut self, node: usize, key: &str) -> Result<Option<String>, Fault> {
         shown(self.execute(node, key, Action::Get, false))
     }
 
-    /// What a read at a copy shows.
+    /// Reads a key, allowing a replica to respond.
     pub(super) fn get_copy(&mut self, node: usize, key: &str) -> Result<Option<String>, Fault> {
         shown(self.execute(node, key, Action::Get, true))
     }
 
-    /// Removes every key of the default namespace from ranges.
+    /// Removes all keys of the default namespace from the given ranges.
     pub(super) fn remove_all(&mut self, node: usize, ranges: &[RangeId]) -> Removal {
         let mut selection = self.selection(node, 0);
         selection.ranges.retain(|wanted| ranges.contains(&wanted.range));
@@ -184,7 +185,7 @@ impl World {
         vec![Move { range: RangeId(range as u16), epoch: self.log.now().ranges[range].epoch, to: id(to) }]
     }
 
-    /// Makes another in-sync member primary.
+    /// Makes another in-sync member the primary.
     pub(super) fn hand_over(&mut self, range: usize, to: usize) {
         let moves = self.move_of(range, to);
         self.log.propose(Command::Handover { moves }).expect("it is a member");
@@ -195,14 +196,14 @@ impl World {
         self.log.propose(Command::AddPending { moves }).expect("it is none yet");
     }
 
-    /// A range whose members are lost begins again, empty, at another node.
+    /// Resets a range that has lost its members, so that it restarts empty on the node `to` (rule C6).
     pub(super) fn begin_again(&mut self, range: usize, to: usize) -> ringhold_model::cluster::Outcome {
         let record = &self.log.now().ranges[range];
         let (range, epoch, members) = (RangeId(range as u16), record.epoch, record.in_sync.clone());
         self.log.propose(Command::Reset { restarts: vec![Restart { range, epoch, members, to: id(to) }] })
     }
 
-    /// Takes out a node whose lease has ended.
+    /// Ends a node's lease and marks the node as down.
     pub(super) fn down(&mut self, at: usize) {
         self.nodes[at].set_lease(false);
         let alive = self.nodes.iter().enumerate().filter(|(_, node)| node.has_lease());
@@ -218,7 +219,7 @@ impl World {
             .collect()
     }
 
-    /// All that a range's members hold is the same.
+    /// Asserts that all in-sync members of a range hold the same records, and that the accounting is correct.
     pub(super) fn assert_equal(&self, range: usize) {
         let members = &self.log.now().ranges[range].in_sync;
         let held: Vec<_> = members
@@ -229,7 +230,7 @@ impl World {
         self.check_accounts();
     }
 
-    /// Another config of the default namespace.
+    /// Replaces the default namespace's configuration and applies it on all nodes.
     pub(super) fn limit(&mut self, config: CacheConfig) {
         self.config = config.clone();
         let namespace = self.log.namespaces()[0];
@@ -237,7 +238,7 @@ impl World {
         self.act_all();
     }
 
-    /// The owners that a plan names for every range.
+    /// Sets a plan that assigns every range to these nodes.
     pub(super) fn plan_for(&mut self, owners: &[usize]) {
         let owners: Vec<_> = owners.iter().map(|at| id(*at)).collect();
         assert_eq!(owners.iter().collect::<BTreeSet<_>>().len(), owners.len());
@@ -245,7 +246,7 @@ impl World {
     }
 }
 
-/// The outcome of one operation that waits for nothing any more.
+/// Returns the outcome of a single operation, and asserts that it is no longer waiting for a commit.
 pub(super) fn settled(executed: Executed) -> Outcome {
     let Executed { mut outcomes, mut commit } = executed;
     let is_ready = poll(&mut commit, &mut |outcome| outcome.settle(&mut outcomes));
@@ -253,7 +254,7 @@ pub(super) fn settled(executed: Executed) -> Outcome {
     outcomes.pop().expect("one operation has one outcome")
 }
 
-/// What came of a commit, if it is known.
+/// Returns the outcome of a commit, or `None` if it is still pending.
 pub(super) fn came_of(executed: &mut Executed) -> Option<CommitOutcome> {
     let mut came = None;
     assert!(executed.commit.is_some(), "it waits for nothing");

@@ -1,5 +1,5 @@
-//! Clients: they ask nodes by older and newer views, wait, give up, ask again under the same operation id, and remember what
-//! they were told.
+//! Simulated clients. They send requests using current or outdated views, time out, retry with the same operation id,
+//! and record the responses in each key's history.
 
 use ringhold_model::{
     NamespaceId, OpId, RangeId, RouterId,
@@ -16,12 +16,12 @@ use super::{
 };
 use crate::{Executed, Outcome};
 
-/// Keys of each namespace.
+/// The number of keys in each namespace.
 const KEYS: usize = 4;
-/// Events of one key; more would make the search for an order slow.
+/// The most events in one key's history. More would make the linearizability check slow.
 const EVENTS_MAX: usize = 90;
 
-/// All clients, and what they saw.
+/// The state of all clients, and the histories of their keys.
 #[derive(Default)]
 pub(super) struct Clients {
     pub(super) keys: Vec<Key>,
@@ -29,44 +29,44 @@ pub(super) struct Clients {
     frames: Vec<Frame>,
     next_n: u64,
     next_value: i64,
-    /// Writes that were answered; a run without any tests nothing.
+    /// The number of writes that got a response. A run without any would test nothing.
     pub(super) written: u64,
 }
 
 /// A key and its history.
 pub(super) struct Key {
     pub(super) name: String,
-    /// 0 or 1.
+    /// The index of the key's namespace, 0 or 1.
     pub(super) namespace: usize,
     pub(super) hash: u64,
     pub(super) range: usize,
     pub(super) events: Vec<Option<Event>>,
 }
 
-/// An operation without an answer.
+/// An operation that has no final response yet.
 struct Open {
     id: OpId,
     key: usize,
     event: usize,
     ask: Ask,
-    /// An attempt is in a frame that is waited for.
+    /// Whether an attempt is in flight.
     is_waiting: bool,
-    /// An attempt was given up.
+    /// Whether an earlier attempt was abandoned, and so may have been applied.
     may_be_done: bool,
 }
 
-/// A frame on its way.
+/// A frame that has been executed, but whose response the client has not received yet.
 struct Frame {
     node: usize,
     ops: Vec<OpId>,
     executed: Executed,
 }
 
-/// A clear on its way (rule O1).
+/// A clear in progress (rule O1).
 pub(super) struct Clearing {
     pub(super) namespace: usize,
     pub(super) asked_at: u64,
-    /// What every node that holds a lease must act by for the next step.
+    /// The log index that every node with a lease must have applied before the clear's next step.
     pub(super) barrier: u64,
     pub(super) is_cleared: bool,
     pub(super) since: u64,
@@ -85,7 +85,7 @@ impl Clients {
         self.next_n = 1;
     }
 
-    /// Adds an event and says which it is.
+    /// Adds an event to a key's history and returns its index.
     pub(super) fn note(&mut self, key: usize, ask: Ask, asked_at: u64, told: Option<(Told, u64)>) -> usize {
         let events = &mut self.keys[key].events;
         events.push(Some(Event { ask, asked_at, told }));
@@ -105,7 +105,7 @@ impl Clients {
         open.min().unwrap_or(self.next_n)
     }
 
-    /// A process went: nobody will hear from it.
+    /// Abandons the frames in flight to a node whose process has ended.
     pub(super) fn forget_node(&mut self, node: usize) {
         let (gone, rest) =
             std::mem::take(&mut self.frames).into_iter().partition::<Vec<_>, _>(|frame| frame.node == node);
@@ -126,14 +126,14 @@ impl Clients {
         self.open.is_empty() && self.frames.is_empty()
     }
 
-    /// Operations that wait for a commit.
+    /// Returns the number of frames that wait for a commit.
     pub(super) fn waiting(&self) -> usize {
         self.frames.len()
     }
 }
 
 impl World {
-    /// A new operation, or an old one again.
+    /// Starts new operations, or retries or abandons an earlier one.
     pub(super) fn ask(&mut self) {
         let idle: Vec<usize> =
             self.clients.open.iter().enumerate().filter(|(_, open)| !open.is_waiting).map(|(at, _)| at).collect();
@@ -170,7 +170,7 @@ impl World {
             7..=10 => Ask::Set(value),
             11 => Ask::SetAbsent(value),
             12..=13 => Ask::Delete,
-            // Values that are on disks are too long to be numbers.
+            // With disks, values are padded to be longer than a stub, so they cannot be incremented.
             14..=16 if self.has_disks => Ask::Swap(value),
             14..=16 => Ask::Increment(1 + self.rng.below(9) as i64),
             17..=18 => Ask::Swap(value),
@@ -188,7 +188,8 @@ impl World {
         self.clients.open.len() - 1
     }
 
-    /// Sends operations of one router and namespace in one frame to the node that a view names for the first.
+    /// Sends the operations of one router in one frame, usually to the first key's primary according to a possibly
+    /// outdated view.
     fn attempt(&mut self, ops: &[usize]) {
         let Some(&first) = ops.first() else { return };
         let (router, first_key) = (self.clients.open[first].id.router, self.clients.open[first].key);
@@ -270,7 +271,7 @@ impl World {
         Ttl::Never
     }
 
-    /// Hears what is committed by now.
+    /// Receives the responses of all frames whose commits have completed.
     pub(super) fn hear(&mut self) {
         let mut at = 0;
         while at < self.clients.frames.len() {
@@ -286,7 +287,7 @@ impl World {
         }
     }
 
-    /// A client waits no longer for one of the frames.
+    /// Times out one random frame.
     pub(super) fn lose_patience(&mut self) {
         if !self.clients.frames.is_empty() {
             let at = self.rng.below(self.clients.frames.len());
@@ -336,7 +337,7 @@ impl World {
         }
     }
 
-    /// Whether it was done is not known; unless it surely was not.
+    /// Abandons an operation. It stays in the history with an unknown outcome, unless it certainly had no effect.
     fn give_up(&mut self, at: usize) {
         let Open { key, event, may_be_done, ask, .. } = self.clients.open.remove(at);
         if !may_be_done || ask == Ask::Get {
@@ -344,7 +345,7 @@ impl World {
         }
     }
 
-    /// Sends everything again that has no answer; at the end, when all is well.
+    /// Retries all operations that have no response, while the cluster heals.
     pub(super) fn ask_again(&mut self) {
         let mut ids: Vec<OpId> = self.clients.open.iter().filter(|open| !open.is_waiting).map(|open| open.id).collect();
         while let Some(id) = ids.pop() {
@@ -354,7 +355,7 @@ impl World {
         }
     }
 
-    /// A read of a key at a node, by the newest view, outside of any frame.
+    /// Reads a key on a node, using the newest view, without recording the read.
     pub(super) fn read(&mut self, key: usize, node: usize, any_copy: bool) -> Outcome {
         let state = self.log.now().clone();
         let asked = &self.clients.keys[key];
@@ -378,7 +379,7 @@ impl World {
         executed.outcomes.remove(0)
     }
 
-    /// The ranges of a state as calls over many keys name them.
+    /// Returns all ranges of a state with their epochs, as requests over many keys list them.
     pub(super) fn ranges(state: &ClusterState) -> Vec<ringhold_model::wire::RangeRef> {
         let refs = state.ranges.iter().enumerate();
         refs.map(|(at, record)| ringhold_model::wire::RangeRef { range: RangeId(at as u16), epoch: record.epoch })

@@ -1,4 +1,4 @@
-//! What copies are for, step by step.
+//! Scripted tests of replication: commits, replica reads, handovers, fills and retirement.
 
 use std::sync::{
     Arc,
@@ -42,7 +42,8 @@ fn what_a_frame_has_written_goes_to_a_copy_as_one_message_and_wakes_once() {
     world.assert_equal(0);
 }
 
-/// A copy that heard of a commit only with the next message would leave fresh reads unanswered when the primary dies in between.
+/// A replica must learn of a commit without waiting for the next write. Otherwise it would refuse reads of that key if
+/// the primary died first.
 #[test]
 fn a_write_is_told_and_shown_when_every_copy_holds_it() {
     let mut world = World::calm();
@@ -215,8 +216,8 @@ fn a_copy_is_filled_while_writes_go_on_and_serves_when_it_is_promoted() {
     world.assert_equal(0);
 }
 
-/// A copy with an older view than its primary hears of the commit before the effect. Left at that, it would refuse reads of the key until the
-/// range's next write.
+/// A commit notice can reach a replica before its effect. Unless it is resent, the replica refuses reads of the key
+/// until the range's next write.
 #[test]
 fn a_commit_that_overtakes_its_effect_is_told_again() {
     let mut world = World::calm();

@@ -1,4 +1,4 @@
-//! Whatever bytes come, nothing panics, and what does not add up changes nothing.
+//! Tests that corrupted replication messages cause no panic, and that inconsistent ones change nothing.
 
 use ringhold_model::{
     RangeId,
@@ -11,7 +11,7 @@ use crate::replica::{
     message::{Answer, Body, Digest, Message, Reply, Request},
 };
 
-/// Requests of all kinds, as they were sent.
+/// Runs a scenario and returns its encoded requests of all kinds, each with its receiver.
 fn bodies() -> (World, Vec<(usize, Vec<u8>)>) {
     let mut world = World::calm();
     let mut bodies = Vec::new();

@@ -1,4 +1,5 @@
-//! Disks of the nodes: rows are written late, in parts or not at all for a while, and read when somebody wants their values.
+//! Simulated local disks, on which rows are written late, partly or only after failures, and read when their values are
+//! needed.
 
 use std::collections::HashMap;
 
@@ -20,12 +21,12 @@ use crate::{
     replica::message::Digest,
 };
 
-/// The stub that is all that a record has of its value.
+/// Returns the stub if the stored bytes are only a stub, without a value.
 fn absent(stored: &[u8]) -> Option<Stub> {
     read(stored).filter(|_| stored.len() == STUB_BYTES)
 }
 
-/// One row a key: its number and value.
+/// A node's disk: one row for each key, with its stamp and value.
 #[derive(Default)]
 pub(super) struct Disk(HashMap<(NamespaceId, String), (Version, Vec<u8>)>);
 
@@ -44,7 +45,7 @@ impl Disk {
         }
     }
 
-    /// The record with its value; `None`: its row is not there.
+    /// Returns a record with its value loaded, or `None` if its row is missing.
     fn whole(&self, namespace: NamespaceId, block: &Block) -> Option<Block> {
         let Some(stub) = block.absent() else { return Some(block.clone()) };
         let (row, value) = self.0.get(&(namespace, block.key().into()))?;
@@ -53,7 +54,8 @@ impl Disk {
 }
 
 impl World {
-    /// A node writes rows, reads what it is to send to copies, and removes what is no longer named. `in_part`: some of it.
+    /// Runs a node's disk tasks: writes rows, loads values for fills, and deletes orphans. With `in_part`, it randomly
+    /// skips some of the work.
     pub(super) fn use_disk(&mut self, at: usize, in_part: bool) {
         if !self.has_disks {
             return;
@@ -99,7 +101,7 @@ impl World {
         }
     }
 
-    /// What a node holds of a range, with all values.
+    /// Returns the digest and the records that a node holds for a range, with all values loaded.
     pub(super) fn held(&self, at: usize, range: usize) -> (Digest, Contents) {
         let (digest, mut held) = held(&self.nodes[at].engine, range);
         for (_, value) in held.values_mut() {
@@ -111,7 +113,7 @@ impl World {
         (digest, held)
     }
 
-    /// Operations that need the value that is there find it in memory.
+    /// Loads the existing values that the request's swaps and touches need into memory.
     pub(super) fn bring_values(&self, at: usize, request: &PointRequest<'_>) {
         let needs_value = |op: &&PointOp<'_>| matches!(op.action, Action::Swap { .. } | Action::Touch { .. });
         for op in request.ops.iter().filter(needs_value).filter(|_| self.has_disks) {
@@ -124,7 +126,7 @@ impl World {
         }
     }
 
-    /// The outcome with its value. What readers are shown is on the disk as long as they are.
+    /// Loads the value of a hit from the disk. The row must exist for as long as readers can see its record.
     pub(super) fn whole(&self, at: usize, outcome: Outcome) -> Outcome {
         match outcome {
             Outcome::Hit(item) => Outcome::Hit(self.whole_item(at, item)),

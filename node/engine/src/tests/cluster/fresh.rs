@@ -1,4 +1,4 @@
-//! A client who reads what it has just written, where little fits and the network takes its time.
+//! Tests that a client can read its own write when the limits are tiny and the network is slow.
 
 use ringhold_model::{cluster::Command, config::CacheConfig, wire::Action};
 
@@ -13,7 +13,7 @@ use crate::{
 };
 
 impl World {
-    /// Something happens that a calm cluster's time brings.
+    /// Performs one random event of a cluster without failures: a message, a timer tick or a rebalancing step.
     fn drift(&mut self) {
         let pairs: Vec<_> = Self::pairs().collect();
         let pair = pairs[self.rng.below(pairs.len())];
@@ -37,7 +37,7 @@ impl World {
         }
     }
 
-    /// A range gets another member, or another primary.
+    /// Adds a pending member to a random range, or hands the range over.
     fn rebalance(&mut self) {
         for at in 0..NODES {
             self.fulfil_wishes(at);
@@ -78,7 +78,7 @@ impl World {
     }
 }
 
-/// A copy without room has its primary evict, and the cheapest victim would often be the record just written.
+/// A full replica makes its primary evict, and the easiest victim would often be the record that was just written.
 #[test]
 fn what_was_just_written_is_there_however_little_fits() {
     for seed in super::seeds() {

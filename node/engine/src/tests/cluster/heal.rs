@@ -1,4 +1,4 @@
-//! The end: everything works again, and everything must be well.
+//! The end of a simulation run: stops all failures, lets the cluster converge, and checks the invariants.
 
 use ringhold_model::cluster::{Command, SettingsPatch};
 
@@ -10,11 +10,12 @@ use super::{
 };
 use crate::{GatherLimits, Outcome};
 
-/// Rounds in which everything must have come to rest.
+/// The most rounds that the cluster may take to converge.
 const ROUNDS: usize = 400;
 
 impl World {
-    /// Nodes act by the newest state and get their leases, the network loses nothing, what is wished is done.
+    /// Runs the cluster without failures until it is idle: all nodes apply the newest state and get leases, and all
+    /// messages and proposals go through.
     pub(super) fn heal(&mut self) {
         let patch = SettingsPatch { min_in_sync: Some(1), ..SettingsPatch::default() };
         let _ = self.log.propose(Command::PatchSettings { patch });
@@ -35,7 +36,7 @@ impl World {
         panic!("{} frames wait for ever; clear under way: {}", self.clients.waiting(), self.clearing.is_some());
     }
 
-    /// True when something went on.
+    /// Runs one round without failures, and returns whether anything happened.
     fn heal_once(&mut self) -> bool {
         let mut moved = false;
         self.mono_ms += 200;
@@ -87,7 +88,7 @@ impl World {
         }
     }
 
-    /// The primary serves, and all members hold the same.
+    /// Asserts that a range has a working primary and that all its in-sync members hold the same records.
     fn check_range(&self, range: usize) {
         let record = &self.log.now().ranges[range];
         let primary = record.primary.expect("it was planned");
@@ -104,7 +105,7 @@ impl World {
         assert!(self.kind == Kind::Limited || record.pending.is_none(), "range {range} is filled for ever");
     }
 
-    /// Every key is read at its primary and at every copy.
+    /// Reads every key on every in-sync member, and adds the results to the histories.
     fn read_all(&mut self) {
         for key in 0..self.clients.keys.len() {
             let range = self.clients.keys[key].range;

@@ -1,8 +1,8 @@
-//! What clients saw of one key, and whether some order of their operations explains it (Wing and Gong, 1993, with memory).
+//! The history of one key, and a linearizability checker for it (Wing and Gong, 1993, with memoisation).
 
 use std::{collections::HashSet, fmt};
 
-/// What was asked of a key.
+/// An operation that a client has requested on a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Ask {
     Get,
@@ -12,11 +12,11 @@ pub(super) enum Ask {
     Increment(i64),
     Swap(i64),
     Touch,
-    /// The whole namespace was cleared, or all matching keys removed; or the range began again, empty.
+    /// The key was removed by a clear, an invalidation or a reset of its range.
     Wipe,
 }
 
-/// What was answered.
+/// The response that a client has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Told {
     Value(Option<i64>),
@@ -26,12 +26,12 @@ pub(super) enum Told {
     Sum(i64),
 }
 
-/// An operation on a key. Times are steps of the world.
+/// One operation in a key's history. Times are simulation steps.
 #[derive(Clone, Debug)]
 pub(super) struct Event {
     pub(super) ask: Ask,
     pub(super) asked_at: u64,
-    /// `None`: nobody knows whether it was done, or when.
+    /// The response and its time, or `None` if it is unknown whether or when the operation was applied.
     pub(super) told: Option<(Told, u64)>,
 }
 
@@ -45,23 +45,25 @@ impl fmt::Display for Event {
     }
 }
 
-/// What may become of records by themselves.
+/// The ways in which records may disappear without an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// They stay.
+    /// Records never disappear.
     Stays,
-    /// They may be evicted.
+    /// Records may be evicted.
     Evicted,
-    /// They may expire too, and then be seen again (rule E1): a copy outlives the deadline by the time that the effect took to
-    /// it; and a write is decided when it begins but shown when it is committed, so that the record that it was decided on may
-    /// expire in between.
+    /// Records may also expire, and may then be seen once more (rule E1).
+    ///
+    /// A replica's deadline is later by the effect's transit time. Also, a write is evaluated when it starts but
+    /// becomes visible at its commit, so the record that it was based on may expire in between.
     Expires,
 }
 
-/// The operations that are done already, the value after them, and one that expired but may still be somewhere.
+/// A state of the search: the set of linearized operations, the current value, and an expired value that may still
+/// reappear.
 type SearchState = (u128, Option<i64>, Option<i64>);
 
-/// Looks for an order in which every answer is right.
+/// Returns whether the history is linearizable, that is, whether some order of its operations explains every response.
 pub(super) fn is_explained(events: &[Event], fate: Fate) -> bool {
     assert!(events.len() <= 128, "{} events of one key", events.len());
     let mut open: Vec<SearchState> = vec![(0, None, None)];
@@ -74,8 +76,9 @@ pub(super) fn is_explained(events: &[Event], fate: Fate) -> bool {
         };
         let candidates: Vec<_> = left().filter(|(_, event)| event.asked_at <= first_told).collect();
         let next = |(at, event): &(usize, &Event), value| event.follow(value).map(|value| (done | (1 << at), value));
-        // What changes nothing and fits may come first: no other order gains by waiting. A wipe does: it fits anywhere; and a
-        // write that brings an expired record back, or a read that sees one.
+        // A completed operation that matches the current value and leaves it unchanged can be linearized at once, which
+        // prunes the search. The exceptions are a wipe, which matches anywhere, and operations on a value that may
+        // expire and reappear.
         let idle = |candidate: &(usize, &Event)| {
             let may_wait = candidate.1.ask == Ask::Wipe || (fate == Fate::Expires && value.is_some());
             let is_pinned = candidate.1.told.is_some() && !may_wait;
@@ -101,7 +104,7 @@ pub(super) fn is_explained(events: &[Event], fate: Fate) -> bool {
 }
 
 impl Event {
-    /// The value after this was done to `value`, if the answer is right then.
+    /// Applies the operation to `value` and returns the new value, or `None` if that contradicts the recorded response.
     fn follow(&self, value: Option<i64>) -> Option<Option<i64>> {
         let (told, after) = self.ask.done_to(value);
         self.told.as_ref().is_none_or(|(was_told, _)| *was_told == told).then_some(after)

@@ -1,4 +1,4 @@
-//! Copies that are being filled, and large writes meanwhile.
+//! Tests large writes during a fill.
 
 use ringhold_model::RangeId;
 
@@ -8,7 +8,7 @@ use super::{
 };
 use crate::Outcome;
 
-/// Otherwise an item of megabytes that is written often keeps its range at one copy.
+/// Otherwise a frequently written item of several megabytes would keep its range at one replica.
 #[test]
 fn a_copy_that_keeps_up_does_not_begin_anew_for_a_large_write() {
     let mut world = single();
@@ -22,7 +22,7 @@ fn a_copy_that_keeps_up_does_not_begin_anew_for_a_large_write() {
     world.add_pending(0, 2);
     world.act_all();
     for _ in 0..60 {
-        // The write, and some of what the copy lacks.
+        // The two exchanges deliver the write and at least one chunk.
         world.exchange((0, 2));
         world.exchange((0, 2));
         if !world.promotions(0).is_empty() {
@@ -33,7 +33,7 @@ fn a_copy_that_keeps_up_does_not_begin_anew_for_a_large_write() {
     panic!("it is never complete");
 }
 
-/// What a silent copy is to be sent is kept only up to a bound.
+/// The primary keeps only a bounded tail for an unresponsive pending member.
 #[test]
 fn a_copy_that_is_silent_while_it_is_filled_holds_up_no_large_writes() {
     let mut world = single();
@@ -56,7 +56,7 @@ fn a_copy_that_is_silent_while_it_is_filled_holds_up_no_removal() {
     world.add_pending(0, 2);
     world.act_all();
     assert!(world.send((0, 2), WIDE), "the beginning");
-    // More than the range keeps for copies, by the last write.
+    // The second write takes the tail over its byte limit.
     drop(world.set(0, &one, &"1".repeat(4_100_000)));
     drop(world.set(0, &other, &"1".repeat(4_500_000)));
     let removal = world.remove_all(0, &[RangeId(0)]);

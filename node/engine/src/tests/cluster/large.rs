@@ -1,4 +1,4 @@
-//! A large record that is in use outlives idle ones, at its primary and at its replica.
+//! Tests that a large record in use outlives idle records, at its primary and at its replica.
 
 use ringhold_model::{
     config::{CacheConfig, Strategy},
@@ -21,17 +21,17 @@ use crate::{
 const MAX_MEMORY: usize = 100_000;
 /// The bytes that each write adds to the large record.
 const STEP_BYTES: usize = 4_000;
-/// The writes after which the large record takes more than four fifths of a node.
+/// The number of writes after which the large record takes more than four fifths of a node's memory.
 const STEPS: usize = 20;
 
-/// The form of the large record.
+/// The data type of the large record.
 #[derive(Clone, Copy, Debug)]
 enum Large {
     Hash(Ttl),
     String,
 }
 
-/// Three full nodes with two replicas of each range.
+/// Returns a cluster of three full nodes with two replicas of each range.
 fn full_world(strategy: Strategy, range_bits: u8) -> World {
     let config = CacheConfig { strategy, max_memory: MAX_MEMORY as u64, ..unlimited() };
     let mut world = World::of(Log::new(config.clone(), 2, false, range_bits), config, 300);
@@ -46,7 +46,7 @@ fn primary_of(world: &World, key: &str) -> usize {
     world.log.now().ranges[world.key_range(key)].primary.unwrap().0 as usize - 1
 }
 
-/// Executes a write, and repeats it while the node is busy, as a router does.
+/// Executes a write, and retries it while the node is busy, as a router does.
 fn write<'a>(world: &mut World, key: &str, action: impl Fn(u64) -> Action<'a>) {
     for _ in 0..10 {
         let n = world.n();
@@ -82,7 +82,7 @@ fn grow(world: &mut World, large: Large, step: usize) {
     write(world, "large", |n| Action::Edit { n, edit: edit.clone() });
 }
 
-/// The size of a record, or 0 if it is missing.
+/// Returns the size of a record, or 0 if it is missing.
 fn size(world: &mut World, key: &str) -> usize {
     match settled(world.execute(primary_of(world, key), key, Action::Pick(Pick::Nothing), false)) {
         Outcome::Hit(item) => u64::from_le_bytes(*item.full().value.last_chunk().unwrap()) as usize,
@@ -103,7 +103,7 @@ fn a_growing_record_is_never_evicted_for_itself() {
 
 #[test]
 fn a_large_record_in_use_outlives_idle_ones_while_other_keys_are_written() {
-    // With few ranges room is made within the range that lacks it, with many in other ranges.
+    // With few ranges, victims come from the range that lacks room. With many, they come from other ranges.
     for range_bits in [2, 6] {
         for large in [Large::Hash(Ttl::Never), Large::Hash(Ttl::Millis(100_000)), Large::String] {
             let mut world = full_world(Strategy::Lru, range_bits);

@@ -1,4 +1,4 @@
-//! A primary whose lease has ended, and which does not know yet that others lead its range.
+//! Tests a primary whose lease has ended and that has not learned of its replacement yet (rule L1).
 
 use std::thread;
 
@@ -11,8 +11,8 @@ use ringhold_model::{
 use super::{calm::settled, pinned::single};
 use crate::{Outcome, tests::rig::New};
 
-/// The only copy of a range has lost its lease, so that the range began again elsewhere; it has not heard of that, and neither has a client. Is the
-/// client's write taken, which nobody will see?
+/// Resets a range whose only replica has lost its lease, and then writes to that replica using the old view. Returns
+/// whether the write was accepted, in which case it would be lost.
 fn is_written_without_a_lease() -> bool {
     let mut world = single();
     let (key, before, n) = (world.key_in(0, 0), world.log.now().clone(), world.n());

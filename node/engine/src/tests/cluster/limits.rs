@@ -1,4 +1,4 @@
-//! Limits where records have copies.
+//! Tests the item and memory limits together with replication.
 
 use ringhold_model::{
     Version,
@@ -35,7 +35,7 @@ fn a_primary_leaves_a_fiftieth_to_copies() {
 #[test]
 fn a_full_copy_makes_way_until_it_leads_its_share_and_then_refuses() {
     let mut world = limited(10, 0);
-    // Node 2 is primary of range 1 and copy of range 0: it is filled from both sides.
+    // The node at index 1 leads range 1 and replicates range 0, so both ranges use its memory.
     for n in 0..8 {
         let key = world.key_in(1, n);
         world.put(1, &key, "1");
@@ -54,7 +54,8 @@ fn a_full_copy_makes_way_until_it_leads_its_share_and_then_refuses() {
     world.assert_equal(1);
 }
 
-/// One node leads both ranges and is full; what goes first is of range 1, and range 0 is the first to be told of.
+/// Returns a full cluster with a write in flight. One node leads both ranges. The write is in range 0, whose messages
+/// are sent first, and its eviction victim is in range 1.
 fn full_and_about_to_store() -> (World, Executed) {
     let mut world = World::with(CacheConfig { max_items: 10, ..unlimited() }, 3, false, 300);
     world.flow();
@@ -108,7 +109,7 @@ fn removals_that_follow_make_room_in_one_step() {
     for key in &keys[1..] {
         waiting.push(world.set(0, key, &"1".repeat(200)));
     }
-    // What the copy is told at once fits only as a whole.
+    // The effects in this batch fit on the replica only if they are applied together.
     assert!(world.send((0, 1), super::calm::WIDE));
     world.deliver((0, 1), true);
     world.check_limits();
@@ -175,7 +176,7 @@ fn a_large_record_finds_room_among_thousands_of_small_ones() {
     world.hand_over(1, 2);
     world.act_all();
     world.flow();
-    // Node 2 holds copies alone, so that it is full before the primaries are.
+    // The node at index 1 replicates both ranges and leads neither, so it is full before the primaries are.
     for n in 0..4_800 {
         let name = format!("key{n}");
         let primary = if world.key_range(&name) == 0 { 0 } else { 2 };
@@ -231,7 +232,7 @@ fn a_node_over_a_lowered_limit_that_holds_copies_alone_has_their_primaries_evict
             world.put(primary, &key, "1");
         }
     }
-    // Both primaries are within it.
+    // Both primaries are within the new limit; only their shared replica exceeds it.
     world.limit(CacheConfig { max_items: 20, ..unlimited() });
     for _ in 0..20 {
         world.mono_ms += 1_000;

@@ -1,5 +1,7 @@
-//! The network: from each node to each other one connection at a time, with a few requests in flight. Requests may be taken
-//! out of order; replies come back in order or, when the connection is lost, never. What was under way then may still arrive.
+//! The simulated network: one connection from each node to each other node, with a few requests in flight.
+//!
+//! Requests may be handled out of order. Responses arrive in order, or never if the connection is lost. Requests of a
+//! lost connection may still arrive later.
 
 use ringhold_model::wire::{decode, encode};
 
@@ -9,12 +11,12 @@ use crate::{
     replica::message::{Answer, Body, ChangeRef, Message, Reply, Request},
 };
 
-/// Requests in flight on one connection.
+/// The most requests in flight on one connection.
 const WINDOW: usize = 4;
-/// Requests of lost connections that may still arrive.
+/// The most requests of lost connections that are kept for late delivery.
 const STRAYS_MAX: usize = 12;
 
-/// From one node to another.
+/// The connection from one node to another.
 #[derive(Default)]
 pub(super) struct Link {
     flights: Vec<Flight>,
@@ -22,14 +24,14 @@ pub(super) struct Link {
 }
 
 struct Flight {
-    /// What the sender had applied when it was sent.
+    /// The sender's applied index when the request was sent.
     applied_index: u64,
     batch: Batch,
     reply: Option<Vec<u8>>,
 }
 
 impl World {
-    /// All pairs of nodes.
+    /// Returns all ordered pairs of different nodes.
     pub(super) fn pairs() -> impl Iterator<Item = (usize, usize)> {
         (0..NODES).flat_map(|from| (0..NODES).map(move |to| (from, to))).filter(|(from, to)| from != to)
     }
@@ -38,7 +40,7 @@ impl World {
         &mut self.links[from * NODES + to]
     }
 
-    /// Sends a batch, if there is one and room for it. True: it did.
+    /// Sends a batch if there is one and the window has room. Returns whether it was sent.
     pub(super) fn send(&mut self, pair: (usize, usize), limits: GatherLimits) -> bool {
         let (from, to) = pair;
         if self.link(pair).flights.len() >= WINDOW {
@@ -52,7 +54,7 @@ impl World {
         true
     }
 
-    /// One of the requests in flight arrives, mostly the first. True: it was taken.
+    /// Delivers one request in flight, usually the oldest. Returns whether the receiver handled it.
     pub(super) fn deliver(&mut self, pair: (usize, usize), in_order: bool) -> bool {
         let any = self.rng.below(WINDOW);
         let is_repeated = !in_order && self.rng.one_in(12);
@@ -71,7 +73,7 @@ impl World {
         true
     }
 
-    /// The first reply comes back. True: there was one.
+    /// Delivers the response to the oldest request. Returns whether there was one.
     pub(super) fn answer(&mut self, pair: (usize, usize)) -> bool {
         let now = self.now();
         let flights = &mut self.link(pair).flights;
@@ -86,7 +88,7 @@ impl World {
         true
     }
 
-    /// The last request in flight arrives before the others.
+    /// Delivers the newest request in flight ahead of the others.
     pub(super) fn deliver_last(&mut self, pair: (usize, usize)) {
         let Some(at) = self.link(pair).flights.len().checked_sub(1) else { return };
         let body = self.link(pair).flights[at].batch.body.clone();
@@ -94,22 +96,23 @@ impl World {
         self.link(pair).flights[at].reply = reply;
     }
 
-    /// Requests in flight.
+    /// Returns the encoded requests in flight.
     pub(super) fn bodies(&mut self, pair: (usize, usize)) -> Vec<EncodedBatch> {
         self.link(pair).flights.iter().map(|flight| flight.batch.body.clone()).collect()
     }
 
-    /// A request arrives from nowhere.
+    /// Delivers an encoded request outside any connection, and discards the response.
     pub(super) fn deliver_body(&mut self, to: usize, body: &[u8]) {
         self.take(to, body, true);
     }
 
-    /// The reply that is next, or nothing.
+    /// Returns the encoded response to the oldest request, or an empty vector if there is none.
     pub(super) fn first_reply(&mut self, pair: (usize, usize)) -> Vec<u8> {
         self.link(pair).flights.first().and_then(|flight| flight.reply.clone()).unwrap_or_default()
     }
 
-    /// Another reply comes back in place of the first, if it can be read; else the connection is given up.
+    /// Delivers `reply` in place of the response to the oldest request. If it cannot be decoded, the connection is
+    /// dropped.
     pub(super) fn answer_with(&mut self, pair: (usize, usize), reply: &[u8]) {
         let now = self.now();
         let Flight { batch, .. } = self.link(pair).flights.remove(0);
@@ -119,7 +122,7 @@ impl World {
         }
     }
 
-    /// True when a reply is on its way that says that digests are equal.
+    /// Returns whether a response in flight reports equal digests.
     pub(super) fn has_compared(&mut self, pair: (usize, usize)) -> bool {
         let says_so = |reply: &Vec<u8>| {
             let reply: Reply<'_> = decode(reply).expect("it was encoded here");
@@ -128,7 +131,7 @@ impl World {
         self.link(pair).flights.iter().filter_map(|flight| flight.reply.as_ref()).any(says_so)
     }
 
-    /// True when a request that compares digests is on its way.
+    /// Returns whether a digest comparison is in flight.
     pub(super) fn is_compare_under_way(&mut self, pair: (usize, usize)) -> bool {
         let compares = |flight: &Flight| {
             let request: Request<'_> = decode(&flight.batch.body).expect("it was encoded here");
@@ -137,14 +140,14 @@ impl World {
         self.link(pair).flights.iter().any(compares)
     }
 
-    /// Takes and answers what is under way, then sends one message more.
+    /// Completes all requests in flight, then sends one more message.
     pub(super) fn exchange_slowly(&mut self, pair: (usize, usize)) {
         while self.deliver(pair, true) {}
         while self.answer(pair) {}
         self.send(pair, GatherLimits { bytes_max: 1, fill_bytes_max: 1 << 20, tells: true });
     }
 
-    /// The connection is lost; the sender notices at once, the receiver may still see what was under way.
+    /// Drops a connection. The sender notices at once, but requests in flight may still reach the receiver.
     pub(super) fn lose(&mut self, pair: (usize, usize)) {
         let flights = std::mem::take(&mut self.link(pair).flights);
         for flight in flights {
@@ -155,7 +158,7 @@ impl World {
         self.nodes[pair.0].engine.lost(super::log::id(pair.1));
     }
 
-    /// A process ended: what was on its way to it or from it is gone, and the others notice.
+    /// Drops all connections of a node whose process has ended, with everything in flight on them.
     pub(super) fn cut_off(&mut self, node: usize) {
         for pair in Self::pairs().filter(|(from, to)| *from == node || *to == node) {
             *self.link(pair) = Link::default();
@@ -172,7 +175,7 @@ impl World {
         }
     }
 
-    /// A copy that was filled is equal to its primary at the same place, unless only one of both acts by a clear.
+    /// Asserts that digests differ only if the two nodes have applied different clears.
     fn check_compared(&self, applied_index: u64, to: usize, reply: &[u8]) {
         let reply: Reply<'_> = decode(reply).expect("it was encoded here");
         if reply.answers.contains(&Answer::Compared { is_equal: false }) {
@@ -192,7 +195,7 @@ impl World {
         }
     }
 
-    /// A request of a lost connection arrives; its reply goes nowhere.
+    /// Delivers a request of a lost connection, and discards the response.
     pub(super) fn deliver_stray(&mut self, pair: (usize, usize)) {
         let count = self.link(pair).strays.len();
         if count == 0 {
@@ -208,7 +211,8 @@ impl World {
         }
     }
 
-    /// A node takes a request, after it has applied the sender's view. `None`: it does not for now.
+    /// Lets a node catch up to the sender's view and handle a request. Returns the response, or `None` if the node is
+    /// still catching up.
     fn take(&mut self, to: usize, body: &[u8], at_once: bool) -> Option<Vec<u8>> {
         let request: Request<'_> = decode(body).expect("it was encoded here");
         if self.nodes[to].applied_index() < request.view {
@@ -229,7 +233,7 @@ impl World {
     }
 }
 
-/// A request in short.
+/// Formats a request compactly for the trace.
 fn shown(body: &[u8]) -> String {
     let request: Request<'_> = decode(body).expect("it was encoded here");
     let message = |message: &Message<'_>| {

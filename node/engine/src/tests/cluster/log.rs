@@ -1,4 +1,4 @@
-//! The replicated state of the world: a log of commands, applied by the real rule book.
+//! The simulation's stand-in for Raft: a single log of commands, applied by the real state machine.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -8,24 +8,24 @@ use ringhold_model::{
     config::{Backend, CacheConfig},
 };
 
-/// Every state there ever was, the newest last.
+/// Every cluster state so far, oldest first.
 pub(super) struct Log {
     states: Vec<Arc<ClusterState>>,
-    /// Log2 of the number of ranges.
+    /// The base-2 logarithm of the number of ranges.
     pub(super) range_bits: u8,
 }
 
-/// Log2 of the number of ranges, mostly.
+/// The default base-2 logarithm of the number of ranges.
 pub(super) const RANGE_BITS: u8 = 1;
 pub(super) const NODES: usize = 3;
 
-/// The id of the node at this place.
+/// Returns the id of the node at index `at`.
 pub(super) fn id(at: usize) -> NodeId {
     NodeId(at as u64 + 1)
 }
 
 impl Log {
-    /// A cluster of started nodes, a plan in which every range has `copies`, and a second namespace.
+    /// Forms a cluster with started nodes, a second namespace, and a plan with `copies` replicas of each range.
     pub(super) fn new(config: CacheConfig, copies: usize, has_own: bool, range_bits: u8) -> Self {
         let mut first = ClusterState::default();
         first.level = FeatureLevel::CURRENT;
@@ -50,7 +50,7 @@ impl Log {
         self.states.last().expect("there is one from the start")
     }
 
-    /// The state after this many commands.
+    /// Returns the state after `index` commands.
     pub(super) fn at(&self, index: u64) -> &Arc<ClusterState> {
         &self.states[index as usize]
     }
@@ -74,7 +74,7 @@ impl Log {
         self.propose(command).expect("the world proposes nothing that is refused")
     }
 
-    /// A new process of a node.
+    /// Records the start of a node's new process, and returns its incarnation.
     pub(super) fn start(&mut self, at: usize, boot: u64) -> Incarnation {
         let start = Command::NodeStart {
             node: id(at),
@@ -90,14 +90,14 @@ impl Log {
         }
     }
 
-    /// Sets the owners of every range.
+    /// Sets a plan with the given nodes for each range.
     pub(super) fn plan(&mut self, owners: impl Fn(usize) -> Vec<NodeId>) {
         let owners = (0..1 << self.range_bits).map(owners).collect();
         let computed_at = self.now().applied;
         self.made(Command::SetPlan { owners, computed_at, absent: BTreeSet::new() });
     }
 
-    /// Both namespaces, the default one first.
+    /// Returns both namespaces, the default one first.
     pub(super) fn namespaces(&self) -> [NamespaceId; 2] {
         let mut ids = self.now().namespaces.keys();
         [(); 2].map(|()| *ids.next().expect("there are two"))

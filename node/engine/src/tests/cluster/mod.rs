@@ -1,15 +1,18 @@
-//! Three engines that copy to each other over a network that delays, repeats, reorders and loses, under a replicated state
-//! that changes all the time; every order of events comes from a seed.
+//! A deterministic simulation of three replicating engines. The network delays, duplicates, reorders and drops
+//! messages, and the cluster state keeps changing. A seed determines the order of events.
 //!
 //! ```text
 //!  scheduler ─► clients ─► engines ◄─ network        World: one log of states, applied late and with gaps;
-//!      │           │          ▲                             leases that end and are given by the rules
-//!      │        history       └── states, leases      
-//!      └─► at the end: heal, compare copies, check that every key's history is linearizable
+//!      │           │          ▲                             leases that end and are granted by the rules
+//!      │        history       └── states, leases
+//!      └─► at the end: heal, compare the replicas, check that every key's history is linearizable
 //! ```
 //!
-//! What is checked: no acknowledged write is lost, no read goes back, an operation that is sent again is done once, copies are
-//! equal at rest, nobody waits for ever, limits hold, and the engines' own accounts add up.
+//! It checks that no acknowledged write is lost and no read returns an older value (rule S5), that a retried operation
+//! is applied once (S4), that replicas converge, that no request hangs, and that limits and accounting hold.
+//!
+//! Reading order: `world`, `log` → `links` → `client`, `history` → `steps` → `heal`. `calm` has the helpers for
+//! scripted scenarios, which most other files contain.
 
 mod account;
 mod alone;
@@ -42,7 +45,7 @@ mod world;
 pub(super) use self::calm::WIDE;
 use self::world::{Kind, World};
 
-/// Orders of events that are tried in a normal run; `RINGHOLD_SEEDS=from..to` tries others.
+/// The number of seeds in a normal run. `RINGHOLD_SEEDS=from..to` selects others.
 const SEEDS: u64 = 400;
 
 fn seeds() -> std::ops::Range<u64> {
@@ -57,7 +60,7 @@ fn explore(kind: Kind) {
     }
 }
 
-/// One order of events; a failure names its seed.
+/// Runs the simulation for one seed, and names the seed if it fails.
 fn run(kind: Kind, seed: u64, has_disks: bool) {
     let result = std::panic::catch_unwind(|| {
         let mut world = World::new(kind, seed);

@@ -1,4 +1,5 @@
-//! What comes while a node applies a state: its roles hold first, range by range, and peers answer before the rest does.
+//! Tests responses that arrive while a node is applying a cluster state: its roles have changed, but its clears are not
+//! applied yet.
 
 use std::{
     sync::{
@@ -23,7 +24,7 @@ use crate::{
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Says the first thing that there is to be said to a node, and takes its answer.
+/// Sends one pending message from one engine to another, and delivers the response.
 fn exchange_one((from, to): (&Engine, &Engine), (from_at, to_at): (usize, usize), now: Now) {
     assert_ne!(from_at, to_at);
     let batch = from.gather(id(to_at), now, GatherLimits { bytes_max: 1, ..WIDE }).expect("there is something");
@@ -37,18 +38,18 @@ fn exchange_one((from, to): (&Engine, &Engine), (from_at, to_at): (usize, usize)
     from.take_answers(id(to_at), &batch, &decode(&said).expect("it was encoded here"), now);
 }
 
-/// A node that becomes primary is told by its peers while it still applies the state with the clear.
+/// A new primary receives a promise while it is still applying the state that contains a clear.
 #[test]
 fn what_a_former_primary_tells_meanwhile_is_not_lost_to_a_clear_of_the_same_state() {
     let mut world = World::calm();
     let (key, namespace) = (world.key_in(0, 0), world.log.namespaces()[0]);
     world.log.propose(Command::Clear { namespace, backend: World::backend() }).expect("it is there");
     world.act(0, world.log.now().applied);
-    // Written after the clear, and not told to the copy, which knows of neither.
+    // This write follows the clear. The replica has learned of neither.
     drop(world.set(0, &key, "1"));
     world.hand_over(0, 1);
-    // So that the new primary has something to say of its other range, too, and to another node, for which it wakes again: between both
-    // there is a moment.
+    // The new primary must also take over its other range, whose member is another node. That causes a second wake-up,
+    // at which the test pauses it.
     world.hand_over(1, 2);
     world.hand_over(1, 1);
     world.act(0, world.log.now().applied);

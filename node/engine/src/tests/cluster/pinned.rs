@@ -1,4 +1,4 @@
-//! What once went wrong, or would have: each test fails without the rule that it names.
+//! Regression tests for replication. Each one fails if the rule in its name is broken.
 
 use ringhold_model::{
     cluster::{Command, Reply},
@@ -15,7 +15,7 @@ use crate::{
     tests::rig::{New, unlimited},
 };
 
-/// One copy of each range: range 0 at node 0.
+/// Returns a cluster with one replica of each range. Range 0 is on the node at index 0.
 pub(super) fn single() -> World {
     let mut world = World::with(unlimited(), 1, false, 300);
     world.flow();
@@ -59,7 +59,7 @@ fn a_copy_is_not_promoted_before_it_holds_what_was_committed_without_it() {
         }
         world.answer((0, 2));
     }
-    // Committed at once, because the copy need not acknowledge yet.
+    // This write is committed at once, because the pending member does not have to acknowledge yet.
     let set = world.set(0, &key, "2");
     assert!(set.commit.is_none());
     assert!(world.answer((0, 2)), "digests are equal");
@@ -149,7 +149,8 @@ fn a_range_that_is_wiped_takes_nothing_before_the_end() {
     let key = world.key_in(0, 0);
     world.put(0, &key, "1");
     world.nodes[0].set_lease(false);
-    // It begins again at another node, and this one is to hold a copy of it: what it had goes first.
+    // The range is reset onto another node, and this node becomes its pending member, so it must wipe its old records
+    // first.
     world.begin_again(0, 1).unwrap();
     world.plan_for(&[1, 0]);
     world.add_pending(0, 0);
@@ -216,7 +217,7 @@ fn a_range_opens_only_when_all_its_members_hold_its_history() {
     assert!(world.send((0, 1), WIDE) && world.deliver((0, 1), true), "the third member lacks it");
     world.down(0);
     world.act_all();
-    // Both promises are here, but what node 2 has is not at node 3.
+    // The new primary now has the promise of the remaining member, but that member still lacks the last write.
     world.send((1, 2), WIDE);
     world.deliver((1, 2), true);
     world.answer((1, 2));
@@ -240,7 +241,7 @@ fn copies_are_silent_while_their_space_is_cleared() {
     assert_eq!(world.get_copy(1, &key), Err(Fault::NotCommitted), "it has not heard of the clear");
 }
 
-/// Counted by whoever leads when the records are freed, they would count twice or never.
+/// If the primary at the time of freeing counted the records, a handover would count them twice or not at all.
 #[test]
 fn a_clear_is_counted_once_whoever_leads_a_range_when_its_records_are_freed() {
     let mut world = World::calm();
@@ -257,7 +258,7 @@ fn a_clear_is_counted_once_whoever_leads_a_range_when_its_records_are_freed() {
     };
     world.act(0, cleared_at);
     assert_eq!(removed_at(&mut world, 0), 6);
-    // The next primary learns of both at once.
+    // The next primary applies the clear and the handover in one step.
     world.hand_over(0, 1);
     world.act_all();
     world.flow();
@@ -287,7 +288,8 @@ fn what_was_there_before_a_clear_is_not_shown_after_it() {
 fn a_copy_is_not_promoted_while_what_it_never_had_is_uncommitted() {
     let mut world = World::calm();
     let key = world.key_in(0, 0);
-    // Node 2 does not answer: nobody can ask the new copy for this one later, because its history begins after it.
+    // The other in-sync member does not acknowledge this write. The new member's history starts after it, so that
+    // member could not supply it in a takeover.
     let mut set = world.set(0, &key, "1");
     world.plan_for(&[0, 1, 2]);
     world.add_pending(0, 2);
@@ -347,7 +349,7 @@ fn a_chunk_that_comes_late_is_not_taken() {
     world.act_all();
     world.exchange((0, 1));
     while world.promotions(0).is_empty() {
-        // A chunk is on its way; what changes the records in it overtakes it.
+        // Writes to a chunk's records overtake the chunk while it is in flight.
         world.send((0, 1), GatherLimits { bytes_max: 1, ..WIDE });
         keys.iter().for_each(|key| drop(world.set(0, key, "2")));
         world.send((0, 1), WIDE);

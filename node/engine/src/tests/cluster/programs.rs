@@ -1,4 +1,4 @@
-//! Programs and commits on their way to replicas.
+//! Tests the replication of programs and transaction commits.
 
 use ringhold_model::wire::{Action, Fault, Step};
 

@@ -1,4 +1,4 @@
-//! Eviction when replicas ask for room: it takes expired items first, and never items of a namespace within its reservation.
+//! Tests eviction for full replicas: expired items go first, and a namespace within its reservation loses nothing.
 
 use ringhold_model::{
     NamespaceId, NodeId, RouterId,
@@ -18,7 +18,7 @@ use crate::{
     tests::rig::{LISTS, New, unlimited},
 };
 
-/// Three nodes with two replicas of each range. Returns the reserved namespace and another one.
+/// Returns a cluster with two replicas of each range, its reserved namespace, and another namespace.
 fn world(config: CacheConfig, range_bits: u8, reserved_items: u64) -> (World, NamespaceId, NamespaceId) {
     let mut world = World::of(Log::new(config.clone(), 2, false, range_bits), config, 300);
     let [pages, sessions] = world.log.namespaces();
@@ -30,7 +30,7 @@ fn world(config: CacheConfig, range_bits: u8, reserved_items: u64) -> (World, Na
     (world, sessions, pages)
 }
 
-/// Stores an item at its primary, with retries as a router makes them.
+/// Stores an item at its primary, and retries as a router does.
 fn store(world: &mut World, namespace: NamespaceId, key: &str, new: &New<'_>) {
     let state = world.log.now().clone();
     let hash = key_hash(state.hash_seed, namespace, key);
@@ -61,7 +61,7 @@ fn fill(world: &mut World, namespace: NamespaceId, count: u64, bytes: usize) {
     world.check_limits();
 }
 
-/// The items of a namespace at their primaries, and its replicas.
+/// Returns a namespace's total items at the primaries, and at the other replicas.
 fn held(world: &World, namespace: NamespaceId) -> (u64, u64) {
     let spaces = (0..NODES).flat_map(|at| world.nodes[at].engine.counts(Some(namespace), world.now()).spaces);
     spaces.fold((0, 0), |sum, space| (sum.0 + space.items, sum.1 + space.copy_items))
@@ -69,7 +69,7 @@ fn held(world: &World, namespace: NamespaceId) -> (u64, u64) {
 
 #[test]
 fn a_full_reservation_survives_on_primaries_and_replicas_under_every_strategy() {
-    // With few ranges room is made within the range that lacks it, with many in other ranges.
+    // With few ranges, victims come from the range that lacks room. With many, they come from other ranges.
     for (strategy, range_bits) in LISTS.into_iter().flat_map(|strategy| [(strategy, 2), (strategy, 5)]) {
         let (mut world, sessions, pages) =
             world(CacheConfig { strategy, max_items: 200, ..unlimited() }, range_bits, 100);
@@ -84,7 +84,8 @@ fn the_excess_is_evicted_down_to_the_reservation_and_its_slack() {
     let (mut world, sessions, pages) = world(CacheConfig { max_items: 600, ..unlimited() }, 5, 150);
     fill(&mut world, sessions, 600, 1);
     fill(&mut world, pages, 1_500, 1);
-    // Each node leads a share of 50, and keeps n items while n - 4 * sqrt(n) is within that.
+    // Each node's share of the reservation is 50 items. With the slack, it keeps n items while n - 4 * sqrt(n) is at
+    // most 50.
     let (items, replicas) = held(&world, sessions);
     assert!((150..=3 * 90).contains(&items) && replicas == items, "{items} items, {replicas} replicas");
 }
@@ -104,7 +105,8 @@ fn a_reservation_survives_the_loss_of_a_node() {
 
 #[test]
 fn a_node_that_is_full_of_reserved_replicas_gets_room_from_their_primaries() {
-    // Node 2 leads nothing and has a replica of both ranges. Each primary holds only half as much, within its own half.
+    // The node at index 1 leads nothing and replicates both ranges. Each primary holds only half as much, so its
+    // reserved items stay within half of its memory.
     let config = CacheConfig { max_memory: 20_000, ..unlimited() };
     let (mut world, sessions, pages) = world(config, 1, 1_000);
     world.hand_over(1, 2);
@@ -122,7 +124,7 @@ fn expired_items_go_first_when_a_replica_asks_for_room() {
     world.hand_over(1, 2);
     world.act_all();
     world.flow();
-    // Only node 2, which has a replica of both ranges, is full.
+    // Only the node at index 1, which replicates both ranges, becomes full.
     for (n, range) in (0..10).flat_map(|n| [(n, 0), (n, 1)]) {
         let ttl = if n == 9 { Ttl::Millis(50) } else { Ttl::Never };
         let key = world.key_in(range, n);

@@ -1,4 +1,4 @@
-//! Members that are away (rule L9), step by step: who does not answer here is simply not spoken to.
+//! Scripted tests of unresponsive members (rule L9). A member is made unresponsive by not delivering its messages.
 
 use ringhold_model::{
     RangeId,
@@ -13,11 +13,11 @@ use super::{
 };
 use crate::{Outcome, Silences, tests::rig::New};
 
-/// Looks after which a member that does not answer is silent, and more.
+/// More nudges than it takes for a member to count as unresponsive.
 const NUDGES: usize = 50;
 
 impl World {
-    /// The leader hands the ranges of a node without a lease over, where another member holds one.
+    /// Acts as the Raft leader: hands the ranges of a node without a lease over to members that have one.
     pub(super) fn relieve(&mut self, at: usize) {
         let state = self.log.now().clone();
         let moves = state.primaries_of(id(at)).filter_map(|(range, record)| {
@@ -29,7 +29,7 @@ impl World {
         drop(self.log.propose(Command::Handover { moves }));
     }
 
-    /// Ranges of nodes with a lease go on without members that hold none, if something waits for these.
+    /// Excludes members without a lease from the ranges in which a request waits for them.
     pub(super) fn exclude(&mut self) {
         let (living, away): (Vec<usize>, Vec<usize>) = (0..NODES).partition(|at| self.nodes[*at].has_lease());
         let silences: Silences = away.into_iter().map(|at| (id(at), u8::MAX)).collect();
@@ -40,14 +40,15 @@ impl World {
         }
     }
 
-    /// The copies without which ranges that a node leads have to go on, after a while.
+    /// Lets the response timeout pass on a node, and returns the exclusions that it then proposes.
     fn exclusions(&self, node: usize) -> Vec<Change> {
         let engine = &self.nodes[node].engine;
         (0..NUDGES).for_each(|_| engine.nudge());
         engine.exclusions(&mut Silences::new())
     }
 
-    /// How many records a listing counts in range 0, and whether it has to wait before that is told.
+    /// Counts the records of range 0. Returns the count and whether it must wait for a commit, or `None` if the range
+    /// is not served.
     fn counted(&mut self, node: usize) -> Option<(u64, bool)> {
         let mut selection = self.selection(node, 0);
         selection.ranges.retain(|wanted| wanted.range == RangeId(0));
@@ -55,7 +56,7 @@ impl World {
         (count.done == [RangeId(0)]).then_some((count.total, count.commit.is_some()))
     }
 
-    /// Range 0 is led by `to`, which hears nothing of the other member.
+    /// Hands range 0 over to `to`, whose takeover then gets no response from the former primary.
     fn take_over(&mut self, from: usize, to: usize) {
         self.nodes[from].set_lease(false);
         self.hand_over(0, to);

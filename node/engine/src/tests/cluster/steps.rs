@@ -1,4 +1,4 @@
-//! What may happen in one step.
+//! The random events of a simulation run.
 
 use ringhold_model::{
     Epoch, Generation, NodeId, RangeId,
@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{GatherLimits, MembershipProposal, Page};
 
-/// Steps of one run.
+/// The number of steps in one run.
 const STEPS: usize = 500;
 
 impl World {
@@ -62,8 +62,8 @@ impl World {
         pairs[self.rng.below(pairs.len())]
     }
 
-    /// For a while most messages are between two members of one range, so that something long gets to its end: a takeover, or
-    /// the filling of a copy with what comes after it.
+    /// Directs most traffic to two members of one range for a while, so that long sequences such as a takeover or a
+    /// fill can complete.
     fn focus(&mut self) {
         let before = self.log.now().clone();
         let range = self.rng.below(before.ranges.len());
@@ -96,7 +96,7 @@ impl World {
         self.focused = Some(Focus { range, pair: (from, to), left: 20 + self.rng.below(40) });
     }
 
-    /// A node's lease ends, and it is taken out, or stays a member that is away (rule L9).
+    /// Ends a node's lease. The node is then either marked as down or stays an unreachable member (rule L9).
     fn fail_over(&mut self, at: usize) {
         self.nodes[at].set_lease(false);
         if self.rng.one_in(2) { self.take_out(at) } else { self.relieve(at) }
@@ -148,7 +148,7 @@ impl World {
         self.nodes[at].engine.finish_switches();
     }
 
-    /// A command of the leader, a primary or a node that stops.
+    /// Proposes a random change to the cluster, as the Raft leader, a primary or a stopping node would.
     fn change(&mut self) {
         let before = self.log.now().clone();
         let range = self.rng.below(before.ranges.len());
@@ -200,7 +200,7 @@ impl World {
         }
     }
 
-    /// The leader takes a node out that holds no lease, where others hold one.
+    /// Picks a node, possibly ends its lease, and marks it as down if it has none.
     fn node_down(&mut self) {
         let at = self.rng.below(NODES);
         self.nodes[at].set_lease(self.nodes[at].has_lease() && self.rng.one_in(2));
@@ -216,7 +216,7 @@ impl World {
         drop(self.log.propose(Command::NodeDown { node: id(at), incarnation, alive }));
     }
 
-    /// Only where no member holds a lease (rule C6).
+    /// Resets a range, but only if none of its in-sync members has a lease (rule C6).
     fn reset(&mut self, (range, epoch): (RangeId, Epoch), record: &RangeRecord, to: NodeId) {
         let lives = |member: &Member| self.nodes[member.node.0 as usize - 1].has_lease();
         if !record.in_sync.iter().any(lives) {
@@ -226,7 +226,7 @@ impl World {
         }
     }
 
-    /// A node that stops takes its copies out; or thinks better of it, and the others lose patience.
+    /// Retires a node's replicas, as at shutdown. Half of the time their removal is never proposed.
     fn retire(&mut self, at: usize) {
         let changes = self.nodes[at].engine.retire_copies();
         if self.rng.one_in(2) {
@@ -240,7 +240,7 @@ impl World {
         self.log.plan(|range| (0..copies).map(|copy| id((range + copy + shift) % NODES)).collect());
     }
 
-    /// The next step of a clear, or a new one (rule O1).
+    /// Advances the clear in progress by one step, or starts a new one (rule O1).
     pub(super) fn clear(&mut self) {
         let namespaces = self.log.namespaces();
         let Some(clearing) = &self.clearing else {
@@ -287,7 +287,8 @@ impl World {
         }
     }
 
-    /// A listing is a read of every key of the ranges that it covers. It is waited for at once; if that takes long, given up.
+    /// Scans a namespace, which counts as a read of every key in the covered ranges. The scan is abandoned if its
+    /// commit takes too long.
     fn scan(&mut self) {
         let (node, namespace) = (self.rng.below(NODES), self.rng.below(2));
         let asked_at = self.step;
@@ -298,7 +299,7 @@ impl World {
             bytes_max: u32::MAX,
             content: ScanContent::Full,
         };
-        // A new process knows nothing yet.
+        // The scan fails on a restarted node that has not applied a cluster state yet.
         let Ok(mut page) = self.nodes[node].engine.scan(&request, self.now(), &|| false) else { return };
         page.items = page.items.into_iter().map(|item| self.whole_item(node, item)).collect();
         for _ in 0..30 {
@@ -324,7 +325,7 @@ impl World {
         }
     }
 
-    /// Removes all keys of a namespace from the ranges that a node serves.
+    /// Removes a namespace's keys, either all or those with a tag, from the ranges that one node serves.
     fn remove(&mut self) {
         let (node, namespace) = (self.rng.below(NODES), self.rng.below(2));
         let asked_at = self.step;
@@ -352,7 +353,8 @@ impl World {
             self.network();
         }
         if removal.commit.is_some() || by_tag {
-            // By tag it is not known of a key whether it went.
+            // The outcome stays unknown if the commit is pending, or if the removal was by tag, which the history does
+            // not track.
             return;
         }
         for (key, event) in keys.into_iter().zip(events) {

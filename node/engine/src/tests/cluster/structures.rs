@@ -1,4 +1,5 @@
-//! Structures on their way to copies: an edit brings its members, and whole ones come where there was nothing to build on.
+//! Tests the replication of structures: an edit carries only its members, and the whole record is sent if a replica
+//! lacks the base (rule S2).
 
 use ringhold_model::{
     members::{Member, append},
@@ -20,7 +21,7 @@ use crate::{
 
 const MEMBERS: u32 = 100_000;
 
-/// A set with many members, which both members of range 0 hold.
+/// Stores a large set on both members of range 0.
 fn large(world: &mut World, key: &str) {
     let mut value = Vec::new();
     (0..MEMBERS).for_each(|at| append(&mut value, Member { name: format!("member {at}").as_bytes(), value: &[] }));
@@ -35,7 +36,7 @@ fn add(world: &mut World, node: usize, key: &str, name: &str) -> Executed {
     world.execute(node, key, Action::Edit { n, edit: Edit { put, ..Edit::new(Kind::Set) } }, false)
 }
 
-/// How many members a node shows, and whether these are among them.
+/// Returns a set's number of members on a node, and whether it contains all of `names`.
 fn count(world: &mut World, node: usize, key: &str, names: &[&str], any_copy: bool) -> (u64, bool) {
     let pick = Pick::Named(names.iter().map(|name| name.as_bytes()).collect());
     match settled(world.execute(node, key, Action::Pick(pick), any_copy)) {
@@ -93,7 +94,7 @@ fn a_copy_that_is_filled_during_edits_holds_them_and_can_take_over() {
     world.act_all();
     world.nudge_all();
     world.assert_equal(0);
-    // The last edit reached one copy alone when the primary goes.
+    // The last edit reaches only one replica before the primary fails.
     let lost = add(&mut world, 0, &key, "last");
     world.exchange((0, 2));
     drop(lost);

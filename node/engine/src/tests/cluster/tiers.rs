@@ -1,4 +1,4 @@
-//! Records in two tiers at primaries and copies.
+//! Tests the replication of two-tier and write-behind records.
 
 use ringhold_model::config::{Backend, CacheConfig};
 

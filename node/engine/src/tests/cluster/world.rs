@@ -1,4 +1,4 @@
-//! The world: nodes, their leases and what they act by.
+//! The simulated cluster: its nodes, their leases, and the cluster states that they have applied.
 
 use std::sync::{
     Arc,
@@ -19,12 +19,12 @@ use super::{
 };
 use crate::{Engine, Lease, Now, Options, tests::rig::unlimited};
 
-/// What the world is like.
+/// The kind of workload in a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Records stay until they are removed.
+    /// There are no limits or TTLs, so records stay until they are removed.
     Plain,
-    /// Limits are small and many records expire.
+    /// The limits are small, and in half of the runs records also expire.
     Limited,
 }
 
@@ -38,29 +38,29 @@ pub(super) struct World {
     pub(super) clients: Clients,
     pub(super) clearing: Option<Clearing>,
     pub(super) focused: Option<Focus>,
-    /// Counts steps; time for histories.
+    /// The number of steps so far, which is the clock of the histories.
     pub(super) step: u64,
     pub(super) mono_ms: u64,
     pub(super) config: CacheConfig,
     chunk_bytes: usize,
-    /// Some writes have a time to live.
+    /// Whether some writes have a TTL.
     pub(super) has_ttl: bool,
-    /// Values are on disks, too.
+    /// Whether the nodes store values on local disks.
     pub(super) has_disks: bool,
     is_traced: bool,
 }
 
-/// For some steps most of what happens concerns one range.
+/// A period in which most events concern one range.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Focus {
     pub(super) range: usize,
-    /// Two of its members.
+    /// The range's primary and one other node, between which most messages flow.
     pub(super) pair: (usize, usize),
-    /// Messages that are left.
+    /// The number of network events that remain in the period.
     pub(super) left: usize,
 }
 
-/// One process.
+/// One incarnation of a node.
 pub(super) struct Node {
     pub(super) engine: Engine,
     lease: Arc<Held>,
@@ -125,13 +125,13 @@ impl World {
         Self { kind, rng, has_ttl, ..world }
     }
 
-    /// A world in which nothing has happened: every range has `copies` members, and every node a lease. `has_own`: the second
-    /// namespace has a config of its own.
+    /// Returns a new cluster in which every range has `copies` members and every node has a lease. With `has_own`, the
+    /// second namespace has its own configuration.
     pub(super) fn with(config: CacheConfig, copies: usize, has_own: bool, chunk_bytes: usize) -> Self {
         Self::of(Log::new(config.clone(), copies, has_own, RANGE_BITS), config, chunk_bytes)
     }
 
-    /// The same of a log in which nothing but that has happened.
+    /// Returns a new cluster for a log that has just been created.
     pub(super) fn of(log: Log, config: CacheConfig, chunk_bytes: usize) -> Self {
         let nodes: Vec<Node> = (0..NODES).map(|at| Node::new(at, 1, &log, chunk_bytes, None)).collect();
         let mut world = Self {
@@ -160,7 +160,7 @@ impl World {
         world
     }
 
-    /// Every node gets a disk, before anything has happened.
+    /// Gives every node a local disk. It must be called before the run starts.
     pub(super) fn give_disks(&mut self) {
         self.has_disks = true;
         for at in 0..NODES {
@@ -170,7 +170,7 @@ impl World {
         }
     }
 
-    /// Tells what happens, where `RINGHOLD_TRACE` is set: for the one who looks for a mistake.
+    /// Prints a debugging message if `RINGHOLD_TRACE` is set.
     pub(super) fn say(&self, what: impl FnOnce() -> String) {
         if self.is_traced {
             eprintln!("{:4} {}", self.step, what());
@@ -181,7 +181,8 @@ impl World {
         Now { mono_ms: self.mono_ms, wall_ms: 1_700_000_000_000 + self.mono_ms }
     }
 
-    /// A node acts by the state at `index`, or a later one; what came between it does not see.
+    /// Applies the cluster state at `index` on a node, skipping the states in between. It does nothing if the node is
+    /// already further ahead.
     pub(super) fn act(&mut self, at: usize, index: u64) {
         let node = &self.nodes[at];
         let state = self.log.at(index);
@@ -193,7 +194,7 @@ impl World {
         }
     }
 
-    /// The leader gives a lease to a node that acts by what concerns it (rule L5).
+    /// Grants a node a lease if it has applied the last log entry that concerns it (rule L5).
     pub(super) fn grant(&mut self, at: usize) {
         let state = self.log.now();
         let needed = state.barrier_at.max(state.nodes[&id(at)].touched_at);
@@ -202,21 +203,21 @@ impl World {
         }
     }
 
-    /// A process ends, with its memory, and another begins.
+    /// Restarts a node, which loses its memory.
     pub(super) fn restart(&mut self, at: usize) {
         self.say(|| format!("node {} restarts", id(at)));
         let boot = self.nodes[at].boot + 1;
         let before = self.log.now().clone();
         self.clients.forget_node(at);
         self.log.start(at, boot);
-        // What is on the disk stays, and is of no use.
+        // The disk keeps its rows, but they are orphans now.
         let disk = self.has_disks.then(|| std::mem::take(&mut self.nodes[at].disk));
         self.nodes[at] = Node::new(at, boot, &self.log, self.chunk_bytes, disk);
         self.cut_off(at);
         self.note_resets(&before);
     }
 
-    /// Ranges that began again, empty, lost what they held.
+    /// Adds a wipe to the histories of the keys whose ranges have lost all their members since `before`.
     pub(super) fn note_resets(&mut self, before: &ringhold_model::cluster::ClusterState) {
         let after = self.log.now().clone();
         for (range, (old, new)) in before.ranges.iter().zip(&after.ranges).enumerate() {

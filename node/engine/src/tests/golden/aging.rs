@@ -1,5 +1,7 @@
-//! When aging of LFU matters: misses of generated traces. Each number was given by a second, independent program as well
-//! (heaps in Python). `docs/benchmarks.md` shows them as hit ratios.
+//! Compares the misses of LFU with and without aging on generated traces.
+//!
+//! An independent heap-based implementation in Python gave the same numbers. `docs/benchmarks.md` shows them as hit
+//! ratios.
 
 use ringhold_model::config::{CacheConfig, LfuAging, Strategy};
 
@@ -8,10 +10,10 @@ use super::{
     trace::{Kind, REQUESTS, trace},
 };
 
-/// Requests after which popularity has moved on by one key.
+/// The number of requests after which popularity shifts by one key.
 const DRIFT: usize = 20;
 
-/// A trace, and per capacity the misses of LRU, of LFU, and of LFU with aging.
+/// A trace's name and generator and, for each capacity, the misses of LRU, LFU and LFU with aging.
 type Row = (&'static str, fn() -> Vec<u64>, [[u32; 3]; 2]);
 
 const CAPACITIES: [u64; 2] = [100, 500];
@@ -27,7 +29,7 @@ const ROWS: [Row; 5] = [
     ("popularity drifts", drift, [[30_427, 38_838, 30_646], [22_480, 35_448, 23_639]]),
 ];
 
-/// The order of popularity moves on by one key every few requests.
+/// Generates a skewed trace whose popular keys shift by one every `DRIFT` requests.
 fn drift() -> Vec<u64> {
     trace(Kind::Skew, SEED + 4).into_iter().zip(0..).map(|(key, at)| key + at / DRIFT as u64).collect()
 }
@@ -41,7 +43,7 @@ fn aging_pays_where_popularity_moves_and_costs_where_it_stays() {
     for (name, trace, expected) in ROWS {
         let trace = trace();
         for (max_items, expected) in CAPACITIES.into_iter().zip(expected) {
-            // Without optimisation only what no other test sees, or it takes minutes.
+            // Debug builds check only LFU with aging, which no other test covers, because all three would take minutes.
             let configs = [config(Strategy::Lru), config(Strategy::Lfu), aged()].into_iter().zip(expected);
             for (config, expected) in configs.skip(if cfg!(debug_assertions) { 2 } else { 0 }) {
                 let shards = if max_items == 100 { 1 } else { 16 };

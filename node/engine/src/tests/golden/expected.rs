@@ -1,5 +1,5 @@
-//! Misses of the traces under each policy, as a reference simulator (libCacheSim 0.3.5) and independent implementations agree
-//! on them.
+//! The expected miss counts of each policy. The reference simulator libCacheSim 0.3.5 and independent implementations
+//! agree on them.
 
 use ringhold_model::config::Strategy;
 
@@ -17,12 +17,12 @@ pub(super) const TRACES: [(Kind, u64); 5] = [
     (Kind::Shift, 0x236c_b126_7385_7776),
 ];
 
-/// What a policy misses.
+/// The expected miss counts of one policy.
 pub(super) struct Expected {
     pub(super) strategy: Strategy,
-    /// Per trace by items.
+    /// The misses for each trace and each capacity in `ITEM_CAPACITIES`.
     pub(super) by_items: [[u32; 7]; 5],
-    /// Per trace by bytes; `None`: there are no numbers.
+    /// The misses for each trace and each capacity in `BYTE_CAPACITIES`, or `None` if there are no reference values.
     pub(super) by_bytes: Option<[[u32; 4]; 5]>,
 }
 
@@ -110,7 +110,7 @@ pub(super) const S3FIFO: Expected = Expected {
     by_bytes: None,
 };
 
-/// A second program of the same rules, with a heap, gave these.
+/// These values come from a second, heap-based implementation of the same rules.
 pub(super) const GDSF: Expected = Expected {
     strategy: Strategy::Gdsf,
     by_items: [

@@ -1,7 +1,8 @@
-//! Policies over any number of shards: miss counts of generated traces.
+//! Checks each eviction policy's miss counts on generated traces against reference values, for several numbers of
+//! shards.
 //!
-//! Protocol: get a key; on a miss, put it. Capacities count items, or bytes of a size that depends on the key alone; an item
-//! larger than the capacity is not admitted.
+//! Each request reads a key, and writes it on a miss. Capacities are in items or in bytes, where an item's size depends
+//! only on its key. An item that is larger than the capacity is not admitted.
 
 mod aging;
 mod expected;
@@ -17,7 +18,7 @@ use super::rig::{New, Rig, unlimited, value_only};
 use crate::{Options, Outcome};
 
 const SEED: u64 = 20_250_601;
-/// Without optimisation every third capacity has to do; all of them take minutes.
+/// Debug builds check only every third capacity, because all of them would take minutes.
 const STRIDE: usize = if cfg!(debug_assertions) { 3 } else { 1 };
 
 fn misses(trace: &[u64], shards: usize, config: CacheConfig, size_of: impl Fn(u64) -> usize) -> u32 {
@@ -59,7 +60,7 @@ fn check(policy: &Expected, shards: usize) {
     }
 }
 
-/// One test for each policy and number of shards.
+/// Defines one test for each policy and number of shards.
 macro_rules! exact {
     ($($name:ident: $policy:ident, $shards:literal;)+) => {
         $(
@@ -86,8 +87,10 @@ exact! {
     gdsf_is_exact_over_16_shards: GDSF, 16;
 }
 
-/// Hit ratios in percent that libCacheSim 0.3.5 gave for a million requests of 100,000 ids, with items for a hundredth and a
-/// tenth of the distinct ones: of LRU, which tells that the traces are alike, and of W-TinyLFU with its fixed window.
+/// Hit ratios in percent from libCacheSim 0.3.5, for a million Zipf requests over 100,000 ids.
+///
+/// Each row has the exponent, the number of distinct ids, and the ratios of LRU and of W-TinyLFU with a fixed window,
+/// at capacities of 1 % and 10 % of the distinct ids. LRU confirms that the traces are comparable.
 const ZIPF: [(f64, u64, [f64; 2], [f64; 2]); 2] =
     [(0.8, 96_000, [20.2, 46.1], [31.0, 54.5]), (0.99, 82_000, [47.0, 70.1], [56.6, 75.3])];
 
@@ -109,7 +112,8 @@ fn w_tinylfu_hits_as_often_as_in_a_reference_simulator() {
     }
 }
 
-/// What was measured when it was made: a change of these is a change of the policy. LRU misses 29,396, 22,988 and 34,597.
+/// These are this implementation's own miss counts, so a difference means that the policy has changed. For comparison,
+/// LRU misses 29,396, 22,988 and 34,597 times.
 #[test]
 fn w_tinylfu_keeps_its_numbers() {
     for (kind, at, max_items, expected) in [

@@ -1,4 +1,5 @@
-//! The traces: integers only, so that any language generates the same.
+//! Generates the request traces. The golden ones use only integer arithmetic, so that other languages can reproduce
+//! them exactly.
 
 pub(super) const REQUESTS: usize = 40_000;
 const KEYS: u64 = 4_000;
@@ -7,15 +8,15 @@ const KEYS: u64 = 4_000;
 pub(super) enum Kind {
     Uniform,
     Skew,
-    /// Every 1,000 skewed requests a scan of 250 keys that never come again.
+    /// After every 1,000 skewed requests, a scan of 250 keys that are never requested again.
     SkewScan,
-    /// A cycle over a quarter of the keys in skewed noise.
+    /// A loop over a quarter of the keys, mixed with skewed requests.
     Loop,
-    /// The order of popularity rotates every eighth of the requests.
+    /// Skewed requests whose popular keys shift after every eighth of the trace.
     Shift,
 }
 
-/// splitmix64.
+/// A seeded splitmix64 random number generator.
 pub(super) struct Rng(pub(super) u64);
 
 impl Rng {
@@ -30,7 +31,8 @@ impl Rng {
         ((self.next() >> 32) * n) >> 32
     }
 
-    /// Density about rank^(-3/4): the fourth power in 32-bit fixed point.
+    /// Returns a number below `n` with a density of about rank^(-3/4), by raising a uniform 32-bit fixed-point number
+    /// to the fourth power.
     pub(super) fn skew(&mut self, n: u64) -> u64 {
         let x = self.next() >> 32;
         let y = (x * x) >> 32;
@@ -38,7 +40,7 @@ impl Rng {
     }
 }
 
-/// 16 to 4,111 bytes, mostly few.
+/// Returns a key's value size: from 16 to 4,111 bytes, skewed towards small sizes.
 pub(super) fn size_of(key: u64) -> usize {
     let x = key.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
     16 + ((((x * x) >> 32) * 4_096) >> 32) as usize
@@ -71,7 +73,7 @@ pub(super) fn trace(kind: Kind, seed: u64) -> Vec<u64> {
     keys
 }
 
-/// Requests of ids below `ids` by Zipf's law, the next to each other unrelated.
+/// Generates independent requests for ids below `ids`, in a Zipf distribution.
 pub(super) fn zipf(alpha: f64, ids: usize, requests: usize, seed: u64) -> Vec<u64> {
     let mut sum = 0.0;
     let sums: Vec<f64> = (1..=ids)

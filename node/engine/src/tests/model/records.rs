@@ -1,4 +1,4 @@
-//! The model's records, and which of them goes when a limit is reached.
+//! The reference model's records, and its choice of eviction victims.
 
 use ringhold_model::{NamespaceId, Version, config::Strategy};
 
@@ -12,20 +12,20 @@ pub(super) struct Record {
     pub(super) value: Vec<u8>,
     pub(super) tags: Vec<&'static str>,
     pub(super) deadline: Option<u64>,
-    /// As the engine told it.
+    /// The version that the engine has reported.
     pub(super) version: Version,
     pub(super) own: Option<Strategy>,
     pub(super) order: Order,
 }
 
-/// What decides when a record goes.
+/// The fields that determine a record's eviction order.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Order {
-    /// When it was put where it is in its list; all such times differ.
+    /// The unique logical time at which the record got its position in its list.
     place: u64,
-    /// For `lfu`.
+    /// The use count for LFU.
     uses: u64,
-    /// The same with the age of the pool at the last use, where that counts.
+    /// The LFU priority: `uses`, plus the pool's age at the last use if aging is on.
     priority: u64,
     reads: u64,
     created_ms: u64,
@@ -38,20 +38,20 @@ pub(super) struct Model {
     time: u64,
     config: Setup,
     own_config: Option<Setup>,
-    /// Of the default pool, and of the other namespace's own: the highest priority of a victim.
+    /// The LFU ages of the default pool and of the other namespace's pool: the highest priority evicted so far.
     ages: [u64; 2],
     pub(super) evicted: [u64; 2],
     pub(super) expired: [u64; 2],
     pub(super) invalidated: [u64; 2],
 }
 
-/// A configuration.
+/// The part of a cache configuration that the model supports.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Setup {
     pub(super) strategy: Strategy,
     pub(super) max_items: u64,
     pub(super) max_bytes: u64,
-    /// Whether `lfu` ages.
+    /// Whether LFU aging is on.
     pub(super) ages: bool,
 }
 
@@ -61,12 +61,12 @@ impl Default for Setup {
     }
 }
 
-/// What a write does to a record that is there.
+/// How a write changes an existing record.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Change {
-    /// Another record takes its place.
+    /// The write replaces the record.
     Replace,
-    /// It is counted up.
+    /// The write increments the record.
     Count,
 }
 
@@ -75,7 +75,7 @@ pub(super) fn of(namespace: NamespaceId) -> usize {
 }
 
 impl Order {
-    /// Of a record that is written now.
+    /// Returns the eviction state of a record that is written at `wall_ms`.
     pub(super) fn written(wall_ms: u64) -> Self {
         Self { created_ms: wall_ms, accessed_ms: wall_ms, ..Self::default() }
     }
@@ -88,7 +88,7 @@ impl Record {
         size_class(bytes as u64) + 56 + 4 + 48 * self.tags.len() as u64
     }
 
-    /// The lowest goes first.
+    /// Returns the record's eviction rank. The lowest rank is evicted first.
     fn rank(&self, strategy: Strategy) -> (u64, u64) {
         let place = self.order.place;
         match strategy {
@@ -111,7 +111,7 @@ impl Model {
         self.records.iter().position(|record| record.namespace == namespace && record.key == key)
     }
 
-    /// A use of a record; not yet what a read or a write does besides.
+    /// Applies the part of an access that reads and writes share.
     pub(super) fn touch(&mut self, at: usize) -> &mut Record {
         self.time += 1;
         let strategy = self.strategy(&self.records[at]);
@@ -125,7 +125,7 @@ impl Model {
         record
     }
 
-    /// Which pool the records of a namespace are in.
+    /// Returns the index of the pool that holds a namespace's records.
     fn pool_of(&self, namespace: NamespaceId) -> usize {
         usize::from(self.own(namespace).is_some())
     }
@@ -145,7 +145,7 @@ impl Model {
         self.own(namespace).unwrap_or(self.config)
     }
 
-    /// The config of the records of a namespace alone, if it has its own.
+    /// Returns a namespace's own configuration, if it has one.
     fn own(&self, namespace: NamespaceId) -> Option<Setup> {
         self.own_config.filter(|_| namespace == OTHER)
     }
@@ -172,7 +172,7 @@ impl Model {
             }
             model.own_config = Some(setup);
         });
-        // With lists of its own its records are counted anew.
+        // Moving to the namespace's own pool recomputes its records' LFU counts.
         for at in 0..self.records.len() {
             if is_first && self.records[at].namespace == OTHER {
                 self.count_anew(at);
@@ -181,7 +181,7 @@ impl Model {
         self.trim();
     }
 
-    /// What is known of a record when it comes into another list.
+    /// Recomputes a record's LFU count from its reads, as the engine does when a record changes lists.
     fn count_anew(&mut self, at: usize) {
         let age = self.age_of(self.records[at].namespace);
         let order = &mut self.records[at].order;
@@ -189,7 +189,8 @@ impl Model {
         order.priority = order.uses + age;
     }
 
-    /// Records that change lists deal out their places anew, among those of their namespace.
+    /// Applies a configuration change. The records of a namespace that change lists are reordered among the positions
+    /// that they had.
     fn change(&mut self, change: impl FnOnce(&mut Self)) {
         let how = |model: &Self, record: &Record| (model.strategy(record), model.config_of(record.namespace).ages);
         let before: Vec<_> = self.records.iter().map(|record| how(self, record)).collect();
@@ -207,7 +208,7 @@ impl Model {
             here.retain(|at| of(self.records[*at].namespace) == namespace);
             let mut places: Vec<_> = here.iter().map(|at| self.records[*at].order.place).collect();
             places.sort_unstable();
-            // Lists have ranks of their own: which comes first matters only where they share places.
+            // Ranks are compared only within a list, so the order between different lists is arbitrary.
             here.sort_by_key(|at| {
                 let Record { order, .. } = &self.records[*at];
                 let strategy = self.strategy(&self.records[*at]);
@@ -221,13 +222,13 @@ impl Model {
         }
     }
 
-    /// Items and bytes of all records, or of a namespace's alone.
+    /// Returns the items and bytes of all records or, with `only_own`, of the other namespace.
     fn held(&self, only_own: bool) -> (u64, u64) {
         let held = self.records.iter().filter(|record| !only_own || record.namespace == OTHER);
         (held.clone().count() as u64, held.map(Record::charge).sum())
     }
 
-    /// Evicts what goes first of all records, or of a namespace's alone.
+    /// Evicts the first victim among all records or, with `only_own`, among the other namespace's.
     fn evict(&mut self, only_own: bool, spared: Option<(NamespaceId, &str)>) {
         let config = self.own_config.filter(|_| only_own).unwrap_or(self.config);
         let (items, bytes) = self.held(only_own);
@@ -240,7 +241,7 @@ impl Model {
             like.map(|record| if by_items { 1 } else { record.charge() }).sum()
         };
         let may_go = |record: &&Record| spared != Some((record.namespace, &*record.key));
-        // Priorities with ages compare within a pool only: the one that holds more gives, if it has anything to give.
+        // Aged priorities are comparable only within a pool, so the victim comes from the larger pool if that has one.
         let ages = [self.config.ages, self.own_config.is_some_and(|own| own.ages)];
         let apart = !only_own && ages[0] | ages[1];
         let in_pool = |pool: usize| {
@@ -288,7 +289,7 @@ impl Model {
         }
     }
 
-    /// Evicts until a record has room, but not the one that it overwrites.
+    /// Evicts until a record fits, sparing the record that it overwrites.
     fn make_room(&mut self, record: &Record) {
         loop {
             let there = self.find(record.namespace, &record.key).map(|at| self.records[at].charge());
@@ -305,12 +306,12 @@ impl Model {
         }
     }
 
-    /// Version of a record.
+    /// Returns a record's version, if it exists.
     pub(super) fn version(&self, namespace: NamespaceId, key: &str) -> Option<Version> {
         self.find(namespace, key).map(|at| self.records[at].version)
     }
 
-    /// Whether a condition holds for a record.
+    /// Returns whether a write's condition holds for a key.
     pub(super) fn holds(&self, namespace: NamespaceId, key: &str, guard: Guard) -> bool {
         match guard {
             Guard::None => true,

@@ -1,4 +1,4 @@
-//! The steps that write, done to both sides.
+//! Applies write steps to both the engine and the model, and compares the outcomes.
 
 use ringhold_model::{
     Version,
@@ -12,15 +12,15 @@ use super::{
 };
 use crate::Outcome;
 
-/// What must hold for a write.
+/// The condition of a generated write.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Guard {
     None,
     Absent,
     Present,
-    /// It has the version that it has.
+    /// The write requires the record's current version.
     Same,
-    /// It has a version that it never had.
+    /// The write requires a version that the record never had.
     Other,
 }
 
@@ -36,7 +36,7 @@ impl Guard {
     }
 }
 
-/// Does one step that writes.
+/// Runs one write step.
 pub(super) fn run(rig: &mut Rig, model: &mut Model, step: Step) {
     let namespace = rig.namespace;
     match step {
@@ -104,7 +104,7 @@ pub(super) fn run(rig: &mut Rig, model: &mut Model, step: Step) {
     }
 }
 
-/// The outcome of a write in the model's words, and the version of what it stored.
+/// Returns a write's outcome in the model's notation, and the version that it stored.
 fn told(outcome: &Outcome, ttl: Option<u64>) -> (&'static str, Version) {
     match *outcome {
         Outcome::Stored { version, ttl_ms, copies: 1, .. } | Outcome::Swapped { version, ttl_ms, copies: 1, .. }
@@ -118,7 +118,8 @@ fn told(outcome: &Outcome, ttl: Option<u64>) -> (&'static str, Version) {
     }
 }
 
-/// Values of records are digits without a sign, so most are whole numbers, but many are too large, and an empty one is none.
+/// Runs an increment step. The generated values are strings of digits, so they cover valid integers, overflows and the
+/// empty string.
 fn increment(rig: &mut Rig, model: &mut Model, (key, by, ttl, guard): (String, i64, Option<u64>, Guard)) {
     let (namespace, initial) = (rig.namespace, 5);
     let when = guard.conditions(model.version(namespace, &key));
@@ -161,7 +162,7 @@ fn new_counter(
     Record { namespace, key, value, tags, deadline, version, own, order: now_of(rig) }
 }
 
-/// Of a record that is written now.
+/// Returns the eviction state of a record that is written now.
 fn now_of(rig: &Rig) -> Order {
     Order::written(rig.now.wall_ms)
 }
