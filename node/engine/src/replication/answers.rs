@@ -20,7 +20,7 @@ use crate::{
     table::{Effect, Effects, Engine, Now, ROUND, RangeState, Shard, Shortage, View, Wanted, Woken},
 };
 
-/// The most records that are moved into the eviction lists per lock acquisition while responses are handled.
+/// The most records that are moved into or out of the eviction lists per lock acquisition while responses are handled.
 const MOVED_AT_ONCE: u64 = if cfg!(test) { 1 } else { 1_000 };
 /// The most evictions that are made to get back under the limits after the effects of one promise have been applied.
 const EVICTIONS_MAX: u32 = 1_024;

@@ -43,14 +43,15 @@ impl Engine {
         self.shared.dropped.of(of).next
     }
 
-    /// Returns whether all orphaned rows with numbers below `before` have been deleted. Expired and cleared rows are
-    /// ignored, because they are invalid anyway.
+    /// Returns whether all queued rows with numbers below `before` have been deleted. Only the rows of items that a
+    /// client has removed count.
     pub fn are_rows_gone(&self, of: impl Into<Rows>, before: u64) -> bool {
         let queue = self.shared.dropped.of(of);
         queue.lost == queue.swept && queue.open.first().is_none_or(|first| *first >= before)
     }
 
-    /// Returns how many orphaned rows have overflowed the queue in total, or `None` if a sweep has covered all of them.
+    /// Returns the total number of rows that clients have removed and that did not fit into the queue, or `None` if a
+    /// sweep has covered all of them.
     pub fn lost_rows(&self, of: impl Into<Rows>) -> Option<u64> {
         let queue = self.shared.dropped.of(of);
         (queue.lost != queue.swept).then_some(queue.lost)
