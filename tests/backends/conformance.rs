@@ -31,7 +31,7 @@ async fn sqlite_keeps_rows() {
     assert!(folder.path().join("a folder?#100%/%41/cache.db").exists(), "it is where it was asked for");
 }
 
-/// Release `1168c6a` decoded `%20` in the path as a space, so an existing database may have that file name.
+/// The first release decoded `%20` in the path as a space, so an existing database may have that file name.
 #[tokio::test]
 async fn sqlite_goes_on_with_a_file_under_a_name_that_was_read_otherwise() {
     let folder = tempfile::tempdir().unwrap();

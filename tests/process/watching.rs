@@ -182,7 +182,7 @@ fn alerts() -> BTreeSet<String> {
     rules.lines().filter_map(|line| line.trim().strip_prefix("- alert: ")).map(str::to_owned).collect()
 }
 
-/// A Prometheus server that scrapes every second and evaluates the repository's rules without their `for` delays.
+/// A Prometheus server that scrapes every second and evaluates the alert rules with their `for` delays cut to 1 s.
 struct Prometheus {
     _process: Killed,
     api: Api,

@@ -1,4 +1,4 @@
-//! How the cache is used and what it holds, asked through the API.
+//! Tests the analytics endpoints, which report how the cache is used and what it holds.
 
 use serde_json::{Value, json};
 
@@ -174,7 +174,7 @@ async fn what_a_dead_node_counted_is_missing_and_the_rest_says_so() {
     let writes: u64 = sum(&used.ok()["prefixes"], "writes");
     assert!((100..300).contains(&writes), "what two of three nodes counted: {writes}");
     assert_eq!(used.header("x-cache-coverage"), Some("2/3"));
-    // Until a new primary has taken over it counts as a copy does. It answers a write when it has.
+    // A new primary counts like a replica until its takeover is complete. This write returns only after that.
     api.post("/api/cache/set", &json!({"key": "user:0", "value": 0})).await.ok();
     for n in 0..30 {
         api.strict_value(&format!("user:{}", n * 3)).await;

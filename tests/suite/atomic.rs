@@ -1,4 +1,4 @@
-//! What looks at a key and changes it in one step: incr, getset, touch. And the consistency of reads.
+//! Tests the atomic read-modify-write calls (`incr`, `getset` and `touch`), and the `consistency` parameter of reads.
 
 use futures_util::future::join_all;
 use reqwest::Method;

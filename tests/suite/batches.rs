@@ -1,4 +1,4 @@
-//! set-batch, get-batch and warm.
+//! Tests the batch endpoints `set-batch`, `get-batch` and `warm`.
 
 use serde_json::{Value, json};
 
@@ -37,7 +37,7 @@ async fn get_batch_answers_item_by_item_in_order() {
     let api = shared::api();
     api.set("a", json!(1)).await;
     api.set("b", json!({"x": 1})).await;
-    // Of the primaries, which count reads.
+    // Use strict reads, because only the primaries have exact access counts.
     let path = "/api/cache/get-batch?backend=memory&consistency=strict";
     let answer = api.post(path, &json!(["b", "nothing", 5, "a", "", null])).await;
     insta::assert_json_snapshot!(shown_but(&answer.ok(), &["ttl"]));

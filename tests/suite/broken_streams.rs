@@ -1,4 +1,4 @@
-//! An export that breaks never looks like a whole one.
+//! An interrupted export must never look like a complete one.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::{
     raw::Raw,
 };
 
-/// A cluster with more than sockets and pages hold: 60 MB.
+/// Starts a cluster with 60 MB of items, which is more than socket buffers and export pages hold.
 async fn large() -> Cluster {
     let config = CacheConfig { max_items: 0, max_memory: 0, ..CacheConfig::default() };
     let router: fn(&mut ringhold_router::Options) = |router| router.grace = Duration::from_millis(100);
@@ -23,7 +23,7 @@ async fn large() -> Cluster {
     cluster
 }
 
-/// Begins an export and reads a little of it.
+/// Starts an export and reads its first few kilobytes.
 async fn begin(cluster: &Cluster, format: &str) -> (Raw, String) {
     let mut raw = Raw::connect(cluster.router_address()).await;
     raw.send(format!("GET /api/cache/export?format={format} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")).await;
@@ -32,7 +32,7 @@ async fn begin(cluster: &Cluster, format: &str) -> (Raw, String) {
     (raw, begun)
 }
 
-/// The body if all of it came, as the framing tells.
+/// Decodes a chunked response body. Returns `None` if the final chunk is missing.
 fn whole_body(answer: &str) -> Option<String> {
     let (_, mut rest) = answer.split_once("\r\n\r\n")?;
     let mut body = String::new();

@@ -1,4 +1,4 @@
-//! One caller loads what many miss.
+//! Tests stampede protection: when many callers miss a key, only one gets the claim to load it.
 
 use std::{
     collections::BTreeSet,
@@ -24,7 +24,7 @@ async fn get(api: &Api, key: &str, query: &str) -> Value {
     api.get(&format!("/api/cache/get/{key}?{query}")).await.ok()
 }
 
-/// The token of who is the first to miss a key.
+/// Reads a missing key with `lease`, and returns the claim's token.
 async fn claimed(api: &Api, key: &str) -> String {
     let answer = get(api, key, "lease=60").await;
     assert_eq!(answer["found"], false);
@@ -46,14 +46,14 @@ async fn two_thousand_callers_on_two_routers_cause_one_load() {
     let call = async |n: usize| {
         let address = addresses[n % 2];
         let mut connection = http::Connection::open(address).await.expect("the router accepts");
-        // A hedged read would count as a miss at the replica too.
+        // The read is strict, because a hedged read would also count as a miss at the replica.
         let request = http::bare("GET", "/api/cache/get/popular?lease=30&wait=30000&consistency=strict");
         let answer: Value = serde_json::from_slice(&connection.call(&request).await.expect("an answer").body).unwrap();
         if answer["found"] == true {
             return answer["cache_item"]["value"].clone();
         }
         loads.fetch_add(1, SeqCst);
-        // What it costs to compute the value.
+        // Simulate the time that it takes to compute the value.
         tokio::time::sleep(Duration::from_secs(1)).await;
         let body = json!({"key": "popular", "value": "dear", "if_version": answer["token"]}).to_string();
         assert_eq!(connection.call(&http::json("POST", "/api/cache/set", &body)).await.expect("an answer").status, 200);
@@ -110,7 +110,7 @@ async fn what_was_removed_meanwhile_does_not_come_back() {
         }
         assert_eq!(set(&api, "a:1", &token).await, 409, "{change}");
         if change == "tag" {
-            // It may be stored without the tag.
+            // Invalidating a tag rejects only a value with that tag, so the token still works without it.
             let body = json!({"key": "a:1", "value": 1, "if_version": token});
             api.post("/api/cache/set", &body).await.ok();
         }
@@ -192,7 +192,7 @@ async fn a_stale_item_is_used_while_one_caller_loads_it_anew() {
     assert_eq!(get(&api, "a", "stale=true").await.get("stale"), None, "it is fresh");
     assert_eq!(api.post("/api/cache/set", &item(1)).await.ok()["ttl"], 1);
     wait::until("its time to end", async || api.strict_value("a").await.is_none().then_some(())).await;
-    // At a replica, the TTL ends later by the replication delay.
+    // Use strict reads, because at a replica the TTL ends later by the replication delay.
     let stale = "stale=true&consistency=strict";
     let loading = format!("{stale}&lease=60&wait=60000");
     let loader = get(&api, "a", &loading).await;
@@ -219,7 +219,7 @@ async fn a_popular_item_is_loaded_anew_before_it_ends() {
     for query in ["lease=60&early=5", "lease=60"] {
         assert_eq!(get(&api, "a", query).await.get("token"), None, "there is time");
     }
-    // Whoever reads it may be the one; mostly it is the tenth.
+    // Each read has a chance of about one in ten of getting the claim for an early refresh.
     let answers = join_all((0..400).map(|_| get(&api, "a", "lease=60&early=60"))).await;
     let tokens: Vec<&str> = answers.iter().filter_map(|answer| answer["token"].as_str()).collect();
     assert!(answers.iter().all(|answer| answer["found"] == true));

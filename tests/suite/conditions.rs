@@ -1,4 +1,4 @@
-//! Conditions on one key: in the body and in the headers, alone and in a race.
+//! Conditional writes to one key, with conditions in the body or in headers, both alone and in races.
 
 use futures_util::future::join_all;
 use reqwest::Method;
@@ -12,7 +12,7 @@ use crate::{
     shared,
 };
 
-/// A call with headers, and with a body unless it is null.
+/// Sends a request with the given headers, and with a JSON body unless `body` is null.
 async fn call(api: &Api, method: Method, path: &str, headers: &[(&str, &str)], body: Value) -> Answer {
     let mut request = api.request(method, path);
     for (name, value) in headers {
@@ -58,7 +58,7 @@ async fn if_version_stores_only_over_that_version() {
     assert_eq!(api.value("k").await, Some(json!(2)));
 }
 
-/// With all that is around it there, or what is left when only the quotes were taken away.
+/// `if_version` accepts a whole ETag, and also what remains of a weak ETag after a client has trimmed its quotes.
 #[tokio::test]
 async fn the_version_may_be_taken_from_the_entity_tag() {
     let api = shared::api();
@@ -111,7 +111,8 @@ async fn the_version_is_the_entity_tag() {
     assert_eq!(tag(&stored), Some(format!("\"{}\"", version(&stored.json()))));
     let hit = api.get("/api/cache/get/k").await;
     assert_eq!(tag(&hit), tag(&stored));
-    // A browser would ask with the tag by itself, and show the old answer with its old lifetime, for another namespace too.
+    // Without `no-store`, a browser would revalidate with the ETag and show its cached response, with an outdated TTL
+    // or from another namespace.
     assert_eq!(hit.header("cache-control"), Some("no-store"));
     for (path, body) in [
         ("/api/cache/incr/k", json!({})),
@@ -153,12 +154,12 @@ async fn a_get_with_the_version_it_has_is_304_without_a_body() {
     }
 }
 
-/// Its count of reads and its remaining time change, its version does not.
+/// A read's ETag is weak, because the access count and the remaining TTL change while the version stays the same.
 #[tokio::test]
 async fn the_tag_of_a_read_is_weak_and_guards_a_write_all_the_same() {
     let api = shared::api();
     let written = version(&api.set("k", json!(1)).await);
-    // As long as routers of the last release may be about, it is strong.
+    // The ETag stays strong while routers of the previous release may still be running.
     let read = wait::until("the feature level of this release", async || {
         let read = api.get("/api/cache/get/k?consistency=strict").await;
         read.header("etag").is_some_and(|tag| tag.starts_with("W/")).then_some(read)
@@ -191,7 +192,7 @@ async fn headers_guard_a_set() {
     assert_eq!(api.value("k").await, Some(json!(1)), "nothing of it was done");
     set_if(&api, &[("If-Match", &format!("\"1-1\", {tag}"))], json!(3)).await.ok();
     set_if(&api, &[("If-Match", "*"), ("If-None-Match", "\"1-1\"")], json!(4)).await.ok();
-    // As proxies leave the tags of what they compress.
+    // Proxies change ETags in these ways when they compress a response.
     for (changed, value) in [("W/\"{}\"", 5), ("\"{}-gzip\"", 6)] {
         let there = version(&api.get("/api/cache/get/k").await.ok()["cache_item"]);
         set_if(&api, &[("If-Match", &changed.replace("{}", &there))], json!(value)).await.ok();

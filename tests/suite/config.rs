@@ -1,4 +1,4 @@
-//! The replicated configuration.
+//! Tests the replicated cache configuration.
 
 use serde_json::{Value, json};
 
@@ -138,7 +138,7 @@ async fn a_namespace_inherits_from_default_until_it_has_its_own() {
     }
 }
 
-/// The most that any node holds, copies included.
+/// Returns the highest number of items on any node, including replicas.
 async fn busiest(api: &Api) -> u64 {
     let stats = api.get("/api/cache/stats").await.ok();
     let count = |node: &Value, name: &str| node["statistics"][name].as_u64().expect("a number");
@@ -170,7 +170,7 @@ async fn lowering_max_items_evicts_on_every_node_and_raising_it_makes_room() {
 
 #[tokio::test]
 async fn what_was_just_written_is_there_however_little_fits() {
-    // Others fill the ranges; what goes is of this namespace all the same.
+    // Fill the ranges with other namespaces' items. Eviction must still pick only items of the limited namespace.
     let (others, api) = (shared::api(), shared::api());
     for _ in 0..3 {
         fill(&others.in_namespace(&shared::namespace()), 1_000).await;

@@ -1,4 +1,5 @@
-//! A cluster without copies that lacks a node: what is served, and what says clearly that it is not.
+//! A cluster with a replication factor of 1 that has lost a node: which requests it serves, and how it reports the
+//! missing data.
 
 use std::time::Duration;
 
@@ -16,12 +17,12 @@ use crate::{
 
 const KEYS: usize = 300;
 
-/// A cluster with keys everywhere, one node of which was stopped.
+/// A cluster with keys on all nodes, one of which has been stopped.
 struct Degraded {
     cluster: Cluster,
     api: Api,
     stopped: usize,
-    /// A key on a node that runs, and all of them.
+    /// The keys on the running nodes.
     living: Vec<String>,
     /// Keys on the stopped node.
     dead: Vec<String>,
@@ -42,7 +43,7 @@ impl Degraded {
     async fn start() -> Self {
         let settings = SettingsPatch {
             replication_factor: Some(1),
-            // What is gone stays gone for the time of the test.
+            // The long timeouts keep the stopped node's ranges unavailable throughout the test.
             rehome_after_s: Some(3_600),
             reset_after_s: Some(3_600),
             ..SettingsPatch::default()
@@ -158,8 +159,8 @@ async fn removals_are_503_until_every_range_did_it_and_a_whole_clear_holds_for_w
     let answer = api.post("/api/cache/clear?pattern=k1*", &Value::Null).await;
     let body = answer.refused(503, "incomplete");
     assert_eq!((&body["deleted_count"], answer.header("x-cache-coverage")), (&json!(starting("k1")), Some("2/3")));
-    // Without a pattern it is one entry of the log, and the stopped node acts by it before it serves again. It cannot tell what
-    // that removes there.
+    // A clear without a pattern is a Raft log entry, which the stopped node applies before it serves again. The count
+    // cannot include that node's items.
     let answer = api.post("/api/cache/clear", &Value::Null).await;
     let body = answer.refused(503, "incomplete");
     assert_eq!(

@@ -1,4 +1,4 @@
-//! The documents about the API.
+//! Tests the API's documentation: the front page, the OpenAPI document and the pages that render it.
 
 use crate::{shared, shown::shown};
 
@@ -64,7 +64,8 @@ async fn the_openapi_document_knows_every_route() {
     }
 }
 
-/// Generated clients send every default that the document gives. `.ci/generated-client` covers the calls that change something.
+/// Generated clients send every default value in the OpenAPI document. `.ci/generated-client` covers the calls that
+/// modify data.
 #[tokio::test]
 async fn reads_accept_the_defaults_that_the_document_gives() {
     let api = shared::api();

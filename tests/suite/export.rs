@@ -1,4 +1,4 @@
-//! Exports, and their way back.
+//! Tests exports, and importing them again.
 
 use ringhold_model::config::CacheConfig;
 use serde_json::{Value, json};
@@ -18,7 +18,7 @@ async fn import(api: &Api, query: &str, content_type: &str, body: String) -> Ans
     api.send(request.header("Content-Type", content_type).body(body)).await
 }
 
-/// A namespace with an item of every kind.
+/// Returns a client for a new namespace that has an item of every kind.
 async fn varied() -> Api {
     let api = shared::api();
     for body in [
@@ -98,7 +98,7 @@ async fn an_export_of_nothing_is_whole_and_can_be_imported() {
     }
 }
 
-/// The items as an export shows them, but for what a new home changes.
+/// Returns the exported items, sorted by key, with the fields that an import changes masked.
 async fn content(api: &Api) -> Vec<Value> {
     let answer = api.get("/api/cache/export?format=ndjson").await;
     let lines = answer.text.lines().map(|line| serde_json::from_str::<Value>(line).expect("JSON"));
@@ -197,7 +197,8 @@ async fn an_item_that_expired_on_the_way_is_not_brought_back_to_life_for_long() 
 
 #[tokio::test]
 async fn twenty_thousand_items_go_out_and_come_back() {
-    // The limits of the namespace `default` bound all that a node holds, so the cluster cannot be shared.
+    // This test needs its own cluster, because it lifts the limits of the `default` namespace, which apply to a whole
+    // node.
     let config = CacheConfig { max_items: 0, max_memory: 0, ..CacheConfig::default() };
     let cluster = Cluster::start_with(Options { config, ..Options::default() }).await;
     let (source, target) = (cluster.api(), cluster.api().in_namespace("target"));

@@ -19,7 +19,7 @@ fn nodes() -> Vec<Api> {
 #[tokio::test]
 async fn a_router_of_a_whole_cluster_is_healthy() {
     let api = shared::api();
-    // The check gives the nodes only a second, and other tests keep them busy.
+    // Retry, because the health check waits only a second for the nodes, and other tests keep them busy.
     let answer = wait::until("a healthy cluster", async || {
         Some(api.get("/health").await).filter(|answer| answer.json()["status"] == "healthy")
     })
@@ -62,7 +62,8 @@ fn is_in_manual(name: &str) -> bool {
     ["`", "_total`", "{", "_total{"].iter().any(|end| page.contains(&format!("`{name}{end}")))
 }
 
-/// Each line is a comment or `name{label="value",...} number`; each sample has its type.
+/// Checks that each line is a comment or `name{label="value",...} number`, and that each sample has a declared type.
+/// Returns the number of samples.
 fn check_metrics(text: &str) -> usize {
     let mut samples = 0;
     for line in text.lines() {

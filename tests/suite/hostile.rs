@@ -1,4 +1,4 @@
-//! Bad input gets its 4xx: never a 5xx, a hang, or a lost item.
+//! Invalid input gets a 4xx response, and never causes a 5xx, a hang or a lost item.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -28,7 +28,7 @@ fn assert_refused(answer: &Answer, what: &str) {
     assert!(answer.json()["code"].is_string() && answer.text.len() < 10_000, "{what}: {}", answer.text);
 }
 
-/// A namespace with an item that must survive.
+/// Returns a client for a new namespace with one item, which must survive the test.
 async fn guarded() -> Api {
     let api = shared::api();
     api.set("guard", json!("kept")).await;
@@ -72,7 +72,7 @@ async fn deep_nesting_is_refused() {
             .await;
         assert!(import.status < 500, "{}", import.text);
     }
-    // What is deep but sane is kept.
+    // Nesting of a reasonable depth is accepted.
     let sane = deep("[", "]", 100);
     api.post_raw("/api/cache/set", format!("{{\"key\": \"sane\", \"value\": {sane}}}")).await.ok();
     assert_eq!(api.get("/api/cache/get/sane").await.raw(&["cache_item", "value"]), sane);
@@ -88,14 +88,14 @@ async fn large_bodies_are_refused() {
     }
     let text = "x".repeat(10_000_000);
     api.post_raw("/api/cache/set", format!("{{\"key\":\"k\",\"value\":\"{text}\"}}")).await.refused(413, "too_large");
-    // Without a declared length as well.
+    // The limit also applies to a chunked body without `Content-Length`.
     let pieces = futures_util::stream::iter((0..100).map(|_| Ok::<_, std::io::Error>(vec![b' '; 100_000])));
     let chunked = api.request(Method::POST, "/api/cache/set").header("Content-Type", "application/json");
     api.send(chunked.body(reqwest::Body::wrap_stream(pieces))).await.refused(413, "too_large");
     assert_guarded(&api).await;
 }
 
-/// What a compressed body grows to is not known before it is there: none is taken, however it is declared.
+/// Compressed bodies are rejected with any encoding, because their decompressed size is not known in advance.
 #[tokio::test]
 async fn compressed_bodies_are_refused() {
     let api = guarded().await;
@@ -109,7 +109,7 @@ async fn compressed_bodies_are_refused() {
     assert_guarded(&api).await;
 }
 
-/// A form of another site is sent by a visitor's browser without asking first.
+/// Guards against CSRF: a browser submits another site's form without a CORS preflight.
 #[tokio::test]
 async fn pages_of_other_sites_change_nothing() {
     let api = guarded().await;

@@ -1,4 +1,4 @@
-//! Tokens that were made for somebody else.
+//! Tests JSON Web Tokens that were issued for another audience.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -41,7 +41,7 @@ async fn a_token_for_another_audience_opens_nothing_and_the_refusal_names_the_se
         (json!({"aud": "billing"}), false, false),
     ] {
         for (cluster, is_taken) in [(&named, by_name), (&nameless, by_none)] {
-            // The second time it is remembered.
+            // The second request hits the router's token cache.
             for _ in 0..2 {
                 let answer = cluster.api().with_key(token(claims.clone())).get("/api/cache/keys").await;
                 if is_taken {

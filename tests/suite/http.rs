@@ -1,4 +1,4 @@
-//! What is the same for all calls: routes, methods, content types, request ids, cross-origin calls.
+//! HTTP behaviour that is common to all endpoints: routing, methods, content types, request ids and CORS.
 
 use reqwest::Method;
 use serde_json::json;
@@ -10,7 +10,7 @@ use crate::{
     shown::shown,
 };
 
-/// Every route and the methods that it knows.
+/// Every route, with the methods that it allows.
 const ROUTES: &[(&str, &str)] = &[
     ("/", "GET"),
     ("/health", "GET"),
@@ -154,7 +154,7 @@ async fn a_body_must_be_declared_as_json() {
     api.send(undeclared).await.ok();
 }
 
-/// Clients that post nothing declare it as a form, or whatever they like best.
+/// An empty body is accepted with any content type, because clients often declare it as a form.
 #[tokio::test]
 async fn an_empty_body_has_no_type() {
     let api = shared::api();
@@ -175,7 +175,8 @@ async fn an_empty_body_has_no_type() {
     api.send(form.body("by=1")).await.refused(415, "unsupported_media_type");
 }
 
-/// A proxy may serve the API below a path: calls from the pages go where the document is.
+/// A proxy may serve the API under a path prefix, so the OpenAPI document's server URL must be relative to the
+/// document.
 #[tokio::test]
 async fn the_document_names_the_place_that_it_came_from() {
     let document = shared::api().get("/openapi.json").await.ok();
@@ -324,7 +325,8 @@ async fn requests_on_one_connection_may_be_pipelined() {
     assert_eq!(status(&answers), 200);
 }
 
-/// Plain requests are read by others than those that need more of HTTP, and may come with them in one piece or cut anywhere.
+/// The fast path handles plain requests and hyper handles the rest. Both kinds can share a connection, arriving
+/// together or split at any byte.
 #[tokio::test]
 async fn requests_of_all_kinds_follow_each_other_on_one_connection() {
     let item = "{\"key\":\"k\",\"value\":\"kept\"}";

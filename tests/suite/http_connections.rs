@@ -1,4 +1,5 @@
-//! Connections that their clients keep: who makes room, and what becomes of requests while the router stops.
+//! Keep-alive connections: which one is closed at the connection limit, and how requests on them fare while the router
+//! stops.
 
 use std::{thread, time::Instant};
 
@@ -14,7 +15,7 @@ use crate::{
 
 const KEPT: &str = "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n";
 
-/// A request on a connection that is kept.
+/// Sends a request on a keep-alive connection and returns the response.
 async fn ask(raw: &mut Raw) -> String {
     raw.send(KEPT).await;
     raw.until(|text| text.contains("\"version\"")).await
@@ -31,7 +32,7 @@ async fn idle_connections_make_room_for_new_ones() {
         assert_eq!(status(&ask(&mut raw).await), 200);
         kept.push(raw);
     }
-    // Used again, the first one is not the one that waits longest.
+    // After this request, the second connection is the one that has been idle the longest.
     ask(&mut kept[0]).await;
     let started = Instant::now();
     assert_eq!(status(&exchange(address, KEPT.replace("Host", "Connection: close\r\nHost")).await), 200);
@@ -42,7 +43,8 @@ async fn idle_connections_make_room_for_new_ones() {
     }
 }
 
-/// What a client that asks again and again sees until it is told that the connection ends.
+/// Sends requests until a response has `Connection: close`, and returns their number. Fails if the connection closes
+/// without that notice.
 async fn ask_until_told(mut raw: Raw) -> Result<usize, String> {
     for count in 0.. {
         let Some(answer) = raw.ask(KEPT, "\"version\"").await else {
@@ -72,7 +74,7 @@ async fn a_router_that_stops_answers_whatever_comes_on_connections_in_use() {
     });
     let told = join_all(used.into_iter().map(ask_until_told)).await;
     assert!(told.iter().all(Result::is_ok), "{told:?}");
-    // One that asks for nothing does not keep the router.
+    // A connection that sends no request does not delay the shutdown.
     assert_eq!(silent.until_closed().await, "");
     drop(stopping.join().expect("it stops"));
 }

@@ -1,4 +1,4 @@
-//! By which names the router may be called, and by whom.
+//! Tests the validation of the `Host` header, for browsers and for other clients.
 
 use std::net::SocketAddr;
 
@@ -12,7 +12,7 @@ use crate::{
 
 const BROWSER: &str = "User-Agent: Mozilla/5.0 (X11; Linux x86_64)\r\n";
 
-/// The answer to a request whose head has these lines beside the first.
+/// Sends a request with the given request line and headers, and returns the response.
 async fn ask(address: SocketAddr, line: &str, headers: &str) -> String {
     exchange(address, format!("{line}\r\n{headers}Connection: close\r\nContent-Length: 0\r\n\r\n")).await
 }
@@ -31,7 +31,8 @@ async fn a_request_says_exactly_once_whom_it_calls() {
     assert!(old.starts_with("HTTP/1.0 200"), "{old}");
 }
 
-/// A page whose name was made to lead to this machine would read and write the cache of its visitor.
+/// Guards against DNS rebinding, in which a web page whose name resolves to this machine could read and write its
+/// visitor's cache.
 #[tokio::test]
 async fn browsers_call_a_router_on_loopback_by_its_own_names_only() {
     let api = shared::api();

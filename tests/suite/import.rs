@@ -1,4 +1,4 @@
-//! Imports that go wrong.
+//! Tests imports, mostly with invalid or interrupted input.
 
 use reqwest::{Body, Method};
 use serde_json::{Value, json};
@@ -96,7 +96,7 @@ async fn other_content_types_are_415() {
     }
 }
 
-/// Not even the batch under way is stored after the clear.
+/// After a clear, a running import stores nothing more, not even the batch that is in flight.
 #[tokio::test]
 async fn a_clear_stops_an_import() {
     let api = shared::api();
@@ -113,7 +113,7 @@ async fn a_clear_stops_an_import() {
     .await;
     let cleared = api.post("/api/cache/clear", &Value::Null).await.ok()["deleted_count"].as_u64();
     assert!(cleared >= Some(500));
-    // It may have been refused already.
+    // Sending can fail, because the router may already have rejected the import.
     let _ = pieces.send(Ok((600..1_300).map(line).collect())).await;
     drop(pieces);
     let answer = import.join_all().await.remove(0);
@@ -171,7 +171,8 @@ async fn what_expired_since_the_export_stays_away() {
     let ttl = api.get("/api/cache/get/long").await.ok()["cache_item"]["ttl"].as_u64();
     assert!(ttl.is_some_and(|ttl| ttl < 200_000_000), "{ttl:?}");
 
-    // An export of the first release tells when it was made before its items, or in its last line, which a client may send ahead.
+    // An export from the first release has its timestamp either before its items or in its last line, which a client
+    // may send first.
     let document = r#"{"exported_at": "2020-01-01T00:00:00Z", "data": {"old": {"value": 1, "ttl": 60}}}"#;
     assert_eq!(import(&api, document).await.ok()["expired_count"], 1);
     let end = r#"{"success":true,"exported_at":"2020-01-01T00:00:00Z","total_items":1,"coverage":{}}"#;

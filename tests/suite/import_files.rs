@@ -24,7 +24,8 @@ impl Importer {
         Self { api: cluster.api(), folder: TempDir::new().expect("a temporary folder"), _cluster: cluster }
     }
 
-    /// Imports `content` from the file `name`, or from standard input for `-`. It must end with `code` and print `part`.
+    /// Imports `content` from the file `name`, or from standard input for `-`. The command must exit with `code` and
+    /// print `part`.
     #[track_caller]
     fn import(&self, name: &str, content: impl AsRef<[u8]>, options: &[&str], code: i32, part: &str) {
         let mut command = command(self.folder.path(), &["import", name]);

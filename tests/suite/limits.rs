@@ -1,4 +1,4 @@
-//! What is held, and what is evicted.
+//! Tests the cache's limits, and which items are evicted at them.
 
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ async fn the_least_recently_used_item_goes_first() {
     for n in 0..10 {
         api.set(&format!("k{n}"), json!(n)).await;
     }
-    // Read alone, read in a batch, overwritten: all are uses. A listing and an export are none.
+    // A read, a batch read and an overwrite all count as a use. A listing and an export do not.
     api.value("k0").await;
     api.post("/api/cache/get-batch", &json!(["k2"])).await.ok();
     api.set("k4", json!("again")).await;

@@ -1,4 +1,4 @@
-//! Listing keys: pages in key order, and the walk by cursor.
+//! Tests key listings: pages by offset in key order, and iteration with a cursor.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,7 +98,7 @@ async fn limits_and_offsets_out_of_bounds_are_refused() {
     assert!(names(&page(&api, "unknown=1&limit=%31%30").await).is_empty());
 }
 
-/// Walks to the end and counts how often each key came.
+/// Follows the cursor to the end, and counts how often each key was returned.
 async fn walk(api: &Api, query: &str, mut between: impl AsyncFnMut(usize)) -> BTreeMap<String, usize> {
     let (mut seen, mut cursor, mut pages) = (BTreeMap::new(), String::new(), 0);
     loop {
@@ -142,7 +142,7 @@ async fn a_walk_gives_each_key_that_stays_exactly_once_while_others_come_and_go(
         for key in (n * 5..n * 5 + 5).map(|n| format!("goes{n:04}")) {
             api.delete(&format!("/api/cache/delete/{key}")).await.ok();
         }
-        // An overwrite is no coming.
+        // An overwritten key still counts as present throughout the listing.
         api.set(&format!("stays{:04}", n % 500), json!("again")).await;
     };
     let seen = walk(&api, "limit=25", change).await;
@@ -157,7 +157,7 @@ async fn a_cursor_belongs_to_its_listing() {
     fill(&api, "k", 50).await;
     let cursor =
         page(&api, "limit=10&pattern=k*&cursor=").await["next_cursor"].as_str().expect("more to come").to_owned();
-    // Another limit is fine.
+    // A cursor may be used with a different limit.
     assert_eq!(names(&page(&api, &format!("limit=40&pattern=k*&cursor={cursor}")).await).len(), 40);
     let other = shared::api();
     other.set("k", json!(1)).await;

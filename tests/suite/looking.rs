@@ -1,4 +1,5 @@
-//! Calls for people who look: nothing they do by them is more than they meant.
+//! Endpoints for inspecting and editing items interactively, such as peeks and previews. They must have no unintended
+//! side effects.
 
 use std::{collections::BTreeSet, time::Instant};
 
@@ -19,7 +20,7 @@ async fn set(api: &Api, key: &str, ttl: u64, tags: &[&str]) {
     api.post("/api/cache/set", &json!({"key": key, "value": 1, "ttl": ttl, "metadata": {"tags": tags}})).await.ok();
 }
 
-/// Tags can be looked for once the cluster knows that all its nodes can.
+/// Waits until the cluster has reached the current feature level, which listing by tag requires.
 async fn upgraded(api: &Api) {
     wait::until("the level of the cluster to rise", async || {
         let level = api.get("/api/cluster").await.ok()["feature_level"].as_u64();

@@ -1,4 +1,5 @@
-//! Clusters in this process: nodes and a router on loopback, driven through the REST API.
+//! The main integration suite. It runs nodes and routers inside the test process and drives them through REST, the
+//! Redis protocol and the command line.
 
 #![expect(unreachable_pub, reason = "the harness is shared by several crates of tests")]
 

@@ -1,4 +1,5 @@
-//! `GET` and `POST /api/cache/members/{key}`: paging through structures, changing them, and everything that refuses a change.
+//! Tests `GET` and `POST /api/cache/members/{key}`: paging through structures, changing them, and every reason for
+//! rejecting a change.
 
 use futures_util::future::join_all;
 use ringhold_model::{
@@ -48,7 +49,7 @@ fn add(member: &str) -> Value {
     json!({"op": "set", "member": member})
 }
 
-/// Changes of each type, their results, and the members that they leave.
+/// Returns, for each structure type, some changes, their results, and the members that remain.
 fn samples() -> [(&'static str, Value, Value, Value); 4] {
     let hash = json!([
         {"op": "set", "field": "a", "value": "0.1"}, {"op": "set", "field": "b", "value": ""},
@@ -199,7 +200,7 @@ async fn concurrent_increments_are_not_lost() {
     let api = shared::api();
     let increment = |field: &str| json!({"op": "increment", "field": field, "by": 1});
     let client = async |number: usize| {
-        // One change runs as a program, and two run under a hold.
+        // A request with one change runs as a program, and one with two changes runs under a hold.
         let changes = if number < 3 { json!([increment("n")]) } else { json!([increment("n"), increment("m")]) };
         for _ in 0..10 {
             change(&api, "h", "hash", changes.clone()).await.ok();

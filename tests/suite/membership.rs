@@ -1,4 +1,4 @@
-//! Nodes that come, go, move and lose their memory.
+//! Nodes that join, stop, change their address and lose their data.
 
 use std::time::{Duration, Instant};
 
@@ -17,7 +17,7 @@ async fn fill(api: &Api, count: usize) {
     }
 }
 
-/// How many of the keys are there.
+/// Returns how many of the first `count` keys exist.
 async fn found(api: &Api, count: usize) -> u64 {
     let keys: Vec<String> = (0..count).map(|n| format!("k{n}")).collect();
     let answer = api.post("/api/cache/get-batch", &json!(keys)).await.ok();
@@ -25,7 +25,7 @@ async fn found(api: &Api, count: usize) -> u64 {
     answer["found_count"].as_u64().expect("a number")
 }
 
-/// The row of a node in the cluster's answer, once it is there.
+/// Returns a node's entry in the response of `GET /api/cluster`, if it has one.
 async fn row(api: &Api, node: &TestNode) -> Option<Value> {
     let body = api.get("/api/cluster").await.ok();
     let rpc = node.rpc.to_string();

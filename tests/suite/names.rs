@@ -1,4 +1,4 @@
-//! Keys of every kind, in bodies and in paths.
+//! Tests keys with all kinds of characters, in request bodies and in paths.
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -15,7 +15,7 @@ fn encoded(key: &str) -> String {
     utf8_percent_encode(key, NON_ALPHANUMERIC).to_string()
 }
 
-/// A GET whose path is sent byte for byte.
+/// Sends a GET request whose path is not normalised or encoded.
 async fn get_raw(namespace: &str, path: &str) -> (u16, Value) {
     let request =
         format!("GET {path} HTTP/1.1\r\nHost: x\r\nX-Cache-Namespace: {namespace}\r\nConnection: close\r\n\r\n");
@@ -77,7 +77,7 @@ async fn keys_of_any_text_are_kept_apart_and_found_in_every_call() {
         assert_eq!(api.set(key, json!(n)).await["key"], *key);
     }
     for (n, key) in keys.iter().enumerate() {
-        // Byte for byte, because decent clients resolve `%2E%2E`.
+        // Send the path verbatim, because HTTP client libraries resolve `%2E%2E`.
         let (_, answer) = get_raw(&namespace, &format!("/api/cache/get/{}", encoded(key))).await;
         assert_eq!((&answer["cache_item"]["key"], &answer["cache_item"]["value"]), (&json!(key), &json!(n)), "{key:?}");
     }

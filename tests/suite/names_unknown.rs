@@ -1,4 +1,5 @@
-//! Names that a call does not know: what was meant to narrow it is never dropped.
+//! Unknown parameters and fields: one that was meant to restrict a call, such as a misspelled filter, is never silently
+//! ignored.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -8,7 +9,7 @@ use crate::{
     shared,
 };
 
-/// A namespace with three items, one of them another user's.
+/// Returns a client for a new namespace with two `user:` items and one `order:` item.
 async fn filled() -> Api {
     let api = shared::api();
     let item = |key: &str| json!({"key": key, "value": 1, "metadata": {"tags": ["t"]}});
@@ -51,7 +52,7 @@ async fn a_removal_whose_filter_has_another_name_or_place_removes_nothing() {
     let msg = refused["detail"][0]["msg"].as_str().expect("a text");
     assert!(msg.contains("`pattern` belongs in the query"), "{msg}");
 
-    // What holds nothing narrows nothing.
+    // An empty body cannot contain a misplaced filter, so it is accepted.
     for (content_type, body) in [(form, ""), (json_type, "{}"), (json_type, "null")] {
         let cleared = post(&api, "/api/cache/clear?pattern=user:*", content_type, body).await;
         assert!(cleared.ok()["deleted_count"].is_u64(), "{body:?}");

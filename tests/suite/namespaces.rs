@@ -1,4 +1,4 @@
-//! Tenants never see each other.
+//! Namespaces are isolated from each other.
 
 use reqwest::Method;
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! What operators ask of a running cluster: plans and changes, nodes that leave, settings, and whether a node may be stopped.
+//! The operator's endpoints: planning and applying changes, draining and removing nodes, settings, and `safe-to-stop`.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ fn row(status: &Value, id: u64) -> Value {
     rows.iter().find(|row| row["id"] == id).cloned().unwrap_or_else(|| panic!("no node {id} in {status}"))
 }
 
-/// Waits until the layout is what a plan wants that knows of all changes.
+/// Waits until the plan is current and every range is placed as planned. Returns the cluster's status.
 async fn wait_reached(api: &Api) -> Value {
     wait::until("all copies to be where they should be", async || {
         let status = status(api).await;
@@ -37,7 +37,7 @@ async fn wait_reached(api: &Api) -> Value {
     .await
 }
 
-/// A settled cluster of three nodes with this many copies of each range, with a key in nearly each.
+/// Starts a settled cluster of three nodes with the given replication factor, and with a key in nearly every range.
 async fn cluster(copies: u64) -> (Cluster, Api) {
     let cluster = Cluster::start().await;
     let api = cluster.api();
@@ -70,7 +70,7 @@ async fn settings_are_changed_one_by_one_and_shown() {
         let settings = node.handle().state().settings.clone();
         assert_eq!((settings.rehome_after_s, settings.moves_paused), (5, true), "every node acts by it");
     }
-    // Each setting alone is legal; together they would refuse every write.
+    // The value is valid on its own, but with the current replication factor it would make every write fail.
     let answer = api.patch("/api/cluster/settings", &json!({"min_in_sync": 3})).await;
     assert!(answer.refused(409, "conflict")["detail"].as_str().is_some_and(|text| text.contains("min_in_sync 3")));
     assert_eq!(status(&api).await["settings"], expected, "a refusal changes nothing");
@@ -210,7 +210,7 @@ async fn a_change_is_applied_and_what_moves_for_it_is_told() {
     assert_eq!((&status["ranges"]["full"], &status["ranges"]["under_replicated"]), (&json!(RANGES), &json!(0)));
     assert_eq!((&status["ranges"]["single_copy"], &status["ranges"]["pending"]), (&json!(0), &json!(0)));
     assert_eq!(status["transfers"]["ranges_left"], 0);
-    // Nodes count what they have sent when they hear that it is in place, a moment after the leader has said so.
+    // Nodes count a transfer as done when they apply its promotion, slightly after the leader has committed it.
     let status = wait::until("all nodes to hear of it", async || {
         let status = self::status(&api).await;
         (status["transfers"]["running"] == json!([])).then_some(status)
@@ -220,7 +220,7 @@ async fn a_change_is_applied_and_what_moves_for_it_is_told() {
     assert!(status["transfers"]["done"]["keys"].as_u64() >= Some(300), "{}", status["transfers"]);
     assert_eq!(found(&api).await, 400);
 
-    // Nothing is sent for this, so it may be done before anybody can look.
+    // Dropping replicas transfers no data and can finish immediately, so check the plan in the response.
     let answer = api.post("/api/cluster/apply", &json!({"replication_factor": 1})).await.ok();
     let dropped = answer["plan"]["dropped"].as_array().expect("a list").iter().map(|row| row["ranges"].as_u64());
     assert_eq!(dropped.sum::<Option<u64>>(), Some(RANGES), "{answer}");

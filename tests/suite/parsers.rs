@@ -1,4 +1,4 @@
-//! Everything that reads what others wrote, on known inputs and on changes of them.
+//! Runs every parser of external input on a corpus and on mutations of it.
 
 mod frames;
 mod replay;

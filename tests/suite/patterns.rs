@@ -1,4 +1,4 @@
-//! fnmatch patterns in every call that takes one.
+//! Tests `fnmatch` patterns in every endpoint that accepts one.
 
 use serde_json::{Value, json};
 

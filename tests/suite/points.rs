@@ -1,4 +1,4 @@
-//! Single keys: set, get, delete.
+//! Tests `set`, `get` and `delete` on single keys.
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -46,7 +46,7 @@ async fn a_hit_carries_the_whole_item() {
     let api = shared::api();
     let body = r#"{"key": "user:1", "value": ["a"], "ttl": 0, "metadata": {"tags": ["t"], "z": 1, "a": 2}}"#;
     api.post_raw("/api/cache/set", body).await.ok();
-    // Of the primary: another copy, which answers when that one is late, has counted no read.
+    // Use a strict read, because a hedged read could be served by a replica, whose access count differs.
     let answer = api.get("/api/cache/get/user:1?consistency=strict").await;
     insta::assert_json_snapshot!(shown(&answer.ok()));
     assert_eq!(answer.raw(&["cache_item", "metadata"]), r#"{"tags":["t"],"z":1,"a":2}"#);
@@ -142,7 +142,7 @@ async fn of_many_writers_of_a_key_each_has_its_own_version_and_the_last_one_stay
 #[tokio::test]
 async fn access_count_counts_reads_that_hit_and_an_overwrite_begins_anew() {
     let api = shared::api();
-    // Of the primary: when it is late, another copy answers a fresh read, and tells what it has counted itself.
+    // Use strict reads, because a hedged read could be served by a replica, which has its own access count.
     let item = async || api.get("/api/cache/get/k?consistency=strict").await.ok()["cache_item"].clone();
     api.set("k", json!(1)).await;
     let reads: Vec<Value> = vec![item().await, item().await, item().await];
@@ -152,9 +152,9 @@ async fn access_count_counts_reads_that_hit_and_an_overwrite_begins_anew() {
     let created: Vec<_> = reads.iter().map(|item| item["created_at"].clone()).collect();
     assert!(created.iter().all(|at| *at == created[0]));
     assert!(reads.windows(2).all(|pair| pair[0]["accessed_at"].as_str() <= pair[1]["accessed_at"].as_str()));
-    // A listing is no read.
+    // A listing does not increase the access count.
     for _ in 0..2 {
-        // Only the listing by cursor always has the primary's count.
+        // Only a listing by cursor always reports the primary's count.
         api.get("/api/cache/keys").await.ok();
         assert_eq!(api.get("/api/cache/keys?cursor=").await.ok()["keys"][0]["access_count"], 3);
     }

@@ -1,4 +1,4 @@
-//! Requests byte by byte, for what no decent client would send.
+//! A raw TCP client, for requests that no well-behaved HTTP client would send.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -8,10 +8,10 @@ use tokio::{
     time::timeout,
 };
 
-/// Longest wait for an answer or an end.
+/// The timeout for a response, or for the connection to close.
 const WAIT: Duration = Duration::from_secs(30);
 
-/// A connection.
+/// A raw TCP connection to a router.
 pub struct Raw {
     stream: TcpStream,
 }
@@ -21,25 +21,25 @@ impl Raw {
         Self { stream: TcpStream::connect(address).await.expect("the router listens") }
     }
 
-    /// Sends bytes; the other side may have gone already.
+    /// Sends bytes. Returns `false` if the peer has already closed the connection.
     pub async fn try_send(&mut self, bytes: impl AsRef<[u8]>) -> bool {
         self.stream.write_all(bytes.as_ref()).await.is_ok()
     }
 
-    /// Sends bytes.
+    /// Sends bytes and asserts that the connection is open.
     pub async fn send(&mut self, bytes: impl AsRef<[u8]>) {
         assert!(self.try_send(bytes).await, "the connection is open");
     }
 
-    /// All that comes until the other side closes.
+    /// Returns everything that arrives until the peer closes the connection.
     pub async fn until_closed(&mut self) -> String {
         let mut all = Vec::new();
-        // A reset is an end as well: what came before it counts.
+        // A reset also ends the connection, and the data received before it is kept.
         let _ = timeout(WAIT, self.stream.read_to_end(&mut all)).await.expect("the connection is closed in time");
         String::from_utf8_lossy(&all).into_owned()
     }
 
-    /// Reads until `done` likes what came so far.
+    /// Reads until the text received so far satisfies `done`.
     pub async fn until(&mut self, done: impl Fn(&str) -> bool) -> String {
         let mut all = Vec::new();
         let reading = async {
@@ -53,7 +53,7 @@ impl Raw {
         String::from_utf8_lossy(&all).into_owned()
     }
 
-    /// Sends bytes and reads until `end` has come. `None`: the connection is closed.
+    /// Sends bytes and reads until `end` has arrived. Returns `None` if the connection closes first.
     pub async fn ask(&mut self, bytes: &str, end: &str) -> Option<String> {
         let mut all = Vec::new();
         let asking = async {
@@ -69,7 +69,7 @@ impl Raw {
         Some(String::from_utf8_lossy(&all).into_owned())
     }
 
-    /// At most `bytes` of what comes.
+    /// Reads once and returns at most `bytes` bytes.
     pub async fn some(&mut self, bytes: usize) -> Vec<u8> {
         let mut part = vec![0; bytes];
         let count = timeout(WAIT, self.stream.read(&mut part)).await.expect("something comes in time");
@@ -78,14 +78,14 @@ impl Raw {
     }
 }
 
-/// Sends `request` on a connection of its own; the answer must be the last on it.
+/// Sends `request` on a new connection and returns everything that arrives until the router closes it.
 pub async fn exchange(address: SocketAddr, request: impl AsRef<[u8]>) -> String {
     let mut raw = Raw::connect(address).await;
     raw.try_send(request).await;
     raw.until_closed().await
 }
 
-/// The status of an answer.
+/// Returns the status code of a raw HTTP response.
 #[track_caller]
 pub fn status(answer: &str) -> u16 {
     let status = answer.strip_prefix("HTTP/1.1 ").and_then(|rest| rest.get(..3)).and_then(|code| code.parse().ok());

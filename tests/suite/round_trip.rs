@@ -1,4 +1,4 @@
-//! Import takes everything that export writes, however close to the limits of the Redis port it is.
+//! Import accepts everything that export writes, even values at the size limits of the Redis port.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Two routers in front of one cluster: whatever one of them acknowledged, the other one knows at once.
+//! Two routers in front of one cluster: whatever one has acknowledged is immediately visible through the other.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +7,10 @@ use tokio::task::JoinSet;
 
 use crate::harness::{client::Api, cluster::Cluster};
 
-/// Calls that are made at once, through both routers.
+/// The number of concurrent writers, across both routers.
 const WRITERS: usize = 4;
 
-/// A cluster with its first router, and a second one.
+/// Starts a cluster with two routers, and returns it with a client for each.
 async fn two_routers() -> (Cluster, Api, Api) {
     let mut cluster = Cluster::start().await;
     let other = cluster.start_router().await;
@@ -45,7 +45,7 @@ async fn a_write_to_a_new_namespace_is_read_through_the_other_router_at_once() {
     let (_cluster, first, other) = two_routers().await;
     for n in 0..60 {
         let name = format!("new-{n}");
-        // Each of them makes every second one.
+        // The routers take turns creating the namespaces.
         let (writes, reads) = if n % 2 == 0 { (&first, &other) } else { (&other, &first) };
         let (writes, reads) = (writes.in_namespace(&name), reads.in_namespace(&name));
         writes.set("k", json!(n)).await;
@@ -74,7 +74,7 @@ async fn a_namespace_that_one_router_removed_begins_anew_through_the_other() {
         here.set("k", json!("old")).await;
         assert_eq!(there.value("old").await, Some(json!(n)));
         assert_eq!(remove(removes, &name).await["found"], true);
-        // Not even a read comes between, which could teach the other router of the removal.
+        // The other router's very next request follows, so it has had no chance to learn of the removal.
         match n % 5 {
             0 => drop(there.set("k", json!(n)).await),
             1 => fill_one(&there, n).await,
@@ -91,7 +91,7 @@ async fn a_namespace_that_one_router_removed_begins_anew_through_the_other() {
     }
 }
 
-/// Writes keys of its own, one after the other, and removes none of them; each must be there until the namespace goes.
+/// Writes a series of distinct keys, and checks that each can be read through `reader` immediately.
 async fn keep_writing(api: Api, reader: Api, writer: usize) {
     for n in 0..40 {
         let key = format!("w{writer}-{n}");
@@ -119,7 +119,7 @@ async fn no_acknowledged_write_vanishes_when_others_remove_and_make_namespaces()
     }
 }
 
-/// Makes a namespace and removes it, many times; each time it begins empty.
+/// Repeatedly creates and removes a namespace, and checks that it starts empty each time.
 async fn come_and_go(api: Api, name: String, times: usize) {
     let inside = api.in_namespace(&name);
     for n in 0..times {
@@ -158,7 +158,7 @@ async fn writes_that_race_a_removal_are_there_or_went_with_the_namespace_and_lat
         while let Some(ended) = tasks.join_next().await {
             ended.expect("every write is acknowledged");
         }
-        // The removal is over, so what is acknowledged from now on stays.
+        // The removal has finished, so writes that are acknowledged from now on must survive.
         let (here, there) = (first.in_namespace("raced"), other.in_namespace("raced"));
         there.set("later", json!(round)).await;
         assert_eq!(here.value("later").await, Some(json!(round)));
@@ -200,7 +200,7 @@ async fn a_clear_counts_exactly_and_the_other_router_sees_nothing_older_while_na
     assert_eq!(total(&bystander).await, 50, "a clear stays in its namespace");
 }
 
-/// Limits in force, one for each node.
+/// Returns the item limit that each node applies.
 async fn limits_in_force(api: &Api) -> Vec<Value> {
     let stats = api.get("/api/cache/stats").await.ok();
     let nodes = stats["nodes"].as_array().expect("a list of nodes").iter();
@@ -219,7 +219,7 @@ async fn a_config_set_through_one_router_rules_at_the_other_and_on_every_node_at
         let answer = sets.patch("/api/cache/config", &json!({"default_ttl": ttl, "max_items": items})).await.ok();
         let config = acts.get("/api/cache/config").await.ok();
         assert_eq!((&config["config"], &config["version"]), (&answer["config"], &answer["version"]));
-        // Keys of several nodes, so that each of them is seen to act by it.
+        // Several keys make it likely that every node is shown to apply the new configuration.
         for key in 0..8 {
             assert_eq!(acts.set(&format!("k{key}"), json!(n)).await["ttl"], ttl);
         }

@@ -1,4 +1,4 @@
-//! Values that are compressed and encrypted: clients see no difference, whatever moves, dies or is switched.
+//! Compression and encryption are invisible to clients, through range moves, crashes and changes of the settings.
 
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
@@ -26,7 +26,7 @@ async fn switch(api: &Api, is_on: bool) {
     api.patch("/api/cache/config", &json!({"compression_enabled": is_on, "encryption_enabled": is_on})).await.ok();
 }
 
-/// Items with much, little and nothing to compress.
+/// Returns items with values that compress well, badly and not at all.
 fn items(name: &str) -> Vec<(String, Value)> {
     let values = [json!("long ".repeat(4_000)), json!([1, {"a": null}]), json!(7), json!({"ä": "x".repeat(150)})];
     (0..).zip(values).flat_map(|(at, value)| (0..5).map(move |n| (format!("{name}-{at}-{n}"), value.clone()))).collect()
@@ -60,7 +60,7 @@ async fn sealed_values_come_back_as_they_went_in_whatever_happens() {
     let bytes: Vec<_> = api.import_bytes("memory").await.into_iter().collect();
     read_all(&api, &bytes).await;
 
-    // Whatever looks into a value or tells it.
+    // Check every operation that reads or returns a stored value.
     api.set("n", json!(41)).await;
     assert_eq!(api.post("/api/cache/incr/n", &json!({})).await.ok()["value"], 42);
     assert_eq!(api.post("/api/cache/incr/fresh", &json!({"initial": 5})).await.ok()["value"], 6);
@@ -145,7 +145,7 @@ async fn a_node_without_the_key_takes_no_part_until_nothing_is_encrypted() {
     .await;
 }
 
-/// Which keys a node of the next test starts with.
+/// The stage of the key rotation in the next test, which selects the encryption keys that a node starts with.
 static ROUND: AtomicUsize = AtomicUsize::new(0);
 
 #[tokio::test]

@@ -1,5 +1,5 @@
-//! Clusters that many tests share, each test in namespaces of its own. They run on threads of their own, so that they
-//! outlive the runtime of the test that happened to start them.
+//! Clusters that many tests share, with separate namespaces for each test. They run on their own threads, so that they
+//! outlive the runtime of the test that started them.
 
 use std::{
     process::{Child, Command, Stdio},
@@ -19,34 +19,34 @@ use crate::harness::{
 /// A cluster that lives as long as this process.
 pub struct Shared {
     cluster: Cluster,
-    /// Removes the data once this process is gone: statics are never dropped.
+    /// A child process that deletes the data folder after this process has exited, because statics are never dropped.
     _broom: Child,
 }
 
-/// Three nodes and a router with the default settings, except for the request timeout: the configuration changes of all tests queue up in
-/// one Raft log here.
+/// Three nodes and a router with the default settings. Only the request timeout is longer, because the configuration
+/// changes of all tests queue up in one Raft log.
 static CALM: LazyLock<Shared> = LazyLock::new(|| {
     Shared::start(Options { router: |router| router.request_timeout = PATIENCE / 2, ..Options::default() })
 });
 
-/// The shared cluster; tests leave its nodes, and the config of the default namespace, alone.
+/// Returns the shared cluster. Tests must not stop its nodes or change the configuration of its default namespace.
 pub fn calm() -> &'static Cluster {
     &CALM.cluster
 }
 
-/// A client of the shared cluster in a namespace that nobody else uses.
+/// Returns a client for a new namespace in the shared cluster.
 pub fn api() -> Api {
     calm().api().in_namespace(&namespace())
 }
 
-/// The name of a namespace that nobody else uses.
+/// Returns a namespace name that no other test uses.
 pub fn namespace() -> String {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     format!("test-{}", NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
 impl Shared {
-    /// Starts a cluster from a thread outside any runtime.
+    /// Starts a cluster from a new thread, because the caller may already be inside a runtime.
     pub fn start(options: Options) -> Self {
         let start = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -62,7 +62,7 @@ impl Shared {
         Self { cluster, _broom: broom }
     }
 
-    /// The cluster.
+    /// Returns the cluster.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }

@@ -1,8 +1,8 @@
-//! Bodies made fit for snapshots: what differs from run to run is replaced by a word.
+//! Prepares response bodies for snapshot tests, by replacing the values that differ between runs with placeholders.
 
 use serde_json::{Value, json};
 
-/// Members that differ from run to run, and what stands for them.
+/// The JSON members that differ between runs, with their placeholders.
 const VOLATILE: &[(&str, &str)] = &[
     ("version", "[version]"),
     ("request_id", "[id]"),
@@ -19,12 +19,12 @@ const VOLATILE: &[(&str, &str)] = &[
     ("health", "[address]"),
 ];
 
-/// `body` with the volatile members replaced; times must be RFC 3339 in UTC.
+/// Returns `body` with the volatile members replaced. Asserts that timestamps are RFC 3339 in UTC.
 pub fn shown(body: &Value) -> Value {
     shown_but(body, &[])
 }
 
-/// The same with more members replaced.
+/// Like [`shown`], but also replaces the members named in `more`.
 pub fn shown_but(body: &Value, more: &[&str]) -> Value {
     match body {
         Value::Object(members) => {
@@ -48,7 +48,7 @@ fn member(name: &str, value: &Value, more: &[&str]) -> Value {
     }
 }
 
-/// RFC 3339 in UTC, as `2026-01-31T12:00:00.000Z`.
+/// Returns whether the value is an RFC 3339 timestamp in UTC, such as `2026-01-31T12:00:00.000Z`.
 pub fn is_time(value: &Value) -> bool {
     let Some(text) = value.as_str() else { return false };
     let shape: String = text.chars().map(|c| if c.is_ascii_digit() { '0' } else { c }).collect();

@@ -1,4 +1,4 @@
-//! Clients that are slow, or that do not speak HTTP as it is meant.
+//! Clients that are slow or violate the HTTP protocol.
 
 use std::{
     sync::LazyLock,
@@ -14,10 +14,10 @@ use crate::{
     shared::{self, Shared},
 };
 
-/// What the router of this file gives its clients.
+/// The client timeout of the router in this file.
 const PATIENCE: Duration = Duration::from_millis(1_500);
 
-/// A router that loses its patience soon.
+/// A shared cluster whose router has short client timeouts.
 static HASTY: LazyLock<Shared> = LazyLock::new(|| {
     Shared::start(Options {
         nodes: 1,
@@ -39,7 +39,7 @@ async fn hasty() -> (Raw, Instant) {
     (Raw::connect(address).await, start)
 }
 
-/// Fails unless the connection was closed in time.
+/// Asserts that the time since `start` is roughly the client timeout.
 #[track_caller]
 fn assert_in_time(start: Instant) {
     let taken = start.elapsed();
@@ -176,7 +176,8 @@ async fn contradictory_framing_is_refused_and_closed() {
         let answer = exchange(address, request).await;
         assert!([400, 411, 413, 501].contains(&status(&answer)), "{headers}: {answer}");
     }
-    // A body that is framed twice could be read in two ways: one request must not become two.
+    // Guards against request smuggling: a body with both `Content-Length` and chunked encoding must not be read as two
+    // requests.
     let smuggled = format!(
         "POST /api/cache/set HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: {}\r\nTransfer-Encoding: chunked\r\n\r\n\
          0\r\n\r\nGET /smuggled HTTP/1.1\r\nHost: x\r\n\r\n",
@@ -251,7 +252,7 @@ async fn a_refusal_that_leaves_a_body_unread_says_that_the_connection_closes() {
     }
 }
 
-/// Fewer than there are workers: those that are called must have it.
+/// With fewer connection slots than workers, whichever worker accepts a connection must be able to get the slot.
 #[tokio::test]
 async fn a_worker_that_nobody_calls_takes_no_connection_from_the_others() {
     let router = |options: &mut ringhold_router::Options| (options.workers, options.connections_max) = (4, 1);

@@ -1,4 +1,4 @@
-//! One node with little room, and what it holds.
+//! Fixtures for single-node clusters with low limits.
 
 use ringhold_model::config::{Backend, CacheConfig};
 use ringhold_node::backend::Settings;
@@ -8,7 +8,7 @@ use crate::harness::{
     cluster::{Cluster, Options},
 };
 
-/// One node that holds so many items.
+/// Starts a single node that holds at most `max_items` items.
 pub(crate) async fn small(max_items: u64) -> (Cluster, Api) {
     let config = CacheConfig { max_items, ..CacheConfig::default() };
     let cluster = Cluster::start_with(Options { nodes: 1, config, ..Options::default() }).await;
@@ -16,13 +16,13 @@ pub(crate) async fn small(max_items: u64) -> (Cluster, Api) {
     (cluster, api)
 }
 
-/// The options of one node with the backend `file`, which also takes write-through items.
+/// Returns the options for a single node with the `file` backend, which is also its write-through store.
 pub(crate) fn with_files() -> Options {
     let backends = Settings { file: Some("files".into()), write_store: Backend::File, ..Settings::default() };
     Options { nodes: 1, backends, ..Options::default() }
 }
 
-/// All its keys, in order.
+/// Returns all keys of the client's namespace, in order.
 pub(crate) async fn keys(api: &Api) -> Vec<String> {
     let listed = api.get("/api/cache/keys?limit=1000").await.ok();
     listed["keys"].as_array().expect("a list").iter().map(|row| row["key"].as_str().expect("a key").into()).collect()

@@ -1,4 +1,4 @@
-//! Figures, merged exactly.
+//! Tests the statistics, and that the nodes' figures are merged exactly.
 
 use serde_json::{Value, json};
 

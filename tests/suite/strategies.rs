@@ -1,4 +1,4 @@
-//! Strategies, chosen for the cache and for single items, and changed while the cache is full.
+//! Eviction strategies, set for the cache or for single items, and changed while the cache is full.
 
 use serde_json::{Value, json};
 
@@ -34,13 +34,13 @@ async fn the_strategy_of_a_full_cache_can_be_changed_and_every_item_stays() {
         assert_eq!(keys(&api).await, all, "{strategy}");
         assert_eq!(api.get("/api/cache/get/k0").await.ok()["cache_item"]["strategy"], strategy);
     }
-    // Of all that were read, k4 was so least often; what is new was used once, and so goes next.
+    // Under `lfu`, k4 has the fewest reads and is evicted. The new item has been used only once, so it would be next.
     api.set("new0", json!(1)).await;
     assert_eq!(keys(&api).await, ["k0", "k1", "k2", "k3", "k5", "new0"]);
     configure(&api, "ttl").await;
     api.set("new1", json!(1)).await;
     assert_eq!(keys(&api).await, ["k0", "k2", "k3", "k5", "new0", "new1"]);
-    // Between shards the places of what was there before stay what they were; all of it is older than what is new.
+    // After the switch to `fifo`, the existing items are evicted in no particular order, but all before any new item.
     configure(&api, "fifo").await;
     for n in 2..6 {
         api.set(&format!("new{n}"), json!(1)).await;
@@ -65,20 +65,20 @@ async fn an_item_competes_with_those_of_its_own_strategy() {
         let stored = set_with(&api, &format!("own{n}"), json!({"strategy": "fifo"})).await;
         assert_eq!(stored["strategy"], "fifo");
     }
-    // Uses do not save the oldest of those under `fifo`, which are the most.
+    // Most items use `fifo`, so the oldest of those is evicted, even though it was just read.
     api.value("own0").await;
     api.value("lru0").await;
     api.set("new0", json!(1)).await;
     assert_eq!(keys(&api).await, ["lru0", "lru1", "new0", "own1", "own2", "own3"]);
-    // Now there are three of each: the configured strategy gives, and its least recently used item is lru1.
+    // With three items under each strategy, the configured one evicts, and its least recently used item is lru1.
     api.set("new1", json!(1)).await;
     assert_eq!(keys(&api).await, ["lru0", "new0", "new1", "own1", "own2", "own3"]);
-    // Overwritten without a strategy, an item is under the configured one.
+    // An item that is overwritten without a strategy falls back to the configured one.
     api.set("own1", json!(1)).await;
     assert_eq!(api.get("/api/cache/get/own1").await.ok()["cache_item"]["strategy"], "lru");
     api.set("new2", json!(1)).await;
     assert_eq!(keys(&api).await, ["new0", "new1", "new2", "own1", "own2", "own3"]);
-    // The config's change does not concern what has its own.
+    // A change of the configuration does not affect items that have their own strategy.
     configure(&api, "lfu").await;
     assert_eq!(api.get("/api/cache/get/own2").await.ok()["cache_item"]["strategy"], "fifo");
 }

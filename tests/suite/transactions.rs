@@ -1,4 +1,4 @@
-//! `POST /api/cache/transaction`: its results, its conditions, and everything that refuses one.
+//! Tests `POST /api/cache/transaction`: its results, its conditions, and every reason for rejecting a transaction.
 
 use ringhold_model::{
     FeatureLevel,
@@ -20,7 +20,7 @@ pub async fn transact(api: &Api, operations: Value) -> Answer {
     api.post("/api/cache/transaction", &operations).await
 }
 
-/// The results of a transaction that must succeed.
+/// Runs a transaction that must succeed, and returns its results.
 pub async fn results(api: &Api, operations: Value) -> Vec<Value> {
     let body = transact(api, operations).await.ok();
     body["results"].as_array().expect("a list").iter().map(|entry| entry["result"].clone()).collect()

@@ -1,4 +1,4 @@
-//! How long items live.
+//! Tests TTLs and expiry.
 
 use serde_json::{Value, json};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};

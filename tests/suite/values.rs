@@ -1,10 +1,10 @@
-//! A value comes back as it went in.
+//! Values are returned as they were stored.
 
 use serde_json::{Value, json};
 
 use crate::{harness::client::Api, shared};
 
-/// Stores the JSON text `value` and gives the text that comes back.
+/// Stores the JSON text `value` and returns the text that a read returns.
 async fn round_trip(api: &Api, value: &str) -> String {
     let stored = api.post_raw("/api/cache/set", format!("{{\"key\": \"k\", \"value\": {value}}}")).await.ok();
     let answer = api.get("/api/cache/get/k").await;

@@ -1,4 +1,4 @@
-//! Keys from their making to their end.
+//! The life cycle of API keys: creation, rotation and revocation.
 
 use serde_json::{Value, json};
 
@@ -9,7 +9,7 @@ use crate::harness::{
     wait,
 };
 
-/// What a router answers to a read with this key.
+/// Returns the status of a read with this API key.
 async fn status(router: &Api, key: &str) -> u16 {
     router.with_key(key).get("/api/cache/get/k").await.status
 }
@@ -20,7 +20,7 @@ async fn a_key_is_good_on_every_router_and_ends_on_every_router() {
     let other = cluster.start_router().await;
     let admin = admin(&cluster);
     let (id, text) = made(&admin, json!({"scopes": ["read"]})).await;
-    // The other router looks for a key that it has not heard of.
+    // The other router may not know the new key yet, and must then look it up.
     for router in [&other, &cluster.api()] {
         assert_eq!(status(router, &text).await, 200);
     }
@@ -192,7 +192,7 @@ async fn who_calls_may_ask_what_is_open_and_until_when() {
         (&everything["is_authentication_on"], &everything["scopes"], &everything["expires_at"]),
         (&json!(true), &json!(["read", "write", "admin"]), &Value::Null)
     );
-    // Who may only write, and only a few keys, may ask all the same.
+    // Even a key that may only write a few keys can call `whoami`.
     let bounds = json!({"scopes": ["write"], "namespaces": ["a"], "key_patterns": ["b:*"], "expires_in": 3_600,
         "rate_limit_per_minute": 600});
     let (id, text) = made(&admin, bounds).await;

@@ -1,4 +1,4 @@
-//! Every route of the document, called by everybody.
+//! Calls every route of the OpenAPI document with every kind of credential.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -6,8 +6,11 @@ use serde_json::{Value, json};
 use super::{admin, guarded, made};
 use crate::harness::client::Api;
 
-/// What a call asks for: nothing, or a scope (`R`ead, `W`rite, `B`oth, `A`dmin) and what it reaches: single `k`eys, the
-/// whole `n`amespace, the `l`ist of namespaces, the `c`luster. `K`: any key that is good. Written down here once more, so that a slip there shows.
+/// The permission that each route requires, written out again so that a mistake in the router's table shows.
+///
+/// The first letter is the scope: `R`ead, `W`rite, `B`oth or `A`dmin. The second is the reach: single `k`eys, the whole
+/// `n`amespace, the `l`ist of namespaces or the `c`luster. `K` means any valid credential, and an empty string means a
+/// public route.
 #[rustfmt::skip]
 const CALLS: &[(&str, &str)] = &[
     ("get /", ""), ("get /health", ""), ("get /livez", ""), ("get /readyz", ""),
@@ -17,7 +20,7 @@ const CALLS: &[(&str, &str)] = &[
     ("post /api/cache/incr/{key}", "Bk"), ("post /api/cache/getset/{key}", "Bk"), ("post /api/cache/touch/{key}", "Wk"),
     ("post /api/cache/set-batch", "Wk"), ("post /api/cache/get-batch", "Rk"), ("post /api/cache/warm", "Wk"),
     ("post /api/cache/delete-batch", "Wk"), ("get /api/cache/locate/{key}", "Rk"), ("get /api/cache/events", "Rk"),
-    // Its scopes depend on its operations; `transactions` tests them.
+    // A transaction's scopes depend on its operations; the module `transactions` tests them.
     ("post /api/cache/transaction", "K"),
     ("get /api/cache/members/{key}", "Rk"), ("post /api/cache/members/{key}", "Wk"),
     ("post /api/cache/warm/{source}", "Wn"),
@@ -43,13 +46,13 @@ const CALLS: &[(&str, &str)] = &[
     ("get /api/whoami", "K"), ("get /api/keys", "Ac"), ("post /api/keys", "Ac"), ("delete /api/keys/{id}", "Ac"), ("post /api/keys/{id}/rotate", "Ac"),
 ];
 
-/// Somebody who calls.
+/// A caller with a particular credential.
 struct Role {
     name: &'static str,
     api: Api,
-    /// Scopes that it has, as in [`CALLS`].
+    /// The caller's scopes, in the notation of [`CALLS`].
     scopes: &'static str,
-    /// What it reaches, as in [`CALLS`].
+    /// The caller's reach, in the notation of [`CALLS`].
     reaches: &'static str,
 }
 
@@ -78,7 +81,8 @@ async fn every_route_lets_in_whom_it_should_and_nobody_else() {
     }
 }
 
-/// What the document does not name: another method, another spelling, a route that there is not.
+/// Requests that the OpenAPI document does not list need a credential too: other methods, other spellings and unknown
+/// routes.
 #[tokio::test]
 async fn what_no_document_names_is_closed_too() {
     let cluster = guarded().await;
@@ -129,7 +133,7 @@ async fn roles(admin: &Api, nobody: &Api) -> Vec<Role> {
     roles
 }
 
-/// Every method and path of the document.
+/// Returns every method and path in the OpenAPI document.
 async fn operations(api: &Api) -> Vec<(String, String)> {
     let document = api.get("/openapi.json").await.ok();
     let paths = document["paths"].as_object().expect("paths");
@@ -142,7 +146,7 @@ async fn operations(api: &Api) -> Vec<(String, String)> {
     found
 }
 
-/// Calls it without a body, about what there is not; answers the status.
+/// Calls a route without a body, on resources that do not exist, and returns the status.
 async fn called(api: &Api, method: &str, path: &str) -> u16 {
     let id = if path.starts_with("/api/keys") { "0123456789abcdef" } else { "987" };
     let path = path.replace("{key}", "k").replace("{namespace}", "nobody").replace("{id}", id);

@@ -1,4 +1,4 @@
-//! Who may call what, with authentication on.
+//! Tests authentication and authorisation.
 
 mod keys;
 mod matrix;
@@ -12,12 +12,12 @@ use crate::harness::{
     cluster::{Cluster, Options},
 };
 
-/// The key of the settings.
+/// The bootstrap API key, which the router gets from its settings.
 pub const FIRST_KEY: &str = "the-first-key-of-the-tests";
-/// Signs tokens.
+/// The secret that signs JSON Web Tokens.
 const JWT_SECRET: &str = "the-secret-that-signs-the-tokens-of-the-tests";
 
-/// One node and a router that asks who calls.
+/// Starts one node and a router with authentication turned on.
 pub async fn guarded() -> Cluster {
     Cluster::start_with(Options { nodes: 1, router: require_credentials, ..Options::default() }).await
 }
@@ -33,17 +33,17 @@ pub fn require_credentials(router: &mut ringhold_router::Options) {
     router.counter_wait = std::time::Duration::from_secs(30);
 }
 
-/// A token with these scopes that expires after so many seconds.
+/// Returns a token with these scopes that expires after `seconds`.
 pub fn token_for(scopes: &str, seconds: i64) -> String {
     tokens::token(JWT_SECRET, &json!({"exp": tokens::in_seconds(seconds), "scope": scopes}))
 }
 
-/// A client with the key of the settings.
+/// Returns a client that uses the bootstrap API key.
 pub fn admin(cluster: &Cluster) -> Api {
     cluster.api().with_key(FIRST_KEY)
 }
 
-/// Makes a key: its id and its text.
+/// Creates an API key and returns its id and its secret text.
 pub async fn made(admin: &Api, mut body: Value) -> (String, String) {
     body["name"] = json!("a key of the tests");
     let answer = admin.post("/api/keys", &body).await.ok();

@@ -1,4 +1,4 @@
-//! JSON web tokens beside keys.
+//! Tests JSON Web Tokens as an alternative to API keys.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -30,7 +30,7 @@ async fn a_token_opens_what_its_claims_say() {
         api.send(request).await
     };
     let good = token(JWT_SECRET, &claims);
-    // The second time it is remembered.
+    // The second request hits the router's token cache.
     for _ in 0..2 {
         assert_eq!(bearer("/api/cache/get/user:1", &good).await.ok()["found"], true);
     }

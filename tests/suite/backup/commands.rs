@@ -1,4 +1,4 @@
-//! Retention and schedules, and the older commands that save only a part.
+//! Backup retention and schedules, and the older commands that save only part of a cluster.
 
 use std::fs;
 
@@ -16,7 +16,7 @@ async fn a_folder_keeps_the_newest_backups_and_restores_the_newest() {
     fs::create_dir(shell.path("backups")).unwrap();
     assert_says(&shell.run(&api, "restore backups", 3).await, &["holds no backup"]);
     fs::write(shell.path("backups/notes.backup"), "not ours").unwrap();
-    // The command of the systemd unit, with another folder and count.
+    // Run the systemd unit's command, with another folder and retention count.
     let unit = include_str!("../../../deploy/systemd/ringhold-backup.service");
     let command = unit.lines().find_map(|line| line.strip_prefix("ExecStart=/usr/local/bin/ringhold ")).unwrap();
     for round in 0..3 {

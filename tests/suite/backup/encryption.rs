@@ -27,7 +27,7 @@ async fn an_encrypted_backup_opens_only_in_a_cluster_that_has_its_encryption_key
     assert_says(&shell.run(&shop, "backup sealed", 0).await, &["encrypted"]);
     let shows = |file, text: &str| String::from_utf8_lossy(&fs::read(shell.path(file)).unwrap()).contains(text);
     assert!(shows("plain", VALUE), "the check below could not fail");
-    // The key's bytes, and its forms in hex and base64.
+    // Search for the value, and for the encryption key as raw bytes, hex and base64.
     for secret in [VALUE, "AAAAAAAAAAAAAAAA", "4141414141414141", "QUFBQUFBQUFBQUFB"] {
         assert!(!shows("sealed", secret), "{secret}");
     }

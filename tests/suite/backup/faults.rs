@@ -1,4 +1,4 @@
-//! Backups and restores that meet a failure halfway.
+//! Backups and restores that run into a failure halfway.
 
 use std::fs;
 
@@ -17,7 +17,7 @@ use crate::harness::{
     wait,
 };
 
-/// More than one block.
+/// The number of items, which is more than fit in one block of a backup.
 const ITEMS: usize = 2_500;
 const EXPORT: Hold = Hold { path: "/api/cache/export", numbers: (1, 1), then: Then::Forward };
 const SECOND_IMPORT: Hold = Hold { path: "/api/cache/import", numbers: (2, 2), then: Then::Forward };
@@ -27,7 +27,7 @@ async fn both_commands_outlast_the_death_of_the_leader() {
     let (mut source, mut target, shell) = (Cluster::start().await, Cluster::start().await, Shell::new());
     source.settled().await;
     fill(&source.api(), ITEMS).await;
-    // The first export also breaks off after a block has been written, which must not be in the file twice.
+    // The first export is also cut off after a block has been written. The retry must not write that block again.
     let hold = Hold { then: Then::CutResponse, ..EXPORT };
     for (cluster, line, hold) in [(&mut source, "backup all", hold), (&mut target, "restore all", SECOND_IMPORT)] {
         cluster.settled().await;

@@ -1,4 +1,4 @@
-//! Commands that write files, on a disk that takes no more bytes.
+//! Commands that write files, run on a full disk.
 
 use std::{
     collections::BTreeMap,
@@ -10,7 +10,7 @@ use std::{
 use super::{Shell, assert_says, fill, one_node};
 use crate::harness::{cluster::Cluster, process::PRESENT};
 
-/// The content of every file below a folder.
+/// Returns the contents of every file below a folder.
 fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let paths = fs::read_dir(folder).expect("a folder").map(|entry| entry.expect("an entry").path());
     let contents = |path: PathBuf| match fs::read(&path) {
@@ -39,7 +39,8 @@ async fn a_command_that_cannot_write_its_file_leaves_every_file_as_it_was() {
         "certs node node-1 --dir tls",
         "certs renew --dir tls",
     ] {
-        // With this limit and without its signal, writes fail as on a full disk. A private key still fits, but no certificate does.
+        // With a file size limit and SIGXFSZ ignored, writes fail as on a full disk. A private key still fits, but a
+        // certificate does not.
         let mut command = Command::new("sh");
         command.args(["-c", &format!("trap '' XFSZ; exec prlimit --fsize=300 \"$0\" {line}"), PRESENT]);
         let output = command.current_dir(shell.folder.path()).env("RINGHOLD_URL", api.base()).output().unwrap();

@@ -23,7 +23,7 @@ use crate::harness::{
 #[derive(Clone, Copy)]
 pub(super) struct Hold {
     pub(super) path: &'static str,
-    /// The first and the last one, counted from 1 among the requests with this path.
+    /// The first and last request to hold, counted from 1 among the requests with this path.
     pub(super) numbers: (usize, usize),
     pub(super) then: Then,
 }
@@ -31,11 +31,11 @@ pub(super) struct Hold {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Then {
     Forward,
-    /// Its response loses its last lines.
+    /// Forwards the request and drops the last lines of its response.
     CutResponse,
-    /// Its response, an export, loses the fields that release `1168c6a` does not write.
+    /// Forwards an export request and removes the fields that release `1168c6a` does not write.
     AsFirstRelease,
-    /// It gets the 429 of a rate limit, whose real window would make the test take a minute.
+    /// Responds with 429, because a real rate limit's window would make the test take a minute.
     RateLimit,
 }
 

@@ -42,7 +42,7 @@ impl Shell {
         Process::start_with(&name, self.folder.path(), &words, &environment)
     }
 
-    /// Runs a command that must end with `code`, and returns all that it printed.
+    /// Runs a command that must exit with `code`, and returns its output.
     pub(crate) async fn run(&self, api: &Api, line: &str, code: i32) -> String {
         finish(self.start(api.base(), line), code).await
     }
@@ -62,7 +62,7 @@ fn assert_says(said: &str, parts: &[&str]) {
     }
 }
 
-/// A cluster of so many nodes, with the backend `file` for write-through too.
+/// Returns the options for a cluster with the `file` backend, which is also its write-through store.
 fn with_files(nodes: usize) -> Options {
     let backends = Settings { file: Some("files".into()), write_store: Backend::File, ..Settings::default() };
     Options { nodes, backends, ..Options::default() }

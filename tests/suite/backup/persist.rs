@@ -13,7 +13,7 @@ use crate::harness::{
     wait,
 };
 
-/// A small cluster with authentication on.
+/// The flags for a small cluster with authentication on.
 const DEV: &str = "--nodes 1 --ranges 16 --port 0 --node-port 0 --redis-port off --data data --cache-auth-enabled";
 const KEY: &str = "the-bootstrap-key-of-this-test";
 
@@ -74,7 +74,7 @@ async fn items_survive_a_clean_stop_and_every_start_consumes_the_snapshot() {
 #[tokio::test]
 async fn a_backend_that_is_down_costs_no_items_in_memory() {
     let shell = Shell { api_key: KEY.into(), ..Shell::new() };
-    // It holds the port and does not listen, so connections are refused.
+    // The socket reserves the port without listening, so connections are refused.
     let socket = tokio::net::TcpSocket::new_v4().unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let flags = format!("--persist --redis-url redis://{}", socket.local_addr().unwrap());
@@ -82,7 +82,7 @@ async fn a_backend_that_is_down_costs_no_items_in_memory() {
     api.set("k", json!(1)).await;
     assert!(dev.terminate().success());
 
-    // Only a cluster that starts again must read the backend before it can list its items.
+    // Restart and stop again, because only a restarted cluster must read the backend before it can list its items.
     let (mut dev, api) = start(&shell, &flags).await;
     assert_eq!(api.value("k").await, Some(json!(1)), "{}", dev.logged());
     assert!(dev.terminate().success());

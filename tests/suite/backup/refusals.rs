@@ -12,7 +12,7 @@ use crate::{
     redis::differential::servers::Redis,
 };
 
-/// Runs a restore that must end with `code` and leave the cluster as it was.
+/// Runs a restore that must exit with `code` and leave the cluster unchanged. Returns its output.
 async fn changes_nothing(shell: &Shell, target: &Cluster, line: &str, code: i32) -> String {
     let seen = async || {
         let namespaces = target.api().get("/api/namespaces").await.ok()["namespaces"].clone();
@@ -33,7 +33,7 @@ async fn a_damaged_backup_and_a_cluster_with_items_are_refused() {
     set_quota(&source.api(), "shop", json!({"max_items": 5})).await;
     shell.run(&source.api(), "backup good", 0).await;
 
-    // Both faults are in the last block, after two blocks of items.
+    // Both kinds of damage are in the last block, after two intact blocks of items.
     let mut bytes = fs::read(shell.path("good")).unwrap();
     fs::write(shell.path("cut"), &bytes[..bytes.len() - 1]).unwrap();
     *bytes.iter_mut().nth_back(40).unwrap() ^= 1;
@@ -78,7 +78,7 @@ async fn a_missing_backend_and_a_lack_of_room_are_found_beforehand() {
     assert_says(&shell.run(&api, again, 0).await, &["max_items of namespace default on backend memory stays"]);
     assert_filled(&api, 450).await;
 
-    // The items of a namespace that is not in the backup take room too.
+    // The items of a namespace that is not in the backup also count towards the limit.
     api.post("/api/cache/clear", &json!({})).await.ok();
     fill(&api.in_namespace("other"), 400).await;
     assert_says(&changes_nothing(&shell, &target, again, 1).await, &["about 850 per node"]);

@@ -1,4 +1,4 @@
-//! A backup brings back everything, also after a stop of the whole cluster.
+//! A restore brings back all data and configuration, also after the whole cluster was stopped.
 
 use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt};
 
@@ -9,7 +9,7 @@ use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 use super::{Shell, assert_filled, assert_says, fill, set_quota, with_files};
 use crate::harness::{client::Api, cluster::Cluster, wait};
 
-/// The configuration of a cluster, by namespace name instead of id.
+/// Returns a cluster's configuration, keyed by namespace name because ids differ between clusters.
 fn configuration(state: &ClusterState) -> BTreeMap<&str, String> {
     let of = |id| {
         let configs = state.configs.iter().filter(|((namespace, _), _)| *namespace == id);
@@ -42,7 +42,7 @@ async fn everything_comes_back_in_a_cluster_of_another_size() {
     }
     shop.patch("/api/cache/config", &json!({"strategy": "lfu", "default_ttl": 77})).await.ok();
     api.patch("/api/cache/config?backend=file", &json!({"max_items": 123, "compression_enabled": true})).await.ok();
-    // The namespace holds more, and larger values, than this quota would let in.
+    // The namespace already holds more items, and larger values, than this quota would admit.
     set_quota(&api, "shop", json!({"max_items": 10, "max_value_size": 1, "reserved_items": 100})).await;
     set_quota(&api, "empty", json!({"max_operations_per_second": 5})).await;
     source.patch(SettingsPatch { min_in_sync: Some(2), rehome_after_s: Some(99), ..SettingsPatch::default() }).await;

@@ -1,4 +1,4 @@
-//! How many copies there are, who may speak of them, and exact answers while that changes.
+//! Changes of the replication factor, during which results must stay exact, and who may send replication messages.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -30,7 +30,7 @@ async fn a_write_is_held_by_two_nodes_of_three_and_the_figures_tell() {
     settle(&cluster, 2).await;
 }
 
-/// Fill what there is, then see that clear, invalidation, listing and figures count exactly.
+/// Stores `count` keys, and checks that listings, invalidations, clears and statistics count them exactly.
 async fn check_exact(api: &Api, count: usize, version: u64) {
     fill(api, count, version).await;
     read_all(api, count, version).await;
@@ -56,7 +56,7 @@ async fn the_number_of_copies_changes_at_run_time_and_answers_stay_exact() {
     fill(&api, KEYS, 1).await;
     for (round, copies) in [1_u8, 2, 3, 1].into_iter().enumerate() {
         cluster.patch(SettingsPatch { replication_factor: Some(copies), ..SettingsPatch::default() }).await;
-        // What is asked while copies come and go.
+        // These requests run while replicas are being added or removed.
         check_exact(&api.in_namespace(&format!("round-{round}")), KEYS, 7).await;
         settle(&cluster, copies.into()).await;
         read_all(&api, KEYS, 1).await;

@@ -1,4 +1,4 @@
-//! Nodes that are filled.
+//! Tests filling the replicas of nodes that join or restart.
 
 use ringhold_model::cluster::RangeRecord;
 use serde_json::{Value, json};
@@ -57,7 +57,7 @@ async fn a_node_that_comes_back_is_filled_before_it_is_ready() {
 async fn what_is_removed_while_a_node_is_filled_does_not_come_back() {
     let mut cluster = Cluster::start().await;
     let api = cluster.api();
-    // So slow that all of it happens while ranges are filled.
+    // The fill rate is low, so that all removals happen while ranges are being filled.
     cluster.patch(filling_at(50_000)).await;
     let spaces: Vec<Api> = (0..3).map(|n| api.in_namespace(&format!("space-{n}"))).collect();
     for space in &spaces {

@@ -38,7 +38,8 @@ async fn two_of_three_nodes_that_stop_together_lose_nothing() {
     stop_and_restart(filled(3, 2).await, &[0, 1], 2).await;
 }
 
-/// The first of the two to exit takes the majority with it, so it has to wait for the other one.
+/// Raft loses its majority when the first of the two nodes exits, so that node has to wait for the other one's
+/// handover.
 #[tokio::test]
 async fn two_of_five_nodes_that_stop_while_two_are_down_lose_nothing() {
     let mut cluster = filled(5, 3).await;

@@ -1,4 +1,4 @@
-//! Nodes that are gone without a word.
+//! Nodes that crash without handing their ranges over.
 
 use ringhold_model::cluster::SettingsPatch;
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ fn rehome_soon() -> Options {
     Options { settings: SettingsPatch { rehome_after_s: Some(1), ..SettingsPatch::default() }, ..Options::default() }
 }
 
-/// Kills a node: its keys are read and written all the same, and are held by two nodes again in the end.
+/// Kills a node, and checks that its keys stay readable and writable and end up with two replicas again.
 async fn survive(mut cluster: Cluster, victim: usize) {
     let api = cluster.api();
     fill(&api, KEYS, 1).await;
@@ -33,7 +33,7 @@ async fn survive(mut cluster: Cluster, victim: usize) {
     let state = settle(&cluster, 2).await;
     assert!(!holds(&state, gone));
     read_all(&api, KEYS, 2).await;
-    // Its primary acts by the last steps a moment after they are decided.
+    // Retry, because a primary applies the last promotions slightly after they are committed.
     wait::until("a write to both", async || (api.set("again", json!(1)).await["copies"] == 2).then_some(())).await;
     assert_eq!(copy_items(&api).await, KEYS + 1);
 }
@@ -53,7 +53,7 @@ async fn when_the_leader_is_gone_every_key_is_read_and_written_and_copies_are_re
 }
 
 fn needing(min_in_sync: u8) -> SettingsPatch {
-    // A node that is away stays a member for that long where nothing waits for it.
+    // An unreachable node stays a member of idle ranges for `reset_after_s`, so keep that short.
     SettingsPatch { min_in_sync: Some(min_in_sync), reset_after_s: Some(1), ..SettingsPatch::default() }
 }
 

@@ -1,4 +1,4 @@
-//! Copies: held, taken over, handed over, filled; and what is asked of them while they move.
+//! Tests replication: fills, takeovers and handovers, and requests that are made while replicas move.
 
 mod changes;
 mod filling;
@@ -30,7 +30,7 @@ async fn fill(api: &Api, count: usize, version: u64) {
     assert_eq!(answer["failed_count"], 0, "{:.1000}", answer.to_string());
 }
 
-/// The values that could be read, and how many could not.
+/// Reads the first `count` keys. Returns their values and the number of reads that failed.
 async fn read(api: &Api, count: usize) -> (Vec<Option<Value>>, usize) {
     let keys: Vec<String> = (0..count).map(key).collect();
     let answer = api.post("/api/cache/get-batch", &json!(keys)).await.ok();
@@ -42,7 +42,7 @@ async fn read(api: &Api, count: usize) -> (Vec<Option<Value>>, usize) {
     (rows.iter().map(row).collect(), answer["failed_count"].as_u64().expect("a number") as usize)
 }
 
-/// Every key must be readable, and be what was written last.
+/// Asserts that every key is readable and has the value of the given write.
 async fn read_all(api: &Api, count: usize, version: u64) {
     let (values, failed) = read(api, count).await;
     assert_eq!(failed, 0);
@@ -51,12 +51,12 @@ async fn read_all(api: &Api, count: usize, version: u64) {
     }
 }
 
-/// Whether a node is an in-sync member of any range.
+/// Returns whether a node is an in-sync member of any range.
 fn holds(state: &ClusterState, node: NodeId) -> bool {
     state.ranges.iter().any(|record| record.in_sync.iter().any(|member| member.node == node))
 }
 
-/// Waits until nothing moves any more; every range must have `copies` copies then, and have lost nothing since the start.
+/// Waits until no range moves any more, and asserts that every range has `copies` replicas and was never reset.
 async fn settle(cluster: &Cluster, copies: usize) -> Arc<ClusterState> {
     let state = cluster.settled().await;
     // A configuration change returns only when the router and every serving node have applied all earlier entries.
@@ -67,7 +67,7 @@ async fn settle(cluster: &Cluster, copies: usize) -> Arc<ClusterState> {
     state
 }
 
-/// Waits until a node says that it is ready.
+/// Waits until a node reports that it is ready, and returns a client for its health port.
 async fn wait_ready(cluster: &Cluster, number: usize) -> Api {
     let health = Api::new(format!("http://{}", cluster.nodes[number].health));
     wait::until("the node to be ready", async || (health.get("/readyz").await.status == 200).then_some(())).await;

@@ -1,4 +1,4 @@
-//! Nodes that are told to stop.
+//! Nodes that shut down gracefully.
 
 use std::time::Duration;
 
@@ -74,7 +74,7 @@ async fn the_last_of_two_nodes_does_not_wait_for_the_other_when_it_is_stopped() 
     let mut cluster = Cluster::start_with(Options { nodes: 2, ..Options::default() }).await;
     let api = cluster.api();
     fill(&api, 50, 1).await;
-    // The leader is the only voter.
+    // In a cluster of two nodes, the leader is the only voter.
     let voter = cluster.leader().await;
     cluster.nodes[1 - voter].stopping().await;
     read_all(&api, 50, 1).await;

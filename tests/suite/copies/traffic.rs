@@ -1,4 +1,4 @@
-//! Clients that go on while something happens.
+//! Background traffic for tests that change the cluster.
 
 use std::sync::{
     Arc,
@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 
 use crate::harness::{client::Api, wait};
 
-/// Clients that never cease to write and read, each its own keys, and count what goes wrong.
+/// Clients that continuously write and read their own keys, and record every failure.
 pub(super) struct Traffic {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicUsize>,
@@ -27,13 +27,13 @@ impl Traffic {
         Self { stop, done, tasks }
     }
 
-    /// Waits until some more requests were answered.
+    /// Waits until `more` further requests have completed.
     pub(super) async fn go_on(&self, more: usize) {
         let wanted = self.done.load(Relaxed) + more;
         wait::until("traffic", async || (self.done.load(Relaxed) >= wanted).then_some(())).await;
     }
 
-    /// Ends it; what went wrong.
+    /// Stops the clients and returns their failures.
     pub(super) async fn end(mut self) -> Vec<String> {
         self.stop.store(true, Relaxed);
         let mut faults = Vec::new();

@@ -59,7 +59,8 @@ async fn the_cli_reads_exports_imports_and_deletes_every_kind() {
 
 #[tokio::test]
 async fn stored_text_never_steers_a_terminal() {
-    // Sets the window's title, clears the screen by an 8-bit control, returns to the line's start, and reverses the text.
+    // This text sets the window title, clears the screen with an 8-bit control, returns to the line's start and
+    // reverses the text direction.
     const STEERING: &str = "\u{1b}]0;steered\u{7}\u{9b}2J\r\u{7f}\u{202e}";
     let namespace = shared::namespace();
     let api = shared::calm().api().in_namespace(&namespace);
@@ -95,7 +96,7 @@ async fn stored_text_never_steers_a_terminal() {
     for arguments in commands {
         for output in ["table", "json"] {
             let seen = on_terminal(&api, &[&["--namespace", &namespace, "-o", output], arguments].concat());
-            // Progress bars send sequences of their own, so only the stored ones are looked for.
+            // Progress bars emit their own escape sequences, so check only for the stored ones.
             let passed =
                 ["\u{1b}]", "\u{7}", "\u{9b}", "J\r", "\u{7f}", "\u{202e}", "\u{10}"].map(|raw| seen.contains(raw));
             assert!(seen.contains("steered") && passed == [false; 7], "{arguments:?} as {output}: {seen:?}");

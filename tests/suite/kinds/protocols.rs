@@ -40,7 +40,7 @@ async fn a_value_that_is_written_back_with_keep_kind_stays_what_it_was() {
         }
         stock.check().await;
     }
-    // A value of another JSON type replaces raw bytes as usual, and so does the TTL.
+    // Despite `keep_kind`, a value of another JSON type replaces raw bytes, and the new TTL applies.
     let replacement = json!({"key": "Redis:raw-digits", "value": [1], "ttl": 0});
     let stored = stock.clients.api.post("/api/cache/set?keep_kind=true", &replacement).await.ok();
     assert_eq!(stored["ttl"], json!(null));
@@ -59,7 +59,7 @@ async fn incr_counts_exactly_the_values_that_get_shows_as_an_integer() {
         assert_eq!(clients.ask::<String>(&[b"GET"], &item.bytes).await, "42");
         let shown = clients.api.get(&item.path("get")).await.raw(&["cache_item", "value"]);
         assert_eq!(shown, item.sample.json.replace("41", "42"), "{item:?} keeps its type");
-        // REST tells JSON strings from numbers, and counts only the numbers.
+        // REST distinguishes JSON strings from numbers, and increments only numbers.
         let status = clients.api.post(&item.path("incr"), &json!({})).await.status;
         assert_eq!(status, if item.sample.form == Form::Json { 409 } else { 200 }, "{item:?}");
     }

@@ -49,7 +49,7 @@ pub(super) struct Clients {
     redis: MultiplexedConnection,
 }
 
-/// The samples in a cluster of their own: through each protocol that can write them, under a text key and under a binary key.
+/// A cluster that stores every sample through each protocol that can write it, under both a text key and a binary key.
 pub(super) struct Stock {
     pub(super) cluster: Cluster,
     pub(super) clients: Clients,
@@ -95,7 +95,7 @@ impl Stock {
 }
 
 impl Clients {
-    /// Connects to a Redis database, and to the namespace that stands for it.
+    /// Connects a Redis client to a database, and a REST client to the corresponding namespace.
     pub(super) async fn connect(cluster: &Cluster, database: u8) -> Self {
         let client = Client::open(format!("redis://{}/{database}", cluster.redis_addresses()[0])).expect("a URL");
         let config =
@@ -187,7 +187,7 @@ impl Clients {
     }
 }
 
-/// Whether a remaining time fits an item that was stored with [`TTL_S`] during this test.
+/// Returns whether a remaining TTL is plausible for an item that was stored with [`TTL_S`] during this test.
 fn is_near_ttl(seconds: u64) -> bool {
     (TTL_S - 1_000..=TTL_S + 1).contains(&seconds)
 }

@@ -1,4 +1,4 @@
-//! Sources of which `migrate` cannot know that it has seen every key.
+//! Sources for which `migrate` cannot be sure that it has seen every key.
 
 use std::future::ready;
 
@@ -15,7 +15,7 @@ use crate::harness::{
     wait,
 };
 
-/// The ACL user that the manual recommends, with the password `password`.
+/// Returns the manual's command that creates an ACL user for migration, with the password `password`.
 fn documented_user() -> &'static str {
     let manual = include_str!("../../../docs/moving-from-redis.md");
     manual.lines().find(|line| line.starts_with("ACL SETUSER reader")).expect("the manual has the user")
@@ -41,7 +41,7 @@ async fn a_replica_is_trusted_only_while_it_follows_its_primary() {
     call::<()>(&mut source, documented_user());
     let overflow = format!("SET k0 {}; ", "v".repeat(20_000)).repeat(4);
 
-    // Writes that overflow the backlog are no reason for doubt.
+    // Writes that overflow the replication backlog do not make the replica an unreliable source.
     let (mut writer, writes) = (connect(primary.address), format!("{overflow} WAIT 1 0"));
     let busy = relay::start(at, move |command, _| {
         if command.starts_with("SCAN") {
@@ -50,7 +50,7 @@ async fn a_replica_is_trusted_only_while_it_follows_its_primary() {
     });
     migrate(&cluster, &as_reader(&busy), 0, &["Copied 1200 keys."]);
 
-    // The full synchronisation begins and ends between two commands.
+    // A full synchronisation begins and ends between two commands of `migrate`, which must still notice it.
     let mut writer = Some(connect(primary.address));
     let resyncing = relay::start(at, move |command, _| {
         if let Some(mut writer) = writer.take_if(|_| command.starts_with("TYPE")) {
@@ -114,7 +114,7 @@ async fn databases_are_found_without_info_and_doubted_if_they_cannot_be_seen() {
 async fn field_ttls_are_found_although_info_does_not_count_them() {
     let (redis, cluster) = (RedisServer::start("").await, one_node().await);
     call::<()>(&mut connect(redis.address), "HSET lasting f v; HSET fading f v");
-    // Redis has TTLs on fields only from version 7.4 on.
+    // The relay fakes the replies, because Redis has TTLs on hash fields only from version 7.4 on.
     let url = relay::start(redis.address, |command, reply| match command {
         "HPTTL fading FIELDS 1 f" => *reply = b"*1\r\n:5000\r\n".into(),
         _ if command.starts_with("HPTTL") => *reply = b"*1\r\n:-1\r\n".into(),

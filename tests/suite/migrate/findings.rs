@@ -64,7 +64,7 @@ async fn the_copy_stops_before_it_evicts_and_fits_after_the_advice_of_the_dry_ru
     let cluster = Cluster::start_with(Options { nodes: 1, config, ..Options::default() }).await;
     let redis = RedisServer::start("").await;
     let (url, mut source, mut target) = (format!("redis://{}", redis.address), connect(redis.address), port(&cluster));
-    // Each database fits alone.
+    // Each database fits on its own, but both together do not.
     fill(&mut source, 1_200);
     call::<()>(&mut source, "SELECT 1");
     fill(&mut source, 1_200);

@@ -33,7 +33,8 @@ fn port(cluster: &Cluster) -> Connection {
     connect(cluster.redis_addresses()[0])
 }
 
-/// Runs `ringhold migrate` with the words of `line`. It must end with `code` and print all of `parts`. Returns what it printed.
+/// Runs `ringhold migrate` with the words of `line`, and returns its output. It must exit with `code` and print all of
+/// `parts`.
 #[track_caller]
 fn migrate_with(cluster: &Cluster, environment: &[(&str, &str)], line: &str, code: i32, parts: &[&str]) -> String {
     let mut command = command(cluster.folder(), &["migrate"]);
@@ -131,7 +132,7 @@ async fn the_copy_outlasts_the_loss_of_a_node() {
     let dead = cluster.id(1);
     cluster.nodes[1].kill();
     assert_eq!(copy.wait().code(), Some(0), "{}", copy.printed());
-    // Ranges that the copy did not write to any more fail over by themselves.
+    // The migration may have finished before all of the dead node's ranges have failed over.
     let has_failed_over = async || {
         let nodes = cluster.api().get("/api/cluster").await.json()["nodes"].take();
         nodes.as_array()?.iter().any(|node| node["id"] == dead.0 && node["primary_ranges"] == 0).then_some(())

@@ -34,7 +34,8 @@ async fn stats(api: &Api) -> Value {
     api.get("/api/cache/stats").await.ok()
 }
 
-/// Writes three times as many items as `max_items` allows in all, and checks that the estimate is within 10 % of what is kept.
+/// Writes three times as many items as the cluster can hold, and checks that the capacity estimate is within 10 % of
+/// the number kept.
 async fn assert_estimate_holds(api: &Api) -> u64 {
     for batch in 0..9 {
         let items: Vec<_> =

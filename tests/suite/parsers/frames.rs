@@ -1,4 +1,4 @@
-//! Both ends of a connection inside the cluster, whose other side says arbitrary bytes.
+//! Fuzz targets for both ends of an internal RPC connection, whose peer sends arbitrary bytes.
 
 use std::{
     io,
@@ -20,14 +20,14 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-/// Room for whatever an input says at once.
+/// The size of the in-memory connection's buffer, which holds a whole input.
 const BUFFER_BYTES: usize = 1 << 20;
 
 thread_local! {
     static RUNTIME: Runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
 }
 
-/// Echoes.
+/// A service that responds with the request's body.
 struct Echo;
 
 impl Service for Echo {
@@ -41,7 +41,7 @@ fn soon() -> Deadline {
     Deadline::after(std::time::Duration::from_secs(5))
 }
 
-/// What a node hears: after an even byte a good hello goes before.
+/// Feeds the input to the server side. If the first byte is even, a valid hello is sent first.
 pub(crate) fn calls(input: &[u8]) {
     let Some((choice, body)) = input.split_first() else { return };
     let mut said = if choice % 2 == 0 { hello() } else { Vec::new() };
@@ -59,7 +59,7 @@ pub(crate) fn calls(input: &[u8]) {
     });
 }
 
-/// What a caller hears: after an even byte a good welcome goes before.
+/// Feeds the input to the client side. If the first byte is even, a valid welcome is sent first.
 pub(crate) fn answers(input: &[u8]) {
     let Some((choice, body)) = input.split_first() else { return };
     let mut said = if choice % 2 == 0 { welcome() } else { Vec::new() };
@@ -83,7 +83,7 @@ pub(crate) fn answers(input: &[u8]) {
     });
 }
 
-/// Both ends of a connection on whose first end `said` was said, and nothing more will be.
+/// Returns both ends of a connection whose first end has sent `said` and then shut down.
 async fn saying(said: &[u8]) -> (DuplexStream, DuplexStream) {
     let (mut near, far) = duplex(BUFFER_BYTES);
     near.write_all(said).await.expect("there is room");
@@ -91,7 +91,8 @@ async fn saying(said: &[u8]) -> (DuplexStream, DuplexStream) {
     (near, far)
 }
 
-/// Says the same on every connection, and keeps them open for what the other side says.
+/// A connector whose peer sends the same bytes on every connection, and keeps the connection open for the client's
+/// writes.
 struct Says {
     said: Vec<u8>,
     kept: Mutex<Vec<DuplexStream>>,

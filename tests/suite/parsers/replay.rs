@@ -1,15 +1,15 @@
-//! Runs a target on its corpus and on small changes of it, the same ones every time: what was found once stays found.
+//! Runs a fuzz target on its corpus and on deterministic mutations of it, so that any finding is reproducible.
 
 use std::{fs, path::Path};
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
-/// Changed inputs of each target, unless `RINGHOLD_CHANGES` says otherwise: seconds in all.
+/// The number of mutated inputs per target, which takes seconds in total. `RINGHOLD_CHANGES` overrides it.
 const CHANGES: usize = 2_000;
-/// Longest input that is made.
+/// The maximum size of a mutated input.
 const INPUT_BYTES_MAX: usize = 8 << 10;
 
-/// Runs `target` on the inputs in the folder `name` of the corpora, and on changed ones.
+/// Runs `target` on the inputs in `tests/corpora/<name>`, and on mutations of them.
 pub(crate) fn replay(name: &str, target: fn(&[u8])) {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/corpora").join(name);
     let mut files: Vec<_> = fs::read_dir(&folder)
@@ -36,7 +36,7 @@ pub(crate) fn replay(name: &str, target: fn(&[u8])) {
     }
 }
 
-/// Tells the input when the target panics on it.
+/// A guard that prints the input if the target panics.
 struct Shown<'a>(&'a str, &'a [u8]);
 
 impl Drop for Shown<'_> {

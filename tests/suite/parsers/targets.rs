@@ -1,5 +1,5 @@
-//! Everything that reads what others wrote, each as a function of arbitrary bytes: it must not panic, and what it took must
-//! hold its promises. The first byte chooses among readers of the same kind.
+//! The fuzz targets: each parser of external input as a function of arbitrary bytes. A target must not panic, and
+//! accepted input must satisfy the parser's guarantees. The first byte selects among related parsers.
 
 use ringhold_model::{
     ClusterId, FeatureLevel, Generation, NamespaceId,
@@ -24,10 +24,10 @@ use serde_json::value::RawValue;
 
 use super::frames::{answers, calls};
 
-/// A name and what is done with the bytes.
+/// A fuzz target's name and function.
 pub(crate) type Target = (&'static str, fn(&[u8]));
 
-/// All of them.
+/// All fuzz targets.
 pub(crate) const TARGETS: &[Target] = &[
     ("bodies", bodies),
     ("queries", queries),
@@ -45,17 +45,17 @@ pub(crate) const TARGETS: &[Target] = &[
     ("rows", rows),
 ];
 
-/// Small enough that inputs reach beyond them.
+/// Request limits that are low enough for fuzzed inputs to exceed.
 const LIMITS: Limits =
     Limits { key_bytes: 20, value_bytes: 200, batch_items: 5, body_bytes: 4_096, ttl_seconds: 1_000 };
 
-/// A client's commands are the same however they arrive.
+/// Checks that Redis commands parse the same, however the bytes are split into reads.
 fn commands(input: &[u8]) {
     let Some((step, bytes)) = input.split_first() else { return };
     assert_eq!(any_bytes::commands(bytes, bytes.len()), any_bytes::commands(bytes, (*step).into()));
 }
 
-/// What a refusal says must be JSON whatever was refused.
+/// Returns the accepted value, if any. Checks that an error's body is valid JSON, whatever the input was.
 fn answered<T>(outcome: Result<T, ApiError>) -> Option<T> {
     outcome.map_err(refused).ok()
 }
@@ -122,7 +122,7 @@ fn json_text(input: &[u8]) {
 
 const TERMS: item::Terms = item::Terms { now_ms: 1, exported_at_ms: None, takes_bytes: true };
 
-/// An import is cut into the same items however it arrives.
+/// Checks that an import splits into the same items, however the bytes are split into reads.
 fn imports(input: &[u8]) {
     let Some((choice, body)) = input.split_first() else { return };
     let format = [Format::Auto, Format::Json, Format::Ndjson][usize::from(choice % 3)];
@@ -160,7 +160,7 @@ fn pieces(format: Format, body: &[u8], step: usize) -> (Vec<String>, bool) {
     (found, is_good)
 }
 
-/// A pattern, and below it keys.
+/// Parses the first line as a pattern, and matches the other lines against it as keys.
 fn patterns(input: &[u8]) {
     let Ok(text) = std::str::from_utf8(input) else { return };
     let mut lines = text.split('\n');
@@ -179,7 +179,8 @@ fn cursors(input: &[u8]) {
     assert_eq!(Cursor::decode(&given.encode(&walk), &walk), Some(given));
 }
 
-/// Reads a message; one that was taken is written and read again without a loss.
+/// Decodes the input as one of the message types, and checks that an accepted message survives encoding and decoding
+/// again.
 macro_rules! message {
     ($input:expr, $($message:ty),+ $(,)?) => {{
         let Some((choice, body)) = $input.split_first() else { return };
@@ -237,7 +238,7 @@ fn messages(input: &[u8]) {
 }
 
 fn cluster_state(input: &[u8]) {
-    // What routers and nodes get it in.
+    // Routers and nodes receive the state inside this message.
     drop(wire::decode::<wire::WatchReply>(input));
     let Ok(state) = ClusterState::from_bytes(input) else { return };
     let written = state.to_bytes_for(FeatureLevel::CURRENT).expect("what was read can be written");

@@ -35,7 +35,7 @@ async fn await_reply(client: &mut Client, command: &str, text: &str) {
     wait::until(text, || async move { client.lock().await.call(command).await.contains(text).then_some(()) }).await;
 }
 
-/// Sends each command on a connection of its own, once the one before has blocked.
+/// Sends each command on its own connection, after the previous one has blocked.
 async fn block(cluster: &Cluster, commands: &[&str]) -> Vec<Client> {
     let (mut observer, mut clients) = (connect(cluster).await, Vec::new());
     await_blocked(&mut observer, 0).await;

@@ -14,7 +14,7 @@ use crate::{
     harness::{cluster::Cluster, wait, wait::PATIENCE},
 };
 
-/// Stands for a reply when the connection was closed instead.
+/// The text that stands in for a reply when the connection was closed.
 pub const CLOSED: &str = "closed";
 
 pub struct Client(BufReader<TcpStream>);
@@ -30,7 +30,7 @@ impl Client {
         client
     }
 
-    /// Logs in with the key of the settings, once the cluster supports every command.
+    /// Logs in with the bootstrap API key, once the cluster supports every command.
     pub async fn admin(cluster: &Cluster) -> Self {
         wait::until("the newest feature level", async || {
             let mut client = Self::logged_in(cluster, FIRST_KEY).await;
@@ -86,7 +86,7 @@ impl Client {
         replies
     }
 
-    /// The next reply: `-ERR text`, `nil`, `[one two]`, or a plain value.
+    /// Reads the next reply and renders it as `-ERR text`, `nil`, `[one two]` or a plain value.
     pub async fn reply(&mut self) -> String {
         timeout(PATIENCE, self.parse()).await.expect("a reply comes in time").unwrap_or_else(|| CLOSED.to_owned())
     }

@@ -9,11 +9,11 @@ use crate::access::{admin, guarded, made};
 /// Commands that work without a login.
 const PUBLIC: [&str; 4] = ["auth", "hello", "quit", "reset"];
 
-/// Commands that touch no stored data, so any valid credential may send them. `INFO` has a test of its own.
+/// Commands that touch no stored data, so any valid credential may send them. `INFO` has its own test.
 const WITHOUT_DATA: &str = "acl client cluster command config discard echo exec function info latency multi ping \
     punsubscribe readonly readwrite role script select slowlog time unsubscribe unwatch wait";
 
-/// A call of each command that a key with only the scope `write` may send, on the keys that [`fill`] stores.
+/// An example of each command that a write-only API key may send, on the keys that [`fill`] stores.
 const WRITE_ONLY: &str = "append text x, del text, delex text, expire text 90, expireat text 4000000000, flushall, flushdb, \
     hdel hash field, hmset hash field x, hset hash field x, hsetnx hash field x, mset text x, msetnx text x, \
     linsert list before x y, lpush list x, lpushx list x, lrem list 1 x, lset list 0 x, ltrim list 0 0, msetex 1 text x, \
@@ -23,7 +23,7 @@ const WRITE_ONLY: &str = "append text x, del text, delex text, expire text 90, e
     setnx text x, setrange text 0 x, srem set x, unlink text, zrem sorted x, zremrangebylex sorted - +, \
     zremrangebyrank sorted 0 0, zremrangebyscore sorted -inf +inf";
 
-/// Every command with as many arguments as it needs, and whether it is flagged as a write.
+/// Returns each command's name, a call with the minimum number of arguments, and whether it is flagged as a write.
 async fn commands(client: &mut Client) -> Vec<(String, String, bool)> {
     let mut commands = Vec::new();
     for name in client.call("COMMAND LIST").await.trim_matches(['[', ']']).split(' ') {

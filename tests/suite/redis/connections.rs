@@ -1,4 +1,4 @@
-//! What clients say before they begin, and what is no client.
+//! The commands that clients send when they connect, and connections from programs that are not Redis clients.
 
 use std::time::{Duration, Instant};
 
@@ -58,7 +58,7 @@ async fn the_figures_are_those_of_the_cluster() {
         assert!(info.contains(line), "{line} is missing from\n{info}");
     }
     let Value::Map(policy) = cmd("CONFIG").arg("GET").arg("databases").query_async(&mut redis).await.unwrap() else {
-        // In the older protocol it is a flat list.
+        // In RESP2 the reply is a flat array.
         return;
     };
     assert_eq!(policy.len(), 1);

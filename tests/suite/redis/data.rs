@@ -1,4 +1,4 @@
-//! Commands on data whose keys belong to several nodes.
+//! Data commands whose keys belong to several nodes.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use serde_json::json;
 use super::connection;
 use crate::shared;
 
-/// Commands in their order, words apart by blanks or bars, and what each answers.
+/// The commands to run in order, each with its expected reply. Arguments are separated by spaces or by `|`.
 const TABLE: &[(&str, &str)] = &[
     ("MSET v:1 one v:2 2 v:3 3.5 v:4 four", "OK"),
     ("MGET v:1 nobody v:3", "[one nil 3.5]"),

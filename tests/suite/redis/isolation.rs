@@ -1,4 +1,4 @@
-//! Transactions under concurrency: no client sees a part of one, on one key or on several, through any router.
+//! Transactions under concurrency: no client sees a partial transaction, on one key or on several, through any router.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering::Relaxed},
@@ -10,10 +10,10 @@ use futures_util::future::{join, join_all};
 use super::client::Client;
 use crate::{access::guarded, harness::wait::PATIENCE, shared};
 
-/// A moment in 2055, in milliseconds since 1970.
+/// A timestamp in 2055, in milliseconds since 1970.
 const END_MS: &str = "2700000000123";
 
-/// A client of one of the shared cluster's routers.
+/// Connects to one of the shared cluster's routers.
 async fn client(number: usize) -> Client {
     let addresses = shared::calm().redis_addresses();
     let mut client = Client::connect(addresses[number % addresses.len()]).await;
@@ -69,9 +69,9 @@ async fn transfers_keep_their_sum_for_every_transaction() {
 #[tokio::test]
 async fn single_reads_never_go_back_behind_a_transaction() {
     const KEYS: usize = 8;
-    /// Isolation is not promised once a primary has stalled for this long, because replicas then answer.
+    /// Isolation is not guaranteed once a primary has stalled for this long, because replicas then serve reads.
     const STALL: Duration = Duration::from_millis(250);
-    /// How long they may go on doing so.
+    /// How long replicas may keep serving reads after such a stall.
     const AVOIDED_MAX: Duration = Duration::from_secs(2);
     let (mut writer, mut reader, is_done) = (client(0).await, client(1).await, AtomicBool::new(false));
     let step = lines(KEYS, |at| format!("INCR step:{at}"));
@@ -164,7 +164,8 @@ async fn a_transaction_of_more_than_a_thousand_keys_is_applied() {
     assert_eq!(client.pipeline("GET wide:1199\nSCARD wide:index").await, ["1199", "1200"]);
 }
 
-/// The owner declines a reply above 4 MiB, so the router runs the command, and the commands behind it must wait for that.
+/// The primary declines a reply above 4 MiB, so the router runs the command, and later commands in the pipeline must
+/// wait for it.
 #[tokio::test]
 async fn a_command_that_is_too_large_for_its_owner_keeps_its_place_and_is_atomic() {
     let mut client = client(0).await;

@@ -7,7 +7,7 @@ use crate::harness::cluster::{Cluster, Options};
 
 const STEPS: usize = 16;
 
-/// The command with which a key grows by `chunk`, and the command that returns its length.
+/// Returns the command that grows a key of this kind by `chunk`, and the command that returns its length.
 fn commands(kind: &str, step: usize, chunk: &str) -> (String, &'static str) {
     match kind {
         "list" => (format!("RPUSH large {chunk}"), "LLEN large"),

@@ -1,4 +1,4 @@
-//! One client loads what many miss.
+//! Stampede protection over the Redis protocol: when many clients miss a key, only one loads it.
 
 use ::redis::{RedisResult, cmd};
 
@@ -33,7 +33,7 @@ async fn one_client_gets_a_token_and_the_others_wait_for_the_value() {
 #[tokio::test]
 async fn every_removal_ends_the_lease_of_an_absent_key() {
     let mut client = Client::connect(shared::calm().redis_addresses()[0]).await;
-    // A database of its own, because some of the commands remove every key.
+    // This test has its own database, because some of the commands remove every key.
     client.call("SELECT 13").await;
     let take = "04907746998413a590f8f9d3fa941875bd85c6a8";
     let removals = [

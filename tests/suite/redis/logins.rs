@@ -1,4 +1,4 @@
-//! Keys and tokens as passwords.
+//! API keys and tokens as Redis passwords.
 
 use ::redis::{RedisError, aio::MultiplexedConnection, cmd};
 use serde_json::json;

@@ -1,4 +1,4 @@
-//! Publish and subscribe.
+//! Tests pub/sub.
 
 use ::redis::{Value, cmd};
 
@@ -8,7 +8,7 @@ use crate::{
     raw::Raw,
 };
 
-/// The parts of a reply to who has subscribed, and of the messages after it.
+/// Reads `lines` lines from a subscriber's connection, and returns them without the RESP length headers.
 async fn heard(raw: &mut Raw, lines: usize) -> Vec<String> {
     let text = raw.until(|text| text.matches("\r\n").count() >= lines).await;
     text.split("\r\n").filter(|line| !line.is_empty() && !line.starts_with(['$', '*'])).map(str::to_owned).collect()
@@ -38,7 +38,7 @@ async fn messages_reach_subscribers_at_every_router_until_they_may_have_missed_s
             assert_eq!(parts, ["message", "news", &payload, "pmessage", "n?w*", "news", &payload]);
         }
     }
-    // All feeds lie at nodes that are gone now, whichever they were.
+    // Kill all nodes, which is sure to include those that hold the subscribers' mailboxes.
     for node in &mut cluster.nodes {
         node.kill();
     }

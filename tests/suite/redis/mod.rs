@@ -1,4 +1,4 @@
-//! Clients of Redis, through the router's other port: a real client library, and bytes by hand where a library would not send them.
+//! Tests the Redis port, with a real client library and, for input that no library would send, with raw bytes.
 
 mod blocking;
 pub mod client;
@@ -32,15 +32,16 @@ use ::redis::{AsyncConnectionConfig, Client, aio::MultiplexedConnection};
 
 use crate::{harness::wait::PATIENCE, shared};
 
-/// A connection to the first router of the shared cluster, in a database that other tests leave alone.
+/// Connects to a database of the shared cluster, through its first router. Tests that use the same database must use
+/// different keys.
 async fn connection(database: u8) -> MultiplexedConnection {
     connected(shared::calm().redis_addresses()[0], &format!("/{database}")).await
 }
 
-/// `rest` follows on the address in the URL.
+/// Connects with the `redis` crate. `rest` is appended to the address in the URL.
 async fn connected(address: SocketAddr, rest: &str) -> MultiplexedConnection {
     let client = Client::open(format!("redis://{address}{rest}")).expect("a URL");
-    // A busy machine takes longer than clients wait by default.
+    // The library's default timeouts are too short for a busy machine.
     let config =
         AsyncConnectionConfig::new().set_connection_timeout(Some(PATIENCE)).set_response_timeout(Some(PATIENCE));
     client.get_multiplexed_async_connection_with_config(&config).await.expect("the router takes clients of Redis")

@@ -5,7 +5,7 @@ use futures_util::future::join;
 use super::client::Client;
 use crate::harness::cluster::Cluster;
 
-/// Takes its declared key unless that key or the undeclared one exists.
+/// A script that sets its declared key, unless that key or the undeclared key in `ARGV[1]` exists.
 const TAKE: &str = "if redis.call('EXISTS', KEYS[1]) + redis.call('EXISTS', ARGV[1]) > 0 then return 0 end redis.call('SET', KEYS[1], 1) return 1";
 
 async fn two_clients(cluster: &Cluster) -> (Client, Client) {

@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-/// Each line is run on its own, and has to cause the same notifications for each key as in Redis.
+/// Writes that must cause the same notifications for each key as in Redis. Each line is run separately.
 const WRITES: &str = "\
 SET a 1\nSET a 2 EX 100\nSET a 3 KEEPTTL\nSET a 4 NX\nSETEX a 100 5\nGETSET a 6\nSETNX a 7\nMSET a 1 b 2\nMSETNX c 1 d 2\nGETEX a EX 50\nGETEX a PERSIST
 INCR a\nDECRBY a 2\nINCRBYFLOAT a 0.5\nAPPEND a x\nSETRANGE a 1 y\nSETBIT a 70 1\nBITFIELD a SET u8 0 7\nBITOP AND c a b\nEXPIRE a 100\nPERSIST a
@@ -34,7 +34,7 @@ async fn notifications_of_writes(address: SocketAddr) -> Vec<String> {
     let mut all = Vec::new();
     for line in WRITES.lines() {
         assert!(!writer.call(line).await.starts_with('-'), "{line}");
-        // Only the events of one key have an order, but a configuration change divides those of all keys.
+        // Events are ordered only per key, but a configuration change acts as a barrier for the events of all keys.
         writer
             .pipeline("CONFIG SET notify-keyspace-events KAnm\nCONFIG SET notify-keyspace-events KAn\nAPPEND end .")
             .await;

@@ -1,4 +1,4 @@
-//! Many commands at once.
+//! Tests pipelined commands.
 
 use ::redis::{cmd, pipe};
 
@@ -41,7 +41,7 @@ async fn values_that_no_node_can_answer_in_one_reply_come_all_the_same() {
 async fn a_client_may_send_everything_before_it_reads_anything() {
     const COUNT: usize = 200_000;
     let mut raw = Raw::connect(shared::calm().redis_addresses()[0]).await;
-    // Far more than sockets hold, both ways.
+    // The requests and the replies are each far larger than the socket buffers.
     let request = format!("PING {}\r\n", "x".repeat(100)).repeat(COUNT);
     raw.send(request).await;
     let reply = format!("$100\r\n{}\r\n", "x".repeat(100));

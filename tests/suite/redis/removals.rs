@@ -8,7 +8,8 @@ use crate::harness::cluster::Cluster;
 
 const ROUNDS: usize = 12;
 
-/// `moves` are the commands that take the item from the key `{A}` to `{B}` and back. `remove` may use a Redis client of its own.
+/// Races `moves`, the commands that move an item from the key `{A}` to `{B}` and back, against `remove`, which gets its
+/// own Redis client.
 async fn nothing_is_left(moves: &str, remove: impl AsyncFn(&Cluster, &mut Client)) {
     let cluster = Cluster::start().await;
     let address = cluster.redis_addresses()[0];

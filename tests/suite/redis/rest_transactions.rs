@@ -17,7 +17,7 @@ use crate::{
 
 const ACCOUNTS: usize = 5;
 
-/// All keys with this prefix, read in one transaction.
+/// Reads the first `count` keys with this prefix in one transaction.
 async fn read_all(api: &Api, prefix: &str, count: usize) -> Vec<Value> {
     let gets = (0..count).map(|at| json!({"op": "get", "key": format!("{prefix}:{at}")})).collect();
     results(api, gets).await.into_iter().map(|result| result["cache_item"].clone()).collect()
@@ -65,7 +65,8 @@ async fn transfers_over_both_protocols_keep_their_sum() {
 async fn clients_that_disconnect_leave_no_part() {
     const KEYS: usize = 30;
     const CLIENTS: u64 = 10;
-    // Nobody would hear of a transaction that has timed out on a busy machine.
+    // The timeout is long, because a disconnected client could not report that its transaction timed out on a busy
+    // machine.
     let router = |router: &mut ringhold_router::Options| router.request_timeout = wait::PATIENCE;
     let cluster = Cluster::start_with(Options { router, ..Options::default() }).await;
     let api = cluster.api();

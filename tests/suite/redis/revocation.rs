@@ -93,7 +93,7 @@ async fn a_request_body_that_arrives_after_revocation_is_not_applied() {
 async fn revocation_breaks_off_an_export() {
     let cluster = guarded().await;
     let mut root = Client::admin(&cluster).await;
-    // Several pages, and more than the socket buffers hold.
+    // The export must span several pages and exceed the socket buffers.
     let value = "v".repeat(10_000);
     for batch in 0..40 {
         root.pipeline(&(0..100).map(|n| format!("SET {batch}:{n} {value}\n")).collect::<String>()).await;

@@ -12,7 +12,7 @@ use crate::{
     small::with_files,
 };
 
-/// Each test has a database of its own.
+/// The cluster of these tests, in which each test has its own database.
 static CLUSTER: LazyLock<Shared> = LazyLock::new(|| Shared::start(Options::default()));
 
 async fn connect(database: u8) -> Client {
@@ -21,7 +21,7 @@ async fn connect(database: u8) -> Client {
     client
 }
 
-/// A tracking client, and one that writes.
+/// Returns a client with tracking turned on, and a second client for writing.
 async fn pair(database: u8, options: &str) -> (Client, Client) {
     let mut reader = connect(database).await;
     assert_eq!(reader.call(format!("CLIENT TRACKING ON {options}").trim_end()).await, "OK");
@@ -55,7 +55,7 @@ async fn a_key_is_invalidated_once_after_each_read_however_it_was_read_or_change
     CLUSTER.cluster().api().in_namespace("db1").set("b", json!(1)).await;
     assert_eq!(invalidations(&mut reader, &mut writer, 5).await, ["a", "b", "h", "queued", "undeclared"]);
 
-    // Its own write invalidates its copy with the reply.
+    // A client's own write also invalidates its cached value, right after the pipeline's replies.
     reader.call("GET a").await;
     reader.send("SET a 1\nECHO now").await;
     let replies = [reader.reply().await, reader.reply().await, reader.reply().await];
@@ -170,7 +170,8 @@ async fn after_a_reset_the_client_is_told_to_drop_everything() {
     let follower = cluster.follower().await;
     cluster.nodes[follower].kill();
     assert_eq!(reader.reply().await, "[invalidate nil]");
-    // The second one comes when the feed is back, for the copies that were read through other connections meanwhile.
+    // The second invalidation is sent when the change feed has recovered, for values that were read through other
+    // connections meanwhile.
     assert_eq!([broadcast.reply().await, broadcast.reply().await], ["[invalidate nil]"; 2]);
 }
 

@@ -1,4 +1,4 @@
-//! MULTI, EXEC and WATCH.
+//! Tests `MULTI`, `EXEC` and `WATCH`.
 
 use ::redis::{Value, cmd, pipe};
 
@@ -65,7 +65,7 @@ async fn a_watched_key_that_changed_stops_the_transaction() {
     }
 }
 
-/// Each client adds one as applications do it without INCR; nobody may be lost.
+/// Each client increments a counter with `WATCH`, `GET` and `SET` instead of `INCR`. No update may be lost.
 #[tokio::test]
 async fn who_watches_never_overwrites_what_another_wrote() {
     const CLIENTS: u32 = 8;

@@ -1,4 +1,4 @@
-//! The audit log tells who changed what, and survives the node that took the change.
+//! The audit log records who changed what, and survives the loss of the node that accepted the change.
 
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -39,7 +39,7 @@ async fn changes_are_told_with_who_what_before_and_after() {
     assert_eq!(about(&name)["action"], "namespace.remove");
     let refused = about("cluster");
     assert!(refused["outcome"] == "refused" && refused["refusal"].as_str().expect("a reason").contains("min_in_sync"));
-    // The same, page by page.
+    // Reading the log page by page must give the same entries.
     let (mut paged, mut path) = (Vec::new(), "/api/audit?limit=2".to_owned());
     for _ in 0..1_000 {
         let page = api.get(&path).await.ok();

@@ -1,4 +1,4 @@
-//! Limits of requests hold for all routers together.
+//! Rate limits apply across all routers together.
 
 use std::time::Duration;
 
@@ -17,14 +17,14 @@ const LIMIT: usize = 1_000;
 async fn limited() -> (Cluster, [String; 2]) {
     let router = |router: &mut ringhold_router::Options| {
         router.requests_per_minute = LIMIT as u32;
-        // A router that goes on alone because the machine is slow would let more through.
+        // On a slow machine, a router that stops waiting for the shared counter would let more requests through.
         router.counter_wait = Duration::from_secs(30);
     };
     let mut cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
     let other = cluster.start_router().await.base().to_owned();
     let routers = [cluster.api().base().to_owned(), other];
     for base in &routers {
-        // A new cluster begins at the level of the first release, whose nodes count nothing.
+        // A new cluster starts at the first release's feature level, at which nodes keep no rate limit counters.
         wait::until("nodes that count", async || {
             (Api::new(base).get("/api/cluster").await.ok()["feature_level"] != 0).then_some(())
         })
@@ -33,10 +33,10 @@ async fn limited() -> (Cluster, [String; 2]) {
     (cluster, routers)
 }
 
-/// How many of so many requests to each router were let through.
+/// Sends `counts` requests to the two routers, and returns how many were admitted.
 async fn let_through(routers: [&Api; 2], counts: [usize; 2]) -> usize {
     let total = counts[0] + counts[1];
-    // In turn as far as the counts allow, so that both are at work all the time.
+    // Interleave the requests evenly, so that both routers are busy throughout.
     let requests = (0..total).map(|n| routers[usize::from(n * counts[1] / total != (n + 1) * counts[1] / total)]);
     let sent = stream::iter(requests).map(async |api| api.get("/api/cache/get/k").await.status).buffer_unordered(16);
     let statuses: Vec<u16> = sent.collect().await;
@@ -44,7 +44,7 @@ async fn let_through(routers: [&Api; 2], counts: [usize; 2]) -> usize {
     statuses.iter().filter(|status| **status == 200).count()
 }
 
-/// `"requests";r=980;t=59` and the like.
+/// Returns a parameter of a rate limit header such as `"requests";r=980;t=59`.
 #[track_caller]
 fn member(answer: &Answer, header: &str, name: &str) -> u64 {
     let text = answer.header(header).unwrap_or_else(|| panic!("no {header}"));
@@ -60,7 +60,7 @@ async fn two_routers_let_through_what_one_would_however_the_load_is_spread() {
         let [first, other] = routers.each_ref().map(|base| from_address(base, caller));
         let count = let_through([&first, &other], counts).await;
         assert!((LIMIT * 95 / 100..=LIMIT).contains(&count), "{counts:?}: {count}");
-        // Refused requests say how it stands, and when to come back.
+        // A rejected request's headers give the limit, the remaining requests and the time to retry.
         let refused = first.get("/api/cache/keys").await;
         let count = if refused.status == 200 { let_through([&first, &other], [40, 40]).await } else { 0 };
         assert!(count <= LIMIT / 50, "what is left of a grant, not {count}");
@@ -80,7 +80,7 @@ async fn two_routers_let_through_what_one_would_however_the_load_is_spread() {
     );
 }
 
-/// The keys of these counters hold callers' names.
+/// The rate limit counters must stay hidden, because their keys contain the names of callers.
 #[tokio::test]
 async fn what_the_cluster_counts_for_itself_is_shown_to_nobody() {
     let (_cluster, [base, _]) = limited().await;

@@ -1,4 +1,4 @@
-//! What callers and tenants may spend, and who did what.
+//! Tests rate limits, quotas, reservations and the audit log.
 
 mod audit;
 mod limits;
@@ -9,7 +9,8 @@ use std::net::IpAddr;
 
 use crate::harness::client::Api;
 
-/// A client of the router at `base` that comes from an address of its own.
+/// Returns a client for the router at `base` that connects from `127.0.0.<last>`, so that it counts as a separate
+/// caller.
 fn from_address(base: &str, last: u8) -> Api {
     let _ = ringhold_rpc::tls::crypto_provider().install_default();
     let builder = reqwest::Client::builder().tls_certs_only([]).local_address(IpAddr::from([127, 0, 0, last]));

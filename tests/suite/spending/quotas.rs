@@ -1,4 +1,4 @@
-//! Quotas of namespaces: kept by all nodes together, told, and felt by their namespace alone.
+//! Namespace quotas: they are enforced across all nodes, are reported, and affect only their own namespace.
 
 use std::time::{Duration, Instant};
 
@@ -33,7 +33,8 @@ async fn items_are_bounded_over_all_nodes_and_batches_fail_item_by_item() {
     let items: Vec<Value> = (0..500).map(|n| json!({"key": format!("k{n}"), "value": n})).collect();
     let stored = api.post("/api/cache/set-batch", &json!(items)).await.ok();
     let count = stored["successful_count"].as_u64().expect("a count");
-    // Each node has its part; together never more.
+    // Each node enforces its own share of the quota, so the total can fall short of it, and exceeds it only by
+    // rounding.
     assert!((240..=302).contains(&count), "{count}");
     let refused = stored["results"].as_array().expect("results").iter().find(|result| result["success"] == false);
     assert_eq!(refused.expect("one is")["error"]["code"], "quota_exceeded");
@@ -42,7 +43,7 @@ async fn items_are_bounded_over_all_nodes_and_batches_fail_item_by_item() {
     let row = row.expect("it is listed");
     assert_eq!((&row["total_items"], &row["quota"]["max_items"]), (&json!(count), &json!(300)));
     assert_eq!(row["quota"]["max_memory"], Value::Null);
-    // Nothing went for it, and room that is made can be used.
+    // A quota evicts nothing, and space that is freed can be used again.
     assert_eq!(api.get("/api/cache/stats").await.ok()["raw_stats"]["evictions"], 0);
     api.post("/api/cache/clear", &Value::Null).await.ok();
     set(&api, "k", json!(1)).await.ok();

@@ -1,4 +1,4 @@
-//! Reservations from the outside: the quota call, eviction on a real cluster, and the health warnings.
+//! Tests reservations through the API: the quota endpoint, eviction in a real cluster, and the health warnings.
 
 use reqwest::Method;
 use ringhold_model::config::CacheConfig;

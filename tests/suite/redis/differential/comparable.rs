@@ -1,5 +1,5 @@
-//! Keeps out of generated sequences the commands for which Redis 7.0 is no reference: those whose outcome depends on timing or is
-//! undefined, those that take too long, and those that later versions have extended.
+//! Filters out the generated commands that cannot be compared with Redis 7.0: those whose outcome depends on timing or
+//! is undefined, those that take too long, and those that later versions have extended.
 
 use super::notation::Command;
 
@@ -17,7 +17,7 @@ pub fn is_comparable(command: &Command) -> bool {
         && !is_extended_later(command)
 }
 
-/// A key expires at once or long after the test, unless the expiry is invalid.
+/// Returns whether any expiry in the command is immediate, long after the test, or invalid.
 fn has_safe_expiry(command: &Command) -> bool {
     (2..command.0.len()).all(|position| {
         let unit = match (&command.name()[..], position) {
@@ -38,7 +38,7 @@ fn has_safe_expiry(command: &Command) -> bool {
     })
 }
 
-/// A blocking command gives up after milliseconds, unless its timeout is invalid.
+/// Returns whether a blocking command's timeout is a few milliseconds or invalid.
 fn has_short_timeout(command: &Command) -> bool {
     let position = match &command.name()[..] {
         "BLMPOP" | "BZMPOP" => 1,
@@ -49,25 +49,27 @@ fn has_short_timeout(command: &Command) -> bool {
     seconds.map_or(true, |seconds| seconds.is_nan() || seconds <= -1.0 || (0.001..0.01).contains(&seconds))
 }
 
-/// A negative count asks for that many random members, however few there are.
+/// Returns whether the reply's size is bounded. A negative count returns that many random members, however few exist.
 fn has_bounded_reply(command: &Command) -> bool {
     !command.is("SRANDMEMBER HRANDFIELD ZRANDMEMBER")
         || command.integer(2).is_none_or(|count| count >= -100 || count == i64::MIN)
 }
 
-/// Only the databases 0 and 1 are emptied before a sequence and compared after it.
+/// Returns whether the command uses only the databases 0 and 1, which are emptied before a sequence and compared after
+/// it.
 fn stays_in_two_databases(command: &Command) -> bool {
     let is_database = |position: &usize| matches!(&command.word(position - 1)[..], "SELECT" | "DB");
     (1..command.0.len()).filter(is_database).all(|position| !matches!(command.integer(position), Some(2..16)))
 }
 
-/// Redis reads a cursor with `strtoul`, which also accepts signs and spaces. No server returns such a cursor.
+/// Returns whether a scan's cursor starts without a sign or space. Redis accepts those through `strtoul`, but no server
+/// returns such a cursor.
 fn has_plain_cursor(command: &Command) -> bool {
     let cursor = command.word(if command.is("SCAN") { 1 } else { 2 });
     !command.is("SCAN HSCAN SSCAN ZSCAN") || cursor.starts_with(|first: char| first.is_ascii_alphanumeric())
 }
 
-/// `ZRANK` got a third argument in Redis 7.2. The recorded cases cover it.
+/// Returns whether the command uses the third argument that `ZRANK` got in Redis 7.2. The recorded cases cover that.
 fn is_extended_later(command: &Command) -> bool {
     command.is("ZRANK ZREVRANK") && command.0.len() > 3
 }

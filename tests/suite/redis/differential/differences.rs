@@ -1,4 +1,5 @@
-//! Every difference from Redis that sequences can meet. A test checks that each one still exists, and that the manual lists it.
+//! Every known difference from Redis that a sequence can run into. A test checks that each one still exists, and that
+//! the manual lists it.
 
 use self::Afterwards::{DifferentData, SameData};
 use super::{
@@ -10,11 +11,11 @@ use super::{
 };
 
 pub struct Difference {
-    /// Words with which `docs/redis.md` describes it.
+    /// A phrase from the description of this difference in `docs/redis.md`.
     manual: &'static str,
-    /// A sequence that shows it.
+    /// A sequence that shows this difference.
     example: &'static str,
-    /// Whether it is the reason why the replies of an exchange differ, given the earlier exchanges.
+    /// Returns whether this difference explains the differing replies of an exchange, given the earlier exchanges.
     pub explains: fn(&Exchange, &[Exchange]) -> bool,
     pub afterwards: Afterwards,
 }
@@ -142,7 +143,7 @@ pub const DIFFERENCES: &[Difference] = &[
     },
 ];
 
-/// If this is an `EXEC` that only Redis aborted, the exchanges between its `WATCH` and its `MULTI`.
+/// For an `EXEC` that only Redis aborted, returns the exchanges between its `WATCH` and its `MULTI`.
 fn missed_by_watch<'a>(exec: &Exchange, earlier: &'a [Exchange]) -> &'a [Exchange] {
     let is_missed =
         exec.command.is("EXEC") && matches!((&exec.redis, &exec.cluster), (Value::Other(_), Value::Aggregate(..)));
@@ -150,7 +151,7 @@ fn missed_by_watch<'a>(exec: &Exchange, earlier: &'a [Exchange]) -> &'a [Exchang
     last("WATCH").zip(last("MULTI")).and_then(|(watch, multi)| earlier.get(watch + 1..multi)).unwrap_or_default()
 }
 
-/// The keys or members in the reply to `KEYS` or a scan that consist of ASCII alone, sorted.
+/// Returns the sorted ASCII-only keys or members in the reply to `KEYS` or a scan.
 fn ascii_names<'a>(Exchange { command, .. }: &Exchange, reply: &'a Value) -> Vec<&'a Value> {
     let names = reply.leaves().into_iter().skip(usize::from(!command.is("KEYS")));
     let names = names.step_by(if command.is("HSCAN ZSCAN") { 2 } else { 1 });

@@ -1,7 +1,7 @@
 //! Generates the sequence of a seed: single commands, pipelines, transactions and `WATCH` races on a few keys.
 //!
-//! A sequence concentrates on one or two data types, so that its commands meet each other's data. Some commands get a key of another type,
-//! and some are damaged.
+//! A sequence concentrates on one or two data types, so that its commands work on each other's data. Some commands get
+//! a key of another type, and some are *damaged*, which means that their arguments are randomly mutated.
 
 use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
@@ -13,7 +13,8 @@ use super::{
 
 /// The families that are data types. `lex` stands for sorted sets whose scores are all equal.
 const TYPES: [&str; 6] = ["string", "hash", "set", "zset", "lex", "list"];
-/// Damage would turn these into another script, another subcommand or an endless wait.
+/// The commands that are never mutated, because that would produce another script, another subcommand or an endless
+/// wait.
 const NEVER_DAMAGED: &str = "EVAL EVAL_RO ACL MEMORY OBJECT WAIT";
 /// The number of commands, pipelines and transactions in a sequence, after its keys are filled.
 const EPISODES: usize = 24;
@@ -46,11 +47,11 @@ struct Generator<'a> {
     random: StdRng,
     is_available: &'a dyn Fn(&str, &str) -> bool,
     keys: Keys,
-    /// The number of expiry times so far.
+    /// The number of expiry times generated so far.
     ttls: i64,
 }
 
-/// Chooses keys.
+/// The state from which commands choose their keys.
 struct Keys {
     types: Vec<&'static str>,
     focus: [&'static str; 2],
@@ -59,7 +60,7 @@ struct Keys {
 }
 
 impl Keys {
-    /// The keys that usually have this type. The last one is not UTF-8.
+    /// Returns the keys that usually have this type. The last one is not UTF-8.
     fn of(kind: &str) -> [Vec<u8>; 3] {
         [&b"1"[..], b"2", b" \xff"].map(|suffix| [kind.as_bytes(), suffix].concat())
     }
@@ -129,13 +130,13 @@ impl Generator<'_> {
         steps
     }
 
-    /// At least one command and at most `count_max`.
+    /// Generates between one and `count_max` commands.
     fn commands(&mut self, count_max: usize) -> Vec<Command> {
         let count = self.random.random_range(1..=count_max);
         std::iter::repeat_with(|| self.command()).flatten().take(count).collect()
     }
 
-    /// Returns `None` if the attempt gave a command that cannot be compared.
+    /// Generates one command. Returns `None` if the result cannot be compared with Redis.
     fn command(&mut self) -> Option<Command> {
         let in_focus = *self.keys.focus.choose(&mut self.random).expect("a type");
         let own = self.keys.pinned.as_ref().map_or(in_focus, |(kind, _)| kind);

@@ -38,9 +38,9 @@ enum Node {
 #[derive(Clone, Copy, PartialEq)]
 enum Count {
     Random,
-    /// Random, and written before the repetitions, as `numkeys` is.
+    /// A random count that is written before the repetitions, as `numkeys` is.
     Written,
-    /// Equal to the last written count.
+    /// The same count as the last written one.
     Matching,
 }
 
@@ -61,7 +61,7 @@ impl Grammar {
         grammar
     }
 
-    /// The name of the family that has a template for this command.
+    /// Returns the name of the family that has a template for this command.
     pub fn family_of(&self, name: &str) -> Option<&'static str> {
         let has_it = |family: &&Family| family.templates.iter().any(|template| template.name == name);
         self.families.iter().find(has_it).map(|family| family.name)

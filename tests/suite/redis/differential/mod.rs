@@ -55,7 +55,7 @@ async fn commands_match_redis_with_write_through() {
     compare(Runner::WriteThrough, seeds(90..96)).await;
 }
 
-/// The seeds that `RINGHOLD_SEEDS` asks for.
+/// Returns the seeds that `RINGHOLD_SEEDS` selects, or `default` if it is not set.
 fn seeds(default: Range<u64>) -> Range<u64> {
     let Ok(text) = env::var("RINGHOLD_SEEDS") else { return default };
     let (first, end) = text.split_once("..").unwrap_or(("0", &text));
@@ -63,7 +63,7 @@ fn seeds(default: Range<u64>) -> Range<u64> {
     number(first)..number(end)
 }
 
-/// The sequences of a case file, each once in RESP2 and once in RESP3.
+/// Returns the sequences of a case file, each once in RESP2 and once in RESP3.
 fn cases(file: &str) -> impl Iterator<Item = (&str, Vec<Step>)> {
     sections(file).into_iter().flat_map(|(title, lines)| {
         let preambles = [&[][..], &["HELLO 3", "other: HELLO 3"]];

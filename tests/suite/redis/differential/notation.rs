@@ -26,27 +26,28 @@ impl Command {
         self
     }
 
-    /// The word at this position in upper case, where the name has position 0. It is empty if there is none.
+    /// Returns the word at this position in upper case, or an empty string if there is none. The command's name has
+    /// position 0.
     pub fn word(&self, position: usize) -> String {
         self.0.get(position).map(|word| String::from_utf8_lossy(word).to_ascii_uppercase()).unwrap_or_default()
     }
 
-    /// The name in upper case.
+    /// Returns the command's name in upper case.
     pub fn name(&self) -> String {
         self.word(0)
     }
 
-    /// The word at this position, if it is an integer.
+    /// Returns the word at this position as an integer, if it is one.
     pub fn integer(&self, position: usize) -> Option<i64> {
         self.word(position).parse().ok()
     }
 
-    /// Whether an argument is this option.
+    /// Returns whether any argument equals this option, ignoring case.
     pub fn has(&self, option: &str) -> bool {
         self.0.iter().skip(1).any(|word| word.eq_ignore_ascii_case(option.as_bytes()))
     }
 
-    /// Whether the command is one of `names`, which are separated by spaces. `CLIENT|ID` names a subcommand.
+    /// Returns whether the command is one of `names`, which are separated by spaces. `CLIENT|ID` names a subcommand.
     pub fn is(&self, names: &str) -> bool {
         let is_word = |position: usize, word: &str| {
             self.0.get(position).is_some_and(|own| own.eq_ignore_ascii_case(word.as_bytes()))
@@ -71,14 +72,14 @@ impl Display for Command {
 pub struct Step {
     /// 0 for the main connection and 1 for the other one.
     pub connection: usize,
-    /// Without commands, the step reads one reply.
+    /// The commands to send. If there are none, the step reads one reply.
     pub commands: Vec<Command>,
-    /// Whether the replies are left to later steps.
+    /// Whether later steps read the replies, instead of this one.
     pub is_deferred: bool,
 }
 
 impl Step {
-    /// A pipeline on the main connection.
+    /// Creates a step that sends a pipeline on the main connection.
     pub fn of(commands: Vec<Command>) -> Self {
         Self { commands, ..Self::default() }
     }
@@ -101,7 +102,7 @@ impl Display for Step {
     }
 }
 
-/// The steps, one on each line.
+/// Formats the steps, one per line.
 pub fn written(steps: &[Step]) -> String {
     steps.iter().map(|step| format!("{step}\n")).collect()
 }
@@ -119,7 +120,7 @@ pub fn sections(file: &str) -> Vec<(&str, Vec<&str>)> {
     sections
 }
 
-/// A word, or a character with a meaning of its own.
+/// A word, or a character with a special meaning.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Token {
     Word(Vec<u8>),
@@ -168,7 +169,7 @@ fn unquote(bytes: &mut impl Iterator<Item = u8>) -> Vec<u8> {
     }
 }
 
-/// The bytes in double quotes.
+/// Formats the bytes in double quotes, with escapes.
 pub fn quoted(bytes: &[u8]) -> String {
     format!("\"{}\"", bytes.escape_ascii().to_string().replace("\\'", "'"))
 }

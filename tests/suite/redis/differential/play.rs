@@ -33,9 +33,9 @@ pub struct Transcript {
 /// How far the expiry times of the two servers can be apart.
 #[derive(Clone, Copy, Default)]
 pub struct Slack {
-    /// For a key that got a TTL: the time that both servers took together.
+    /// The slack for a key with a relative TTL, which is the time that both servers took to play the sequence.
     pub relative: Duration,
-    /// For a key that got an absolute expiry time: usually nothing.
+    /// The slack for a key with an absolute expiry time, which is usually zero.
     pub absolute: Duration,
 }
 
@@ -59,14 +59,15 @@ impl Pair {
             [self.redis, self.cluster].map(|address| Connection::open(address).pipeline(&inspection));
         let replies = inspection.into_iter().zip(redis).zip(cluster);
         exchanges.extend(replies.map(|((command, redis), cluster)| Exchange { command, redis, cluster }));
-        // Nodes of the previous release take the TTL of a copy as a duration, which makes its expiry a little later.
+        // At the previous feature level, a copied key's TTL is passed as a duration, which makes it expire slightly
+        // later.
         let copies = exchanges.iter().any(|exchange| exchange.command.is("RENAME RENAMENX COPY"));
         let (relative, drifts) = (start.elapsed(), copies && self.runner == Runner::OlderLevel);
         Transcript { exchanges, slack: Slack { relative, absolute: if drifts { relative } else { Duration::ZERO } } }
     }
 }
 
-/// A reply, and where it came from.
+/// A reply, with the step, connection and command that it belongs to.
 pub struct Reply {
     /// The index of the step that read it.
     pub step: usize,
@@ -114,7 +115,7 @@ fn keys(connection: &mut Connection, database: &str) -> Vec<Vec<u8>> {
     keys
 }
 
-/// The commands that read everything that Redis holds now.
+/// Returns the commands that read all data that Redis currently holds.
 fn inspection(redis: SocketAddr) -> Vec<Command> {
     let (mut connection, mut commands) = (Connection::open(redis), Vec::new());
     for database in DATABASES {
@@ -127,7 +128,7 @@ fn inspection(redis: SocketAddr) -> Vec<Command> {
     commands
 }
 
-/// The command that returns the whole content of a key of this type.
+/// Returns the command that reads the whole content of a key of this type.
 fn listing(kind: &[u8], key: &[u8]) -> Command {
     match kind {
         b"hash" => Command::new("HGETALL").arg(key),
@@ -143,7 +144,8 @@ fn listing(kind: &[u8], key: &[u8]) -> Command {
 /// `SPOP` is also followed by a listing of the rest, and by a `DEL` that makes both servers equal again. A range of members is preceded by a
 /// listing too, which shows whether the scores are equal.
 fn with_listings(step: &Step) -> Step {
-    // These may write what is there already, which `WATCH` does not notice. The listings show whether they did.
+    // These commands may write the value that is already stored, which a cluster's `WATCH` does not notice. The
+    // listings show whether they did.
     if let [write] = &step.commands[..]
         && let Some(key) = write.0.get(1)
         && let Some(kind) = rewritten_type(write)
@@ -168,7 +170,7 @@ fn with_listings(step: &Step) -> Step {
     Step { commands: commands.collect(), ..*step }
 }
 
-/// The type that the command writes, if it is one that a cluster skips when it would change nothing.
+/// Returns the type that the command writes, if a cluster skips this command when it would change nothing.
 pub fn rewritten_type(command: &Command) -> Option<&'static [u8]> {
     match &command.name()[..] {
         "APPEND" => Some(b"string"),
@@ -179,7 +181,7 @@ pub fn rewritten_type(command: &Command) -> Option<&'static [u8]> {
     }
 }
 
-/// Whether the command selects members of a sorted set by a range of names.
+/// Returns whether the command selects members of a sorted set by a lexicographic range.
 pub fn is_lexicographic(command: &Command) -> bool {
     command.is("ZLEXCOUNT ZRANGEBYLEX ZREVRANGEBYLEX ZREMRANGEBYLEX")
         || (command.is("ZRANGE ZRANGESTORE") && command.has("BYLEX"))

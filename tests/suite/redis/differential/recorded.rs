@@ -48,7 +48,7 @@ async fn newer_commands_match_the_recorded_replies() {
     assert!(failures.is_empty(), "\n\n{}", failures.join("\n"));
 }
 
-/// Each line that is not indented, together with the indented lines below it.
+/// Splits a recording into entries: each unindented line together with the indented lines below it.
 fn entries(text: &str) -> Vec<String> {
     let mut entries: Vec<String> = Vec::new();
     for line in text.split_inclusive('\n') {
@@ -60,7 +60,7 @@ fn entries(text: &str) -> Vec<String> {
     entries
 }
 
-/// Returns the recording with the replies of this server, in the cases that it can play.
+/// Returns the recording with this server's replies filled in, for the cases that it can play.
 fn replay(text: &str, address: SocketAddr, can_play: &dyn Fn(&[Step]) -> bool) -> String {
     let mut replies = sections(text).into_iter().flat_map(|(_, lines)| {
         let steps: Vec<Step> = lines.into_iter().map(Step::parse).collect();
@@ -73,7 +73,7 @@ fn replay(text: &str, address: SocketAddr, can_play: &dyn Fn(&[Step]) -> bool) -
     entries(text).into_iter().map(rewrite).collect()
 }
 
-/// The indented lines for each step.
+/// Plays the steps and returns each step's replies as indented lines.
 fn reply_lines(address: SocketAddr, steps: &[Step]) -> impl Iterator<Item = String> + use<> {
     let [resp2, resp3] = ["HELLO 2", "HELLO 3"].map(|hello| {
         let preamble = [Step::parse(hello), Step { connection: 1, ..Step::parse(hello) }];

@@ -12,11 +12,11 @@ use super::{
 /// Commands whose replies contain scores.
 const WITH_SCORES: &str = "ZADD ZINCRBY ZSCORE ZMSCORE ZRANGE ZREVRANGE ZRANGEBYSCORE ZREVRANGEBYSCORE ZPOPMIN ZPOPMAX ZMPOP \
     BZPOPMIN BZPOPMAX BZMPOP ZINTER ZUNION ZDIFF ZSCAN";
-/// Commands whose replies describe the server, the connection or the moment.
+/// Commands whose replies describe the server, the connection or the current time.
 const SELF_DESCRIBING: &str =
     "TIME INFO WAIT CLIENT|ID CLIENT|INFO CLIENT|LIST COMMAND|COUNT MEMORY|USAGE OBJECT|IDLETIME";
 
-/// Whether the replies of the last exchange are equivalent. The exchanges before it have been accepted.
+/// Returns whether the replies of the last exchange are equivalent. The earlier exchanges have already been accepted.
 pub fn are_equivalent(exchanges: &[Exchange], slack: Slack) -> bool {
     let (Exchange { command, redis, cluster }, earlier) = exchanges.split_last().expect("an exchange");
     if matches!(redis, Value::Error(_) | Value::Status(_) | Value::Other(_)) {
@@ -40,7 +40,7 @@ pub fn are_equivalent(exchanges: &[Exchange], slack: Slack) -> bool {
         ("SCAN" | "SSCAN" | "HSCAN" | "ZSCAN", _) => is_equivalent_page(&exchanges[earlier.len()]),
         ("TTL" | "EXPIRETIME", _) => is_same_time(&exchanges[earlier.len()], 1_000, slack),
         ("PTTL" | "PEXPIRETIME", _) => is_same_time(&exchanges[earlier.len()], 1, slack),
-        // The version and the connection's id are the second and the fourth value.
+        // Skip the second and fourth values, which are the server's version and the connection's id.
         ("HELLO", _) => {
             let fields = redis.elements().iter().zip(cluster.elements()).enumerate();
             is_shaped_alike(redis, cluster)
@@ -55,7 +55,8 @@ pub fn are_equivalent(exchanges: &[Exchange], slack: Slack) -> bool {
     }
 }
 
-/// Whether the last exchange selects a range of names among members with different scores, for which Redis promises no result.
+/// Returns whether the last exchange selects a lexicographic range among members with different scores, for which Redis
+/// leaves the result unspecified.
 pub fn is_unspecified(exchanges: &[Exchange]) -> bool {
     let [.., listing, Exchange { command, redis, cluster }] = exchanges else { return false };
     let scores: Vec<&Value> = listing.redis.leaves().into_iter().skip(1).step_by(2).collect();
@@ -66,7 +67,7 @@ pub fn is_unspecified(exchanges: &[Exchange]) -> bool {
         && scores.iter().any(|score| *score != scores[0])
 }
 
-/// Whether both have the same types and the same numbers of elements throughout.
+/// Returns whether both replies have the same types and the same numbers of elements throughout.
 pub fn is_shaped_alike(redis: &Value, cluster: &Value) -> bool {
     match (redis, cluster) {
         (Value::Aggregate(kind, redis), Value::Aggregate(own_kind, cluster)) => {
@@ -89,13 +90,15 @@ fn is_permutation(redis: &Value, cluster: &Value, width: usize) -> bool {
     is_shaped_alike(redis, cluster) && sorted(redis.elements(), width) == sorted(cluster.elements(), width)
 }
 
-/// Redis 7.0 prints scores with 17 digits, and later versions with as few as identify the number. The recorded cases check the digits.
+/// Compares two scores as numbers, because Redis 7.0 prints 17 digits and later versions print as few as possible. The
+/// recorded cases check the digits.
 fn is_same_score(redis: &Value, cluster: &Value) -> bool {
     let bits = |value: &Value| String::from_utf8_lossy(value.bytes()).parse().ok().map(f64::to_bits);
     redis == cluster || (bits(redis).is_some() && bits(redis) == bits(cluster))
 }
 
-/// The cluster chose as many members as Redis did, all from the listing, and none twice unless the count is negative.
+/// Returns whether the cluster chose as many members as Redis did, all from the listing, and none twice unless the
+/// count is negative.
 fn is_valid_choice(Exchange { command, redis, cluster }: &Exchange, listing: &Value) -> bool {
     let listed_width = if command.is("HRANDFIELD ZRANDMEMBER") { 2 } else { 1 };
     let width = if command.0.len() > 3 { 2 } else { 1 };
@@ -110,7 +113,8 @@ fn is_valid_choice(Exchange { command, redis, cluster }: &Exchange, listing: &Va
         && (may_repeat || distinct.len() * width == chosen.len())
 }
 
-/// A scan from cursor 0 with a large `COUNT` returns everything. Other pages depend on the server's hash function.
+/// Compares two scan pages. Only a scan from cursor 0 with a large `COUNT` has comparable contents; other pages depend
+/// on the server's hash function.
 fn is_equivalent_page(Exchange { command, redis, cluster }: &Exchange) -> bool {
     let ([cursor, redis], [own_cursor, cluster]) = (redis.elements(), cluster.elements()) else { return false };
     let start = command.word(if command.is("SCAN") { 1 } else { 2 });
@@ -125,7 +129,7 @@ fn is_equivalent_page(Exchange { command, redis, cluster }: &Exchange) -> bool {
     cursor == own_cursor && is_shaped_alike(redis, cluster) && members.all(is_same)
 }
 
-/// Times differ by no more than the sequence took. A deadline that a command set as an absolute time comes back exactly.
+/// Returns whether two times differ by no more than the sequence took. An absolute expiry time must match exactly.
 fn is_same_time(Exchange { command, redis, cluster }: &Exchange, unit_ms: i64, slack: Slack) -> bool {
     let (&Value::Integer(redis @ 0..), &Value::Integer(cluster @ 0..)) = (redis, cluster) else {
         return redis == cluster;

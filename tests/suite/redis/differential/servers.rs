@@ -36,7 +36,7 @@ impl Redis {
         let (address, folder) = (free_address(), TempDir::new().expect("a temporary folder"));
         let mut process = Process::new(&program);
         process.args(["--bind", "127.0.0.1", "--port", &address.port().to_string(), "--save", ""]);
-        // Strings get a cluster's size limit, and blocking commands time out promptly.
+        // These options give strings a cluster's size limit, and make blocking commands time out promptly.
         process.args(["--proto-max-bulk-len", "1mb", "--hz", "200"]);
         let child = process.current_dir(folder.path()).stdin(Stdio::null()).stdout(Stdio::null()).spawn();
         let child = child.unwrap_or_else(|error| panic!("cannot start {}: {error}", program.as_ref().display()));
@@ -98,7 +98,7 @@ impl Subject {
         Self { address, commands: listed_commands(address), runner, _cluster: cluster }
     }
 
-    /// Whether the cluster can run this command of this family of the grammar.
+    /// Returns whether the cluster can run this command, which belongs to the given family of the grammar.
     pub fn supports(&self, family: &str, command: &str) -> bool {
         let stores_it = match family {
             "list" => self.runner == Runner::Owner,
@@ -108,14 +108,14 @@ impl Subject {
         stores_it && self.commands.contains(command)
     }
 
-    /// Whether the cluster can store every type of data that these steps use.
+    /// Returns whether the cluster can store every type of data that these steps use.
     pub fn can_play(&self, steps: &[Step]) -> bool {
         let mut names = steps.iter().flat_map(|step| &step.commands).map(Command::name);
         names.all(|name| GRAMMAR.family_of(&name).is_none_or(|family| self.supports(family, &name)))
     }
 }
 
-/// The names that `COMMAND LIST` returns, in upper case.
+/// Returns the names in the reply to `COMMAND LIST`, in upper case.
 pub fn listed_commands(address: SocketAddr) -> BTreeSet<String> {
     let names = Connection::open(address).call(Command::new("COMMAND LIST"));
     names.elements().iter().map(|name| String::from_utf8_lossy(name.bytes()).to_uppercase()).collect()

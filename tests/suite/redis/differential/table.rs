@@ -29,14 +29,14 @@ fn every_listed_command_has_a_template_or_a_case() {
     assert!(listed.is_empty(), "add these to grammar.txt, cases.txt or recorded/: {listed:?}");
 }
 
-/// The router checks permissions and takes holds by these keys.
+/// The router uses these keys to check permissions and to acquire holds.
 #[tokio::test]
 #[cfg_attr(not(has_redis_7_0), ignore = "redis-server 7.0 is not installed")]
 async fn the_router_finds_the_keys_that_redis_finds() {
     let (redis, router) = (Redis::start("redis-server").await, shared::calm().redis_addresses()[0]);
     let listed = listed_commands(router);
     let steps = seeds(0..200).flat_map(|seed| generator::sequence(seed, &|_, command| listed.contains(command)));
-    // Redis 7.0 rejects the question about a command without arguments, which later versions answer.
+    // Skip commands without arguments, for which Redis 7.0 rejects `COMMAND GETKEYS` although later versions accept it.
     let commands: BTreeSet<Command> =
         steps.flat_map(|step| step.commands).filter(|command| command.0.len() > 1).collect();
     let mut unseen: BTreeSet<&str> =

@@ -27,17 +27,17 @@ pub enum Value {
     Aggregate(u8, Vec<Value>),
     /// The server closed the connection instead of replying.
     Closed,
-    /// No reply came in time.
+    /// No reply arrived in time.
     Late,
 }
 
 impl Value {
-    /// The elements of an aggregate; none for any other value.
+    /// Returns the elements of an aggregate, or an empty slice for any other value.
     pub fn elements(&self) -> &[Self] {
         if let Self::Aggregate(_, elements) = self { elements } else { &[] }
     }
 
-    /// The bytes of a string, an error or a double; none for any other value.
+    /// Returns the bytes of a string, an error or a double, or an empty slice for any other value.
     pub fn bytes(&self) -> &[u8] {
         match self {
             Self::Status(bytes) | Self::Error(bytes) | Self::Bulk(bytes) => bytes,
@@ -46,12 +46,12 @@ impl Value {
         }
     }
 
-    /// Whether this is an error whose text contains `part`.
+    /// Returns whether this is an error whose text contains `part`.
     pub fn is_error_with(&self, part: &str) -> bool {
         matches!(self, Self::Error(text) if String::from_utf8_lossy(text).contains(part))
     }
 
-    /// All values that are not aggregates, in the order in which they were sent.
+    /// Returns all nested values that are not aggregates, in the order in which they were sent.
     pub fn leaves(&self) -> Vec<&Self> {
         match self {
             Self::Aggregate(_, elements) => elements.iter().flat_map(Self::leaves).collect(),

@@ -7,13 +7,14 @@ use super::{
     rules::{are_equivalent, is_unspecified},
 };
 
-/// The most times that a failing sequence is played again in order to shorten it.
+/// The maximum number of times that a failing sequence is replayed in order to shorten it.
 const ATTEMPTS_MAX: usize = 400;
 
 pub enum Verdict {
     /// All replies and the final state agree.
     Equal,
-    /// They agree up to a listed difference or an unspecified result, after which the servers hold different data.
+    /// The replies agree up to a listed difference or an unspecified result, after which the servers hold different
+    /// data.
     Diverged,
     /// This exchange is the first that differs.
     Different(Exchange),

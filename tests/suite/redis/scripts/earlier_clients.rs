@@ -1,10 +1,11 @@
-//! The hashes that clients call without loading them, because release `1f45d4b` knew them.
+//! The script hashes that clients call without loading the scripts, because release `1f45d4b` had them built in.
 
 use serde_json::json;
 
 use super::{Client, start};
 
-/// Runs commands, each followed by ` => ` and its reply. `…` stands for any rest of the reply.
+/// Runs a transcript of commands, each followed by ` => ` and its expected reply. A trailing `…` matches any rest of
+/// the reply.
 async fn play(transcript: &str) {
     let (_cluster, mut client) = start().await;
     for line in transcript.lines().map(str::trim).filter(|line| !line.is_empty()) {
@@ -153,7 +154,7 @@ async fn python_redis_lock_works_with_a_key_that_opens_only_the_locks() {
     assert_eq!(holder.call(&format!("{unlock} lock:a lock-signal:a me 1000")).await, "0");
     assert_eq!(waiter.reply().await, "[lock-signal:a 1]");
 
-    // The list itself stays closed.
+    // The API key still has no direct access to the signal list.
     let any = root.load("return redis.call('DEL', KEYS[2])").await;
     for command in [
         "LPOP lock-signal:a".to_owned(),

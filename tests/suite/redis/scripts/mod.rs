@@ -11,17 +11,17 @@ use crate::{
     harness::cluster::{Cluster, Options},
 };
 
-/// A guarded cluster at the newest feature level, and its admin.
+/// Starts a cluster with authentication at the newest feature level, and returns it with an admin client.
 async fn start() -> (Cluster, Client) {
     let cluster = guarded().await;
     let mut client = Client::admin(&cluster).await;
-    // Owners run scripts only in a namespace that exists.
+    // Create the namespace, because primaries run scripts only in a namespace that exists.
     client.call("SET exists yes").await;
     (cluster, client)
 }
 
 impl Client {
-    /// `rest` is the number of keys, the keys and the arguments, separated by spaces.
+    /// Runs `EVAL`. `rest` is the number of keys, the keys and the arguments, separated by spaces.
     async fn eval(&mut self, script: &str, rest: &str) -> String {
         self.call_with(&["EVAL", script].into_iter().chain(rest.split(' ')).collect::<Vec<_>>()).await
     }
@@ -48,7 +48,8 @@ async fn a_script_has_the_same_reply_at_the_owner_and_in_the_router() {
         ("return redis.call('AUTH', 'x')", "-ERR This Redis command is not allowed from script"),
         ("#!lua flags=no-writes\nreturn redis.call('DEL', KEYS[1])", "-ERR Write commands are not allowed"),
     ] {
-        // The first run compiles the script in the router. The second finds it cached, and goes to the owner.
+        // The first run compiles and runs the script in the router. The second finds it cached, and sends it to the
+        // primary.
         for _ in 0..2 {
             client.call("DEL k").await;
             let reply = client.eval(script, "1 k a").await;
@@ -154,7 +155,7 @@ async fn messages_are_published_once_and_only_after_a_commit() {
     let mut subscriber = Client::logged_in(&cluster, FIRST_KEY).await;
     subscriber.call("SUBSCRIBE news").await;
     assert!(client.eval("redis.call('PUBLISH', 'news', 'lost') while true do end", "0").await.contains("time limit"));
-    // KEYS makes the script start again.
+    // The call of `KEYS` makes the router restart the script, which must not publish twice.
     assert_eq!(
         client
             .eval("local n = redis.call('PUBLISH', KEYS[1], 'once') redis.call('KEYS', '*') return n", "1 news")

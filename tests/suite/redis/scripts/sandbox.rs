@@ -11,7 +11,8 @@ async fn a_script_that_exceeds_a_limit_has_written_nothing_and_holds_nothing() {
     let (_cluster, mut client) = start().await;
     for (rest, limit) in [
         ("while true do pcall(function() while true do end end) end", "time limit"),
-        // Waiting for nodes is not CPU time, so calls alone would reach the request timeout first on a busy machine.
+        // The busy loop is needed because waiting for nodes is not CPU time: with calls alone, a busy machine would hit
+        // the request timeout first.
         ("while true do redis.call('INCR', KEYS[1]) for i = 1, 100000 do end end", "time limit"),
         ("pcall(string.rep, 'x', 2^26)", "memory limit"),
         ("local s, t = ('x'):rep(2^20), {} for i = 1, 40 do t[i] = s end return t", "reply size limit"),
@@ -130,7 +131,7 @@ async fn only_a_writer_evicts_the_stored_scripts_of_a_writer() {
     for n in 0..30 {
         last = reader.load(&format!("return {n} --{}", "x".repeat(250_000))).await;
     }
-    // The reader has also left room for the writer's next script.
+    // The reader's scripts must also leave space for the writer's next script.
     hashes.extend([last, writer.load(&format!("return 'next' --{}", "x".repeat(250_000))).await]);
 
     // A new router has no script cached.
