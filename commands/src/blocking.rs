@@ -1,8 +1,8 @@
-//! The part of a blocking command that a front end needs in order to wait for it.
+//! Describes the keys and timeouts of blocking commands, so that a front end can do the waiting.
 //!
-//! The function of such a command makes one attempt, as inside `MULTI` or a script. It checks all arguments, and writes nothing if it finds
-//! nothing. A front end runs it, and while the reply [is empty](Blocking::is_empty_reply), waits for one of the keys to change and runs it
-//! again. When the timeout passes, it replies with a null array.
+//! A blocking command's function makes only one attempt, as it does inside `MULTI` or a script. It validates all
+//! arguments, and writes nothing if there is nothing to pop. While the reply [is empty](Blocking::is_empty_reply), the
+//! front end waits for one of the keys to change and retries. When the timeout expires, it replies with a null array.
 
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ pub struct Blocking {
 }
 
 impl Blocking {
-    /// `key [key ...] timeout`.
+    /// Commands of the form `key [key ...] timeout`, such as `BLPOP`.
     pub(crate) const LEADING_KEYS: Self = Self { keys: Keys::fixed(1, -2, 1), is_timeout_first: false };
-    /// `source destination ... timeout`.
+    /// Commands of the form `source destination ... timeout`, such as `BLMOVE`.
     pub(crate) const SOURCE: Self = Self { keys: Keys::FIRST, is_timeout_first: false };
-    /// `timeout numkeys key [key ...] ...`.
+    /// Commands of the form `timeout numkeys key [key ...] ...`, such as `BLMPOP`.
     pub(crate) const COUNTED_KEYS: Self = Self { keys: Keys::NONE.and_counted_at(2), is_timeout_first: true };
 
     /// Parses the timeout among the command's arguments, rounded up to milliseconds. `None` means that the command waits forever.
@@ -39,7 +39,7 @@ impl Blocking {
         Ok((millis > 0.0).then(|| Duration::from_millis(millis as u64)))
     }
 
-    /// Whether the encoded reply of an attempt says that there was nothing to take.
+    /// Returns whether an attempt's encoded reply is null, which means that there was nothing to pop.
     pub fn is_empty_reply(reply: &[u8]) -> bool {
         matches!(reply, b"*-1\r\n" | b"$-1\r\n" | b"_\r\n")
     }

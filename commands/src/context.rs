@@ -1,22 +1,22 @@
-//! Everything that a command runs with, apart from its arguments.
+//! The context of a running command: its keyspace, the time, a random seed and the limits.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::Keyspace;
 
-/// The inputs that would otherwise make a command impure.
+/// The time, random seed and limits of a command. They are passed in so that commands are deterministic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Environment {
-    /// The wall clock in milliseconds since 1970. It stands still during a transaction.
+    /// The Unix time in milliseconds. It does not advance during a transaction.
     pub now_ms: u64,
     /// The seed of [`Context::random_below`].
     pub seed: u64,
-    /// The largest string that a command may build, in bytes (`CACHE_MAX_VALUE_SIZE`).
+    /// The maximum size of a string that a command may build, in bytes (`CACHE_MAX_VALUE_SIZE`).
     pub value_bytes_max: usize,
 }
 
 impl Environment {
-    /// The environment of the next command of a transaction or script, which draws other random numbers.
+    /// Returns the environment for the next command of a transaction or script, which has a new random seed.
     pub fn next(self) -> Self {
         Self { seed: xxh3_64_with_seed(b"next", self.seed), ..self }
     }
@@ -24,7 +24,7 @@ impl Environment {
 
 /// The state of one running command.
 pub struct Context<'a> {
-    /// The data.
+    /// The keys that the command reads and writes.
     pub keyspace: &'a mut dyn Keyspace,
     /// The command's name in lower case, for error messages.
     pub name: &'static str,

@@ -7,37 +7,38 @@ use std::{borrow::Cow, fmt};
 pub struct Error(Cow<'static, str>);
 
 impl Error {
-    /// The key holds another type than the command works on.
+    /// The key holds a different type than the command requires.
     pub const WRONG_TYPE: Self = Self::of("WRONGTYPE Operation against a key holding the wrong kind of value");
     /// An argument or a value is not a 64-bit integer.
     pub const NOT_INTEGER: Self = Self::of("ERR value is not an integer or out of range");
     /// An argument or a value is not a number.
     pub const NOT_FLOAT: Self = Self::of("ERR value is not a valid float");
-    /// A sum does not fit into 64 bits.
+    /// An increment or decrement would overflow a 64-bit integer.
     pub const OVERFLOW: Self = Self::of("ERR increment or decrement would overflow");
-    /// The options of a command make no sense.
+    /// A command has unknown or conflicting options.
     pub const SYNTAX: Self = Self::of("ERR syntax error");
-    /// The [`Keyspace`](crate::Keyspace) cannot go on, for a reason that its runner knows. Clients never see this error.
+    /// The [`Keyspace`](crate::Keyspace) aborted the command, for example because it must first fetch data. The code
+    /// that runs the command handles this error, and clients never see it.
     pub const INTERRUPTED: Self = Self::of("INTERRUPTED");
 
-    /// An error with this text, which starts with its code.
+    /// Creates an error from its complete text, which starts with the error code.
     pub const fn of(text: &'static str) -> Self {
         Self(Cow::Borrowed(text))
     }
 
-    /// An error with the code `ERR`.
+    /// Creates an error with the code `ERR`.
     pub fn new(message: impl fmt::Display) -> Self {
         Self::coded("ERR", message)
     }
 
-    /// An error with another code.
+    /// Creates an error with the given code.
     pub fn coded(code: &str, message: impl fmt::Display) -> Self {
         Self(format!("{code} {message}").into())
     }
 
-    /// There is no command with the name in `args[0]`.
+    /// Returns the error for an unknown command, whose name is `args[0]`.
     pub fn unknown_command(args: &[impl AsRef<[u8]>]) -> Self {
-        /// The longest name, and the most bytes of arguments, that the error repeats.
+        /// The maximum number of bytes of the name, and of the arguments, that the error quotes.
         const BYTES_MAX: usize = 128;
         let text = |bytes: &[u8], max: usize| String::from_utf8_lossy(&bytes[..bytes.len().min(max)]).into_owned();
         let name = args.first().map(|name| text(name.as_ref(), BYTES_MAX)).unwrap_or_default();
@@ -51,23 +52,23 @@ impl Error {
         Self::new(format!("unknown command '{name}', with args beginning with: {shown}"))
     }
 
-    /// `command` has no such subcommand.
+    /// Returns the error for an unknown subcommand of `command`.
     pub fn unknown_subcommand(command: &str, given: &[u8]) -> Self {
         let given = String::from_utf8_lossy(&given[..given.len().min(128)]);
         Self::new(format!("unknown subcommand '{given}'. Try {} HELP.", command.to_uppercase()))
     }
 
-    /// There are too many or too few arguments. A subcommand is named like `config|get`.
+    /// Returns the error for a wrong number of arguments. A subcommand is named like `config|get`.
     pub fn arity(command: &str) -> Self {
         Self::new(format!("wrong number of arguments for '{command}' command"))
     }
 
-    /// A TTL is out of range.
+    /// Returns the error for a TTL that is out of range.
     pub fn expire_time(command: &str) -> Self {
         Self::new(format!("invalid expire time in '{command}' command"))
     }
 
-    /// The text of the reply, without the leading `-` and the line ending.
+    /// Returns the text of the reply, without the leading `-` and the line ending.
     pub fn text(&self) -> &str {
         &self.0
     }

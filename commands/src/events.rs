@@ -1,4 +1,4 @@
-//! Names the writes of a command as Redis' keyspace notifications do.
+//! Determines the Redis keyspace notifications, such as `hset` or `expire`, for each write of a command.
 
 use ringhold_model::{
     events::{EventName, EventName::*, EventNames},
@@ -9,7 +9,7 @@ use ringhold_model::{
 
 use crate::{Args, Error, Expiry, Keyspace, Members, Meta, Prefetch, Put, Value};
 
-/// Passes a command's calls on, and reports the names of each write with [`Keyspace::name_write`].
+/// A [`Keyspace`] wrapper that reports the notification names of each write with [`Keyspace::name_write`].
 pub(crate) struct Naming<'a> {
     pub keyspace: &'a mut dyn Keyspace,
     pub command: &'static str,
@@ -17,7 +17,7 @@ pub(crate) struct Naming<'a> {
 }
 
 impl Naming<'_> {
-    /// Names a write of `key`. `plain` applies unless the command has a name of its own.
+    /// Reports the notification names for a write to `key`. `plain` is used unless the command has its own names.
     fn name(&mut self, key: &[u8], plain: EventName) {
         let names = self.own_names(key).unwrap_or(plain.into());
         self.keyspace.name_write(names);
@@ -72,7 +72,7 @@ impl Naming<'_> {
         Some(name.into())
     }
 
-    /// The name of storing a whole value.
+    /// Returns the notification name for storing a whole value.
     fn put_name(&self) -> EventName {
         match self.command {
             "sinterstore" => SInterStore,
@@ -86,7 +86,8 @@ impl Naming<'_> {
         }
     }
 
-    /// A list that is both the source and the destination gets the push first.
+    /// Returns the notification names for `key` in a list move. If it is both the source and the destination, the push
+    /// comes first.
     fn move_names(&self, key: &[u8], pop: EventName, push: EventName) -> EventNames {
         let applies = |at: usize, name| (self.args.get(at) == Some(&key)).then_some(name);
         [applies(1, push), applies(0, pop)].into_iter().flatten().fold(EventNames::default(), EventNames::and)
@@ -96,7 +97,8 @@ impl Naming<'_> {
         self.args.get(at).is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
     }
 
-    /// Whether `LMPOP` or one of its relatives names this end, which only `COUNT n` can follow.
+    /// Returns whether `LMPOP`, `ZMPOP` or a blocking variant pops from `end`. That argument is the last one, unless
+    /// `COUNT n` follows.
     fn pops_from(&self, end: &str) -> bool {
         let last = self.args.len() - 1;
         let has_count = self.args[last].last().is_some_and(u8::is_ascii_digit);

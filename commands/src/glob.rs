@@ -11,7 +11,7 @@ use crate::Error;
 
 /// Compiles a glob. Returns `None` if it matches everything.
 pub fn pattern(glob: &[u8]) -> Result<Option<Pattern>, Error> {
-    /// A set without any character.
+    /// A pattern that matches nothing, because its only range is reversed.
     const NOTHING: &str = "[b-a]";
     if glob == b"*" {
         return Ok(None);
@@ -40,7 +40,7 @@ pub fn pattern_of(glob: &[u8]) -> String {
     pattern
 }
 
-/// Returns the prefix of every match: the glob up to its first special character.
+/// Returns the literal prefix that all matches share: the glob up to its first special character.
 pub fn prefix_of(glob: &[u8]) -> &[u8] {
     let end = glob.iter().position(|byte| matches!(byte, b'*' | b'?' | b'[' | b'\\'));
     &glob[..end.unwrap_or(glob.len())]
@@ -53,7 +53,7 @@ fn write_letter(pattern: &mut String, letter: char) {
     }
 }
 
-/// Translates a set after its `[`. An unclosed set ends with the glob.
+/// Translates a character set whose `[` has already been consumed. An unclosed set extends to the end of the glob.
 fn write_set(pattern: &mut String, rest: &mut Peekable<impl Iterator<Item = char>>) {
     let is_negated = rest.next_if_eq(&'^').is_some();
     let (mut ranges, mut has_close) = (String::new(), false);
@@ -69,7 +69,7 @@ fn write_set(pattern: &mut String, rest: &mut Peekable<impl Iterator<Item = char
             }
         }
         let (mut first, mut last) = (first.min(last), first.max(last));
-        // A `]` closes our sets unless it comes first.
+        // In a pattern, `]` is a literal only at the start of a set, so remove it from the range and write it there.
         has_close |= first == ']' || last == ']';
         if first == ']' {
             first = '^';
@@ -77,7 +77,7 @@ fn write_set(pattern: &mut String, rest: &mut Peekable<impl Iterator<Item = char
         if last == ']' {
             last = '\\';
         }
-        // A range that ends before it begins is empty.
+        // If removing `]` reversed the range, it is empty, which is correct.
         ranges.extend([first, '-', last]);
     }
     pattern.push('[');
@@ -87,7 +87,7 @@ fn write_set(pattern: &mut String, rest: &mut Peekable<impl Iterator<Item = char
     if has_close {
         pattern.push(']');
     }
-    // An empty range keeps a `!` that follows from being read as the negation, and a `-` as part of a range.
+    // Write an empty range first, so that a following `!` is not read as the negation, nor a `-` as part of a range.
     pattern.push_str("b-a");
     pattern.push_str(&ranges);
     pattern.push(']');

@@ -13,9 +13,10 @@ use crate::Error;
 
 /// The keys of one database, as a command sees them.
 ///
-/// A command writes each key at most once, and does not read it afterwards. Any method may fail with [`Error::INTERRUPTED`], which the command must pass on: the runner then
-/// discards what the command has written and replied, and usually runs it again with more data. After any other error the writes stay, so a
-/// command validates everything before its first write.
+/// A command writes each key at most once, and does not read it afterwards. Any method may fail with
+/// [`Error::INTERRUPTED`], which the command must propagate. The caller then discards the command's writes and reply,
+/// and usually retries it with more data. After any other error the writes are kept, so a command validates everything
+/// before its first write.
 pub trait Keyspace {
     /// Returns the type, size and expiry of a key without reading its value.
     fn meta(&mut self, key: &[u8]) -> Result<Option<Meta>, Error>;
@@ -23,21 +24,23 @@ pub trait Keyspace {
     /// Returns the value of a key that holds a string, in its stored form. Fails with [`Error::WRONG_TYPE`] on a structure.
     fn get(&mut self, key: &[u8]) -> Result<Option<Value<'_>>, Error>;
 
-    /// Returns all the members that `pick` selects. A missing key has no members, not even placeholders for the names asked for. Fails with
-    /// [`Error::WRONG_TYPE`] unless the key holds a structure of this kind.
+    /// Returns all the members that `pick` selects. A missing key has no members, not even `None` entries for the
+    /// requested names. Fails with [`Error::WRONG_TYPE`] unless the key holds a structure of this kind.
     fn pick<'a>(&'a mut self, key: &[u8], kind: Kind, pick: &Pick<'a>) -> Result<Members<'a>, Error>;
 
-    /// Stores a value, whatever the key holds.
+    /// Stores a value, replacing any existing value of any type.
     fn put(&mut self, key: &[u8], put: Put<'_>) -> Result<(), Error>;
 
-    /// Changes members. The first member creates the structure, and removing the last one removes the key. The edit's `ttl` and `when` are
-    /// ignored. Fails with [`Error::WRONG_TYPE`] if the key holds another kind.
+    /// Changes members of a structure. Adding the first member creates the structure, and removing the last one removes
+    /// the key. The edit's `ttl` and `when` are ignored. Fails with [`Error::WRONG_TYPE`] if the key holds another
+    /// kind.
     fn edit(&mut self, key: &[u8], edit: &Edit<'_>) -> Result<Edited, Error>;
 
     /// Changes the expiry of a key, if it exists.
     fn touch(&mut self, key: &[u8], expiry: Expiry) -> Result<(), Error>;
 
-    /// Removes a key. Commands call this for a missing key too, because every removal ends a lease on the key.
+    /// Removes a key. Commands call this for a missing key too, because a delete also cancels any claim (a lease, in
+    /// the API) on the key.
     fn remove(&mut self, key: &[u8]) -> Result<(), Error>;
 
     /// Copies a key with its expiry, metadata and tags, into another database if one is named. Returns false, and changes nothing, if the
@@ -49,19 +52,20 @@ pub trait Keyspace {
         Ok(())
     }
 
-    /// Whether [`Keyspace::name_write`] should be called.
+    /// Returns whether commands should call [`Keyspace::name_write`].
     fn wants_names(&self) -> bool {
         false
     }
 
-    /// Gives the write just made its names for the change feed. The removal of a missing key is named too.
+    /// Sets the keyspace notification names that the change feed reports for the preceding write. It is also called
+    /// after the removal of a missing key.
     fn name_write(&mut self, _names: EventNames) {}
 }
 
 /// The part of each key that a command is about to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Prefetch {
-    /// Only [`Keyspace::meta`].
+    /// Only the [`Meta`] of each key.
     Meta,
     /// The value of each string, and the [`Meta`] of other keys.
     Strings,
@@ -76,24 +80,24 @@ pub struct Meta {
     pub kind: Kind,
     /// The size of the stored value in bytes.
     pub size: u64,
-    /// The remaining time to live in milliseconds; `None` if the key does not expire.
+    /// The remaining TTL in milliseconds, or `None` if the key does not expire.
     pub ttl_ms: Option<u64>,
-    /// The owner's wall clock when `ttl_ms` was measured, in milliseconds since 1970.
+    /// The primary's Unix time in milliseconds when `ttl_ms` was measured.
     pub now_ms: u64,
-    /// The time of the last access by the same clock.
+    /// The Unix time of the last access in milliseconds, by the primary's clock.
     pub accessed_at_ms: u64,
     /// The number of reads that found the key.
     pub access_count: u64,
 }
 
 impl Meta {
-    /// The properties of a record that was read when its owner's wall clock showed `now_ms`.
+    /// Returns the properties of a record that its primary read at the Unix time `now_ms`.
     pub const fn of(item: &ItemRef<'_>, now_ms: u64) -> Self {
         let ItemRef { data_type: kind, size, ttl_ms, accessed_at_ms, access_count, .. } = *item;
         Self { kind, size, ttl_ms, now_ms, accessed_at_ms, access_count }
     }
 
-    /// The moment at which the key expires, in milliseconds since 1970.
+    /// Returns the Unix time in milliseconds at which the key expires, if it has a TTL.
     pub fn expires_at_ms(&self) -> Option<u64> {
         self.ttl_ms.map(|ttl_ms| self.now_ms.saturating_add(ttl_ms))
     }
@@ -115,40 +119,40 @@ pub struct Put<'a> {
     pub kind: Kind,
     /// The bytes to store, which are never empty. For a structure these are its [packed members](ringhold_model::members::append).
     pub stored: &'a [u8],
-    /// When the key expires.
+    /// The key's expiry after the write.
     pub expiry: Expiry,
     /// Whether this updates a string in place, keeping its metadata, tags and eviction strategy, instead of replacing the item.
     pub is_update: bool,
 }
 
 impl<'a> Put<'a> {
-    /// A new item that holds these bytes.
+    /// Creates a write that replaces the item with a string of these bytes.
     pub fn string(bytes: &'a [u8], expiry: Expiry) -> Self {
         let (kind, stored) = Kind::of(bytes);
         Self { kind, stored, expiry, is_update: false }
     }
 
-    /// New bytes for a string that keeps everything else, its expiry included.
+    /// Creates a write that changes a string's bytes and keeps everything else, including its expiry.
     pub fn update(bytes: &'a [u8]) -> Self {
         Self { is_update: true, ..Self::string(bytes, Expiry::Keep) }
     }
 }
 
-/// When a key expires after a write.
+/// The expiry that a write gives a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expiry {
-    /// At the same moment as before. A new key does not expire.
+    /// An existing key keeps its expiry, and a new key does not expire.
     Keep,
-    /// Never.
+    /// The key does not expire.
     Never,
-    /// After this many milliseconds.
+    /// The key expires after this many milliseconds.
     After(u64),
-    /// At this time on the owner's wall clock, in milliseconds since 1970.
+    /// The key expires at this Unix time in milliseconds, by the primary's clock.
     At(u64),
 }
 
 impl Expiry {
-    /// The TTL that a write sends to a node. `None` for [`Expiry::Keep`].
+    /// Converts this to the TTL that a write sends to a node. Returns `None` for [`Expiry::Keep`].
     pub const fn ttl(self) -> Option<Ttl> {
         match self {
             Self::Keep => None,

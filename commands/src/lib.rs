@@ -1,8 +1,15 @@
-//! The Redis data commands. Each is one synchronous function over the [`Keyspace`] trait, with one row in the [command table](find).
+//! The Redis data commands. Each is one synchronous function over the [`Keyspace`] trait, with one row in the [command
+//! table](find).
 //!
-//! A node runs a function on the key that it owns. A router runs the same function when a command has several keys, or when the node cannot
-//! run it. There is no IO, clock or randomness here: the time and a seed come in through the [`Context`], so running a command again on the
-//! same data gives the same result.
+//! A node runs a command on a key of which it is the primary. A router runs the same function when a command has
+//! several keys, or when the node cannot run it. There is no IO, clock or randomness here: the time and a seed are
+//! passed in the [`Context`], so running a command again on the same data gives the same result.
+//!
+//! Outside transactions and scripts, the plain forms of the most frequent commands, such as `GET`, `SET`, `INCR` and
+//! `HSET`, take a fast path that bypasses these functions. `router/resp/src/commands/direct.rs` lists them. A change to
+//! one of those commands must be made in both places.
+//!
+//! Reading order: `keyspace` → `table` → `context`, `reply` → `data`.
 
 mod blocking;
 mod context;
@@ -33,5 +40,5 @@ pub use table::{Args, CommandSpec, Keys, Permission, all, find};
 pub use time::TimeUnit;
 pub use value::type_name;
 
-/// The version of Redis that Ringhold announces. Clients choose their commands by it.
+/// The version of Redis that Ringhold announces. Clients use it to decide which commands they can send.
 pub const REDIS_VERSION: &str = "7.2.4";

@@ -13,10 +13,10 @@ use crate::{Environment, Error, Expiry, Keyspace, Members, Meta, Put, Value};
 /// The number of databases, as in Redis.
 const DATABASES: i64 = 16;
 
-/// A [`Keyspace`] with a clock that its user sets. It has no limits, leases or access statistics.
+/// An in-memory [`Keyspace`] with a manually set clock. It has no limits, claims or access statistics.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryKeyspace {
-    /// The wall clock in milliseconds since 1970.
+    /// The current Unix time in milliseconds.
     pub now_ms: u64,
     /// The selected database.
     pub database: i64,
@@ -37,17 +37,17 @@ enum Content {
 }
 
 impl MemoryKeyspace {
-    /// An empty keyspace whose clock shows this time.
+    /// Creates an empty keyspace whose clock is set to `now_ms`.
     pub fn new(now_ms: u64) -> Self {
         Self { now_ms, ..Self::default() }
     }
 
-    /// An environment with this keyspace's time, a fixed seed and the default size limit of 1 MiB.
+    /// Returns an environment with this keyspace's time, a fixed seed and the default size limit of 1 MiB.
     pub const fn environment(&self) -> Environment {
         Environment { now_ms: self.now_ms, seed: 0, value_bytes_max: 1 << 20 }
     }
 
-    /// The keys of the selected database, in byte order.
+    /// Returns the live keys of the selected database, in byte order.
     pub fn keys(&self) -> impl Iterator<Item = &[u8]> {
         let records =
             self.records.iter().filter(|((database, _), record)| *database == self.database && self.is_live(record));

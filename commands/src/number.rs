@@ -4,12 +4,12 @@ use std::fmt::{self, Display};
 
 use crate::Error;
 
-/// The most decimal places that Redis prints.
+/// The maximum number of decimal places that Redis prints.
 const PLACES_MAX: u32 = 17;
 
 /// Parses a 64-bit integer that has no plus sign, leading zeros or spaces.
 pub fn whole(text: &[u8]) -> Option<i64> {
-    /// A number with this many digits cannot overflow.
+    /// The maximum number of digits with which an `i64` cannot overflow.
     const DIGITS: usize = 18;
     let is_short = (1..=DIGITS).contains(&text.len()) && (text[0] != b'0' || text.len() == 1);
     if is_short && text.iter().all(u8::is_ascii_digit) {
@@ -55,7 +55,7 @@ pub fn sum(one: &[u8], other: &[u8]) -> Option<String> {
     sum.is_finite().then(|| (sum + 0.0).to_string())
 }
 
-/// `digits` with the point moved `places` to the left.
+/// An exact decimal number with the value `digits / 10^places`.
 #[derive(Clone, Copy)]
 struct Decimal {
     digits: i128,
@@ -63,7 +63,7 @@ struct Decimal {
 }
 
 impl Decimal {
-    /// Returns `None` if the text is not a number, or has too many digits.
+    /// Parses a decimal number. Returns `None` if the text is not a number, or has too many digits.
     fn parse(text: &[u8]) -> Option<Self> {
         let text = std::str::from_utf8(text).ok()?;
         let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));

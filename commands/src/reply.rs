@@ -5,10 +5,10 @@ use std::fmt::Write;
 
 use crate::Error;
 
-/// The versions of the protocol.
+/// A version of the Redis protocol.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Protocol {
-    /// RESP2, which every client begins with.
+    /// RESP2, which every connection starts with.
     #[default]
     Resp2,
     /// RESP3, after `HELLO 3`.
@@ -20,9 +20,9 @@ pub enum Protocol {
 pub struct Reply {
     /// The encoded replies.
     pub out: Vec<u8>,
-    /// The protocol that they are encoded in.
+    /// The protocol in which the replies are encoded.
     pub protocol: Protocol,
-    /// The size of `out` beyond which strings are left out; see [`Reply::is_full`].
+    /// The size of `out` beyond which bulk strings are omitted, in bytes. [`Reply::is_full`] reports that case.
     pub bytes_max: usize,
 }
 
@@ -33,12 +33,13 @@ impl Default for Reply {
 }
 
 impl Reply {
-    /// An empty buffer.
+    /// Creates an empty buffer.
     pub const fn new(protocol: Protocol, bytes_max: usize) -> Self {
         Self { out: Vec::new(), protocol, bytes_max }
     }
 
-    /// Whether the limit was passed. The buffer may then be incomplete, and must be truncated before it is sent.
+    /// Returns whether the size limit was exceeded. The buffer may then be incomplete, and must be truncated before it
+    /// is sent.
     pub const fn is_full(&self) -> bool {
         self.out.len() > self.bytes_max
     }
@@ -48,23 +49,23 @@ impl Reply {
         self.out.truncate(length);
     }
 
-    /// `+OK`.
+    /// Appends `+OK`.
     pub fn ok(&mut self) {
         self.status("OK");
     }
 
-    /// A simple string, which must not contain a line break.
+    /// Appends a simple string, which must not contain a line break.
     pub fn status(&mut self, text: &str) {
         self.out.push(b'+');
         self.end_with(text.as_bytes());
     }
 
-    /// An integer.
+    /// Appends an integer.
     pub fn integer(&mut self, value: i64) {
         self.line(b':', value);
     }
 
-    /// A bulk string. It is left out if the buffer is full.
+    /// Appends a bulk string, unless the buffer is full.
     pub fn bulk(&mut self, bytes: &[u8]) {
         if !self.is_full() {
             self.line(b'$', bytes.len() as i64);
@@ -72,7 +73,7 @@ impl Reply {
         }
     }
 
-    /// A bulk string, or null if there is none.
+    /// Appends a bulk string, or null for `None`.
     pub fn bulk_or_null(&mut self, bytes: Option<&[u8]>) {
         match bytes {
             Some(bytes) => self.bulk(bytes),
@@ -80,22 +81,22 @@ impl Reply {
         }
     }
 
-    /// A missing value.
+    /// Appends null, which in RESP2 is a null bulk string.
     pub fn null(&mut self) {
         self.by_version("$-1\r\n", "_\r\n");
     }
 
-    /// A missing array, such as the reply to an aborted transaction.
+    /// Appends a null array, such as the reply to an aborted transaction.
     pub fn null_array(&mut self) {
         self.by_version("*-1\r\n", "_\r\n");
     }
 
-    /// Begins an array; so many replies must follow.
+    /// Begins an array. The caller must append `length` elements.
     pub fn array(&mut self, length: usize) {
         self.line(b'*', length as i64);
     }
 
-    /// Begins a map; so many keys must follow, each with its value.
+    /// Begins a map. The caller must append `length` pairs of a key and a value.
     pub fn map(&mut self, length: usize) {
         match self.protocol {
             Protocol::Resp2 => self.array(2 * length),
@@ -103,7 +104,7 @@ impl Reply {
         }
     }
 
-    /// Begins a set; so many members must follow.
+    /// Begins a set. The caller must append `length` members.
     pub fn set(&mut self, length: usize) {
         match self.protocol {
             Protocol::Resp2 => self.array(length),
@@ -111,7 +112,7 @@ impl Reply {
         }
     }
 
-    /// Begins a push message; so many parts must follow.
+    /// Begins a push message. The caller must append `length` elements.
     pub fn push(&mut self, length: usize) {
         match self.protocol {
             Protocol::Resp2 => self.array(length),
@@ -119,7 +120,7 @@ impl Reply {
         }
     }
 
-    /// A double.
+    /// Appends a double, which in RESP2 is a bulk string.
     pub fn double(&mut self, value: f64) {
         let text = double_text(value);
         match self.protocol {
@@ -131,7 +132,7 @@ impl Reply {
         }
     }
 
-    /// A verbatim string.
+    /// Appends a verbatim string, which in RESP2 is a bulk string.
     pub fn verbatim(&mut self, text: &str) {
         match self.protocol {
             Protocol::Resp2 => self.bulk(text.as_bytes()),
@@ -143,14 +144,14 @@ impl Reply {
         }
     }
 
-    /// The reply of `TIME` at this many microseconds since 1970.
+    /// Appends the reply of `TIME` for a Unix time in microseconds.
     pub fn time(&mut self, micros: u64) {
         self.array(2);
         self.bulk(itoa::Buffer::new().format(micros / 1_000_000).as_bytes());
         self.bulk(itoa::Buffer::new().format(micros % 1_000_000).as_bytes());
     }
 
-    /// An error in the place of a reply.
+    /// Appends an error reply. Line breaks in its text become spaces.
     pub fn error(&mut self, error: &Error) {
         self.out.push(b'-');
         let text = error.text().bytes().map(|byte| if byte == b'\r' || byte == b'\n' { b' ' } else { byte });
@@ -188,7 +189,7 @@ pub fn double_text(value: f64) -> String {
     let Some((mantissa, exponent)) = text.split_once('e') else { return text };
     let exponent: i32 = exponent.parse().unwrap_or_default();
     let digits = mantissa.bytes().filter(u8::is_ascii_digit).count() as i32;
-    // The power of ten of the last digit.
+    // `last` is the power of ten of the last significant digit.
     let last = exponent + 1 - digits;
     let is_plain = if last >= 0 { exponent.abs() < digits + 7 } else { last > -7 || exponent.abs() < 4 };
     if is_plain {
@@ -199,7 +200,7 @@ pub fn double_text(value: f64) -> String {
     text
 }
 
-/// The length of the first of several encoded replies. `None` if it is incomplete.
+/// Returns the length of the first reply in `replies`, or `None` if it is incomplete.
 pub fn reply_length(replies: &[u8]) -> Option<usize> {
     let (mut at, mut missing) = (0, 1_usize);
     while missing > 0 {

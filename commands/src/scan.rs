@@ -6,10 +6,10 @@ use crate::{Args, Error, glob, number};
 
 /// The page size without the option `COUNT`.
 const COUNT_DEFAULT: usize = 10;
-/// The largest page size. `COUNT` is only a hint, so larger ones are capped.
+/// The maximum page size. `COUNT` is only a hint, so larger values are capped.
 const COUNT_MAX: i64 = 10_000;
 
-/// The things that a scan iterates over, which decides the options that it takes.
+/// The kind of collection that a scan iterates over, which determines the options that it accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ScanTarget {
     /// The keys of a database, with the option `TYPE`.
@@ -29,7 +29,7 @@ pub struct ScanOptions<'a> {
     pub glob: &'a [u8],
     /// The compiled glob; `None` if everything matches.
     pub pattern: Option<Pattern>,
-    /// The number of keys or members to look at.
+    /// The number of keys or members to examine for one page.
     pub count: usize,
     /// The argument of `TYPE`, in lower case.
     pub type_name: Option<String>,
@@ -71,9 +71,9 @@ impl<'a> ScanOptions<'a> {
         cursor.ok_or(Error::of("ERR invalid cursor"))
     }
 
-    /// Whether a key or member matches the glob.
+    /// Returns whether a key or member matches the glob.
     pub fn matches(&self, name: &[u8]) -> bool {
-        // No pattern matches the empty name alone, which the empty glob does.
+        // The empty glob matches only the empty name. A `Pattern` cannot express that, so it is a special case.
         if self.glob.is_empty() && name.is_empty() {
             return true;
         }

@@ -13,50 +13,52 @@ pub(crate) type Function = fn(&mut Context<'_>, &Args<'_>, &mut Reply) -> Result
 /// The scopes that a command needs for its keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Permission {
-    /// It changes nothing.
+    /// The command only reads.
     Read,
-    /// It writes. The reply may say whether something existed, and how many members or bytes there are, but holds no stored content.
+    /// The command writes. Its reply may reveal whether a key or member existed and how many members or bytes there
+    /// are, but no stored content.
     Write,
-    /// It writes, and it returns or copies stored content.
+    /// The command writes, and also returns or copies stored content.
     ReadWrite,
 }
 
 /// The positions of a command's keys, counting its name as position 0 as `COMMAND INFO` does.
 #[derive(Clone, Copy, Debug)]
 pub struct Keys {
-    /// The first fixed key; 0 if there is none.
+    /// The position of the first fixed key, or 0 if there is none.
     pub first: i16,
-    /// The last fixed key; negative values count from the end.
+    /// The position of the last fixed key. Negative values count from the end.
     pub last: i16,
     /// The distance from one key to the next.
     pub step: i16,
-    /// The position of a `numkeys` argument, which that many more keys follow; 0 if there is none.
+    /// The position of a `numkeys` argument that is followed by that many keys, or 0 if there is none.
     pub count_at: u8,
 }
 
 impl Keys {
-    /// No keys.
+    /// The command has no keys.
     pub const NONE: Self = Self::fixed(0, 0, 0);
-    /// The first argument.
+    /// The first argument is the only key.
     pub const FIRST: Self = Self::fixed(1, 1, 1);
-    /// The first two arguments.
+    /// The first two arguments are keys.
     pub const PAIR: Self = Self::fixed(1, 2, 1);
-    /// Every other argument, starting with the first.
+    /// Every other argument is a key, starting with the first.
     pub const EVERY_OTHER: Self = Self::fixed(1, -1, 2);
-    /// All arguments.
+    /// All arguments are keys.
     pub const ALL: Self = Self::fixed(1, -1, 1);
 
-    /// Keys at fixed positions.
+    /// Describes keys at fixed positions.
     pub const fn fixed(first: i16, last: i16, step: i16) -> Self {
         Self { first, last, step, count_at: 0 }
     }
 
-    /// These keys, and those that follow a `numkeys` argument at this position.
+    /// Adds the keys that follow a `numkeys` argument at position `count_at`.
     pub const fn and_counted_at(self, count_at: u8) -> Self {
         Self { count_at, ..self }
     }
 
-    /// The keys among `args`, which do not include the command's name. An invalid `numkeys` contributes no keys.
+    /// Returns the keys among `args`, which do not include the command's name. An invalid `numkeys` contributes no
+    /// keys.
     pub fn of<T: AsRef<[u8]>>(self, args: &[T]) -> impl Iterator<Item = &T> {
         let end = if self.last < 0 { args.len() as i64 + 1 + i64::from(self.last) } else { self.last.into() };
         let end = usize::try_from(end).unwrap_or(0).min(args.len());
@@ -73,26 +75,28 @@ impl Keys {
 /// A row of the command table.
 #[derive(Clone, Copy, Debug)]
 pub struct CommandSpec {
-    /// The name in lower case.
+    /// The command's name in lower case.
     pub name: &'static str,
     /// The number of arguments including the name; a negative number is a minimum.
     pub arity: i16,
-    /// The positions of all its keys.
+    /// The positions of the command's keys.
     pub keys: Keys,
-    /// Whether it counts as a use of its keys, for eviction and for the hit rate.
+    /// Whether the command counts as an access to its keys, for eviction and for the hit rate.
     pub is_access: bool,
-    /// Whether only the primary may answer it, although it is a read. A replica's deadlines are later by the replication delay.
+    /// Whether only the primary may serve this read. On other replicas, expiry times are later by the replication
+    /// delay.
     pub needs_primary: bool,
-    /// Whether it moves data from its first key to another. The source is then committed last, so that a failure loses nothing.
+    /// Whether the command moves data from its first key to another. The source is then committed last, so that a
+    /// failure loses nothing.
     pub moves_data: bool,
-    /// How the command waits, if it is a blocking one. Its function never waits: it makes one attempt.
+    /// The keys and timeout of a blocking command. The command's function makes one attempt and never waits.
     pub blocking: Option<Blocking>,
     permission: Permission,
     returns_content: Option<fn(&Args<'_>) -> bool>,
     function: Function,
 }
 
-/// Makes a row of the table.
+/// Creates a row of the command table.
 pub(crate) const fn command(
     name: &'static str,
     arity: i16,
@@ -120,7 +124,7 @@ impl CommandSpec {
         Self { returns_content: Some(condition), ..self }
     }
 
-    /// Marks a command that inspects a key without using it, such as `TTL`.
+    /// Marks a command that does not count as an access to its key, such as `TTL`.
     pub(crate) const fn without_access(self) -> Self {
         Self { is_access: false, ..self }
     }
@@ -140,7 +144,7 @@ impl CommandSpec {
         Self { blocking: Some(blocking), ..self }
     }
 
-    /// The permission that the command needs with these arguments.
+    /// Returns the permission that the command needs with these arguments.
     pub fn permission(&self, args: &Args<'_>) -> Permission {
         if self.returns_content.is_some_and(|condition| condition(args)) {
             Permission::ReadWrite
@@ -149,18 +153,18 @@ impl CommandSpec {
         }
     }
 
-    /// The group that `COMMAND DOCS` lists the command in.
+    /// Returns the group in which `COMMAND DOCS` lists the command.
     pub fn group(&self) -> &'static str {
         let has_it = |(_, rows): &&(&str, &[Self])| rows.iter().any(|row| row.name == self.name);
         data::TABLES.iter().find(has_it).map_or("generic", |(group, _)| group)
     }
 
-    /// Whether the command may change data.
+    /// Returns whether the command may change data.
     pub const fn is_write(&self) -> bool {
         !matches!(self.permission, Permission::Read)
     }
 
-    /// Whether the command takes this many arguments, not counting its name.
+    /// Returns whether the command accepts this number of arguments, not counting its name.
     pub const fn takes(&self, args: usize) -> bool {
         let arity = self.arity.unsigned_abs() as usize;
         if self.arity < 0 { args + 1 >= arity } else { args + 1 == arity }
@@ -169,7 +173,7 @@ impl CommandSpec {
     /// Runs the command and appends exactly one reply, which may be an error reply.
     ///
     /// # Errors
-    /// Only [`Error::INTERRUPTED`], after which nothing has been appended.
+    /// Fails only with [`Error::INTERRUPTED`], in which case nothing has been appended.
     pub fn run(
         &self,
         keyspace: &mut dyn Keyspace,
@@ -199,14 +203,14 @@ impl CommandSpec {
     }
 }
 
-/// All data commands.
+/// Returns all data commands.
 pub fn all() -> impl Iterator<Item = &'static CommandSpec> {
     data::TABLES.iter().flat_map(|(_, rows)| *rows)
 }
 
 /// Looks a data command up by its name, in any letter case.
 pub fn find(name: &[u8]) -> Option<&'static CommandSpec> {
-    /// Longer than every name.
+    /// The size of the buffer for the lower-case name. It is longer than every command name.
     const BYTES_MAX: usize = 32;
     static BY_NAME: LazyLock<HashMap<&[u8], &CommandSpec>> =
         LazyLock::new(|| all().map(|spec| (spec.name.as_bytes(), spec)).collect());

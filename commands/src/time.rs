@@ -19,7 +19,7 @@ impl TimeUnit {
     /// Milliseconds since 1970 (`PXAT`).
     pub const UNIX_MILLIS: Self = Self { is_seconds: false, is_absolute: true };
 
-    /// The unit that an option of `SET` or `GETEX` names.
+    /// Returns the unit that an option of `SET` or `GETEX` names, such as `EX`.
     pub fn of(option: &[u8]) -> Option<Self> {
         let units =
             [("ex", Self::SECONDS), ("px", Self::MILLIS), ("exat", Self::UNIX_SECONDS), ("pxat", Self::UNIX_MILLIS)];
@@ -51,7 +51,7 @@ impl TimeUnit {
 }
 
 impl Expiry {
-    /// Whether a key with this expiry would be gone at once.
+    /// Returns whether a key with this expiry would expire immediately.
     pub const fn has_passed(self, now_ms: u64) -> bool {
         match self {
             Self::After(ttl_ms) => ttl_ms == 0,

@@ -22,7 +22,7 @@ pub(crate) struct Session {
     seed: u64,
 }
 
-/// Plays a transcript on an empty keyspace whose clock stands at 2,000,000,000 seconds.
+/// Plays a transcript on an empty keyspace whose clock is set to the Unix time 2,000,000,000 seconds.
 pub(crate) fn play(transcript: &str) -> Session {
     let keyspace = MemoryKeyspace::new(2_000_000_000_000);
     let mut session = Session { keyspace, protocol: Protocol::Resp2, reads: Vec::new(), writes: Vec::new(), seed: 0 };

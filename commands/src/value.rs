@@ -8,7 +8,7 @@ use ringhold_model::value::Kind;
 
 use crate::{Value, number};
 
-/// The reply of `TYPE` for a kind.
+/// Returns the reply of `TYPE` for a kind of value.
 pub const fn type_name(kind: Kind) -> &'static str {
     match kind {
         Kind::String
@@ -28,7 +28,8 @@ pub const fn type_name(kind: Kind) -> &'static str {
 }
 
 impl<'a> Value<'a> {
-    /// The bytes that a client reads. Only JSON strings have to be decoded; other values are neither scanned nor copied.
+    /// Returns the bytes that a Redis client reads. Only JSON strings have to be decoded; other values are neither
+    /// scanned nor copied.
     #[inline]
     pub fn bytes(self) -> Cow<'a, [u8]> {
         match self.stored {
@@ -48,13 +49,14 @@ impl<'a> Value<'a> {
         if self.kind == Kind::Binary { STANDARD.decode(text).ok().map(Cow::Owned) } else { Some(text) }
     }
 
-    /// The integer inside a JSON string such as `"41"`, if it is spelled as Redis spells integers.
+    /// Returns the integer inside a JSON string such as `"41"`, if it is in Redis' canonical integer form.
     pub fn quoted_integer(self) -> Option<i64> {
         let json = matches!(self.kind, Kind::String | Kind::Json).then_some(self.stored)?;
         number::whole(json.strip_prefix(b"\"")?.strip_suffix(b"\"")?)
     }
 
-    /// The value as a 64-bit integer. JSON may spell it as `5`, `5.0` or `5e0`; other text has only Redis' spelling.
+    /// Parses the value as a 64-bit integer. JSON may spell it as `5`, `5.0` or `5e0`, but raw text must be in Redis'
+    /// canonical form.
     pub fn integer(self) -> Option<i64> {
         let plain = number::whole(self.stored);
         if plain.is_some() || !self.kind.is_json() {
@@ -68,7 +70,7 @@ impl<'a> Value<'a> {
         if significant.len() < digits.len() && matches!(significant, "" | "-") {
             return Some(0);
         }
-        // The number of zeros after the last significant digit, which is negative if there is a fraction.
+        // `zeros` is the number of zeros after the last significant digit, which is negative if there is a fraction.
         let zeros = (digits.len() - significant.len()) as i64 - fraction.len() as i64;
         let zeros = u32::try_from(exponent.parse::<i64>().ok()?.checked_add(zeros)?).ok()?;
         significant.parse::<i64>().ok()?.checked_mul(10_i64.checked_pow(zeros)?)

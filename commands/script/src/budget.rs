@@ -10,47 +10,51 @@ use parking_lot::Mutex;
 /// The resources that one run may use.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
-    /// The longest running time, measured by `clock`.
+    /// The maximum running time, measured by `clock`.
     pub time_max: Duration,
-    /// A monotonic clock. Only readings within one step of a run are compared, so it may belong to the thread, unless `counts_calls` is set.
+    /// A monotonic clock. Unless `counts_calls` is set, only readings within one step of a run are compared, so a
+    /// per-thread clock is enough.
     pub clock: fn() -> Duration,
     /// Whether the time that the driver spends on the script's commands counts as running time.
     pub counts_calls: bool,
-    /// The running time after which the run pauses, so that the driver can let other tasks use the thread. `Duration::MAX` means never.
+    /// The time slice after which the run pauses, so that the driver can let other tasks use the thread. With
+    /// `Duration::MAX` it never pauses.
     pub slice: Duration,
-    /// The most instructions. This limit ends a run where the clock stands still, as it does in a simulation.
+    /// The maximum number of instructions. This limit ends a run even if the clock does not advance, as in a
+    /// simulation.
     pub instructions_max: u64,
-    /// The most memory that the script may allocate, including garbage that has not been collected yet.
+    /// The maximum memory that the script may allocate, in bytes, including garbage that has not been collected yet.
     pub memory_bytes_max: usize,
-    /// The size of the largest encoded reply.
+    /// The maximum size of the encoded reply, in bytes.
     pub reply_bytes_max: usize,
 }
 
 /// The limit of a [`Budget`] that a run has exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Limit {
-    /// The running time or the number of instructions.
+    /// The limit on running time or on the number of instructions.
     Time,
-    /// The memory.
+    /// The limit on memory, or on the native stack.
     Memory,
-    /// The size of the reply.
+    /// The limit on the size of the reply.
     Reply,
 }
 
-/// The most bytes that may be processed between two readings of the clock, per nanosecond of the time limit. The slowest instructions take
-/// about a nanosecond per byte, so a run overshoots its limit by a small multiple at worst.
+/// The number of bytes that may be processed between two readings of the clock, per nanosecond of the time limit. The
+/// slowest instructions take about a nanosecond per byte, so a run overshoots its limit by a small multiple at worst.
 const BYTES_PER_NANOSECOND: u128 = 2;
 
-/// The most native stack that a script may take, apart from one conversion at its end. Luau's own limit is 200 nested calls, but their size
-/// depends on how Luau was compiled.
+/// The maximum native stack that a script may use, in bytes, not counting the conversion of its result. Luau's own
+/// limit is 200 nested calls, but the size of their frames depends on how Luau was compiled.
 const STACK_BYTES_MAX: usize = 256 * 1024;
 
-/// Charges the work of an interpreter's current run to its budget.
+/// The meter that charges the work of an interpreter's current run to its budget.
 ///
-/// One instruction can take milliseconds, because it may compare or concatenate strings as large as the heap. So each is assumed to process
-/// the whole heap, and the clock is read more often as the heap grows.
+/// One instruction can take milliseconds, because it may compare or concatenate strings as large as the heap. So each
+/// instruction is assumed to process the whole heap, and the clock is read more often as the heap grows.
 ///
-/// Only the thread that drives the run uses the meter. The counters are atomics to keep a lock out of each instruction.
+/// Only the thread that drives the run uses the meter. The counters are atomics so that an instruction does not need a
+/// lock.
 #[derive(Debug, Default)]
 pub(crate) struct Meter {
     instructions: AtomicU64,
@@ -60,7 +64,7 @@ pub(crate) struct Meter {
     /// The address of the driver's stack frame when it resumed the run.
     stack_base: AtomicUsize,
     is_slice_over: AtomicBool,
-    /// Set when the hook yields because the slice is over, to tell that from the yield of a `redis.call`.
+    /// Whether the hook yielded because the time slice is over, as opposed to a yield from `redis.call`.
     is_preempted: AtomicBool,
     account: Mutex<Account>,
 }
@@ -88,21 +92,21 @@ impl Account {
 }
 
 impl Meter {
-    /// Starts a new run, which is paused.
+    /// Resets the meter for a new run, with the clock stopped.
     pub(crate) fn reset(&self, budget: Budget) {
         self.instructions.store(0, Relaxed);
         *self.account.lock() = Account { budget: Some(budget), ..Account::default() };
         self.start_slice();
     }
 
-    /// Adds to the limits of time and instructions.
+    /// Raises the current run's limits on time and instructions.
     pub(crate) fn extend(&self, time: Duration, instructions: u64) {
         let mut account = self.account.lock();
         account.extra_time += time;
         account.extra_instructions += instructions;
     }
 
-    /// Starts the clock.
+    /// Restarts the clock when the driver resumes the run, and fails if a limit is already exceeded.
     pub(crate) fn resume(&self) -> mlua::Result<()> {
         self.stack_base.store(stack_address(), Relaxed);
         self.check().then_some(()).ok_or_else(stopped)
@@ -117,7 +121,7 @@ impl Meter {
         }
     }
 
-    /// Returns whether the slice is over. If so, the caller must yield.
+    /// Returns whether the time slice is over. If so, the caller must yield.
     #[inline]
     pub(crate) fn preempt(&self) -> bool {
         let is_over = self.is_slice_over.load(Relaxed);
@@ -125,12 +129,12 @@ impl Meter {
         is_over
     }
 
-    /// Whether the last yield was the end of a slice.
+    /// Returns whether the last yield happened because the time slice was over.
     pub(crate) fn is_preempted(&self) -> bool {
         self.is_preempted.load(Relaxed)
     }
 
-    /// Starts the next slice.
+    /// Starts the next time slice.
     pub(crate) fn start_slice(&self) {
         self.is_slice_over.store(false, Relaxed);
         self.is_preempted.store(false, Relaxed);
@@ -138,7 +142,7 @@ impl Meter {
         account.slice_start = account.spent;
     }
 
-    /// Ends the run if nested calls of native functions have taken too much of the thread's stack.
+    /// Ends the run if nested calls of native functions have used too much of the thread's stack.
     #[inline]
     pub(crate) fn check_stack(&self) {
         if stack_address().abs_diff(self.stack_base.load(Relaxed)) > STACK_BYTES_MAX {
@@ -146,7 +150,7 @@ impl Meter {
         }
     }
 
-    /// Charges one instruction, and returns whether the run may go on.
+    /// Charges one instruction, and returns whether the run may continue.
     #[inline]
     pub(crate) fn tick(&self, heap_bytes: usize) -> bool {
         self.heap_bytes.store(heap_bytes as i64, Relaxed);
@@ -168,7 +172,7 @@ impl Meter {
         self.check().then_some(()).ok_or_else(stopped)
     }
 
-    /// The size of the largest buffer that a library function may build outside the Lua heap.
+    /// Returns the maximum size of a buffer that a library function may build outside the Lua heap.
     pub(crate) fn buffer_bytes_max(&self) -> usize {
         self.account.lock().budget.map_or(0, |budget| budget.memory_bytes_max)
     }
@@ -180,7 +184,7 @@ impl Meter {
         stopped()
     }
 
-    /// The first limit that the run has exceeded.
+    /// Returns the first limit that the run has exceeded, if any.
     pub(crate) fn exceeded(&self) -> Option<Limit> {
         self.account.lock().exceeded
     }

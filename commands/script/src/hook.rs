@@ -10,7 +10,7 @@ use mlua::{Lua, ffi};
 
 use crate::budget::Meter;
 
-/// Meters all coroutines that are created from now on. Call it once per interpreter.
+/// Installs the hooks that meter all coroutines created from now on. Call it once per interpreter.
 pub(crate) fn install(lua: &Lua, meter: Arc<Meter>) -> mlua::Result<()> {
     let pointer = Arc::as_ptr(&meter).cast_mut().cast();
     lua.set_app_data(meter);
@@ -32,7 +32,8 @@ unsafe extern "C-unwind" fn on_instruction(state: *mut ffi::lua_State, _: *mut f
     unsafe { tick(state, false) }
 }
 
-/// Interrupts are the points at which mlua can resume a coroutine. Also, the pattern matcher executes no instructions, but it interrupts at each attempt.
+/// Meters the run at Luau's interrupts. They are the only points where a paused coroutine can be resumed, and the only
+/// hook inside the pattern matcher, which executes no instructions.
 unsafe extern "C-unwind" fn on_interrupt(state: *mut ffi::lua_State, collector_phase: c_int) {
     if collector_phase < 0 {
         // SAFETY: Outside the garbage collector, Luau allows an interrupt to yield or raise an error.
@@ -40,11 +41,14 @@ unsafe extern "C-unwind" fn on_interrupt(state: *mut ffi::lua_State, collector_p
     }
 }
 
-/// Pauses a run whose slice is over, and stops a run that has exceeded a limit. A yield goes straight to the driver, past every `pcall`. Where a native function is in the way, an
-/// error unwinds that function, and the next instruction tries again.
+/// Pauses a run whose time slice is over, and stops a run that has exceeded a limit.
+///
+/// A yield returns straight to the driver, so `pcall` cannot catch it. If a native function on the stack prevents
+/// yielding, an error unwinds that function, and the next instruction retries the yield.
 ///
 /// # Safety
-/// `state` is the running coroutine of an interpreter that [`install`] has prepared, at a point where it may yield or raise an error.
+/// `state` is the running coroutine of an interpreter that [`install`] has prepared, at a point where it may yield or
+/// raise an error.
 #[inline]
 unsafe fn tick(state: *mut ffi::lua_State, is_interrupt: bool) {
     // SAFETY: `install` has stored the pointer to a live meter. This frame owns nothing that the error would have to drop.

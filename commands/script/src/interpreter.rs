@@ -12,10 +12,11 @@ use mlua::{
 
 use crate::{Script, Sha1, budget::Meter, hook, libraries, libraries::Settings};
 
-/// The most bytes of scripts that stay loaded in one interpreter. Loading one again takes microseconds.
+/// The maximum total size of the scripts that stay loaded in one interpreter, in bytes. Reloading a script takes only
+/// microseconds.
 const LOADED_BYTES_MAX: usize = 256 * 1024;
 
-/// Compiled without line numbers, so that error messages point into the user's script only.
+/// The bytecode of `prelude.luau`. It has no line numbers, so that error messages point only into the user's script.
 static PRELUDE: LazyLock<mlua::Result<Vec<u8>>> =
     LazyLock::new(|| Compiler::new().set_debug_level(0).compile(include_str!("prelude.luau")));
 
@@ -26,12 +27,13 @@ pub(crate) struct Host {
     pub(crate) settings: parking_lot::Mutex<Settings>,
 }
 
-/// An interpreter serves one namespace, and one run at a time. Scripts can reach only frozen tables, so a run leaves nothing but garbage.
+/// A Luau interpreter that serves one namespace, one run at a time. Scripts can reach only frozen tables, so a run
+/// leaves nothing behind except garbage.
 #[derive(Debug)]
 pub(crate) struct Interpreter {
     pub(crate) namespace: u64,
     pub(crate) host: Arc<Host>,
-    /// The body of each run's coroutine; see the end of `prelude.luau`.
+    /// The function that each run's coroutine executes. It is defined at the end of `prelude.luau`.
     pub(crate) main: Function,
     globals: Table,
     loaded: HashMap<Sha1, Function>,

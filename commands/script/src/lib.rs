@@ -1,13 +1,17 @@
-//! The sandbox that runs Redis Lua scripts, on Luau.
+//! The sandbox that runs Redis Lua scripts on Luau.
 //!
-//! This crate knows no keyspace, and has no IO or clock. A [`Run`] is a coroutine that hands each `redis.call` to its driver and is resumed
-//! with the encoded reply. A node drives it synchronously under a shard lock, and a router drives it across awaits.
+//! This crate has no keyspace, IO or clock. A [`Run`] is a coroutine that yields each `redis.call` to its caller, the
+//! *driver*, and is resumed with the encoded reply. A node drives it synchronously under a shard lock, and a router
+//! drives it across awaits.
 //!
 //! ```text
 //!  Pool::compile ─▶ Script ─▶ Pool::start ─▶ Step::Call ─▶ Run::resume ─▶ … ─▶ Step::Done or Step::Exceeded
 //! ```
 //!
-//! Scripts are untrusted. They see a frozen copy of a few libraries (`prelude.luau`), and every instruction is charged to a [`Budget`].
+//! Scripts are untrusted. They see a frozen copy of a few libraries (`prelude.luau`), and every instruction is charged
+//! to a [`Budget`].
+//!
+//! Reading order: `script` → `pool` → `run` → `interpreter` → `budget`, `hook` → `convert`, `libraries`.
 
 mod budget;
 mod convert;

@@ -1,4 +1,4 @@
-//! Idle interpreters and compiled scripts, both kept by namespace.
+//! The pool of idle interpreters and the cache of compiled scripts, both separated by namespace.
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -10,11 +10,11 @@ use ringhold_commands::Error;
 
 use crate::{Invocation, Run, Script, Sha1, Step, interpreter::Interpreter};
 
-/// The most idle interpreters of all namespaces together. Each takes about half a megabyte.
+/// The maximum number of idle interpreters across all namespaces. Each uses about half a megabyte.
 const IDLE_MAX: usize = 64;
-/// An interpreter whose heap has grown beyond this size is freed instead of being reused.
+/// The maximum heap size of an interpreter that is reused, in bytes. A larger one is freed.
 const IDLE_BYTES_MAX: usize = 2 * 1024 * 1024;
-/// The most memory of the compiled scripts of all namespaces together.
+/// The maximum memory of the compiled scripts across all namespaces, in bytes.
 const CACHE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The interpreters and compiled scripts of one process. Clones share them.
@@ -25,7 +25,7 @@ pub struct Pool(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// The least recently used interpreter is first.
+    /// The idle interpreters, least recently used first.
     idle: Mutex<VecDeque<Interpreter>>,
     cache: RwLock<Cache>,
 }
@@ -47,7 +47,7 @@ impl Pool {
     /// Compiles a script and caches it, unless it is cached already.
     ///
     /// # Errors
-    /// Those of [`Script::compile`].
+    /// Returns the errors of [`Script::compile`].
     pub fn compile(&self, namespace: u64, text: &[u8]) -> Result<Arc<Script>, Error> {
         let key = (namespace, Sha1::of(text));
         if let Some(script) = self.script(key.0, key.1) {
@@ -68,7 +68,7 @@ impl Pool {
         Ok(script)
     }
 
-    /// The number of a namespace's cached scripts.
+    /// Returns the number of cached scripts of a namespace.
     pub fn count(&self, namespace: u64) -> usize {
         self.0.cache.read().order.iter().filter(|(owner, _)| *owner == namespace).count()
     }
@@ -93,7 +93,7 @@ impl Pool {
         }
     }
 
-    /// Takes back the interpreter of a run that has ended.
+    /// Returns the interpreter of a finished run to the pool.
     pub(crate) fn release(&self, interpreter: Interpreter) {
         if interpreter.lua.used_memory() > IDLE_BYTES_MAX {
             return;

@@ -23,18 +23,19 @@ pub struct Invocation<'a, A> {
     pub protocol: Protocol,
     /// The seed of `math.random`.
     pub seed: u64,
-    /// The limits.
+    /// The run's resource limits.
     pub budget: Budget,
 }
 
-/// The point at which a run has stopped.
+/// The reason why a run has returned control to its driver.
 #[derive(Debug)]
 pub enum Step {
     /// The script waits for the reply to a command. Dropping the run abandons the script.
     Call(Call, Run),
-    /// The script has used up its [slice](Budget::slice), and waits for [`Run::proceed`].
+    /// The script has used up its [time slice](Budget::slice), and waits for [`Run::proceed`].
     Paused(Run),
-    /// The script has ended with this encoded reply. It may be an error reply; as in Redis, the script's writes then stay.
+    /// The script has ended with this encoded reply. Even if it is an error reply, the script's writes are kept, as in
+    /// Redis.
     Done(Vec<u8>),
     /// The script has exceeded a limit, and the driver must discard its writes.
     Exceeded(Limit),
@@ -57,7 +58,7 @@ pub struct Call {
     pub protocol: Protocol,
 }
 
-/// A script that has stopped before its end.
+/// A suspended script, which waits for a reply or for its next time slice.
 #[derive(Debug)]
 pub struct Run(Box<State>);
 
@@ -70,7 +71,7 @@ struct State {
     lease: Lease,
 }
 
-/// Returns an interpreter to its pool when the run ends.
+/// A guard that returns an interpreter to its pool when the run ends.
 #[derive(Debug)]
 struct Lease {
     pool: Pool,
@@ -79,7 +80,7 @@ struct Lease {
 
 impl Drop for Lease {
     fn drop(&mut self) {
-        // A panic may have left the interpreter in any state.
+        // A panic may have left the interpreter in an inconsistent state, so it is not reused.
         if let Some(interpreter) = self.interpreter.take().filter(|_| !std::thread::panicking()) {
             self.pool.release(interpreter);
         }
@@ -134,7 +135,7 @@ impl Run {
         })
     }
 
-    /// Lets the run take more time and instructions than its budget says.
+    /// Raises the run's limits on time and instructions beyond its budget.
     pub fn extend(&self, time: Duration, instructions: u64) {
         self.0.lease.interpreter.iter().for_each(|interpreter| interpreter.host.meter.extend(time, instructions));
     }
@@ -191,7 +192,7 @@ impl State {
     }
 }
 
-/// The outcome of an error outside the script's own code.
+/// Returns the final step for an error that was raised outside the script's own code.
 fn aborted(interpreter: &Interpreter, error: &mlua::Error) -> Step {
     let text = convert::describe(&interpreter.host.meter, error);
     interpreter.host.meter.exceeded().map_or_else(|| Step::failed(&Error::new(text)), Step::Exceeded)

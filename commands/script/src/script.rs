@@ -6,11 +6,12 @@ use mlua::chunk::Compiler;
 use ringhold_commands::Error;
 use sha1::Digest;
 
-/// The size of the longest script. The compiler cannot be interrupted, so this limits its time and memory.
+/// The maximum size of a script's source text, in bytes. The compiler cannot be interrupted, so this limits its time
+/// and memory.
 pub const TEXT_BYTES_MAX: usize = 256 * 1024;
 
-/// Precedes the first line of every script. Locals keep the globals immutable. Because of this prefix, a script can also be neither bytecode
-/// nor start with one of Luau's compiler directives.
+/// The code that is prepended to every script. It makes `KEYS` and `ARGV` locals, so that the globals can stay
+/// immutable. It also prevents a script from being loaded as bytecode or from starting with a Luau compiler directive.
 const PREFIX: &[u8] = b"local KEYS,ARGV=...;";
 
 /// The SHA-1 of a script's text. It is displayed as 40 hexadecimal digits.
@@ -18,7 +19,7 @@ const PREFIX: &[u8] = b"local KEYS,ARGV=...;";
 pub struct Sha1(pub [u8; 20]);
 
 impl Sha1 {
-    /// Hashes a text.
+    /// Computes the SHA-1 of `text`.
     pub fn of(text: &[u8]) -> Self {
         Self(sha1::Sha1::digest(text).into())
     }
@@ -40,7 +41,7 @@ impl fmt::Display for Sha1 {
     }
 }
 
-/// A script that has compiled.
+/// A compiled script.
 #[derive(Debug)]
 pub struct Script {
     sha1: Sha1,
@@ -53,7 +54,7 @@ impl Script {
     /// Compiles a script.
     ///
     /// # Errors
-    /// The error reply for a text that is too long, or that has an invalid shebang line or a syntax error.
+    /// Returns the error reply for a text that is too long, or that has an invalid shebang line or a syntax error.
     pub fn compile(text: &[u8]) -> Result<Self, Error> {
         if text.len() > TEXT_BYTES_MAX {
             return Err(Error::new(format!("the script has {} bytes, and the limit is {TEXT_BYTES_MAX}", text.len())));
@@ -69,17 +70,17 @@ impl Script {
         Ok(Self { sha1: Sha1::of(text), text: text.into(), is_read_only, bytecode })
     }
 
-    /// The SHA-1 of the text.
+    /// Returns the SHA-1 of the source text.
     pub fn sha1(&self) -> Sha1 {
         self.sha1
     }
 
-    /// The source text, including its shebang line.
+    /// Returns the source text, including its shebang line.
     pub fn text(&self) -> &[u8] {
         &self.text
     }
 
-    /// Whether the shebang line has the flag `no-writes`.
+    /// Returns whether the shebang line has the flag `no-writes`.
     pub fn is_read_only(&self) -> bool {
         self.is_read_only
     }
@@ -88,19 +89,20 @@ impl Script {
         &self.bytecode
     }
 
-    /// The memory that the script occupies in a cache.
+    /// Returns the memory that the script occupies in a cache, in bytes.
     pub(crate) fn size(&self) -> usize {
-        /// The struct, its allocations and a cache entry.
+        /// The estimated overhead of the struct, its allocations and its cache entry.
         const OVERHEAD_BYTES: usize = 256;
         self.text.len() + self.bytecode.len() + OVERHEAD_BYTES
     }
 }
 
-/// Luau's parser recurses up to 1,000 levels deep, which can take more stack than the calling thread has.
+/// Compiles `source` on a new thread with a large stack. Luau's parser recurses up to 1,000 levels deep, which could
+/// overflow the caller's stack.
 fn compile_on_own_stack(source: &[u8]) -> Result<Vec<u8>, Error> {
-    /// Only the pages that the compiler touches take memory.
+    /// The compiler thread's stack size. Only the pages that it touches use memory.
     const STACK_BYTES: usize = 32 * 1024 * 1024;
-    // The optimiser folds string constants, which lets a short text compile to 300 times its size.
+    // Optimisation is off, because folding string constants would let a short script compile to 300 times its size.
     let compile = || Compiler::new().set_optimization_level(0).set_debug_level(1).compile(source);
     let compiled = std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, compile);

@@ -14,7 +14,7 @@ pub(super) enum Operation {
     Difference,
 }
 
-/// The way in which the scores of one member are combined.
+/// The `AGGREGATE` option, which selects how a member's scores from several inputs are combined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Aggregate {
     Sum,
@@ -32,18 +32,18 @@ impl Aggregate {
     }
 }
 
-/// Adding opposite infinities, or weighting one with 0, gives 0 in Redis.
+/// Replaces NaN with 0, as Redis does for the sum of opposite infinities and for infinity with a weight of 0.
 fn zero_if_nan(score: f64) -> f64 {
     if score.is_nan() { 0.0 } else { score }
 }
 
-/// A member of the result.
+/// A member of an input or of the result, with its score.
 pub(super) struct Scored {
     pub(super) name: Vec<u8>,
     pub(super) score: f64,
 }
 
-/// An input key. A missing one is an empty set.
+/// An input key. A missing key is treated as an empty set.
 pub(super) struct Source<'a> {
     key: &'a [u8],
     kind: Kind,
@@ -69,7 +69,7 @@ impl Source<'_> {
     }
 }
 
-/// A combination whose keys have been checked for their type.
+/// A union, intersection or difference whose input keys have been checked for their type.
 pub(super) struct Combination<'a> {
     operation: Operation,
     pub(super) sources: Vec<Source<'a>>,
@@ -90,12 +90,12 @@ impl<'a> Combination<'a> {
         Ok(Self { operation, sources: keys.iter().map(source).collect::<Result<_, _>>()?, aggregate: Aggregate::Sum })
     }
 
-    /// The members of the result, in an order that depends only on the data.
+    /// Computes the members of the result, in an order that depends only on the data.
     pub(super) fn run(mut self, cx: &mut Context<'_>) -> Result<Vec<Scored>, Error> {
         if self.operation == Operation::Difference {
             return self.difference(cx);
         }
-        // Like Redis, start with the smallest input. An intersection then reads only that one in full.
+        // Like Redis, start with the smallest input. An intersection then reads only that input in full.
         self.sources.sort_by_key(|source| source.size);
         if self.operation == Operation::Union { self.union(cx) } else { self.intersection(cx) }
     }
@@ -141,7 +141,7 @@ impl<'a> Combination<'a> {
     }
 }
 
-/// The weighted score that `source` has for each of the candidates.
+/// Returns the weighted score of each candidate in `source`, or `None` for a candidate that is not a member.
 fn scores_in(cx: &mut Context<'_>, source: &Source<'_>, candidates: &[Scored]) -> Result<Vec<Option<f64>>, Error> {
     if candidates.is_empty() {
         return Ok(Vec::new());

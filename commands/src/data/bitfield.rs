@@ -45,7 +45,7 @@ fn bitfield(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<
     if value == *before { Ok(()) } else { cx.keyspace.put(key, Put::update(&value)) }
 }
 
-/// The treatment of a number that does not fit into its field.
+/// The `OVERFLOW` mode, which decides what happens to a number that does not fit into its field.
 #[derive(Clone, Copy)]
 enum Overflow {
     Wrap,
@@ -125,7 +125,8 @@ impl Step {
         if self.is_signed && bit(value, self.at) { bits - (1 << self.width) } else { bits }
     }
 
-    /// Applies the step to a value that is long enough, and returns its reply: `None` if it failed by overflow.
+    /// Applies the subcommand to `value`, which must be long enough. Returns its reply, or `None` if it overflows in
+    /// the mode `FAIL`.
     fn run(&self, value: &mut [u8]) -> Option<i64> {
         let (current, size) = (self.read(value), 1_i128 << self.width);
         let (min, max) = if self.is_signed { (-size / 2, size / 2 - 1) } else { (0, size - 1) };

@@ -29,7 +29,7 @@ pub(super) fn offset(text: &[u8], width: u32) -> Result<usize, Error> {
     at.map(|at| at as usize).ok_or(Error::of("ERR bit offset is not an integer or out of range"))
 }
 
-/// The bit at an offset. Bits beyond the value are zero.
+/// Returns the bit at offset `at`. Bits beyond the end of the value are zero.
 pub(super) fn bit(value: &[u8], at: usize) -> bool {
     value.get(at / 8).is_some_and(|byte| byte >> (7 - at % 8) & 1 == 1)
 }
@@ -77,7 +77,7 @@ fn unit_bits(options: &Args<'_>) -> Result<usize, Error> {
 }
 
 fn bitcount(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(), Error> {
-    // Redis does not look at the range of a missing key.
+    // Redis does not validate the range if the key is missing.
     let Some(value) = cx.keyspace.get(args[0])?.map(Value::bytes) else {
         reply.integer(0);
         return Ok(());
@@ -114,7 +114,7 @@ fn bitpos(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<()
     let width = unit_bits(args.get(4..).unwrap_or_default())?;
     let end = args.get(3).map(|end| number::integer(end)).transpose()?;
     let units = clamped(start, end.unwrap_or(-1), value.len() * 8 / width);
-    // Without an end, the zeros beyond the value count too.
+    // When searching for a zero without an end argument, Redis treats the string as padded with zeros.
     let beyond = (!is_set && end.is_none() && !units.is_empty()).then_some(value.len() * 8);
     let found = first_bit(&value, units.start * width..units.end * width, is_set).or(beyond);
     reply.integer(found.map_or(-1, |at| at as i64));

@@ -1,4 +1,4 @@
-//! Strings that hold numbers.
+//! The commands that increment and decrement strings that hold numbers.
 
 use ringhold_model::value::Kind;
 
@@ -20,7 +20,8 @@ fn decrby(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<()
     add(cx, args[0], by, reply)
 }
 
-/// Adds to a counter. It keeps its kind, so that REST clients go on reading a number or a string; a new counter is a number.
+/// Adds `by` to a counter. The value keeps its kind, so that REST clients still read a number or a string. A new
+/// counter is a number.
 fn add(cx: &mut Context<'_>, key: &[u8], by: i64, reply: &mut Reply) -> Result<(), Error> {
     let value = cx.keyspace.get(key)?.unwrap_or(Value { kind: Kind::Number, stored: b"0" });
     let (kind, quoted) = (value.kind, value.quoted_integer());

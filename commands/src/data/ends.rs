@@ -1,4 +1,4 @@
-//! Popping from the ends of ordered structures, with one or several keys.
+//! Helpers that pop from either end of a list or sorted set, with one or several keys.
 
 use ringhold_model::{
     value::Kind,
@@ -11,10 +11,10 @@ use super::{
 };
 use crate::{Blocking, Prefetch};
 
-/// Appends a popped member to a reply.
+/// A function that appends a popped member to a reply.
 pub(super) type ReplyMember = fn(&OwnedMember, &mut Reply);
 
-/// An end of an ordered structure.
+/// One end of a list or sorted set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum End {
     First,
@@ -22,7 +22,7 @@ pub(super) enum End {
 }
 
 impl End {
-    /// Parses one of the two `names`, of which the first stands for [`End::First`].
+    /// Parses an end from its keyword. `names` has the keywords for [`End::First`] and [`End::Last`], in that order.
     pub(super) fn parse(text: &[u8], names: [&str; 2]) -> Result<Self, Error> {
         match names {
             [first, _] if is(text, first) => Ok(Self::First),
@@ -37,7 +37,7 @@ impl End {
     }
 }
 
-/// The position of the first key that exists, which must be of this kind.
+/// Returns the index of the first key that exists. Fails if that key is not of this kind.
 fn first_existing(cx: &mut Context<'_>, keys: &Args<'_>, kind: Kind) -> Result<Option<usize>, Error> {
     cx.keyspace.prefetch(keys, Prefetch::Meta)?;
     for (at, key) in keys.iter().enumerate() {
@@ -74,7 +74,8 @@ impl<'a> MultiPop<'a> {
         Ok(pop)
     }
 
-    /// Pops, and replies with the key and its members. Returns the missing keys that it passed over.
+    /// Pops from the first existing key, and replies with that key and the popped members. Returns the missing keys
+    /// that it skipped.
     pub(super) fn attempt(
         &self,
         cx: &mut Context<'_>,
@@ -94,7 +95,7 @@ impl<'a> MultiPop<'a> {
         Ok(&self.keys[..at])
     }
 
-    /// Like [`MultiPop::attempt`], but removes the missing keys, to end their leases.
+    /// Like [`MultiPop::attempt`], but also deletes the missing keys, which cancels any claims on them.
     pub(super) fn run(
         &self,
         cx: &mut Context<'_>,
@@ -107,7 +108,7 @@ impl<'a> MultiPop<'a> {
     }
 }
 
-/// One attempt of `BLPOP`, `BZPOPMIN` and their opposites, whose arguments are keys and a timeout. Returns the key and its member.
+/// Makes one attempt of `BLPOP`, `BRPOP`, `BZPOPMIN` or `BZPOPMAX`. Returns the key and the popped member, if any.
 pub(super) fn pop_one<'a>(
     cx: &mut Context<'_>,
     args: &Args<'a>,

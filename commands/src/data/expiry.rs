@@ -1,4 +1,4 @@
-//! Setting and reading the expiry of a key.
+//! The commands that set and read the expiry of a key.
 
 use super::prelude::*;
 use crate::{Expiry, Meta, TimeUnit};
@@ -77,13 +77,13 @@ fn expire(cx: &mut Context<'_>, args: &Args<'_>, unit: TimeUnit, reply: &mut Rep
 /// The options of `EXPIRE`.
 #[derive(Clone, Copy, Debug, Default)]
 struct Conditions {
-    /// Only if the key has no expiry.
+    /// `NX`: apply only if the key has no expiry.
     nx: bool,
-    /// Only if it has one.
+    /// `XX`: apply only if the key has an expiry.
     xx: bool,
-    /// Only if the new expiry is later. A key without one counts as expiring last.
+    /// `GT`: apply only if the new expiry is later. A key without an expiry counts as having an infinite TTL.
     gt: bool,
-    /// Only if the new expiry is earlier.
+    /// `LT`: apply only if the new expiry is earlier.
     lt: bool,
 }
 
@@ -111,7 +111,7 @@ impl Conditions {
         Ok(conditions)
     }
 
-    /// Whether the key may get this expiry, where `None` is a time in the past.
+    /// Returns whether the options allow the key to get this expiry. `None` stands for a time in the past.
     fn allow(self, meta: &Meta, expiry: Option<Expiry>) -> bool {
         let Some(current_ms) = meta.expires_at_ms() else { return !self.xx && !self.gt };
         let new_ms = match expiry {

@@ -1,4 +1,4 @@
-//! Hashes.
+//! The hash commands.
 
 use std::collections::HashMap;
 
@@ -49,7 +49,7 @@ fn hstrlen(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(
 }
 
 fn hmget(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(), Error> {
-    // A repeated field is read once: each read may decrypt a large value.
+    // Read a repeated field only once, because each read may decrypt a large value.
     let (fields, distinct) = (&args[1..], members::distinct(&args[1..]));
     let values = members::values(cx, args[0], Hash, &distinct)?;
     reply.array(fields.len());

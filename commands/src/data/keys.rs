@@ -13,7 +13,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     command("type", 2, Read, Keys::FIRST, key_type).without_access(),
 ];
 
-/// The longest string that Redis stores with the encoding `embstr`.
+/// The maximum length of a string that Redis stores with the encoding `embstr`, in bytes.
 const EMBEDDED_BYTES_MAX: usize = 44;
 const NO_SUCH_KEY: Error = Error::of("ERR no such key");
 
@@ -45,7 +45,8 @@ impl CopyOptions {
     }
 }
 
-/// The database that `COPY` with these arguments writes to. Returns `None` if they name none, or are invalid.
+/// Returns the database that the `DB` option of `COPY` names, or `None` if there is no such option or the options are
+/// invalid.
 pub fn copy_database(args: &Args<'_>) -> Option<i64> {
     CopyOptions::parse(args.get(2..)?).ok()?.database
 }
@@ -112,7 +113,7 @@ fn object(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<()
     Ok(())
 }
 
-/// Roughly the encoding that Redis would use.
+/// Returns the reply of `OBJECT ENCODING`, which approximates the encoding that Redis would use.
 fn encoding(cx: &mut Context<'_>, key: &[u8], kind: Kind) -> Result<&'static str, Error> {
     if kind.is_structure() {
         return Ok(if kind == Kind::Sequence { "quicklist" } else { "hashtable" });

@@ -5,7 +5,8 @@ use crate::Prefetch;
 
 pub(super) const COMMANDS: &[CommandSpec] = &[command("lcs", -3, Read, Keys::PAIR, lcs)];
 
-/// The most pairs of bytes to compare. Each takes four bytes of memory.
+/// The maximum number of cells in the dynamic-programming table, which has one four-byte cell for each pair of
+/// prefixes.
 const PAIRS_MAX: usize = 16 * 1024 * 1024;
 
 #[derive(Default)]
@@ -35,9 +36,9 @@ impl Options {
     }
 }
 
-/// Consecutive bytes that both strings have.
+/// A run of consecutive bytes that occurs in both strings.
 struct Match {
-    /// The start in each string.
+    /// The start offset of the run in each string.
     starts: [usize; 2],
     length: usize,
 }
@@ -70,10 +71,10 @@ fn lcs(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(), E
     Ok(())
 }
 
-/// The parts of the longest common subsequence, last first.
+/// Returns the runs that make up the longest common subsequence, last run first.
 fn matches(one: &[u8], other: &[u8]) -> Vec<Match> {
     let width = other.len() + 1;
-    // The length of the longest common subsequence of each pair of prefixes.
+    // `longest` holds the length of the longest common subsequence for each pair of prefixes.
     let mut longest = vec![0_u32; (one.len() + 1) * width];
     for (i, left) in one.iter().enumerate() {
         for (j, right) in other.iter().enumerate() {

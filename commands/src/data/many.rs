@@ -1,4 +1,4 @@
-//! Commands that do the same to any number of keys.
+//! The commands that apply one operation to many keys, such as `DEL`, `MGET` and `MSET`.
 
 use std::collections::HashSet;
 
@@ -80,7 +80,8 @@ fn msetex(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<()
     Ok(())
 }
 
-/// Stores all pairs if the condition holds for every key, and returns whether it did. The last value of a repeated key counts.
+/// Stores all pairs if the condition holds for every key, and returns whether it did. If a key is repeated, its last
+/// value wins.
 fn store_all(
     cx: &mut Context<'_>,
     pairs: &[Pair<'_>],

@@ -1,4 +1,4 @@
-//! Reads, writes and replies that all structures share.
+//! The reads, writes and replies that hashes, sets, sorted sets and lists share.
 
 use std::{borrow::Cow, collections::HashMap};
 
@@ -11,15 +11,15 @@ use ringhold_model::{
 use super::prelude::*;
 use crate::{Expiry, Member, Protocol, Put, ScanOptions, ScanTarget, double_text};
 
-/// Up to this many members are returned in the order of their names. Redis returns small structures in a stable order, and programs rely
-/// on one.
+/// The maximum number of members that are sorted by name in a reply. Redis returns small structures in a stable order,
+/// and applications rely on that.
 pub(super) const SORTED_MEMBERS_MAX: usize = 512;
-/// The most random members, with repeats, in one reply.
+/// The maximum number of random members in one reply if repeats are allowed.
 const REPEATS_MAX: u64 = 10_000_000;
 /// Selects every member.
 pub(super) const EVERY: Pick<'static> = Pick::From { place: 0, members_max: u64::MAX };
 
-/// Appends the value of a member to a reply.
+/// A function that appends a member's value to a reply.
 pub(super) type ReplyValue = fn(&mut Reply, &[u8]);
 
 /// A copy of a member, which stays valid during later calls to the keyspace.
@@ -44,7 +44,7 @@ pub(super) fn length(cx: &mut Context<'_>, key: &[u8], kind: Kind) -> Result<u64
     Ok(cx.keyspace.pick(key, kind, &Pick::Count)?.length)
 }
 
-/// The members that `pick` selects.
+/// Returns the members that `pick` selects, skipping names that do not exist.
 pub(super) fn selected<'a>(
     cx: &'a mut Context<'_>,
     key: &[u8],
@@ -62,7 +62,7 @@ pub(super) fn all<'a>(cx: &'a mut Context<'_>, key: &[u8], kind: Kind) -> Result
     Ok(members)
 }
 
-/// The names in byte order, without repeats.
+/// Returns the names in byte order, without duplicates.
 pub(super) fn distinct<'a>(names: &Args<'a>) -> Vec<&'a [u8]> {
     let mut names = names.to_vec();
     names.sort_unstable();
@@ -70,7 +70,7 @@ pub(super) fn distinct<'a>(names: &Args<'a>) -> Vec<&'a [u8]> {
     names
 }
 
-/// The value of each named member, in the order of the names.
+/// Returns the value of each named member in the order of `names`, with `None` for a missing member.
 pub(super) fn values<'a>(
     cx: &'a mut Context<'_>,
     key: &[u8],
@@ -82,7 +82,7 @@ pub(super) fn values<'a>(
     Ok(members.into_iter().map(|member| member.map(|member| member.value)).collect())
 }
 
-/// The value of one member.
+/// Returns the value of one member, if it exists.
 pub(super) fn value<'a>(
     cx: &'a mut Context<'_>,
     key: &[u8],
@@ -97,7 +97,8 @@ pub(super) fn put(cx: &mut Context<'_>, key: &[u8], kind: Kind, put: Vec<MemberR
     Ok(cx.keyspace.edit(key, &Edit { put, ..Edit::new(kind) })?.added)
 }
 
-/// Removes and returns the members that `pick` selects, which must not repeat. A missing key is removed too, to end its lease.
+/// Removes and returns the members that `pick` selects, which must be distinct. A missing key is deleted too, which
+/// cancels any claim on it.
 pub(super) fn take(cx: &mut Context<'_>, key: &[u8], kind: Kind, pick: &Pick<'_>) -> Result<Vec<OwnedMember>, Error> {
     let found = cx.keyspace.pick(key, kind, pick)?;
     let length = found.length;
@@ -126,31 +127,31 @@ pub(super) fn replace(cx: &mut Context<'_>, key: &[u8], kind: Kind, packed: &[u8
     }
 }
 
-/// `HLEN`, `SCARD` and `ZCARD`.
+/// Implements `HLEN`, `SCARD`, `ZCARD` and `LLEN`.
 pub(super) fn count(cx: &mut Context<'_>, args: &Args<'_>, kind: Kind, reply: &mut Reply) -> Result<(), Error> {
     reply.integer(length(cx, args[0], kind)? as i64);
     Ok(())
 }
 
-/// `HEXISTS` and `SISMEMBER`.
+/// Implements `HEXISTS` and `SISMEMBER`.
 pub(super) fn contains(cx: &mut Context<'_>, args: &Args<'_>, kind: Kind, reply: &mut Reply) -> Result<(), Error> {
     reply.integer(value(cx, args[0], kind, args[1])?.is_some().into());
     Ok(())
 }
 
-/// `HDEL`, `SREM` and `ZREM`.
+/// Implements `HDEL`, `SREM` and `ZREM`.
 pub(super) fn remove(cx: &mut Context<'_>, args: &Args<'_>, kind: Kind, reply: &mut Reply) -> Result<(), Error> {
     let edit = Edit { remove: args[1..].to_vec(), ..Edit::new(kind) };
     reply.integer(cx.keyspace.edit(args[0], &edit)?.removed.into());
     Ok(())
 }
 
-/// `HSCAN`, `SSCAN` and `ZSCAN`.
+/// Implements `HSCAN`, `SSCAN` and `ZSCAN`.
 pub(super) fn scan(cx: &mut Context<'_>, args: &Args<'_>, kind: Kind, reply: &mut Reply) -> Result<(), Error> {
     let (key, target) = (args[0], if kind == Kind::Hash { ScanTarget::Fields } else { ScanTarget::Members });
     ScanOptions::parse_cursor(args[1])?;
     let options = match ScanOptions::parse(&args[1..], target) {
-        // Redis does not look at the options for a missing key.
+        // Redis does not validate the options if the key is missing.
         Err(_) if length(cx, key, kind)? == 0 => ScanOptions::parse(&args[1..2], target)?,
         options => options?,
     };
@@ -171,7 +172,7 @@ pub(super) fn scan(cx: &mut Context<'_>, args: &Args<'_>, kind: Kind, reply: &mu
     Ok(())
 }
 
-/// `HRANDFIELD`, `SRANDMEMBER` and `ZRANDMEMBER`.
+/// Implements `HRANDFIELD`, `SRANDMEMBER` and `ZRANDMEMBER`.
 pub(super) fn random(cx: &mut Context<'_>, args: &Args<'_>, kind: Kind, reply: &mut Reply) -> Result<(), Error> {
     let key = args[0];
     let Some(count) = args.get(1) else {

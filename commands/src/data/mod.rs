@@ -1,4 +1,7 @@
-//! The data commands, with one file for each family. A file has the rows of its commands, their functions and their tests.
+//! The data commands, with one file for each family. Each file has its commands' rows of the command table, their
+//! functions and their tests.
+//!
+//! `members`, `ends` and `algebra` are helpers that several families share. Start with `strings` or `hashes`.
 
 mod algebra;
 mod bitfield;
@@ -23,7 +26,7 @@ pub use set_options::{SetCondition, SetOptions};
 
 use crate::CommandSpec;
 
-/// The rows of all families, each with its group in `COMMAND DOCS`.
+/// The command table: the rows of each family, with its group in `COMMAND DOCS`.
 pub(crate) const TABLES: &[(&str, &[CommandSpec])] = &[
     ("bitmap", bitfield::COMMANDS),
     ("bitmap", bits::COMMANDS),
@@ -46,12 +49,12 @@ pub(crate) const TABLES: &[(&str, &[CommandSpec])] = &[
     ("string", strings::COMMANDS),
 ];
 
-/// Whether an argument is this keyword, in any letter case.
+/// Returns whether `arg` is this keyword, ignoring case.
 fn is(arg: &[u8], keyword: &str) -> bool {
     arg.eq_ignore_ascii_case(keyword.as_bytes())
 }
 
-/// The names that every family needs.
+/// The imports that every command family needs.
 mod prelude {
     pub(super) use super::is;
     pub(super) use crate::{

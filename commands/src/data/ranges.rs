@@ -1,4 +1,4 @@
-//! Byte ranges of strings.
+//! The commands on byte ranges of strings, such as `APPEND`, `GETRANGE` and `SETRANGE`.
 
 use std::{borrow::Cow, ops::Range};
 
@@ -13,12 +13,12 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     command("substr", 4, Read, Keys::FIRST, getrange),
 ];
 
-/// The string under a key, which is empty if the key is missing.
+/// Returns the string that a key holds, or an empty string if the key is missing.
 pub(super) fn string<'a>(cx: &'a mut Context<'_>, key: &[u8]) -> Result<Cow<'a, [u8]>, Error> {
     Ok(cx.keyspace.get(key)?.map(Value::bytes).unwrap_or_default())
 }
 
-/// Fails if a string of this length may not be stored.
+/// Fails if `length` exceeds the maximum size of a value.
 pub(super) fn check_length(cx: &Context<'_>, length: usize) -> Result<(), Error> {
     let max = cx.environment.value_bytes_max;
     match length <= max {
@@ -27,14 +27,15 @@ pub(super) fn check_length(cx: &Context<'_>, length: usize) -> Result<(), Error>
     }
 }
 
-/// The positions from `start` to `end` inclusive, among `length`. Negative ones count from the end, and both are clamped.
+/// Converts the inclusive indexes `start` and `end` to a range within `0..length`. Negative indexes count from the end,
+/// and both are clamped.
 pub(super) fn clamped(start: i64, end: i64, length: usize) -> Range<usize> {
     let absolute = |at: i64| if at < 0 { length.saturating_add_signed(at as isize) } else { at as usize };
     let end = (absolute(end) + 1).min(length);
     absolute(start).min(end)..end
 }
 
-/// Like [`clamped`], but a backward range stays empty even if both of its ends lie before the first position.
+/// Like [`clamped`], but a reversed range stays empty even if both of its ends are before the first position.
 pub(super) fn span(start: i64, end: i64, length: usize) -> Range<usize> {
     if start < 0 && end < start { 0..0 } else { clamped(start, end, length) }
 }

@@ -17,12 +17,12 @@ pub enum SetCondition<'a> {
 }
 
 impl SetCondition<'_> {
-    /// Whether the condition compares the stored string, and so reveals something about it.
+    /// Returns whether the condition compares the stored string, and so reveals information about it.
     pub const fn compares_value(self) -> bool {
         matches!(self, Self::Equal(_) | Self::NotEqual(_))
     }
 
-    /// Whether the condition holds for a key. Only comparisons read the value.
+    /// Returns whether the condition holds for `key`. Only `IFEQ` and `IFNE` read the value.
     pub(super) fn holds(self, cx: &mut Context<'_>, key: &[u8]) -> Result<bool, Error> {
         Ok(match self {
             Self::Absent => cx.keyspace.meta(key)?.is_none(),
@@ -38,9 +38,9 @@ impl SetCondition<'_> {
 pub struct SetOptions<'a> {
     /// The condition, if there is one.
     pub condition: Option<SetCondition<'a>>,
-    /// [`Expiry::Never`] unless an option says otherwise.
+    /// The expiry, which is [`Expiry::Never`] unless an option sets it.
     pub expiry: Expiry,
-    /// `GET`: the reply is the previous value.
+    /// Whether the `GET` option was given, which makes the reply the previous value.
     pub returns_previous: bool,
 }
 
@@ -82,7 +82,8 @@ impl<'a> SetOptions<'a> {
         Ok(Self { condition, expiry, returns_previous })
     }
 
-    /// Whether the command depends on nothing of the previous item but its existence: it has no `GET`, `KEEPTTL`, `IFEQ` or `IFNE`.
+    /// Returns whether the command needs to know at most whether the key exists: it has no `GET`, `KEEPTTL`, `IFEQ` or
+    /// `IFNE`.
     pub fn is_plain(&self) -> bool {
         !self.returns_previous
             && self.expiry != Expiry::Keep
@@ -90,7 +91,7 @@ impl<'a> SetOptions<'a> {
     }
 }
 
-/// The unit that an option names. An `earlier` time may be overridden, but only in the same unit.
+/// Returns the time unit that `option` names. An `earlier` expiry option may be repeated, but only with the same unit.
 pub(super) fn time_unit(option: &[u8], earlier: Option<(TimeUnit, &[u8])>) -> Result<TimeUnit, Error> {
     TimeUnit::of(option).filter(|unit| earlier.is_none_or(|(earlier, _)| earlier == *unit)).ok_or(Error::SYNTAX)
 }

@@ -1,4 +1,4 @@
-//! Sets.
+//! The set commands.
 
 use ringhold_model::{
     members::{Member, append},

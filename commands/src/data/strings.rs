@@ -1,4 +1,4 @@
-//! Whole strings: `GET`, `SET` and their variants.
+//! The commands on whole strings: `GET`, `SET` and their variants.
 
 use super::{
     prelude::*,
@@ -19,7 +19,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     command("setnx", 3, Write, Keys::FIRST, setnx),
 ];
 
-/// Whether `SET` returns or compares the previous value.
+/// Returns whether `SET` with these arguments returns or compares the previous value.
 fn reveals_previous(args: &Args<'_>) -> bool {
     args.iter().skip(2).any(|option| is(option, "get") || is(option, "ifeq") || is(option, "ifne"))
 }
@@ -32,7 +32,7 @@ pub(super) fn store(cx: &mut Context<'_>, key: &[u8], value: &[u8], expiry: Expi
     }
 }
 
-/// Replies with the string under a key, and returns whether there is one.
+/// Replies with the string that a key holds, or with null. Returns whether the key exists.
 pub(super) fn reply_value(cx: &mut Context<'_>, key: &[u8], reply: &mut Reply) -> Result<bool, Error> {
     let value = cx.keyspace.get(key)?.map(Value::bytes);
     reply.bulk_or_null(value.as_deref());

@@ -134,23 +134,23 @@ words!(
         Delete = "delete",
         /// An increment.
         Increment = "incr",
-        /// A write that answers what was there.
+        /// A write that returns the previous value.
         Swap = "getset",
-        /// A new time to live.
+        /// A change of one key's TTL.
         Touch = "touch",
         /// A node's share of a batch: several operations in one frame.
         Batch = "batch",
-        /// A page of records, of a walk or an export.
+        /// A read of one page of records, for a scan or an export.
         Scan = "scan",
-        /// The first keys in key order.
+        /// A listing of the first matching keys in key order.
         FirstKeys = "keys",
         /// A count of the records that match.
         Count = "count",
         /// A removal by pattern or tags.
         Remove = "invalidate",
-        /// The end of a clear.
+        /// The freeing of old records after a clear.
         Purge = "clear",
-        /// A look at all records for their distribution.
+        /// A scan that summarizes all records by type, prefix and TTL.
         Survey = "survey",
     }
 );

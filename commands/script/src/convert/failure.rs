@@ -1,4 +1,4 @@
-//! Lua errors, as a script catches them and as a client receives them.
+//! Converts Lua errors to the values that a script catches and to the error replies that a client receives.
 
 use mlua::{Lua, Value};
 use ringhold_commands::Reply;
@@ -9,7 +9,8 @@ use crate::{Limit, Sha1, budget::Meter};
 /// The error that Luau raises when an allocation fails.
 const OUT_OF_MEMORY: &[u8] = b"not enough memory";
 
-/// Luau's messages that Redis words differently, and that clients may look for.
+/// Luau's error messages with their replacements. Redis words these errors differently, and clients may match on the
+/// text.
 const REWORDED: [(&str, &str); 2] = [
     ("attempt to modify a readonly table", "Attempt to modify a readonly table"),
     (
@@ -37,14 +38,14 @@ pub(crate) fn describe_value(lua: &Lua, meter: &Meter, problem: Value) -> mlua::
     }
 }
 
-/// The place of an error that a script has not caught.
+/// The location of an error that a script has not caught.
 pub(crate) struct Failure {
     pub(crate) sha1: Sha1,
     pub(crate) line: Option<i64>,
 }
 
 impl Failure {
-    /// Appends the error reply.
+    /// Appends the error reply for the uncaught Lua error `problem`.
     pub(crate) fn write(&self, meter: &Meter, problem: &Value, reply: &mut Reply) -> mlua::Result<()> {
         let position = self.line.map(|line| format!("user_script:{line}: ")).unwrap_or_default();
         let mut text = match problem {

@@ -5,7 +5,7 @@ use mlua::{IntoLua, Lua, Table, Value};
 use super::DEPTH_MAX;
 use crate::budget::Meter;
 
-/// Converts one reply in RESP2 or RESP3.
+/// Converts one RESP2 or RESP3 reply to a Lua value.
 pub(crate) fn from_reply(lua: &Lua, meter: &Meter, reply: &[u8]) -> mlua::Result<Value> {
     Parser { lua, meter, rest: reply }.value(0)
 }
@@ -57,7 +57,7 @@ impl<'a> Parser<'a> {
         Ok(table)
     }
 
-    /// Takes this many bytes and the line ending after them.
+    /// Consumes `length` bytes and the CRLF after them.
     fn take(&mut self, length: usize) -> mlua::Result<&'a [u8]> {
         let (taken, rest) = self.rest.split_at_checked(length).ok_or_else(malformed)?;
         self.rest = rest.strip_prefix(b"\r\n").ok_or_else(malformed)?;

@@ -14,7 +14,8 @@ pub(crate) use self::{
 };
 use crate::{Limit, budget::Meter};
 
-/// The deepest nesting of tables in a reply, in JSON and in MessagePack. Conversions recurse, so this protects the thread's stack.
+/// The maximum nesting depth of tables in a reply, in JSON and in MessagePack. Conversions recurse, so this protects
+/// the thread's stack.
 pub(crate) const DEPTH_MAX: usize = 128;
 
 /// Returns the value if it is a number. mlua presents whole numbers as integers, although Luau has only doubles.
@@ -26,12 +27,12 @@ pub(crate) fn number(value: &Value) -> Option<f64> {
     }
 }
 
-/// Returns the number as an integer if that loses nothing.
+/// Converts a number to an integer, if that is exact.
 pub(crate) fn exact_integer(number: f64) -> Option<i64> {
     (number.fract() == 0.0 && (i64::MIN as f64..i64::MAX as f64).contains(&number)).then_some(number as i64)
 }
 
-/// The name that Lua's `type` gives a value.
+/// Returns the name that Lua's `type` function gives a value.
 pub(crate) fn type_name(value: &Value) -> &'static str {
     match value {
         Value::Integer(_) => "number",
@@ -40,7 +41,7 @@ pub(crate) fn type_name(value: &Value) -> &'static str {
     }
 }
 
-/// Builds `KEYS` or `ARGV`.
+/// Builds a Lua array of strings, for `KEYS` or `ARGV`.
 pub(crate) fn string_list(lua: &Lua, strings: &[impl AsRef<[u8]>]) -> mlua::Result<Table> {
     let list = lua.create_table_with_capacity(strings.len(), 0)?;
     for string in strings {
@@ -54,7 +55,8 @@ pub(crate) fn to_arguments(meter: &Meter, values: &MultiValue) -> mlua::Result<R
     if values.is_empty() {
         return Ok(Err("ERR Please specify at least one argument for this redis lib call"));
     }
-    // The same string may be passed many times, so the copies can be much larger than the heap.
+    // Limit the total size, because a script can pass one string many times and so make the copies much larger than its
+    // heap.
     let mut room = meter.buffer_bytes_max();
     let mut args = Vec::with_capacity(values.len());
     for value in values {

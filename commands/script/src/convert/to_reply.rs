@@ -6,7 +6,7 @@ use ringhold_commands::{Error, Protocol, Reply};
 use super::{DEPTH_MAX, number, write_line};
 use crate::{Limit, budget::Meter};
 
-/// The writer of a script's result.
+/// The encoder that converts a script's return value to a RESP reply.
 pub(crate) struct Returned<'a> {
     pub(crate) meter: &'a Meter,
     /// The protocol that the script has chosen with `redis.setresp`, which decides the meaning of booleans.
@@ -15,7 +15,7 @@ pub(crate) struct Returned<'a> {
 }
 
 impl Returned<'_> {
-    /// Appends one reply.
+    /// Appends `value` as one reply.
     pub(crate) fn write(&mut self, value: &Value, depth: usize) -> mlua::Result<()> {
         self.meter.charge()?;
         match value {
@@ -66,7 +66,7 @@ impl Returned<'_> {
             self.reply.set(self.count(&set)?);
             set.for_each(|member: Value, _: Value| self.write(&member, depth))?;
         } else {
-            // An array ends before its first nil.
+            // As in Redis, an array ends before its first nil.
             let mut length = 0;
             while !table.raw_get::<Value>(length + 1)?.is_nil() {
                 self.meter.charge()?;

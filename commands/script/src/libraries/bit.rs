@@ -32,7 +32,7 @@ fn shift(args: &Arguments<'_>, apply: fn(i32, u32) -> i32) -> mlua::Result<i32> 
     Ok(apply(bits(args, 1)?, bits(args, 2)? as u32 % 32))
 }
 
-/// The second argument is the number of digits. A negative number asks for upper case.
+/// Implements `bit.tohex`. Its second argument is the number of digits, and a negative number selects upper case.
 fn to_hex(args: &Arguments<'_>) -> mlua::Result<String> {
     let value = bits(args, 1)?;
     let digits = if args.len() < 2 { 8 } else { bits(args, 2)? };

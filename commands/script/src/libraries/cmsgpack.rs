@@ -9,7 +9,7 @@ use crate::{
     convert::{self, DEPTH_MAX},
 };
 
-/// As in Redis, a table that is nested more deeply is packed as nil. This also ends cycles.
+/// The maximum nesting depth of packed tables. As in Redis, a deeper table is packed as nil, which also ends cycles.
 const PACK_DEPTH_MAX: usize = 16;
 
 pub(super) fn register(library: &Library<'_>) -> mlua::Result<()> {
@@ -56,7 +56,7 @@ impl Encoder<'_> {
         }
     }
 
-    /// A table whose keys are exactly 1 to n is an array, and any other is a map.
+    /// Encodes a table as an array if its keys are exactly 1 to n, and otherwise as a map.
     fn table(&mut self, table: &Table, depth: usize) -> mlua::Result<()> {
         let (mut count, mut largest_index) = (0, Some(0));
         table.for_each(|key: Value, _: Value| {
@@ -122,7 +122,7 @@ impl<'a> Decoder<'a> {
             return fail("Too many nested data structures in input.");
         }
         let marker = Marker::from_u8(self.take(1)?[0]);
-        // The number that the marker holds, or that follows it: a value or a length.
+        // Read the value or length that is embedded in the marker or follows it.
         let bits = match marker {
             Marker::FixPos(n) | Marker::FixStr(n) | Marker::FixArray(n) | Marker::FixMap(n) => n.into(),
             Marker::U8 | Marker::I8 | Marker::Str8 | Marker::Bin8 => self.big_endian(1)?,

@@ -1,7 +1,7 @@
-//! The functions of the sandbox that are written in Rust.
+//! The sandbox's library functions that are written in Rust.
 //!
-//! A function that loops charges the meter in each round, one that recurses stops at a fixed depth, and one that builds a buffer keeps it
-//! within the run's memory limit.
+//! A function that loops charges the meter in each iteration, a function that recurses stops at a fixed depth, and a
+//! function that builds a buffer keeps it within the run's memory limit.
 
 mod arguments;
 mod bit;
@@ -74,7 +74,7 @@ impl Library<'_> {
     }
 }
 
-/// The output of an encoder. It lies outside the Lua heap, so it needs a limit of its own.
+/// The output buffer of an encoder. It is outside the Lua heap, so it needs its own size limit.
 struct Output<'a> {
     bytes: Vec<u8>,
     bytes_max: usize,

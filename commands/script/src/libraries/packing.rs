@@ -4,7 +4,7 @@ use mlua::{LuaString, MultiValue, Value};
 
 use super::{Arguments, Library, Output, fail};
 
-/// The size of the widest integer field.
+/// The maximum size of an integer field, in bytes.
 const INTEGER_BYTES_MAX: usize = 32;
 /// The alignment that `!` selects without a number.
 const NATIVE_ALIGNMENT: usize = 8;
@@ -30,11 +30,11 @@ enum Kind {
 struct Field {
     kind: Kind,
     size: usize,
-    /// The number of bytes before the field that align it.
+    /// The number of alignment bytes before the field.
     padding: usize,
 }
 
-/// A reader of a format string.
+/// The parser of a `struct` format string.
 struct Format<'a> {
     rest: &'a [u8],
     args: &'a Arguments<'a>,
@@ -47,7 +47,7 @@ impl<'a> Format<'a> {
         Self { rest: text, args, is_big_endian: false, alignment: 1 }
     }
 
-    /// Reads the next field, which follows `offset` bytes of the record.
+    /// Parses the next field. `offset` is the size of the record so far, which determines the padding.
     fn next(&mut self, offset: usize) -> mlua::Result<Option<Field>> {
         while let Some((&letter, rest)) = self.rest.split_first() {
             self.args.host.meter.charge()?;
@@ -139,7 +139,7 @@ fn pack(args: &Arguments<'_>) -> mlua::Result<LuaString> {
     args.lua.create_string(out.bytes)
 }
 
-/// Returns the fields, and then the position after the last one.
+/// Implements `struct.unpack`, which returns the fields and then the position after the last one.
 fn unpack(args: &Arguments<'_>) -> mlua::Result<MultiValue> {
     let (text, data) = (args.string(1)?.as_bytes(), args.string(2)?.as_bytes());
     let mut format = Format::new(&text, args);

@@ -18,7 +18,7 @@ const CONSTANTS: [(&str, i32); 9] = [
     ("REPL_ALL", 3),
 ];
 
-/// The most bytes of one `redis.log` message that are logged.
+/// The maximum length of a `redis.log` message, in bytes. Longer messages are truncated.
 const LOG_BYTES_MAX: usize = 1024;
 
 pub(super) fn register(library: &Library<'_>) -> mlua::Result<()> {
@@ -39,19 +39,20 @@ pub(super) fn register(library: &Library<'_>) -> mlua::Result<()> {
     })?;
     library.function("setresp", set_protocol)?;
     library.function("log", log)?;
-    // Ringhold always replicates the effects of a script, and all of them.
+    // Ringhold always replicates all effects of a script, so `replicate_commands` and `set_repl` change nothing.
     library.function("replicate_commands", |_| Ok(true))?;
     library.function("set_repl", |args| match args.len() {
         1 if (0..=3).contains(&args.integer_or(1, 0)?) => Ok(()),
         1 => reject("Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE."),
         _ => reject("redis.set_repl() requires one argument."),
     })?;
-    // These two do nothing in Redis either, outside a session of its debugger.
+    // `breakpoint` and `debug` do nothing, as in Redis outside a debugging session.
     library.function("breakpoint", |_| Ok(false))?;
     library.function("debug", |_| Ok(()))
 }
 
-/// A message of one word gets the code `ERR`. In a longer one, the first word is the code.
+/// Implements `redis.error_reply`. The first word of the message is the error code, unless it is the only word, in
+/// which case the code is `ERR`.
 fn error_reply(args: &Arguments<'_>) -> mlua::Result<Table> {
     let (1, Value::String(text)) = (args.len(), args.value(1)) else { return misused(args) };
     let text = text.to_string_lossy();
@@ -77,7 +78,7 @@ fn set_protocol(args: &Arguments<'_>) -> mlua::Result<()> {
     Ok(())
 }
 
-/// Logs at the debug level whatever level the script names, so that tenants cannot fill the operator's log.
+/// Implements `redis.log`. It always logs at the debug level, so that tenants cannot flood the operator's log.
 fn log(args: &Arguments<'_>) -> mlua::Result<()> {
     if args.len() < 2 {
         return reject("redis.log() requires two arguments or more.");

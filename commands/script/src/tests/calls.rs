@@ -1,4 +1,4 @@
-//! The exchange between a script and its driver.
+//! Tests of the commands and replies that pass between a script and its driver.
 
 use ringhold_commands::Protocol;
 
@@ -14,7 +14,7 @@ fn a_call_hands_over_its_arguments_and_protocol() {
     };
     let args: [&[u8]; 7] = [b"set", b"k", b"\0\xff", b"9007199254740991", b"1000000000000000", b"0.1", b"-2.5e-9"];
     assert_eq!(call, Call { args: args.map(<[u8]>::to_vec).into(), protocol: Protocol::Resp3 });
-    // A router's task may continue on another thread.
+    // Resume on another thread, as a router's task may do after an await.
     let step = std::thread::spawn(|| Run::resume(run, b"+OK\r\n")).join().unwrap();
     assert!(matches!(step, Step::Done(reply) if reply == b"+OK\r\n"));
 }

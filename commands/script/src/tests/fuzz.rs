@@ -15,7 +15,7 @@ fn run(text: &str, args: &[&[u8]]) -> Vec<u8> {
     drive(&POOL, text, &invocation(args)).unwrap()
 }
 
-/// The content of a bulk string reply.
+/// Returns the content of a bulk string reply.
 fn bulk(reply: &[u8]) -> &[u8] {
     assert_eq!(reply[0], b'$', "{}", reply.escape_ascii());
     &reply[reply.iter().position(|byte| *byte == b'\n').unwrap() + 1..reply.len() - 2]
@@ -29,7 +29,7 @@ fn assert_one_reply(reply: &[u8]) {
     assert_eq!(parsed.as_table().unwrap().raw_get::<String>(2).unwrap(), "end", "{}", reply.escape_ascii());
 }
 
-/// JSON that Lua can represent: it has no empty array, and its numbers have few digits.
+/// Generates JSON that survives a round trip through Lua: it has no empty arrays, and its numbers have few digits.
 fn json() -> impl Strategy<Value = Json> {
     let leaf = prop_oneof![
         any::<bool>().prop_map(Json::from),
@@ -45,14 +45,14 @@ fn json() -> impl Strategy<Value = Json> {
     })
 }
 
-/// Bytes that consist mostly of the given pieces, so that parsers get past their first check.
+/// Generates bytes that consist mostly of the given pieces, so that parsers get past their first check.
 fn pieces(pieces: &'static str) -> impl Strategy<Value = Vec<u8>> {
     let known = select(pieces.split(' ').collect::<Vec<_>>()).prop_map(|piece| piece.as_bytes().to_vec());
     collection::vec(prop_oneof![9 => known, 1 => any::<u8>().prop_map(|byte| vec![byte])], 0..16)
         .prop_map(|parts| parts.concat())
 }
 
-/// The source text of a Lua value.
+/// Generates the source text of a Lua value.
 fn lua_value() -> impl Strategy<Value = String> {
     const LEAVES: &str = "nil true false 0 1 -1 2 3 0.5 33 2^31 -2^31 2^53 2^63 -2^63 1e308 1/0 -1/0 0/0 '' 'a' '12' 'on' '\\r\\n' \
         '\\255\\0' '>I2c0' 'i0i32' '!4bd' 'c99' '%b()' '(.-)%1' '[1]' '\\221\\255\\255\\255\\255' cjson.null type _G";
@@ -109,7 +109,8 @@ proptest! {
     #[test]
     fn any_result_or_error_is_one_reply(value in lua_value(), verb in select(&["return ", "error"][..]), is_resp3: bool) {
         let protocol = if is_resp3 { Protocol::Resp3 } else { Protocol::Resp2 };
-        // The parser that checks the reply builds a Lua table, whose keys cannot be null.
+        // Use RESP2 for maps and sets, because the parser that checks the reply builds a Lua table, whose keys cannot
+        // be null.
         let protocol = if value.contains("'map'") || value.contains("'set'") { Protocol::Resp2 } else { protocol };
         assert_one_reply(&drive(&POOL, &format!("{verb}({value})"), &Invocation { protocol, ..invocation(&[]) }).unwrap());
     }

@@ -1,4 +1,4 @@
-//! Scripts that try to use more than their budget.
+//! Tests of scripts that try to exceed their budget.
 
 use std::{
     cell::Cell,
@@ -15,7 +15,7 @@ fn within(budget: Budget, text: &str) -> Result<Vec<u8>, Limit> {
     result
 }
 
-/// Each of these would run for minutes, or for ever.
+/// Returns scripts that would run for minutes or forever without a limit.
 fn endless_scripts() -> Vec<String> {
     let large = "local s = ('0'):rep(2^21) local t = s .. '1' ";
     let tree = "local t = {} for i = 1, 14 do t = {t, t, t, t, t, t, t, t} end ";
@@ -75,7 +75,7 @@ fn the_time_of_calls_counts_only_if_the_budget_says_so() {
 
 #[test]
 fn a_long_run_pauses_without_changing_its_result() {
-    // Each reading of this clock takes a millisecond.
+    // This fake clock advances by one millisecond each time it is read.
     thread_local!(static NOW: Cell<Duration> = const { Cell::new(Duration::ZERO) });
     let clock = || NOW.replace(NOW.get() + Duration::from_millis(1));
     let budget = Budget { clock, time_max: Duration::from_secs(1), slice: Duration::ZERO, ..invocation(&[]).budget };
@@ -135,14 +135,14 @@ fn a_reply_is_limited_in_size() {
     }
 }
 
-/// Test threads have the same stack size as the threads of the servers.
+/// This test is representative, because test threads have the same stack size as the servers' threads.
 #[test]
 fn deep_nesting_is_an_error_and_overflows_no_stack() {
     let deepest = "local function deepest(f, depth) if depth == 15 then return f() end \
         return (string.gsub('a', 'a', function() return deepest(f, (depth or 0) + 1) end)) end ";
     let endless =
         drive(&Pool::default(), "local function f() return (('a'):gsub('a', f)) end return f()", &invocation(&[]));
-    // Whichever comes first, Luau's limit of nested calls or ours of stack bytes.
+    // The run may hit either Luau's limit on nested calls or the sandbox's limit on stack bytes.
     assert!(endless.map_or_else(
         |limit| limit == Limit::Memory,
         |reply| reply.escape_ascii().to_string().contains("stack overflow")

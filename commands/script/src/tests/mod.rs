@@ -1,4 +1,4 @@
-//! Tests of whole runs, with a driver that stands in for the keyspace.
+//! Tests of complete script runs, with a fake driver in place of the keyspace.
 
 mod calls;
 mod fuzz;
@@ -19,7 +19,7 @@ fn wall_clock() -> Duration {
     START.elapsed()
 }
 
-/// An invocation without keys, whose time no test of behaviour comes near.
+/// Returns an invocation without keys, whose time limit is too generous for a functional test to reach.
 pub(crate) fn invocation<'a>(args: &'a [&'a [u8]]) -> Invocation<'a, &'a [u8]> {
     let budget = Budget {
         time_max: Duration::from_secs(60),
@@ -49,7 +49,7 @@ fn drive(pool: &Pool, text: &str, invocation: &Invocation<'_, &[u8]>) -> Result<
     }
 }
 
-/// The escaped reply of a script that stays within its limits.
+/// Runs a script that must stay within its limits, and returns its reply with non-printable bytes escaped.
 fn eval(text: &str) -> String {
     static POOL: LazyLock<Pool> = LazyLock::new(Pool::default);
     drive(&POOL, text, &invocation(&[])).unwrap().escape_ascii().to_string()

@@ -1,4 +1,4 @@
-//! The things that a script cannot reach or leave behind.
+//! Tests that a script cannot escape the sandbox or affect later runs.
 
 use super::{drive, eval, invocation};
 use crate::{Pool, Script};

@@ -1,5 +1,7 @@
-//! Lists. The elements are the values of a structure's members, whose names are [positions](Position). This file has the pushes and the
-//! commands that go by index.
+//! The list commands. A list's elements are the values of a structure's members, whose names are [positions](Position).
+//!
+//! This file has the pushes and the commands that take an index. `pop` has the pops and moves, and `search` the
+//! commands that search by value.
 
 pub(super) mod pop;
 pub(super) mod search;
@@ -25,7 +27,8 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     command("rpushx", -3, Write, Keys::FIRST, |cx, args, reply| push_existing(cx, args, End::Last, reply)),
 ];
 
-/// It takes 2^63 pushes at one end, without the list ever being empty, to get this error.
+/// The error for a list whose positions are exhausted, which takes 2^63 pushes at one end without the list ever
+/// becoming empty.
 const NO_POSITION: Error = Error::of("ERR the list has run out of positions; delete it and create it again");
 
 /// Selects the elements from one index to another, inclusive. Negative indexes count from the end.
@@ -44,11 +47,11 @@ fn remove_named(cx: &mut Context<'_>, key: &[u8], names: &[Vec<u8>]) -> Result<(
     Ok(())
 }
 
-/// Room for new elements at one end of a list.
+/// The positions for new elements at one end of a list.
 struct Room {
-    /// The names of the new elements, from the inside out.
+    /// The member names of the new elements, in the order in which they are pushed.
     names: Vec<Vec<u8>>,
-    /// The length of the list without them.
+    /// The length of the list before the push.
     length: u64,
 }
 
@@ -93,7 +96,7 @@ fn lrange(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<()
     Ok(())
 }
 
-/// Looks up the element at the index after the key. Like Redis, it reports an invalid index only if the list exists.
+/// Looks up the element at the index in `args[1]`. Like Redis, it reports an invalid index only if the list exists.
 fn at_index<'a>(cx: &'a mut Context<'_>, args: &Args<'_>) -> Result<crate::Members<'a>, Error> {
     let index = number::whole(args[1]);
     let found = cx.keyspace.pick(args[0], Sequence, &index.map_or(Pick::Count, |index| range(index, index)))?;

@@ -1,4 +1,4 @@
-//! Taking elements from the ends of lists, and moving them to other lists.
+//! The commands that pop elements from the ends of lists or move them to other lists.
 
 use ringhold_model::{value::Kind::Sequence, wire::Edit};
 
@@ -102,12 +102,12 @@ impl<'a> Move<'a> {
         Ok(Self { source: args[0], destination: args[1], from, to })
     }
 
-    /// Like [`Move::attempt`], but removes a missing source, to end its lease.
+    /// Like [`Move::attempt`], but also deletes a missing source, which cancels any claim on it.
     fn run(&self, cx: &mut Context<'_>, reply: &mut Reply) -> Result<(), Error> {
         if self.attempt(cx, reply)? { Ok(()) } else { cx.keyspace.remove(self.source) }
     }
 
-    /// Moves an element and replies with it. Returns whether there was one.
+    /// Moves an element and replies with it. Returns false if the source list is missing.
     fn attempt(&self, cx: &mut Context<'_>, reply: &mut Reply) -> Result<bool, Error> {
         cx.keyspace.prefetch(&[self.source, self.destination], Prefetch::Meta)?;
         let outermost = members::selected(cx, self.source, Sequence, &self.from.pick(1))?.pop();

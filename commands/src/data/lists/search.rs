@@ -27,13 +27,13 @@ struct Search<'a> {
     element: &'a [u8],
     from: End,
     matches_max: u64,
-    /// The most elements to compare.
+    /// The maximum number of elements to compare.
     compared_max: u64,
 }
 
 /// An element that a search has found.
 struct Match {
-    /// Its index from the head of the list.
+    /// The element's index from the head of the list.
     index: u64,
     name: Vec<u8>,
 }
@@ -63,12 +63,12 @@ impl Search<'_> {
     }
 }
 
-/// Redis uses 0 for "no limit".
+/// Converts a Redis limit, in which 0 means "no limit".
 const fn limit(number: u64) -> u64 {
     if number == 0 { u64::MAX } else { number }
 }
 
-/// Parses a number whose sign tells the end to search from.
+/// Parses a signed count into the end to search from, which is the tail if it is negative, and its absolute value.
 fn directed(text: &[u8]) -> Result<(End, u64), Error> {
     match number::integer(text)? {
         i64::MIN => {
@@ -135,12 +135,13 @@ fn linsert(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(
     Ok(())
 }
 
-/// Inserts an element so that it gets this index. If no position is free there, a growing number of neighbours is renumbered with it.
+/// Inserts an element at `index`. If there is no free position between its neighbours, it renumbers more and more of
+/// them until there is.
 fn insert(cx: &mut Context<'_>, key: &[u8], index: usize, element: &[u8]) -> Result<(), Error> {
     let position = |element: Option<&OwnedMember>| element.and_then(|element| Position::from_name(&element.name));
     let mut reach = 0;
     loop {
-        // Up to `reach` elements on each side move, between two that keep their positions.
+        // Renumber up to `reach` elements on each side, between two outer elements that keep their positions.
         let first = index.saturating_sub(reach + 1);
         let window = members::selected(cx, key, Sequence, &range(first as i64, (index + reach) as i64))?;
         let window: Vec<OwnedMember> = window.into_iter().map(Into::into).collect();
@@ -158,7 +159,7 @@ fn insert(cx: &mut Context<'_>, key: &[u8], index: usize, element: &[u8]) -> Res
             };
             return cx.keyspace.edit(key, &edit).map(drop);
         }
-        // This ends, because a whole list always fits.
+        // The loop terminates, because renumbering the whole list always succeeds.
         reach = (reach * 4).max(16);
     }
 }

@@ -1,4 +1,4 @@
-//! `ZADD` and `ZINCRBY`.
+//! Implements `ZADD` and `ZINCRBY`.
 
 use std::collections::HashMap;
 
@@ -17,22 +17,22 @@ type Update<'a> = (&'a [u8], [u8; 8]);
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Options {
-    /// Only add new members.
+    /// `NX`: only add new members.
     nx: bool,
-    /// Only update existing members.
+    /// `XX`: only update existing members.
     xx: bool,
-    /// Only raise the scores of existing members.
+    /// `GT`: update an existing member only if its score increases.
     gt: bool,
-    /// Only lower them.
+    /// `LT`: update an existing member only if its score decreases.
     lt: bool,
-    /// Count changed members too.
+    /// `CH`: count changed members in the reply, in addition to new ones.
     ch: bool,
-    /// Add to the score, and return the sum.
+    /// `INCR`: add to the score, and reply with the sum.
     incr: bool,
 }
 
 impl Options {
-    /// Parses the options at the start of `args`, and leaves the pairs of scores and members there.
+    /// Consumes the options at the start of `args`, leaving the pairs of scores and members.
     fn parse(args: &mut &Args<'_>, incr: bool) -> Result<Self, Error> {
         let mut options = Self { incr, ..Self::default() };
         while let Some((option, rest)) = args.split_first() {
@@ -66,7 +66,7 @@ impl Options {
         self.nx || self.xx || self.gt || self.lt || self.incr
     }
 
-    /// The new score of a member, which may be NaN, or `None` if the options rule the update out.
+    /// Returns a member's new score, which may be NaN, or `None` if the options forbid the update.
     fn score(self, current: Option<f64>, given: f64) -> Option<f64> {
         let Some(current) = current else { return (!self.xx).then_some(given) };
         let score = if self.incr { current + given } else { given };
@@ -96,7 +96,8 @@ fn add(cx: &mut Context<'_>, args: &Args<'_>, incr: bool, reply: &mut Reply) -> 
     Ok(())
 }
 
-/// The updates that the options allow, with their final scores. Each sees the updates before it.
+/// Returns the updates that the options allow, with their final scores. A repeated member sees the result of its
+/// earlier updates.
 fn allowed<'a>(
     cx: &mut Context<'_>,
     key: &[u8],

@@ -39,9 +39,9 @@ fn sources<'a>(cx: &mut Context<'_>, args: &mut &Args<'a>, operation: Operation)
     Combination::new(cx, operation, &keys[1..], SortedSet)
 }
 
-/// The result of a command.
+/// The result of a union, intersection or difference of sorted sets.
 struct Combined {
-    /// The encoded score and the name of each member, in order.
+    /// The encoded score and the name of each member, sorted by score and then by name.
     members: Vec<([u8; 8], Vec<u8>)>,
     with_scores: bool,
 }

@@ -25,7 +25,7 @@ pub(super) const COMMANDS: &[CommandSpec] = &[
     command("zscore", 3, Read, Keys::FIRST, reply_scores),
 ];
 
-/// Decodes the value of a member.
+/// Decodes a member's value as its score.
 pub(super) fn score_of(value: &[u8]) -> f64 {
     Score::from_bytes(value).map_or(0.0, Score::get)
 }
@@ -44,7 +44,7 @@ fn zmscore(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(
     reply_scores(cx, args, reply)
 }
 
-/// Appends one reply for each member that follows the key.
+/// Appends the score, or null, for each member named after the key.
 fn reply_scores(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Result<(), Error> {
     for value in members::values(cx, args[0], SortedSet, &args[1..])? {
         match value {

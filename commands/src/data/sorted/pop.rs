@@ -1,4 +1,4 @@
-//! Taking the lowest or highest members out of sorted sets.
+//! The commands that pop the members with the lowest or highest scores from sorted sets.
 
 use ringhold_model::value::Kind::SortedSet;
 

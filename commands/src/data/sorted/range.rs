@@ -1,4 +1,4 @@
-//! Reading, counting, copying and removing ranges of a sorted set.
+//! The commands that read, count, copy and remove ranges of a sorted set.
 
 use ringhold_model::{value::Kind::SortedSet, wire::Pick};
 
@@ -73,7 +73,7 @@ impl<'a> Query<'a> {
         }
         let (min, max) = if is_reverse && by != By::Rank { (args[1], args[0]) } else { (args[0], args[1]) };
         let span = span::parse(by, min, max)?;
-        // A negative offset skips everything, and a negative limit is none.
+        // A negative offset skips all members, and a negative count means no limit.
         let unbounded = |number: i64| u64::try_from(number).unwrap_or(u64::MAX);
         let skip = if by == By::Rank { 0 } else { unbounded(skip) };
         Ok(Self { pick: Pick::Ordered { span, is_reverse, skip, members_max: unbounded(limit) }, with_scores })
@@ -95,7 +95,7 @@ fn zrangestore(cx: &mut Context<'_>, args: &Args<'_>, reply: &mut Reply) -> Resu
     members::replace(cx, args[0], SortedSet, &packed)
 }
 
-/// Selects up to `members_max` members between the two arguments after the key.
+/// Selects up to `members_max` members between the bounds in `args[1]` and `args[2]`.
 fn between<'a>(args: &Args<'a>, by: By, members_max: u64) -> Result<Pick<'a>, Error> {
     Ok(Pick::Ordered { span: span::parse(by, args[1], args[2])?, is_reverse: false, skip: 0, members_max })
 }

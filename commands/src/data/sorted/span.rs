@@ -10,7 +10,7 @@ use crate::{Error, number};
 /// A range that never has members.
 const EMPTY: Span<'static> = Span::Positions(1, 0);
 
-/// The meaning of a range's ends.
+/// Whether the bounds of a range are ranks, scores or member names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum By {
     Rank,
@@ -31,7 +31,8 @@ pub(super) fn parse<'a>(by: By, min: &'a [u8], max: &'a [u8]) -> Result<Span<'a>
 
 fn score(text: &[u8]) -> Result<Bound<[u8; 8]>, Error> {
     let (text, is_excluded) = text.strip_prefix(b"(").map_or((text, false), |text| (text, true));
-    // Redis is more lenient here than with scores to store: it skips leading spaces, and reads nothing at all as zero.
+    // Redis parses range bounds more leniently than stored scores: it skips leading spaces, and treats an empty string
+    // as zero.
     let text = if text.is_empty() { b"0" } else { text.trim_ascii_start() };
     let score = number::rounded_float(text).and_then(Score::new).map(Score::to_bytes);
     let score = score.ok_or(Error::of("ERR min or max is not a float"))?;

@@ -1,4 +1,4 @@
-//! `cjson.decode`.
+//! Implements `cjson.decode`, which parses JSON into Lua values.
 
 use mlua::{Lua, Value};
 
@@ -24,12 +24,12 @@ enum Token {
     Punctuation(u8),
     Scalar(Value),
     End,
-    /// A description of the text that is not a token.
+    /// Invalid input, with a description for the error message.
     Invalid(&'static str),
 }
 
 impl Token {
-    /// The name that cjson's error messages use.
+    /// Returns the token's name in cjson's error messages.
     fn name(&self) -> &'static str {
         match self {
             Self::Punctuation(b'{') => "T_OBJ_BEGIN",
@@ -127,7 +127,8 @@ impl Decoder<'_> {
         is_next
     }
 
-    /// Unless they are turned off, this also accepts the numbers that JSON lacks: `inf`, `nan`, hexadecimal, a plus sign and leading zeros.
+    /// Parses a number. With `decode_invalid_numbers`, it also accepts forms that JSON lacks: `inf`, `nan`,
+    /// hexadecimal, a plus sign and leading zeros.
     fn number(&mut self) -> Token {
         let rest = &self.input[self.at..];
         let length = rest.iter().take_while(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(byte)).count();

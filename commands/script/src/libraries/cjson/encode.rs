@@ -1,4 +1,4 @@
-//! `cjson.encode`.
+//! Implements `cjson.encode`, which converts Lua values to JSON.
 
 use mlua::{LuaString, Table, Value};
 

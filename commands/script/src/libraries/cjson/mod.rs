@@ -14,16 +14,17 @@ use super::{Arguments, Library};
 pub(super) struct Options {
     encode_depth_max: i64,
     decode_depth_max: i64,
-    /// The number of significant digits.
+    /// The number of significant digits in encoded numbers.
     precision: i64,
-    /// An array is too sparse if its largest index exceeds both `sparse_safe`, and `sparse_ratio` times the number of its elements.
+    /// The threshold for sparse arrays. An array is too sparse if its largest index exceeds both `sparse_safe` and
+    /// `sparse_ratio` times its number of elements.
     sparse_ratio: i64,
     sparse_safe: i64,
     /// Whether an array that is too sparse becomes an object instead of an error.
     converts_sparse: Switch,
     encodes_invalid_numbers: Switch,
     decodes_invalid_numbers: Switch,
-    /// Has no effect, apart from being reported.
+    /// The setting `encode_keep_buffer`, which scripts can read back but which has no effect.
     keeps_buffer: Switch,
 }
 
@@ -31,7 +32,7 @@ pub(super) struct Options {
 enum Switch {
     Off,
     On,
-    /// Only for `encodes_invalid_numbers`: infinities and NaN become `null`.
+    /// Encodes infinities and NaN as `null`. It is valid only for `encodes_invalid_numbers`.
     Null,
 }
 
@@ -92,7 +93,7 @@ fn integer(
     Ok(Value::Number(value as f64))
 }
 
-/// Sets a switch unless the first argument is nil, and returns its value.
+/// Sets an on/off option unless the first argument is nil, and returns its value.
 fn switch(args: &Arguments<'_>, option: fn(&mut Options) -> &mut Switch) -> mlua::Result<Value> {
     let mut settings = args.host.settings.lock();
     let option = option(&mut settings.json);
