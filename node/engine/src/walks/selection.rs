@@ -342,8 +342,8 @@ impl Selected<'_> {
             let Some(part) = shard.parts.get_mut(usize::from(wanted.range.0) - first) else { break };
             let range = &mut part.range;
             let is_served = match self.copies_min {
-                // While a clear is in progress, a range that this node does not lead is served only for the purge,
-                // which reads no records.
+                // While a clear is in progress, a primary that is still taking over serves only the purge, which reads
+                // no records.
                 0 if !self.info.is_silent || self.holds == 0 => range.shows_all(wanted.epoch),
                 copies_min => range.serves(wanted.epoch) && range.answering() >= copies_min,
             };
