@@ -1,7 +1,5 @@
 //! Stages a record for a program or transaction, and applies the staged record as one effect.
 
-use std::sync::Arc;
-
 use ringhold_model::{
     OpId,
     config::Backend,
@@ -10,22 +8,12 @@ use ringhold_model::{
 
 use super::{
     context::{RequestContext, Waits},
-    room::Shortfall,
-    write::Fresh,
+    room::Growth,
 };
 use crate::{
-    policy::Pool,
-    records::{Margin, Slot, charge},
     replica::OpResult,
-    table::{Difference, Engine, Record, Shard, Staged, Waiters},
+    table::{Difference, Engine, Incoming, Record, Shard, Staged, Waiters},
 };
-
-/// The room that a staged record needs in addition to the record that it replaces.
-pub(crate) struct Growth {
-    pub pool: Arc<Pool>,
-    pub items: u64,
-    pub bytes: u64,
-}
 
 /// A staged record whose room is reserved, and the operation that applies it.
 pub(crate) struct Ready {
@@ -62,43 +50,10 @@ impl Engine {
         Ok((Staged::of(existing.map(|at| Record::of(shard.slots.get(at)))), existing))
     }
 
-    /// Returns the additional items and bytes that applying `staged` needs.
-    pub(crate) fn growth(
-        &self,
-        context: &RequestContext<'_>,
-        shard: &mut Shard,
-        staged: &Staged,
-        existing: Option<u32>,
-    ) -> Growth {
-        let size = |block| (charge::items(block), (self.shared.charge)(block));
-        let there = existing.map(|at| shard.slots.get(at));
-        let old = there.map_or((0, 0), |slot| size(slot.bytes()));
-        let new = staged.record.as_ref().map_or((0, 0), |record| size(&record.block));
-        let has_changed_pool = there.is_none_or(Slot::has_changed_pool);
-        let pool = shard.space(&self.shared, context.info).pool_by(has_changed_pool).clone();
-        Growth { pool, items: new.0.saturating_sub(old.0), bytes: new.1.saturating_sub(old.1) }
-    }
-
-    /// Checks the quota and takes room from the limits. The inner error asks for evictions.
-    pub(crate) fn reserve_growth(
-        &self,
-        context: &RequestContext<'_>,
-        shard: &mut Shard,
-        hash: u64,
-        Growth { pool, items, bytes }: &Growth,
-        margin: Margin,
-    ) -> Result<Result<(), Shortfall>, Fault> {
-        if *items > 0 && shard.slots.is_full() {
-            return Err(Fault::Overloaded);
-        }
-        let has_peers = shard.parts[shard.part_index(&self.shared, hash)].range.has_peers();
-        if let Some(allowance) = &shard.space(&self.shared, context.info).allowance {
-            allowance.check_room(*items, *bytes)?;
-        }
-        Ok(self.reserve(pool, *items, *bytes, if has_peers { margin } else { Margin::None }).map_err(|short| {
-            pool.common.expect(hash);
-            Shortfall { pool: pool.clone(), short, charge: (*bytes).max(1), needs: Some((*items, *bytes)) }
-        }))
+    /// Returns the additional room that applying `staged` over the record in slot `existing` needs.
+    pub(crate) fn staged_growth(&self, shard: &Shard, staged: &Staged, existing: Option<u32>) -> Growth {
+        let new = staged.record.as_ref().map(|record| (&record.block, (self.shared.charge)(&record.block)));
+        self.growth(existing.map(|at| shard.slots.get(at)), new)
     }
 
     /// Applies a staged record and remembers the result for retries. Even without an effect, it counts as an access or
@@ -126,10 +81,21 @@ impl Engine {
             (true, Some(record), _) => {
                 record.block.restamp(shard.parts[shard.part_index(shared, op.hash)].range.next_version());
                 let Record { block, deadline_ms, accessed_at_ms, access_count } = record.clone();
-                let (ttl_ms, edit) = ((deadline_ms != 0).then(|| deadline_ms.saturating_sub(now_ms)), staged.edit());
-                let (hash, access_count, edit) = (op.hash, access_count.into(), edit.as_ref());
-                let fresh = Fresh { hash, block, ttl_ms, accessed_at_ms, access_count, tick, is_new: is_whole, edit };
-                if let Some(replaced) = self.apply_put(context, shard, fresh, existing, (id, result), waits) {
+                let incoming = Incoming {
+                    hash: op.hash,
+                    info: context.info,
+                    block,
+                    deadline_ms: (deadline_ms != 0).then(|| deadline_ms.max(now_ms)),
+                    accessed_at_ms,
+                    access_count: access_count.into(),
+                    tick,
+                    is_new: is_whole,
+                    has_row: true,
+                };
+                let edit = staged.edit();
+                if let Some(replaced) =
+                    self.apply_put(context, shard, (incoming, edit.as_ref()), existing, (id, result), waits)
+                {
                     replaced.recycle();
                 }
             }

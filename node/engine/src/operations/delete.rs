@@ -1,12 +1,14 @@
 //! Deletes a single key.
 
+use std::ops::ControlFlow::{Break, Continue};
+
 use ringhold_model::{
     OpId,
     wire::{Condition, Fault, PointOp},
 };
 
 use super::{
-    check::{check_conditions, unmet},
+    check::check_conditions,
     context::{RequestContext, Waits},
 };
 use crate::{
@@ -28,16 +30,10 @@ impl Engine {
         let (shared, now) = (&self.shared, context.now);
         let mut shard = self.shard_of(op.hash).lock();
         let id = OpId { router: context.router, n };
-        let part = shard.part_index(shared, op.hash);
-        if let Some(known) = context.admit(self, &mut shard, op, id)? {
-            waits.on_key(&mut shard.parts[part], op.hash);
-            return Ok(known);
-        }
-        let found = shard.find_live(shared, context.info.number, op.hash, op.key.as_bytes(), now.mono_ms);
-        let token = context.token(&shard, op);
-        if let Some(conflict) = unmet(when, found.map(|at| shard.slots.get(at)), token) {
-            return self.refuse(&mut shard, op, (id, OpResult::Conflict(conflict)), waits);
-        }
+        let found = match self.begin_write(context, &mut shard, op, (id, when), waits)? {
+            Break(outcome) => return Ok(outcome),
+            Continue(found) => found,
+        };
         let result = OpResult::Deleted { found: found.is_some() };
         let Some(at) = found else {
             shard.claims.end((context.info.number, op.hash), &mut Waiters::default(), None);

@@ -1,8 +1,8 @@
 //! Reads and writes of single keys, as a range's primary executes them.
 //!
-//! Every write takes the same steps under its shard's lock. It is admitted (lease, role, epoch and operation id),
-//! evaluated against the current record, given room within the quota and the limits, and ordered as an effect. Its
-//! response then waits until the effect is committed.
+//! Every write takes the same steps under its shard's lock. It is admitted (`admission`), evaluated against the current
+//! record, given room within the quota and the limits (`room`), and ordered as an effect (`finish`). Its response then
+//! waits until the effect is committed.
 //!
 //! Invariants, by their numbers in docs/correctness.md:
 //!
@@ -11,11 +11,12 @@
 //! - A write is evaluated against all earlier writes, but reads see only committed ones (S5).
 //! - Operations on a key that a transaction holds wait for the hold to end (S6).
 //!
-//! Reading order: `point` (the entry point), `reads`, `context` (admission), `room` (quota and limits), then the direct
-//! writes `write`, `delete`, `touch` and `edit`. Redis commands and transactions work on a staged copy of the record
-//! instead: `stage`, `keyspace`, `run`, `transact` and `commit`. `prepare` and `stub_write` are the two halves of a
-//! write to an external backend.
+//! Reading order: `point` (the entry point), `reads`, the three shared steps above, then the direct writes `write`,
+//! `delete`, `touch` and `edit`. Redis commands and transactions work on a staged copy of the record instead: `stage`,
+//! `keyspace`, `run`, `transact` and `commit`. `prepare` and `stub_write` are the two halves of a write to an external
+//! backend.
 
+mod admission;
 pub(super) mod check;
 mod claim;
 mod commit;
@@ -24,6 +25,7 @@ pub(super) mod deferred;
 mod delete;
 mod draft;
 mod edit;
+mod finish;
 mod keep_ttl;
 mod key_wait;
 mod keyspace;

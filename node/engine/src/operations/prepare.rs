@@ -7,6 +7,7 @@ use ringhold_model::{
 };
 
 use super::{
+    admission::WriteSource,
     check::{check_edit, check_write, unmet},
     context::RequestContext,
     draft::Made,
@@ -95,14 +96,15 @@ impl Engine {
         if let Action::Edit { edit, .. } = &op.action {
             check_edit(context, op.key, edit)?;
         }
-        let mut charge = 0;
+        let mut draft = None;
         if let Some(record) = record {
             check_write(context, op, record)?;
             // Building the record also checks that it can fit at all.
-            charge = self.draft(context, op, record, Made::Nothing)?.charge;
+            draft = Some(self.draft(context, op, record, Made::Nothing)?);
         }
         let mut shard = self.shard_of(op.hash).lock();
-        if context.admit(self, &mut shard, op, OpId { router: context.router, n })?.is_some() {
+        let id = OpId { router: context.router, n };
+        if self.admit(context, &mut shard, op, (id, WriteSource::Standalone), None)?.is_some() {
             return Ok(Prepared::Known);
         }
         let number = context.info.number;
@@ -118,9 +120,9 @@ impl Engine {
             Some(_) if !self.shared.lease.holds_now() => Err(Fault::NoLease),
             Some(conflict) => Ok(Prepared::Told(Outcome::Conflict(conflict))),
             None => {
-                if let Some(allowance) = context.info.allowance.as_ref().filter(|_| charge > 0) {
-                    let held = there.map_or(0, |slot| (self.shared.charge)(slot.bytes()));
-                    allowance.check_room(u64::from(there.is_none()), charge.saturating_sub(held))?;
+                if let (Some(allowance), Some(draft)) = (&context.info.allowance, &draft) {
+                    let growth = self.growth(there, Some((&draft.block, draft.charge)));
+                    allowance.check_room(growth.keys, growth.bytes)?;
                 }
                 let ttl = match record {
                     Some(record) if ttl.is_kept() => context.with_kept_ttl(op.key, record, there)?.ttl,

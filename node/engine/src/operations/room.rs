@@ -1,4 +1,5 @@
-//! Repeats a write until it has room, and evicts between the attempts.
+//! Finds room for a write. Every write that grows a record passes through [`Engine::reserve_room`], which checks the quota
+//! and the limits, and [`Engine::with_room`] repeats it after evicting.
 
 use std::sync::Arc;
 
@@ -11,8 +12,8 @@ use super::context::RequestContext;
 use crate::{
     eviction::{Short, headroom},
     policy::Pool,
-    records::Margin,
-    table::{Engine, Outcome},
+    records::{Block, Margin, Slot, charge},
+    table::{Engine, Outcome, Reservation, Shard, Space},
 };
 
 /// The maximum number of evictions for one write. It exceeds the number of minimum-size items in 1 MiB.
@@ -20,6 +21,35 @@ const EVICTIONS_MAX: u32 = 16_384;
 
 /// The number of attempts that a write makes while nothing can be evicted.
 const PATIENCE: u32 = 64;
+
+/// The room that a write needs in addition to the record that it replaces.
+pub(crate) struct Growth {
+    /// 1 if the write creates its key, which takes a slot and counts against the quota on items.
+    pub keys: u64,
+    /// The increase towards `max_items`. It differs from `keys` for a value that only a backend holds.
+    pub items: u64,
+    pub bytes: u64,
+    /// The pool to charge, if an earlier step of the write's transaction has already reserved room in it.
+    reserved_in: Option<Arc<Pool>>,
+    /// False while the replaced record is still charged to its space's former pool.
+    has_changed_pool: bool,
+}
+
+impl Growth {
+    /// Returns the pool that this growth is charged to.
+    #[inline(always)]
+    pub(crate) fn pool<'a>(&'a self, space: &'a Space) -> &'a Arc<Pool> {
+        self.reserved_in.as_ref().unwrap_or_else(|| space.pool_by(self.has_changed_pool))
+    }
+
+    /// Deducts the room that an earlier step of the same transaction has reserved.
+    pub(crate) fn deduct(&mut self, reserved: &Reservation) {
+        self.keys = self.keys.saturating_sub(reserved.items);
+        self.items = self.items.saturating_sub(reserved.items);
+        self.bytes = self.bytes.saturating_sub(reserved.bytes);
+        self.reserved_in = Some(reserved.pool.clone());
+    }
+}
 
 /// The limit that an attempt ran into.
 pub(crate) struct Shortfall {
@@ -33,6 +63,49 @@ pub(crate) struct Shortfall {
 }
 
 impl Engine {
+    /// Returns the growth from the record in the slot `old` to a `new` block with the given memory charge.
+    #[inline(always)]
+    pub(crate) fn growth(&self, old: Option<&Slot>, new: Option<(&Block, u64)>) -> Growth {
+        let (old_items, old_bytes) =
+            old.map_or((0, 0), |slot| (charge::items(slot.bytes()), (self.shared.charge)(slot.bytes())));
+        let (items, bytes) = new.map_or((0, 0), |(block, bytes)| (charge::items(block), bytes));
+        Growth {
+            keys: u64::from(old.is_none() && new.is_some()),
+            items: items.saturating_sub(old_items),
+            bytes: bytes.saturating_sub(old_bytes),
+            reserved_in: None,
+            has_changed_pool: old.is_none_or(Slot::has_changed_pool),
+        }
+    }
+
+    /// Checks the namespace's quota and reserves room within the limits. The inner error asks for evictions.
+    #[inline(always)]
+    pub(crate) fn reserve_room(
+        &self,
+        context: &RequestContext<'_>,
+        shard: &mut Shard,
+        hash: u64,
+        growth: &Growth,
+        margin: Margin,
+    ) -> Result<Result<(), Shortfall>, Fault> {
+        let &Growth { keys, items, bytes, .. } = growth;
+        if keys > 0 && shard.slots.is_full() {
+            return Err(Fault::Overloaded);
+        }
+        let has_peers = shard.parts[shard.part_index(&self.shared, hash)].range.has_peers();
+        // Take the limits from the shard, not from the request's view, because the namespace's config may have changed
+        // since.
+        let space = shard.space(&self.shared, context.info);
+        if let Some(allowance) = &space.allowance {
+            allowance.check_room(keys, bytes)?;
+        }
+        let pool = growth.pool(space);
+        Ok(self.reserve(pool, items, bytes, if has_peers { margin } else { Margin::None }).map_err(|short| {
+            pool.common.expect(hash);
+            Shortfall { pool: pool.clone(), short, charge: bytes.max(1), needs: Some((keys, bytes)) }
+        }))
+    }
+
     /// Calls `attempt` until it finds room, evicting in between. The argument of `attempt` is the margin that it must
     /// leave free for replicas.
     #[inline(always)]

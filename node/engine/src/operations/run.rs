@@ -9,6 +9,7 @@ use ringhold_model::{
 };
 
 use super::{
+    admission::WriteSource,
     check::{check_conditions, unmet},
     commit::Ready,
     context::{RequestContext, Waits},
@@ -79,9 +80,7 @@ impl Engine {
         waits: &mut Waits<'_>,
     ) -> Result<Result<Outcome, Shortfall>, Fault> {
         let shard = &mut *self.shard_of(op.hash).lock();
-        if let Some(known) = context.admit(self, shard, op, id)? {
-            let part = shard.part_index(&self.shared, op.hash);
-            waits.on_key(&mut shard.parts[part], op.hash);
+        if let Some(known) = self.admit(context, shard, op, (id, WriteSource::Standalone), Some(waits))? {
             return Ok(Ok(known));
         }
         let ran = self.stage(context, shard, op).and_then(|(mut staged, existing)| {
@@ -102,8 +101,8 @@ impl Engine {
         };
         let has_written = staged.has_effect();
         if has_written {
-            let growth = self.growth(context, shard, &staged, existing);
-            if let Err(shortfall) = self.reserve_growth(context, shard, op.hash, &growth, margin)? {
+            let growth = self.staged_growth(shard, &staged, existing);
+            if let Err(shortfall) = self.reserve_room(context, shard, op.hash, &growth, margin)? {
                 return Ok(Err(shortfall));
             }
         }

@@ -1,18 +1,19 @@
 //! Changes the TTL of a single key.
 
+use std::ops::ControlFlow::{Break, Continue};
+
 use ringhold_model::{
     OpId,
     wire::{Condition, Edit, Fault, PointOp, Ttl},
 };
 
 use super::{
-    check::{check_conditions, unmet},
+    check::check_conditions,
     context::{RequestContext, Waits},
-    write::Fresh,
 };
 use crate::{
     replica::OpResult,
-    table::{Engine, Outcome},
+    table::{Engine, Incoming, Outcome},
 };
 
 impl Engine {
@@ -28,20 +29,13 @@ impl Engine {
         waits: &mut Waits<'_>,
     ) -> Result<Outcome, Fault> {
         check_conditions(when)?;
-        let (shared, now) = (&self.shared, context.now);
+        let shared = &self.shared;
         let mut shard = self.shard_of(op.hash).lock();
         let id = OpId { router: context.router, n };
-        let part = shard.part_index(shared, op.hash);
-        if let Some(known) = context.admit(self, &mut shard, op, id)? {
-            waits.on_key(&mut shard.parts[part], op.hash);
-            return Ok(known);
-        }
-        let tick = shared.tick();
-        let found = shard.find_live(shared, context.info.number, op.hash, op.key.as_bytes(), now.mono_ms);
-        context.check_former(found.map(|at| shard.slots.get(at)))?;
-        if let Some(conflict) = unmet(when, found.map(|at| shard.slots.get(at)), context.token(&shard, op)) {
-            return self.refuse(&mut shard, op, (id, OpResult::Conflict(conflict)), waits);
-        }
+        let found = match self.begin_write(context, &mut shard, op, (id, when), waits)? {
+            Break(outcome) => return Ok(outcome),
+            Continue(found) => found,
+        };
         let Some(at) = found else { return self.refuse(&mut shard, op, (id, OpResult::Missed), waits) };
         let slot = shard.slots.get(at);
         if context.stub_write.is_none() && (shard.lacks_value(shared, slot) || slot.bytes().is_in_tiers()) {
@@ -56,16 +50,27 @@ impl Engine {
             _ => slot.bytes().copied(),
         };
         let (accessed_at_ms, access_count) = (slot.accessed_at_ms(), u64::from(slot.access_count));
-        let version = shard.parts[part].range.next_version();
+        let version = shard.parts[shard.part_index(shared, op.hash)].range.next_version();
         block.stamp(version);
         let ttl_ms = context.info.ttl_ms(ttl, context.now);
         let result = OpResult::Touched { version, ttl_ms };
+        let tick = shared.tick();
         shard.touch(at, tick);
         // An empty edit replicates the new TTL without the members, which the replicas already have.
         let edit = block.structure().map(|_| Edit::new(block.data_type()));
-        let (hash, edit) = (op.hash, edit.as_ref());
-        let fresh = Fresh { hash, block, ttl_ms, accessed_at_ms, access_count, tick, is_new: false, edit };
-        let replaced = self.apply_put(context, &mut shard, fresh, Some(at), (id, result), waits);
+        let (hash, info, deadline_ms) = (op.hash, &**context.info, context.deadline_ms(ttl_ms));
+        let incoming = Incoming {
+            hash,
+            info,
+            block,
+            deadline_ms,
+            accessed_at_ms,
+            access_count,
+            tick,
+            is_new: false,
+            has_row: true,
+        };
+        let replaced = self.apply_put(context, &mut shard, (incoming, edit.as_ref()), Some(at), (id, result), waits);
         drop(shard);
         drop(replaced);
         Ok(self.outcome(id, result, 1))

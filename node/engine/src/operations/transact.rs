@@ -12,8 +12,9 @@ use ringhold_model::{
 };
 
 use super::{
+    admission::WriteSource,
     check::check_conditions,
-    commit::{Growth, Ready},
+    commit::Ready,
     context::{RequestContext, Waits},
     room::Shortfall,
     stage::Stage,
@@ -123,16 +124,16 @@ impl Engine {
         let mut more = None;
         if staged.has_effect() {
             context.check_copies(&shard.parts[part].range)?;
-            let mut growth = self.growth(context, shard, &staged, existing);
+            let mut growth = self.staged_growth(shard, &staged, existing);
             if let Some(reserved) = shard.holds.get(op.hash).and_then(|hold| hold.reserved.as_ref()) {
-                let (items, bytes) =
-                    (growth.items.saturating_sub(reserved.items), growth.bytes.saturating_sub(reserved.bytes));
-                growth = Growth { pool: reserved.pool.clone(), items, bytes };
+                growth.deduct(reserved);
             }
-            if let Err(shortfall) = self.reserve_growth(context, shard, op.hash, &growth, margin)? {
+            if let Err(shortfall) = self.reserve_room(context, shard, op.hash, &growth, margin)? {
                 return Ok(Err(shortfall));
             }
-            more = Some(growth);
+            let space = shard.space(shared, context.info);
+            let (pool, allowance) = (growth.pool(space).clone(), space.allowance.clone());
+            more = Some(Reservation { pool, allowance, items: growth.items, bytes: growth.bytes });
         } else if is_access(step.step) {
             existing.into_iter().for_each(|at| shard.touch(at, shared.tick()));
             shard.space(shared, context.info).count_read(op.hash, op.key.as_bytes(), existing.is_some(), now_ms);
@@ -154,13 +155,12 @@ impl Engine {
             // The staged record may show writes that the replicas have not acknowledged yet.
             waits.on_key(&mut shard.parts[part], op.hash);
         }
-        let allowance = more.as_ref().and_then(|_| shard.space(shared, context.info).allowance.clone());
         let hold = shard.holds.get_mut(op.hash).ok_or(Fault::HoldLost)?;
         (hold.staged, hold.last_n) = (staged, step.id.n);
         if matches!(step.step, Step::Hold) && !step.acquires {
             hold.ends_at_ms = now_ms + HOLD_MS;
         }
-        if let Some(Growth { pool, items, bytes }) = more {
+        if let Some(Reservation { pool, allowance, items, bytes }) = more {
             let reserved = hold.reserved.get_or_insert(Reservation { pool, allowance, items: 0, bytes: 0 });
             (reserved.items, reserved.bytes) = (reserved.items + items, reserved.bytes + bytes);
             reserved.allowance.iter().for_each(|allowance| allowance.led.admit(items, bytes));
@@ -212,11 +212,10 @@ impl Engine {
     ) -> Result<Outcome, Fault> {
         let (shared, id) = (&self.shared, step.id);
         let shard = &mut *self.shard_of(op.hash).lock();
-        let part = context.check_serves(self, shard, op)?;
-        if let Some(known) = context.admit_commit(self, &mut shard.parts[part], id)? {
-            waits.on_key(&mut shard.parts[part], op.hash);
+        if let Some(known) = self.admit(context, shard, op, (id, WriteSource::Commit), Some(waits))? {
             return Ok(known);
         }
+        let part = shard.part_index(shared, op.hash);
         let hold = shard.holds.get(op.hash).filter(|hold| step.continues(hold, op)).ok_or(Fault::HoldLost)?;
         if hold.staged.has_effect() {
             context.check_copies(&shard.parts[part].range)?;
@@ -236,11 +235,10 @@ impl Engine {
             staged = if survives { Staged { base: None, ..staged } } else { Staged::of(None) };
         }
         let is_unchanged = existing.map(|at| shard.slots.get(at).bytes().version()) == staged.base;
-        let growth = self.growth(context, shard, &staged, existing);
+        let growth = self.staged_growth(shard, &staged, existing);
+        let pool = growth.pool(shard.space(shared, context.info));
         let covers = |reserved: &Reservation| {
-            Arc::ptr_eq(&reserved.pool, &growth.pool)
-                && reserved.items >= growth.items
-                && reserved.bytes >= growth.bytes
+            Arc::ptr_eq(&reserved.pool, pool) && reserved.items >= growth.items && reserved.bytes >= growth.bytes
         };
         match reserved {
             Some(reserved) if is_unchanged && covers(&reserved) => {
@@ -248,7 +246,7 @@ impl Engine {
             }
             reserved => {
                 reserved.into_iter().for_each(|reserved| reserved.release_but(&shared.total, 0, 0));
-                if !is_unchanged || self.reserve(&growth.pool, growth.items, growth.bytes, Margin::None).is_err() {
+                if !is_unchanged || self.reserve(pool, growth.items, growth.bytes, Margin::None).is_err() {
                     return Err(Fault::HoldLost);
                 }
             }

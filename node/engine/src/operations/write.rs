@@ -4,6 +4,8 @@
 //! with its own version. Its result is remembered under its operation id, even if a condition failed, so that a retry
 //! gets the same response (rule S4).
 
+use std::ops::ControlFlow::{Break, Continue};
+
 use ringhold_model::{
     OpId,
     value::{self, Form},
@@ -11,17 +13,16 @@ use ringhold_model::{
 };
 
 use super::{
-    check::{check_write, unmet},
+    check::check_write,
     context::{RequestContext, Waits},
     draft::{Decided, Draft, Made},
-    naming::describe_put,
     room::Shortfall,
     stub_write::incremented_value,
 };
 use crate::{
-    records::{Block, Margin, Slot, charge, clamped},
+    records::{Block, Margin, Slot},
     replica::OpResult,
-    table::{Engine, Incoming, Item, Outcome, Record, Shard},
+    table::{Engine, Incoming, Item, Outcome, Shard},
 };
 
 /// The kind of write, which decides where the new value comes from and what the response contains.
@@ -53,20 +54,6 @@ struct Write<'a> {
     margin: Margin,
     /// Whether the eviction policy has already counted this write as an access.
     is_counted: bool,
-}
-
-/// A record that has its version and is ready to be inserted into the table.
-pub(crate) struct Fresh<'a> {
-    pub(crate) hash: u64,
-    pub(crate) block: Block,
-    pub(crate) ttl_ms: Option<u64>,
-    pub(crate) accessed_at_ms: u64,
-    pub(crate) access_count: u64,
-    pub(crate) tick: u64,
-    /// See [`Incoming::is_new`].
-    pub(crate) is_new: bool,
-    /// The edit that produced this record, if any. Replicas are sent the edit instead of the whole structure.
-    pub(crate) edit: Option<&'a Edit<'a>>,
 }
 
 impl Engine {
@@ -104,16 +91,13 @@ impl Engine {
     ) -> Result<Result<Outcome, Shortfall>, Fault> {
         let (shared, now, id) = (&self.shared, context.now, write.id);
         let mut shard = self.shard_of(op.hash).lock();
-        let part = shard.part_index(shared, op.hash);
-        if let Some(known) = context.admit(self, &mut shard, op, id)? {
-            waits.on_key(&mut shard.parts[part], op.hash);
-            return Ok(Ok(known));
-        }
+        let existing = match self.begin_write(context, &mut shard, op, (id, &write.record.when), waits)? {
+            Break(outcome) => return Ok(Ok(outcome)),
+            Continue(existing) => existing,
+        };
         let tick = shared.tick();
-        let existing = shard.find_live(shared, context.info.number, op.hash, op.key.as_bytes(), now.mono_ms);
         let there = existing.map(|at| shard.slots.get(at));
-        context.check_former(there)?;
-        match self.decide(context, &shard, op, write, there)? {
+        match self.decide(context, op, write, there)? {
             None => {}
             Some(Decided::Stored(draft)) => write.draft = Some(draft),
             Some(Decided::Same(result)) => {
@@ -131,14 +115,8 @@ impl Engine {
                 return Ok(Ok(outcome));
             }
         }
-        let charge = write.draft.as_ref().map_or(0, |draft| draft.charge);
-        let old_charge = there.map(|slot| (shared.charge)(slot.bytes()));
-        let (items, bytes) = (u64::from(existing.is_none()), charge.saturating_sub(old_charge.unwrap_or(0)));
-        let counted = there.map_or(0, |slot| charge::items(slot.bytes()));
-        let has_changed_pool = there.is_none_or(Slot::has_changed_pool);
-        if existing.is_none() && shard.slots.is_full() {
-            return Err(Fault::Overloaded);
-        }
+        let draft = write.draft.as_ref().expect("a write that stores a record has a draft");
+        let growth = self.growth(there, Some((&draft.block, draft.charge)));
         if let (Kind::Swap, Some(slot)) = (write.kind, there) {
             if context.stub_write.is_none() && shard.lacks_value(shared, slot) {
                 // The response needs the previous value, which the tiering code must load first.
@@ -146,32 +124,16 @@ impl Engine {
             }
             let former = context.stub_write.and_then(|stub_write| stub_write.former);
             let item = former.map_or_else(|| Item::of(slot, context.info, now), Item::clone);
-            shared.stored_replies.keep(
-                id,
-                context.lowest_open,
-                context.info.namespace,
-                item,
-                old_charge.unwrap_or(0),
-                now.mono_ms,
-            )?;
+            let charge = (shared.charge)(slot.bytes());
+            shared.stored_replies.keep(id, context.lowest_open, context.info.namespace, item, charge, now.mono_ms)?;
         }
         // A write counts as one access, however many attempts it takes.
         if let Some(at) = existing.filter(|_| !std::mem::replace(&mut write.is_counted, true)) {
             shard.touch(at, tick);
         }
-        let margin = if shard.parts[part].range.has_peers() { write.margin } else { Margin::None };
-        // Take the limits from the shard, not from the request's view, because the namespace's config may have changed
-        // since.
-        let space = shard.space(shared, context.info);
-        if let Some(allowance) = &space.allowance {
-            allowance.check_room(items, bytes)?;
-        }
-        let pool = space.pool_by(has_changed_pool);
-        let counts = write.draft.as_ref().map_or(1, |draft| charge::items(&draft.block));
-        if let Err(short) = self.reserve(pool, counts.saturating_sub(counted), bytes, margin) {
-            pool.common.expect(op.hash);
-            let needs = matches!(write.kind, Kind::Edit(_)).then_some((items, bytes));
-            return Ok(Err(Shortfall { pool: pool.clone(), short, charge: bytes.max(1), needs }));
+        if let Err(shortfall) = self.reserve_room(context, &mut shard, op.hash, &growth, write.margin)? {
+            let needs = shortfall.needs.filter(|_| matches!(write.kind, Kind::Edit(_)));
+            return Ok(Err(Shortfall { needs, ..shortfall }));
         }
         if existing.is_none() {
             shard.free_hidden(shared, (context.info.number, op.hash), op.key.as_bytes(), now.mono_ms);
@@ -187,16 +149,10 @@ impl Engine {
     fn decide(
         &self,
         context: &RequestContext<'_>,
-        shard: &Shard,
         op: &PointOp<'_>,
         write: &Write<'_>,
         there: Option<&Slot>,
     ) -> Result<Option<Decided>, Fault> {
-        if !write.record.when.is_empty()
-            && let Some(conflict) = unmet(&write.record.when, there, context.token(shard, op))
-        {
-            return Ok(Some(Decided::Same(OpResult::Conflict(conflict))));
-        }
         match write.kind {
             Kind::Set | Kind::Swap if write.record.ttl.is_kept() => {
                 let record = context.with_kept_ttl(op.key, write.record, there)?;
@@ -232,58 +188,12 @@ impl Engine {
         };
         let is_new = matches!(write.kind, Kind::Set | Kind::Swap);
         let edit = if let Kind::Edit(edit) = write.kind { Some(edit) } else { None };
-        let fresh = Fresh { hash: op.hash, block, ttl_ms, accessed_at_ms, access_count, tick, is_new, edit };
-        let replaced = self.apply_put(context, shard, fresh, existing, (id, result), waits);
-        let copies = shard.parts[part].range.copies();
-        (self.outcome(id, result, copies), replaced)
-    }
-
-    /// Orders a versioned record as an effect, inserts it into the table and remembers the result. Returns the block
-    /// that it replaced.
-    #[inline(always)]
-    pub(crate) fn apply_put(
-        &self,
-        context: &RequestContext<'_>,
-        shard: &mut Shard,
-        fresh: Fresh<'_>,
-        existing: Option<u32>,
-        (id, result): (OpId, OpResult),
-        waits: &mut Waits<'_>,
-    ) -> Option<Block> {
-        let (shared, now, info) = (&self.shared, context.now, context.info);
-        let Fresh { hash, block, ttl_ms, accessed_at_ms, access_count, tick, is_new, edit } = fresh;
-        let deadline_ms = ttl_ms.map(|ttl| now.mono_ms.saturating_add(ttl));
-        let record = || Record {
-            block: block.clone(),
-            deadline_ms: deadline_ms.map_or(0, clamped),
-            accessed_at_ms,
-            access_count: u32::try_from(access_count).unwrap_or(u32::MAX),
-        };
-        let submitted =
-            shard.order_store(shared, info, hash, record, existing, (|| context.op_record(id, result), edit));
-        let part = shard.part_index(shared, hash);
-        let part = &mut shard.parts[part];
-        part.range.operations.remember(id, result);
-        waits.on(part, (!submitted.is_committed).then_some(submitted.version.seq));
-        shard.space(shared, info).count_set(hash, block.key_bytes(), now.mono_ms);
-        if shared.ranges.feed.is_recording() && !context.is_restored {
-            let change =
-                describe_put(context.event_names.get(), (id, result), edit, (existing.is_none(), ttl_ms.is_some()));
-            shard.report_change(shared, (info.number, hash), block.key(), change);
-        }
+        let (hash, info, deadline_ms) = (op.hash, &**context.info, context.deadline_ms(ttl_ms));
         let incoming =
             Incoming { hash, info, block, deadline_ms, accessed_at_ms, access_count, tick, is_new, has_row: true };
-        let Some(at) = existing else {
-            shard.insert(shared, incoming);
-            return None;
-        };
-        let items = charge::items(shard.slots.get(at).bytes()).saturating_sub(charge::items(&incoming.block));
-        let (replaced, freed) = shard.replace(shared, at, incoming);
-        if freed + items > 0 {
-            let has_changed_pool = shard.slots.get(at).has_changed_pool();
-            shard.space(shared, info).pool_by(has_changed_pool).release(&shared.total, items, freed);
-        }
-        replaced
+        let replaced = self.apply_put(context, shard, (incoming, edit), existing, (id, result), waits);
+        let copies = shard.parts[part].range.copies();
+        (self.outcome(id, result, copies), replaced)
     }
 
     /// Evaluates an increment against the existing record.
