@@ -7,7 +7,7 @@ use crate::request::{Bounds, Parser};
 /// Parses `bytes`, feeding the parser `step` bytes at a time. Returns the arguments of each complete command, and the
 /// protocol error that stopped the parser, if any.
 pub fn commands(bytes: &[u8], step: usize) -> (Vec<Vec<Vec<u8>>>, Option<String>) {
-    let bounds = Bounds { argument_bytes: 100, is_stranger: false };
+    let bounds = Bounds { argument_bytes: 100, is_unauthenticated: false };
     let (mut parser, mut inbox, mut found) = (Parser::default(), BytesMut::new(), Vec::new());
     for piece in bytes.chunks(step.max(1)) {
         inbox.extend_from_slice(piece);

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::{
-    commands::{self, Answer, Known, ScriptProgram},
+    commands::{self, Known, ScriptProgram, WriteReply},
     context::{Context, cache_key},
     errors::{REPLY_TOO_LARGE, unexpected},
     request::Request,
@@ -36,15 +36,15 @@ const COMPOUNDS_MAX: usize = 16;
 const COMPOUND_REPLY_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// One command of a batch.
-pub(super) struct Part<'r> {
+pub(super) struct BatchCommand<'r> {
     pub(super) known: &'static Known,
     pub(super) request: &'r Request,
-    way: Way<'r>,
+    route: Route<'r>,
 }
 
-enum Way<'r> {
+enum Route<'r> {
     /// A built-in action on one key, with the function that writes its reply.
-    Direct(Cow<'r, str>, Action<'r>, Answer),
+    Direct(Cow<'r, str>, Action<'r>, WriteReply),
     /// A program that the key's primary runs.
     Program(Cow<'r, str>, CommandProgram),
     /// A script that the key's primary runs.
@@ -53,24 +53,24 @@ enum Way<'r> {
     Compound(&'static CommandSpec),
 }
 
-impl Operation for Part<'_> {
+impl Operation for BatchCommand<'_> {
     fn subject(&self) -> Option<Subject<'_>> {
-        let (key, access) = match &self.way {
-            Way::Direct(key, action, _) => (key, Access::of(action)),
-            Way::Program(key, program) => (key, if program.is_write() { Access::Change } else { Access::Read }),
-            Way::Script(key, _) => (key, Access::Change),
-            Way::Compound(_) => return None,
+        let (key, access) = match &self.route {
+            Route::Direct(key, action, _) => (key, Access::of(action)),
+            Route::Program(key, program) => (key, if program.is_write() { Access::Change } else { Access::Read }),
+            Route::Script(key, _) => (key, Access::Change),
+            Route::Compound(_) => return None,
         };
         let needs_primary = self.known.spec().is_some_and(|spec| spec.needs_primary);
         Some(Subject { key, backend: None, access, needs_primary })
     }
 
     fn action(&self) -> Option<Action<'_>> {
-        match &self.way {
-            Way::Direct(_, action, _) => Some(action.clone()),
-            Way::Program(_, program) => Some(program.action(Vec::new())),
-            Way::Script(_, program) => Some(program.action()),
-            Way::Compound(_) => None,
+        match &self.route {
+            Route::Direct(_, action, _) => Some(action.clone()),
+            Route::Program(_, program) => Some(program.action(Vec::new())),
+            Route::Script(_, program) => Some(program.action()),
+            Route::Compound(_) => None,
         }
     }
 }
@@ -83,16 +83,16 @@ enum Use {
     Compound,
 }
 
-impl<'r> Part<'r> {
+impl<'r> BatchCommand<'r> {
     fn of(cx: &Context<'_>, request: &'r Request, runs_programs: &mut Option<bool>) -> Option<Self> {
         let known = commands::check(cx, request).ok().filter(|known| !known.is_blocking())?;
         let args = &request.args[1..];
         let mut runs_programs = || *runs_programs.get_or_insert_with(|| cx.cache.runs_programs(cx.session.namespace()));
-        let way = match (commands::direct(known, args), known.spec()) {
-            (Some((action, answer)), _) => Way::Direct(cache_key(&args[0]).ok()?, action, answer),
+        let route = match (commands::direct(known, args), known.spec()) {
+            (Some((action, write_reply)), _) => Route::Direct(cache_key(&args[0]).ok()?, action, write_reply),
             (None, None) if commands::is_eval(known.name) && runs_programs() => {
                 let (key, program) = ScriptProgram::of(cx, known.name, args)?;
-                Way::Script(key, program)
+                Route::Script(key, program)
             }
             (None, None) => return None,
             (None, Some(spec)) => {
@@ -102,13 +102,13 @@ impl<'r> Part<'r> {
                     Some(key) => {
                         let mut program = CommandProgram::new(cx.session.protocol, cx.limits().value_bytes);
                         program.push(spec, args);
-                        Way::Program(cache_key(key).ok()?, program)
+                        Route::Program(cache_key(key).ok()?, program)
                     }
-                    None => Way::Compound(spec),
+                    None => Route::Compound(spec),
                 }
             }
         };
-        Some(Self { known, request, way })
+        Some(Self { known, request, route })
     }
 
     fn key_use(&self) -> Use {
@@ -127,21 +127,21 @@ impl<'r> Part<'r> {
 
 /// Returns the longest prefix of `requests` that can run as one batch. It is empty if that would be a single compound
 /// command.
-pub(super) fn plan<'r>(cx: &Context<'_>, requests: &'r [Request]) -> Vec<Part<'r>> {
-    let mut parts: Vec<Part<'r>> = Vec::with_capacity(requests.len().min(COMMANDS_MAX));
+pub(super) fn plan<'r>(cx: &Context<'_>, requests: &'r [Request]) -> Vec<BatchCommand<'r>> {
+    let mut parts: Vec<BatchCommand<'r>> = Vec::with_capacity(requests.len().min(COMMANDS_MAX));
     let (mut bytes, mut compounds, mut strongest, mut runs_programs) = (0, 0, Use::Read, None);
     // Maps each key's hash to its strongest use. Built lazily, because most batches are all reads or all writes and
     // never need it.
     let mut uses: Option<HashMap<u64, Use>> = None;
     let mut has_script = false;
     for request in requests.iter().take(COMMANDS_MAX) {
-        let Some(part) = Part::of(cx, request, &mut runs_programs) else { break };
-        if has_script && parts.last().and_then(Part::only_key) != part.only_key() {
+        let Some(part) = BatchCommand::of(cx, request, &mut runs_programs) else { break };
+        if has_script && parts.last().and_then(BatchCommand::only_key) != part.only_key() {
             break;
         }
         let own = part.key_use();
         bytes += request.args.iter().map(|arg| arg.len()).sum::<usize>();
-        if let Way::Script(_, program) = &part.way {
+        if let Route::Script(_, program) = &part.route {
             bytes += program.text_bytes();
             has_script = true;
         }
@@ -172,7 +172,7 @@ pub(super) fn plan<'r>(cx: &Context<'_>, requests: &'r [Request]) -> Vec<Part<'r
     parts
 }
 
-fn note_uses(uses: &mut HashMap<u64, Use>, part: &Part<'_>) {
+fn note_uses(uses: &mut HashMap<u64, Use>, part: &BatchCommand<'_>) {
     for hash in part.key_hashes() {
         let known = uses.entry(hash).or_insert(Use::Read);
         *known = part.key_use().max(*known);
@@ -181,37 +181,44 @@ fn note_uses(uses: &mut HashMap<u64, Use>, part: &Part<'_>) {
 
 /// Runs a batch and appends its replies, up to the first compound command or command that must be retried. Returns the
 /// states of that command and all later ones.
-pub(super) async fn run(cx: &Context<'_>, parts: &[Part<'_>], reply: &mut Reply, start: Instant) -> Vec<Backlog> {
-    let compounds = parts.iter().enumerate().filter_map(|(at, part)| match part.way {
-        Way::Compound(spec) => Some((at, spec)),
+pub(super) async fn run(
+    cx: &Context<'_>,
+    parts: &[BatchCommand<'_>],
+    reply: &mut Reply,
+    start: Instant,
+) -> Vec<Backlog> {
+    let compounds = parts.iter().enumerate().filter_map(|(at, part)| match part.route {
+        Route::Compound(spec) => Some((at, spec)),
         _ => None,
     });
     let compounds: Vec<_> = compounds.collect();
     // Replies are appended directly as long as the outcomes arrive in order. The others wait in the backlog.
     let mut backlog: Vec<Option<Backlog>> = Vec::new();
-    let (mut answered, mut is_namespace_missing, protocol) = (0, false, reply.protocol);
+    let (mut replied, mut is_namespace_missing, protocol) = (0, false, reply.protocol);
     let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
         let part = &parts[at];
-        let again = match (&part.way, &outcome) {
+        let again = match (&part.route, &outcome) {
             // The command was not executed, and an earlier command may be about to create the namespace.
-            _ if is_namespace_missing && !matches!(outcome, Outcome::Failed(_)) => Some(Backlog::Together),
-            (Way::Direct(..), Outcome::Failed(failure)) if failure.is_declined() && at > 0 => Some(Backlog::Together),
-            (_, Outcome::Failed(failure)) if failure.is_declined() => Some(Backlog::Alone),
-            (Way::Program(..) | Way::Script(..), Outcome::Miss) => {
+            _ if is_namespace_missing && !matches!(outcome, Outcome::Failed(_)) => Some(Backlog::RetryInBatch),
+            (Route::Direct(..), Outcome::Failed(failure)) if failure.is_declined() && at > 0 => {
+                Some(Backlog::RetryInBatch)
+            }
+            (_, Outcome::Failed(failure)) if failure.is_declined() => Some(Backlog::RetryAlone),
+            (Route::Program(..) | Route::Script(..), Outcome::Miss) => {
                 is_namespace_missing = true;
-                Some(Backlog::Alone)
+                Some(Backlog::RetryAlone)
             }
             _ => None,
         };
-        if at == answered && again.is_none() {
-            answered += 1;
-            return answer(cx, part, outcome, reply, start);
+        if at == replied && again.is_none() {
+            replied += 1;
+            return write_reply(cx, part, outcome, reply, start);
         }
         backlog.resize_with(parts.len(), || None);
         backlog[at] = Some(again.unwrap_or_else(|| {
             let mut own = Reply::new(protocol, usize::MAX);
-            answer(cx, part, outcome, &mut own, start);
-            Backlog::Answered(own.out)
+            write_reply(cx, part, outcome, &mut own, start);
+            Backlog::Finished(own.out)
         }));
     };
     let singles = async {
@@ -235,10 +242,10 @@ pub(super) async fn run(cx: &Context<'_>, parts: &[Part<'_>], reply: &mut Reply,
     backlog.into_iter().flatten().collect()
 }
 
-fn answer(cx: &Context<'_>, part: &Part<'_>, outcome: Outcome<'_>, reply: &mut Reply, start: Instant) {
+fn write_reply(cx: &Context<'_>, part: &BatchCommand<'_>, outcome: Outcome<'_>, reply: &mut Reply, start: Instant) {
     let mark = reply.out.len();
-    let result = match (&part.way, outcome) {
-        (Way::Direct(.., answer), outcome) => answer(outcome, reply),
+    let result = match (&part.route, outcome) {
+        (Route::Direct(.., write_reply), outcome) => write_reply(outcome, reply),
         (_, Outcome::Ran { replies, .. }) => {
             reply.out.extend_from_slice(&replies);
             Ok(())
@@ -248,13 +255,18 @@ fn answer(cx: &Context<'_>, part: &Part<'_>, outcome: Outcome<'_>, reply: &mut R
     finish(cx, part, result, (reply, mark), start);
 }
 
-async fn run_compound(cx: &Context<'_>, part: &Part<'_>, spec: &'static CommandSpec, start: Instant) -> Backlog {
+async fn run_compound(
+    cx: &Context<'_>,
+    part: &BatchCommand<'_>,
+    spec: &'static CommandSpec,
+    start: Instant,
+) -> Backlog {
     let mut reply = Reply::new(cx.session.protocol, COMPOUND_REPLY_BYTES_MAX);
     match commands::data::run(cx, spec, &part.request.args[1..], &mut reply).await {
-        Err(error) if error == REPLY_TOO_LARGE => Backlog::Alone,
+        Err(error) if error == REPLY_TOO_LARGE => Backlog::RetryAlone,
         result => {
             finish(cx, part, result, (&mut reply, 0), start);
-            Backlog::Answered(reply.out)
+            Backlog::Finished(reply.out)
         }
     }
 }
@@ -263,7 +275,7 @@ async fn run_compound(cx: &Context<'_>, part: &Part<'_>, spec: &'static CommandS
 /// offset `mark` on.
 pub(super) fn finish(
     cx: &Context<'_>,
-    part: &Part<'_>,
+    part: &BatchCommand<'_>,
     result: Result<(), Error>,
     (reply, mark): (&mut Reply, usize),
     start: Instant,

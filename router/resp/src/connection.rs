@@ -43,15 +43,15 @@ impl Front for Redis {
     async fn serve<S: Stream>(&self, io: TimedIo<S>, peer: SocketAddr) {
         self.await_level().await;
         let clients = &self.common.clients;
-        let place = clients.enter();
-        let session = Session::begin(place.id, peer, &self.cache).await;
-        clients.note(&session);
+        let registration = clients.register();
+        let session = Session::begin(registration.id, peer, &self.cache).await;
+        clients.update(&session);
         let (parser, reply) = (Parser::default(), Reply::default());
         let mut connection =
             Connection { front: self, io, parser, reply, session, begun: None, is_closed: false, refused: None };
         let ended = connection.run().await;
         (connection.session.subscriptions, connection.session.tracking) = (None, None);
-        drop(place);
+        drop(registration);
         match ended {
             Ok(()) => _ = connection.io.shutdown().await,
             Err(error) => tracing::debug!(%error, "a connection ended early"),
@@ -78,8 +78,8 @@ impl<S: Stream> Connection<'_, S> {
     async fn run(&mut self) -> io::Result<()> {
         loop {
             self.io.activity.enter(Phase::Answering);
-            self.answer_all().await?;
-            if !self.put_news() {
+            self.run_and_send_all().await?;
+            if !self.append_messages() {
                 return Ok(());
             }
             if self.send().await? {
@@ -87,8 +87,8 @@ impl<S: Stream> Connection<'_, S> {
             }
             // A connection that must close does so right after its replies, when the client is least likely to have
             // sent another request.
-            let is_left = self.io.activity.is_leaving() && self.is_between();
-            if self.session.is_over || self.is_closed || is_left {
+            let is_left = self.io.activity.is_leaving() && self.is_between_requests();
+            if self.session.is_closing || self.is_closed || is_left {
                 return Ok(());
             }
             self.io.tidy();
@@ -99,31 +99,31 @@ impl<S: Stream> Connection<'_, S> {
     }
 
     /// Runs all received requests and sends their replies.
-    async fn answer_all(&mut self) -> io::Result<()> {
+    async fn run_and_send_all(&mut self) -> io::Result<()> {
         loop {
-            self.answer_some().await?;
-            self.put_invalidations();
+            self.run_buffered().await?;
+            self.append_invalidations();
             // More requests may have arrived while the replies were being sent. They must run before the connection
             // waits for input again.
-            if !self.send().await? || self.session.is_over {
+            if !self.send().await? || self.session.is_closing {
                 return Ok(());
             }
         }
     }
 
     /// Runs the requests in the inbox. The last replies stay in the output buffer.
-    async fn answer_some(&mut self) -> io::Result<()> {
+    async fn run_buffered(&mut self) -> io::Result<()> {
         let mut is_done = false;
-        while !is_done && !self.session.is_over {
+        while !is_done && !self.session.is_closing {
             if self.refused.is_some() {
                 return Box::pin(self.refuse_rest()).await;
             }
-            let (requests, fault) = self.take();
+            let (requests, protocol_error) = self.parse_requests();
             // Parsing stops at a limit, so the inbox may hold more requests. Only an empty result or a protocol error
             // ends the loop.
-            is_done = requests.is_empty() || fault.is_some();
+            is_done = requests.is_empty() || protocol_error.is_some();
             let mut rest = &requests[..];
-            while !rest.is_empty() && !self.session.is_over {
+            while !rest.is_empty() && !self.session.is_closing {
                 let (front, session) = (self.front, &mut self.session);
                 let deadline = Deadline::after(front.shared.options.request_timeout);
                 let mut cx = Context { cache: &front.cache, session, deadline, front };
@@ -134,7 +134,7 @@ impl<S: Stream> Connection<'_, S> {
                 self.io.activity.set_subscriber(self.session.is_listening());
                 self.io.activity.assign(self.session.caller.tenant()).await;
                 if let Some(blocked) = self.session.blocked.take() {
-                    self.put_invalidations();
+                    self.append_invalidations();
                     self.send().await?;
                     let mut cx = Context { cache: &front.cache, session: &mut self.session, deadline, front };
                     Box::pin(blocked.finish(&mut cx, &mut self.io, &mut self.reply)).await;
@@ -143,9 +143,9 @@ impl<S: Stream> Connection<'_, S> {
                     self.send().await?;
                 }
             }
-            if let Some(error) = fault.filter(|_| !self.session.is_over) {
+            if let Some(error) = protocol_error.filter(|_| !self.session.is_closing) {
                 self.reply.error(&error);
-                self.session.is_over = true;
+                self.session.is_closing = true;
             }
         }
         Ok(())
@@ -153,14 +153,14 @@ impl<S: Stream> Connection<'_, S> {
 
     /// Parses as many requests from the inbox as the limits allow. Also returns the protocol error that follows them,
     /// if any.
-    fn take(&mut self) -> (Vec<Request>, Option<Error>) {
+    fn parse_requests(&mut self) -> (Vec<Request>, Option<Error>) {
         if self.io.inbox.is_empty() {
             return (Vec::new(), None);
         }
         let bounds = self.bounds();
         // An unauthenticated client's requests are parsed one at a time, because `AUTH` raises the size limits for the
         // next one.
-        let (count_max, before) = (if bounds.is_stranger { 1 } else { REQUESTS_MAX }, self.io.inbox.len());
+        let (count_max, before) = (if bounds.is_unauthenticated { 1 } else { REQUESTS_MAX }, self.io.inbox.len());
         let mut requests = Vec::with_capacity(count_max.min(REQUESTS_EXPECTED));
         while requests.len() < count_max && before - self.io.inbox.len() < REQUESTS_BYTES {
             match self.parser.next(&mut self.io.inbox, bounds) {
@@ -178,24 +178,24 @@ impl<S: Stream> Connection<'_, S> {
     fn bounds(&self) -> Bounds {
         Bounds {
             argument_bytes: self.front.shared.options.limits.value_bytes,
-            is_stranger: self.session.caller.check(Permission::Known, None).is_err(),
+            is_unauthenticated: self.session.caller.check(Permission::Known, None).is_err(),
         }
     }
 
     /// Appends the pending invalidations. They follow the replies of all reads that they may affect.
-    fn put_invalidations(&mut self) {
+    fn append_invalidations(&mut self) {
         let session = &self.session;
-        if session.mailbox.has_mail() && !session.is_over {
+        if session.invalidations.has_pending() && !session.is_closing {
             let mut discarded = Reply::default();
             let reply =
                 if self.front.cache.confirm(&session.caller).is_ok() { &mut self.reply } else { &mut discarded };
-            session.mailbox.write(reply, session.subscriptions.is_some());
+            session.invalidations.write(reply, session.subscriptions.is_some());
         }
     }
 
     /// Appends the pending pub/sub messages. Returns false if the connection must close, because the subscriber may
     /// have missed messages or its credential is no longer valid.
-    fn put_news(&mut self) -> bool {
+    fn append_messages(&mut self) -> bool {
         if !self.session.is_listening() {
             return true;
         }
@@ -212,7 +212,7 @@ impl<S: Stream> Connection<'_, S> {
             }
         }
         // The output buffer is full, so schedule another wake-up for the remaining messages.
-        own.outbox.remind();
+        own.outbox.wake();
         true
     }
 
@@ -222,12 +222,12 @@ impl<S: Stream> Connection<'_, S> {
     async fn fill(&mut self) -> io::Result<bool> {
         let (now, head_timeout) = (Instant::now(), self.front.shared.options.patience.head);
         let mut pause_max = head_timeout;
-        if self.is_between() {
+        if self.is_between_requests() {
             self.io.activity.enter(Phase::Idle(now));
         } else {
             let (since, bytes) = *self.begun.get_or_insert((now, 0));
             let earned = Duration::from_secs(bytes / self.front.shared.options.patience.body_rate_min.max(1));
-            if !self.bounds().is_stranger {
+            if !self.bounds().is_unauthenticated {
                 pause_max *= PAUSE_HEAD_TIMEOUTS;
             }
             // The socket times out one head timeout after the instant that is passed here.
@@ -235,33 +235,33 @@ impl<S: Stream> Connection<'_, S> {
         }
         // The inbox grows with the bytes received, not with the announced length. It grows in large steps, because each
         // step copies it.
-        let room = self.parser.wanted().min(BUFFER_BYTES.max(self.io.inbox.len() * INBOX_GROWTH));
+        let room = self.parser.capacity_needed().min(BUFFER_BYTES.max(self.io.inbox.len() * INBOX_GROWTH));
         let (cache, session) = (&self.front.cache, &self.session);
-        let news = async {
+        let notified = async {
             // Only a subscriber or a RESP3 connection can receive push messages.
             if !session.is_listening() && session.protocol == Protocol::Resp2 {
                 return std::future::pending().await;
             }
             if !session.is_listening() {
-                return session.mailbox.news().await;
+                return session.invalidations.notified().await;
             }
-            let messages = OptionFuture::from(session.subscriptions.as_ref().map(|own| own.outbox.news()));
+            let messages = OptionFuture::from(session.subscriptions.as_ref().map(|own| own.outbox.notified()));
             tokio::select! {
                 Some(()) = messages => {}
-                () = session.mailbox.news() => {}
+                () = session.invalidations.notified() => {}
                 _ = cache.lapsed(&session.caller) => {}
             }
         };
         let read = tokio::select! {
             read = poll_fn(|context| self.io.poll_fill(room, context)) => read,
-            () = news => return Ok(true),
+            () = notified => return Ok(true),
         };
         let read = match read {
             Err(error) if error.kind() == io::ErrorKind::TimedOut && self.begun.is_some() => {
                 let seconds = pause_max.as_secs_f64();
                 let text = format!("Protocol error: the rest of the request did not arrive within {seconds} seconds");
                 self.reply.error(&Error::new(text));
-                self.session.is_over = true;
+                self.session.is_closing = true;
                 self.io.activity.enter(Phase::Answering);
                 return self.send().await.map(|_| false);
             }
@@ -274,7 +274,7 @@ impl<S: Stream> Connection<'_, S> {
     }
 
     /// Returns whether the connection is between requests, with no partial request buffered.
-    fn is_between(&self) -> bool {
-        self.io.inbox.is_empty() && self.parser.is_between()
+    fn is_between_requests(&self) -> bool {
+        self.io.inbox.is_empty() && self.parser.is_between_requests()
     }
 }

@@ -53,9 +53,9 @@ impl Context<'_> {
         &self,
         key: &[u8],
         (reads, action): (Reads, Action<'_>),
-        answer: impl FnOnce(Outcome<'_>) -> Result<T, Error> + Send,
+        convert: impl FnOnce(Outcome<'_>) -> Result<T, Error> + Send,
     ) -> Result<T, Error> {
-        self.cache.one(self.call(reads), &One { key: &cache_key(key)?, backend: None, action }, answer).await?
+        self.cache.one(self.call(reads), &One { key: &cache_key(key)?, backend: None, action }, convert).await?
     }
 
     /// Records a finished command in the metrics and the access log.

@@ -9,7 +9,7 @@ use ringhold_rpc::Deadline;
 
 use super::{
     blocking::Queues,
-    changes::Watches,
+    changes::Listeners,
     clients::Clients,
     commands::Scripts,
     pubsub::{Hub, Throttle},
@@ -25,7 +25,7 @@ pub struct Redis {
     /// The pub/sub subscriptions of this worker's connections.
     pub(super) hub: Arc<Hub>,
     /// Listens to the change feed for tracking clients and for subscribers of keyspace notifications.
-    pub(super) watches: Watches,
+    pub(super) listeners: Listeners,
     /// Slows down the publishers of large messages.
     pub(super) throttle: Throttle,
 }
@@ -71,7 +71,7 @@ impl Redis {
     /// Creates the front end for the worker that owns `cache`.
     pub fn new(shared: Arc<Shared>, cache: Cache, common: Arc<Common>) -> Self {
         let hub = Arc::<Hub>::default();
-        let watches = Watches::new(cache.clone(), shared.view.clone(), hub.clone());
-        Self { cache, shared, common, hub, watches, throttle: Throttle::default() }
+        let listeners = Listeners::new(cache.clone(), shared.view.clone(), hub.clone());
+        Self { cache, shared, common, hub, listeners, throttle: Throttle::default() }
     }
 }

@@ -9,7 +9,7 @@ use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 
 use crate::{
-    batch::{self, Part},
+    batch::{self, BatchCommand},
     blocking,
     changes::note_request,
     commands::{self, Known},
@@ -27,23 +27,23 @@ pub(super) async fn run<'r>(
     out_max: usize,
 ) -> &'r [Request] {
     let mut rest = requests;
-    while let Some(first) = rest.first().filter(|_| !cx.session.is_over && reply.out.len() <= out_max) {
+    while let Some(first) = rest.first().filter(|_| !cx.session.is_closing && reply.out.len() <= out_max) {
         let backlog = &mut cx.session.backlog;
-        let together_max = match backlog.front() {
-            Some(Backlog::Answered(bytes)) => {
+        let batch_len_max = match backlog.front() {
+            Some(Backlog::Finished(bytes)) => {
                 reply.out.extend_from_slice(bytes);
                 backlog.pop_front();
                 rest = &rest[1..];
                 continue;
             }
-            Some(_) => backlog.iter().take_while(|state| matches!(state, Backlog::Together)).count(),
+            Some(_) => backlog.iter().take_while(|state| matches!(state, Backlog::RetryInBatch)).count(),
             None if cx.session.queue.is_some() => 0,
             None => rest.len(),
         };
         let start = Instant::now();
         cx.deadline = Deadline::since(start, cx.front.shared.options.request_timeout);
         cx.cache.revalidate(&mut cx.session.caller);
-        let (mark, parts) = (reply.out.len(), batch::plan(cx, &rest[..together_max]));
+        let (mark, parts) = (reply.out.len(), batch::plan(cx, &rest[..batch_len_max]));
         let count = parts.len().max(1);
         let is_paid = !cx.session.backlog.is_empty();
         if is_paid {
@@ -57,7 +57,7 @@ pub(super) async fn run<'r>(
         }
         let later = match parts.len() {
             0 => AssertUnwindSafe(one(cx, first, is_paid, reply)).catch_unwind().await.map(|()| Vec::new()),
-            _ => AssertUnwindSafe(together(cx, &parts, is_paid, reply)).catch_unwind().await,
+            _ => AssertUnwindSafe(run_batch(cx, &parts, is_paid, reply)).catch_unwind().await,
         };
         let later = later.unwrap_or_else(|_| {
             reply.truncate(mark);
@@ -89,7 +89,7 @@ fn end_caching_flag(session: &mut Session, known: &Known) {
 }
 
 /// Runs a batch as far as the rate limit allows. Returns the state of the commands whose replies have not been appended.
-async fn together(cx: &Context<'_>, parts: &[Part<'_>], is_paid: bool, reply: &mut Reply) -> Vec<Backlog> {
+async fn run_batch(cx: &Context<'_>, parts: &[BatchCommand<'_>], is_paid: bool, reply: &mut Reply) -> Vec<Backlog> {
     let start = Instant::now();
     let (charged, excess) = match is_paid {
         true => (parts.len(), None),
@@ -102,7 +102,7 @@ async fn together(cx: &Context<'_>, parts: &[Part<'_>], is_paid: bool, reply: &m
         for part in unpaid {
             let mut own = Reply::default();
             batch::finish(cx, part, Err(Error::from(&failure)), (&mut own, 0), start);
-            later.push(Backlog::Answered(own.out));
+            later.push(Backlog::Finished(own.out));
         }
     }
     later
@@ -120,7 +120,7 @@ pub(super) async fn one(cx: &mut Context<'_>, request: &Request, is_paid: bool, 
             commands::end_refused(cx.session, request);
             // These words begin an HTTP request, which a malicious web page can make a browser send. Close the
             // connection, as Redis does.
-            cx.session.is_over = matches!(&request.args[0].to_ascii_lowercase()[..], b"post" | b"host:");
+            cx.session.is_closing = matches!(&request.args[0].to_ascii_lowercase()[..], b"post" | b"host:");
             // As over REST, a rejected request counts against the rate limit too.
             charge(cx, request, is_paid).await.and(Err(error))
         }
@@ -141,7 +141,7 @@ async fn run_checked(
     is_paid: bool,
     reply: &mut Reply,
 ) -> Result<(), Error> {
-    if cx.session.queue.is_some() && !commands::stays_outside(known.name) {
+    if cx.session.queue.is_some() && !commands::runs_immediately(known.name) {
         return commands::queue(cx.session, request, reply);
     }
     // MULTI is not rate-limited, only EXEC is. If MULTI were rejected, the following commands would run outside their

@@ -21,7 +21,7 @@ const ARGUMENTS_MAX: i64 = 2 * 1_000_000 + 64;
 /// The maximum size of one request, in bytes. Arguments beyond it are discarded.
 const REQUEST_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// The maximum number of arguments and the maximum argument length in bytes for an unauthenticated client.
-const STRANGER_MAX: (i64, i64) = (10, 16 * 1024);
+const UNAUTHENTICATED_MAX: (i64, i64) = (10, 16 * 1024);
 
 /// The arguments of a command. Most commands have at most four, which need no allocation.
 pub(crate) type Args = SmallVec<[Bytes; 4]>;
@@ -67,7 +67,7 @@ pub(crate) struct Bounds {
     /// The maximum argument length in bytes. Longer arguments are discarded.
     pub(crate) argument_bytes: usize,
     /// Whether the client must authenticate and has not done so yet.
-    pub(crate) is_stranger: bool,
+    pub(crate) is_unauthenticated: bool,
 }
 
 /// An incremental request parser. It keeps its position in an incomplete request, so that no argument is parsed twice.
@@ -76,13 +76,13 @@ pub(crate) struct Parser {
     /// The offset in the inbox at which parsing resumes.
     at: usize,
     /// The start and end offsets of the arguments parsed so far.
-    found: Vec<(u32, u32)>,
+    spans: Vec<(u32, u32)>,
     /// The number of arguments still expected. It is 0 between requests.
-    missing: usize,
+    args_left: usize,
     /// The announced length of the current argument, once its header has been parsed.
     length: Option<usize>,
     /// The number of bytes of an oversized argument that are still to be discarded.
-    unwanted: usize,
+    bytes_to_discard: usize,
     dropped: Option<Dropped>,
 }
 
@@ -92,53 +92,56 @@ impl Parser {
     /// # Errors
     /// The input is not valid RESP. The connection must close, because the start of the next request is unknown.
     pub(crate) fn next(&mut self, inbox: &mut BytesMut, bounds: Bounds) -> Result<Option<Request>, Error> {
-        while self.missing == 0 {
+        while self.args_left == 0 {
             match inbox.first() {
                 None => return Ok(None),
                 Some(b'*') => {
-                    let (arguments_max, _) = if bounds.is_stranger { STRANGER_MAX } else { (ARGUMENTS_MAX, 0) };
+                    let (arguments_max, _) =
+                        if bounds.is_unauthenticated { UNAUTHENTICATED_MAX } else { (ARGUMENTS_MAX, 0) };
                     let Some(count) = self.count(inbox, "mbulk")? else { return Ok(None) };
                     match count {
                         Some(count) if count <= 0 => inbox.advance(std::mem::take(&mut self.at)),
-                        Some(count) if count <= arguments_max => self.missing = count as usize,
-                        Some(_) if bounds.is_stranger => return Err(protocol("unauthenticated multibulk length")),
+                        Some(count) if count <= arguments_max => self.args_left = count as usize,
+                        Some(_) if bounds.is_unauthenticated => {
+                            return Err(protocol("unauthenticated multibulk length"));
+                        }
                         _ => return Err(protocol("invalid multibulk length")),
                     }
                 }
-                Some(_) => match typed(inbox)? {
+                Some(_) => match inline_command(inbox)? {
                     Some(args) if args.is_empty() => {}
                     Some(args) => return Ok(Some(Request { args, dropped: None })),
                     None => return Ok(None),
                 },
             }
         }
-        while self.missing > 0 {
+        while self.args_left > 0 {
             if !self.argument(inbox, bounds)? {
                 return Ok(None);
             }
         }
         let frame = inbox.split_to(std::mem::take(&mut self.at)).freeze();
-        let args = self.found.iter().map(|(begin, end)| frame.slice(*begin as usize..*end as usize)).collect();
-        self.found.clear();
-        self.found.shrink_to(64);
+        let args = self.spans.iter().map(|(begin, end)| frame.slice(*begin as usize..*end as usize)).collect();
+        self.spans.clear();
+        self.spans.shrink_to(64);
         Ok(Some(Request { args, dropped: self.dropped.take() }))
     }
 
     /// Returns whether the parser is between requests.
-    pub(super) const fn is_between(&self) -> bool {
-        self.missing == 0
+    pub(super) const fn is_between_requests(&self) -> bool {
+        self.args_left == 0
     }
 
     /// Returns the inbox capacity needed for the current argument, so that it can be received in few reads.
-    pub(super) fn wanted(&self) -> usize {
+    pub(super) fn capacity_needed(&self) -> usize {
         self.length.map_or(0, |length| self.at + length + 2)
     }
 
     /// Parses the next argument. Returns false if it is still incomplete.
     fn argument(&mut self, inbox: &mut BytesMut, bounds: Bounds) -> Result<bool, Error> {
-        if self.unwanted > 0 {
-            let gone = self.unwanted.min(inbox.len() - self.at);
-            self.unwanted -= gone;
+        if self.bytes_to_discard > 0 {
+            let gone = self.bytes_to_discard.min(inbox.len() - self.at);
+            self.bytes_to_discard -= gone;
             let rest = inbox.len() - gone;
             // Close the gap by moving the shorter side, because a long pipeline may follow.
             if self.at < rest - self.at {
@@ -148,7 +151,7 @@ impl Parser {
                 inbox.copy_within(self.at + gone.., self.at);
                 inbox.truncate(rest);
             }
-            if self.unwanted > 0 {
+            if self.bytes_to_discard > 0 {
                 return Ok(false);
             }
             self.finish(self.at, self.at);
@@ -167,7 +170,7 @@ impl Parser {
                 }
                 let Some(length) = self.count(inbox, "bulk")? else { return Ok(false) };
                 let length = match length {
-                    Some(length) if bounds.is_stranger && length > STRANGER_MAX.1 => {
+                    Some(length) if bounds.is_unauthenticated && length > UNAUTHENTICATED_MAX.1 => {
                         return Err(protocol("unauthenticated bulk length"));
                     }
                     Some(length) if (0..=ANNOUNCED_BYTES_MAX).contains(&length) => length as usize,
@@ -176,7 +179,7 @@ impl Parser {
                 if length > bounds.argument_bytes || self.at + length > REQUEST_BYTES_MAX {
                     let limit =
                         if length > bounds.argument_bytes { Dropped::Argument(length) } else { Dropped::Request };
-                    (self.unwanted, self.dropped) = (length + 2, self.dropped.or(Some(limit)));
+                    (self.bytes_to_discard, self.dropped) = (length + 2, self.dropped.or(Some(limit)));
                     return self.argument(inbox, bounds);
                 }
                 *self.length.insert(length)
@@ -192,8 +195,8 @@ impl Parser {
     }
 
     fn finish(&mut self, begin: usize, end: usize) {
-        self.found.push((begin as u32, end as u32));
-        (self.length, self.missing) = (None, self.missing - 1);
+        self.spans.push((begin as u32, end as u32));
+        (self.length, self.args_left) = (None, self.args_left - 1);
     }
 
     /// Parses the number after a `*` or `$` and advances past its line. Returns `None` if the line is incomplete, and
@@ -214,7 +217,7 @@ impl Parser {
 }
 
 /// Removes an inline command from the inbox. Returns `None` if its line is incomplete.
-fn typed(inbox: &mut BytesMut) -> Result<Option<Args>, Error> {
+fn inline_command(inbox: &mut BytesMut) -> Result<Option<Args>, Error> {
     let Some(end) = memchr(b'\n', inbox) else {
         return if inbox.len() > LINE_BYTES_MAX { Err(protocol("too big inline request")) } else { Ok(None) };
     };

@@ -18,7 +18,7 @@ use ringhold_router_core::cache::{Cache, Caller, Permission, Reach, Scope};
 use super::{pubsub::Subscriptions, request::Request};
 use crate::{
     blocking::Blocked,
-    changes::{Mailbox, Tracking, check_notification_channel},
+    changes::{InvalidationQueue, Tracking, check_notification_channel},
     errors,
 };
 
@@ -72,9 +72,9 @@ pub(super) struct Session {
     /// The `CLIENT TRACKING` state, or `None` if tracking is off.
     pub(super) tracking: Option<Box<Tracking>>,
     /// The pending invalidations for this connection, including those that other connections redirect to it.
-    pub(super) mailbox: Arc<Mailbox>,
+    pub(super) invalidations: Arc<InvalidationQueue>,
     /// Whether the connection must be closed once the buffered replies are sent.
-    pub(super) is_over: bool,
+    pub(super) is_closing: bool,
 }
 
 /// The state of a command that has been part of a batch and counted against the rate limit, but whose reply has not
@@ -82,11 +82,11 @@ pub(super) struct Session {
 #[derive(Debug)]
 pub(super) enum Backlog {
     /// The command has finished with this reply, which waits for the replies of earlier commands.
-    Answered(Vec<u8>),
+    Finished(Vec<u8>),
     /// The command was not executed, and can be retried in the next batch.
-    Together,
+    RetryInBatch,
     /// The command was not executed, and must be retried outside a batch.
-    Alone,
+    RetryAlone,
 }
 
 /// The commands of a transaction between `MULTI` and `EXEC`.
@@ -117,8 +117,8 @@ impl Session {
             watched: BTreeMap::new(),
             subscriptions: None,
             tracking: None,
-            mailbox: Arc::default(),
-            is_over: false,
+            invalidations: Arc::default(),
+            is_closing: false,
         }
     }
 
@@ -149,7 +149,7 @@ impl Session {
         if !is_same {
             // Other connections of the former caller may still redirect their invalidations here, and the new caller
             // must not see those keys.
-            std::mem::take(&mut self.mailbox).close();
+            std::mem::take(&mut self.invalidations).close();
         }
         if self.database >= self.databases() {
             self.database = 0;

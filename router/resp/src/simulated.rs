@@ -21,25 +21,25 @@ pub fn redis_front(view: &ViewCell, cache: &Cache) -> Redis {
 }
 
 /// Sends the raw requests over a new in-memory connection, half-closes it, and returns all replies.
-pub async fn exchange(front: &Redis, said: &str) -> String {
-    converse(front, said, true).await
+pub async fn exchange(front: &Redis, requests: &str) -> String {
+    converse(front, requests, true).await
 }
 
 /// Like [`exchange`], but half-closes the connection only if `half_closes` is set. A blocking command needs it to stay
 /// open.
-pub(crate) async fn converse(front: &Redis, said: &str, half_closes: bool) -> String {
+pub(crate) async fn converse(front: &Redis, requests: &str, half_closes: bool) -> String {
     const MINUTE: Duration = Duration::from_secs(60);
     let (mut client, server) = duplex(1 << 20);
     let serving = ServeOptions { head_timeout: MINUTE, idle_timeout: MINUTE, write_stall: MINUTE, grace: MINUTE };
     let io = TimedIo::new(server, Activity::begin(CancellationToken::new()), serving);
-    let heard = async {
-        client.write_all(said.as_bytes()).await?;
+    let replies = async {
+        client.write_all(requests.as_bytes()).await?;
         if half_closes {
             client.shutdown().await?;
         }
-        let mut heard = String::new();
-        client.read_to_string(&mut heard).await.map(|_| heard)
+        let mut replies = String::new();
+        client.read_to_string(&mut replies).await.map(|_| replies)
     };
-    let ((), heard) = tokio::join!(front.serve(io, SocketAddr::from(([127, 0, 0, 1], 1))), heard);
-    heard.expect("both ends are in this process")
+    let ((), replies) = tokio::join!(front.serve(io, SocketAddr::from(([127, 0, 0, 1], 1))), replies);
+    replies.expect("both ends are in this process")
 }

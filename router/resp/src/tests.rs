@@ -14,8 +14,8 @@ mod programs;
 use crate::simulated::{converse, exchange, redis_front};
 
 /// Sends the raw requests over a new connection and returns all replies.
-async fn told(mock: &MockCluster, said: &str) -> String {
-    exchange(&redis_front(&mock.view, &mock.cache()), said).await
+async fn replies_to(mock: &MockCluster, replies: &str) -> String {
+    exchange(&redis_front(&mock.view, &mock.cache()), replies).await
 }
 
 /// Returns a successful mock result for an operation, which is `Stored` for a `SET`.
@@ -30,11 +30,11 @@ fn stored(op: &PointOp<'_>) -> PointResult<'static> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn commands_that_came_together_go_together() {
+async fn pipelined_commands_are_sent_as_one_batch() {
     let mock = MockCluster::start(alike(9, 3, &[1]));
     mock.script(1, |asked| Answer::Now(each(asked, stored)));
-    let said = told(&mock, "GET x\r\nSET a 2\r\nGET b\r\nDEL a\r\nPING\r\nGET c\r\nGET d\r\n").await;
-    assert_eq!(said, "$1\r\n1\r\n+OK\r\n$1\r\n1\r\n:1\r\n+PONG\r\n$1\r\n1\r\n$1\r\n1\r\n");
+    let replies = replies_to(&mock, "GET x\r\nSET a 2\r\nGET b\r\nDEL a\r\nPING\r\nGET c\r\nGET d\r\n").await;
+    assert_eq!(replies, "$1\r\n1\r\n+OK\r\n$1\r\n1\r\n:1\r\n+PONG\r\n$1\r\n1\r\n$1\r\n1\r\n");
     let calls: Vec<usize> = mock.asked(1, Method::Point).iter().map(|asked| asked.point().ops.len()).collect();
     assert_eq!(calls, [4, 2]);
 }
@@ -43,7 +43,7 @@ async fn commands_that_came_together_go_together() {
 async fn reads_and_writes_of_one_key_wait_for_each_other() {
     let mock = MockCluster::start(alike(9, 3, &[1]));
     mock.script(1, |asked| Answer::Now(each(asked, stored)));
-    told(&mock, "SET a 1\r\nSET b 1\r\nGET c\r\nSET a 2\r\nGET a\r\nGET a\r\nSET a 3\r\nGET a\r\n").await;
+    replies_to(&mock, "SET a 1\r\nSET b 1\r\nGET c\r\nSET a 2\r\nGET a\r\nGET a\r\nSET a 3\r\nGET a\r\n").await;
     let calls: Vec<usize> = mock.asked(1, Method::Point).iter().map(|asked| asked.point().ops.len()).collect();
     assert_eq!(calls, [4, 2, 1, 1]);
 }
@@ -57,10 +57,10 @@ async fn each_command_has_its_own_reply_when_others_fail() {
             _ => success(op),
         }))
     });
-    let said = told(&mock, "GET a\r\nGET bad\r\nGET\r\nNOSUCH x\r\nGET a\r\n").await;
-    let lines: Vec<&str> = said.split("\r\n").collect();
+    let replies = replies_to(&mock, "GET a\r\nGET bad\r\nGET\r\nNOSUCH x\r\nGET a\r\n").await;
+    let lines: Vec<&str> = replies.split("\r\n").collect();
     assert_eq!((lines[..2].concat(), lines[5..].concat()), ("$11".into(), "$11".into()));
-    assert!(lines[2].starts_with("-ERR the value cannot be read"), "{said}");
+    assert!(lines[2].starts_with("-ERR the value cannot be read"), "{replies}");
     assert_eq!(lines[3], "-ERR wrong number of arguments for 'get' command");
     assert_eq!(lines[4], "-ERR unknown command 'NOSUCH', with args beginning with: 'x' ");
 }
@@ -75,7 +75,7 @@ async fn values_beyond_one_reply_are_asked_for_again() {
             false => PointResult::Failed(Fault::ReplyFull { max: 1 }),
         }))
     });
-    assert_eq!(told(&mock, "GET a\r\nGET b\r\nGET c\r\n").await, "$1\r\n1\r\n".repeat(3));
+    assert_eq!(replies_to(&mock, "GET a\r\nGET b\r\nGET c\r\n").await, "$1\r\n1\r\n".repeat(3));
     assert_eq!(mock.points(1), 3);
 }
 
@@ -83,35 +83,35 @@ async fn values_beyond_one_reply_are_asked_for_again() {
 async fn only_a_write_that_was_surely_not_done_may_be_repeated() {
     let mock = MockCluster::start(alike(9, 3, &[1]));
     mock.refuse(1, &Fault::Unknown);
-    assert!(told(&mock, "DEL a\r\n").await.starts_with("-ERR "));
+    assert!(replies_to(&mock, "DEL a\r\n").await.starts_with("-ERR "));
     mock.kill(1);
-    assert!(told(&mock, "DEL a\r\n").await.starts_with("-LOADING "));
+    assert!(replies_to(&mock, "DEL a\r\n").await.starts_with("-LOADING "));
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_follows_on_the_last_word_is_not_done() {
+async fn commands_after_quit_or_a_protocol_error_are_not_run() {
     let mock = MockCluster::start(alike(9, 3, &[1]));
-    assert_eq!(told(&mock, "PING\r\nQUIT\r\nDEL a\r\n").await, "+PONG\r\n+OK\r\n");
-    let said = told(&mock, "*1\r\n$4\r\nPING\r\n*1\r\nfoo\r\nDEL a\r\n").await;
-    assert_eq!(said, "+PONG\r\n-ERR Protocol error: expected '$', got 'f'\r\n");
+    assert_eq!(replies_to(&mock, "PING\r\nQUIT\r\nDEL a\r\n").await, "+PONG\r\n+OK\r\n");
+    let replies = replies_to(&mock, "*1\r\n$4\r\nPING\r\n*1\r\nfoo\r\nDEL a\r\n").await;
+    assert_eq!(replies, "+PONG\r\n-ERR Protocol error: expected '$', got 'f'\r\n");
     assert_eq!(mock.points(1), 0);
 }
 
 #[tokio::test(start_paused = true)]
 async fn without_lists_blpop_still_waits_for_python_redis_lock() {
     let mock = MockCluster::start(alike(9, 3, &[1]));
-    let mut looks = 0;
+    let mut polls = 0;
     mock.script(1, move |asked| {
-        looks += 1;
-        Answer::Now(each(asked, |op| if looks > 3 { PointResult::Miss } else { success(op) }))
+        polls += 1;
+        Answer::Now(each(asked, |op| if polls > 3 { PointResult::Miss } else { success(op) }))
     });
     let front = redis_front(&mock.view, &mock.cache());
-    let said = converse(&front, "BLPOP lock-signal:a 10\r\nQUIT\r\n", false).await;
-    assert_eq!(said, "*2\r\n$13\r\nlock-signal:a\r\n$1\r\n1\r\n+OK\r\n");
+    let replies = converse(&front, "BLPOP lock-signal:a 10\r\nQUIT\r\n", false).await;
+    assert_eq!(replies, "*2\r\n$13\r\nlock-signal:a\r\n$1\r\n1\r\n+OK\r\n");
     assert_eq!(mock.points(1), 4);
     mock.script(1, |asked| Answer::Now(each(asked, success)));
-    let said = converse(&front, "BLPOP lock-signal:a 0.5\r\nQUIT\r\n", false).await;
-    assert_eq!(said, "*-1\r\n+OK\r\n");
+    let replies = converse(&front, "BLPOP lock-signal:a 0.5\r\nQUIT\r\n", false).await;
+    assert_eq!(replies, "*-1\r\n+OK\r\n");
 }
 
 #[tokio::test(start_paused = true)]
@@ -128,7 +128,7 @@ async fn a_pipelined_read_does_not_see_the_removal_behind_it_while_a_node_is_pau
         Answer::Now(each(asked, |op| if deleted.lock().contains(&op.hash) { PointResult::Miss } else { success(op) }))
     });
     let pipeline: String = (0..12).map(|n| format!("GET k{n}\r\nDEL k{n}\r\n")).collect();
-    assert_eq!(told(&mock, &pipeline).await, "$1\r\n1\r\n:1\r\n".repeat(12));
+    assert_eq!(replies_to(&mock, &pipeline).await, "$1\r\n1\r\n:1\r\n".repeat(12));
 }
 
 #[tokio::test(start_paused = true)]
@@ -142,7 +142,7 @@ async fn a_write_behind_reads_that_overflow_a_reply_is_sent_once() {
         }))
     });
     let reads: String = (0..40).map(|n| format!("GET k{n}\r\n")).collect();
-    assert_eq!(told(&mock, &format!("{reads}DEL other\r\n")).await, "$1\r\n1\r\n".repeat(40) + ":1\r\n");
+    assert_eq!(replies_to(&mock, &format!("{reads}DEL other\r\n")).await, "$1\r\n1\r\n".repeat(40) + ":1\r\n");
     let writes = |asked: &Asked| asked.point().ops.iter().filter(|op| !op.action.is_read()).count();
     assert_eq!(mock.asked(1, Method::Point).iter().map(writes).sum::<usize>(), 1);
 }
@@ -152,11 +152,11 @@ async fn ping_outlasts_an_election_but_says_loading_without_a_cluster() {
     let mock = MockCluster::start(alike(9, 3, &[1]));
     let with_leader = (*mock.view.status()).clone();
     mock.view.set_status(NodeStatus::default());
-    let said = told(&mock, "PING\r\n").await;
-    assert!(said.starts_with("-LOADING "), "{said}");
+    let replies = replies_to(&mock, "PING\r\n").await;
+    assert!(replies.starts_with("-LOADING "), "{replies}");
     let election = async {
         tokio::time::sleep(Duration::from_secs(1)).await;
         mock.view.set_status(with_leader);
     };
-    assert_eq!(tokio::join!(told(&mock, "PING\r\n"), election).0, "+PONG\r\n");
+    assert_eq!(tokio::join!(replies_to(&mock, "PING\r\n"), election).0, "+PONG\r\n");
 }

@@ -39,16 +39,16 @@ pub(crate) fn opens_only_lock(caller: &Caller, key: &[u8]) -> bool {
 }
 
 /// Returns whether a command is python-redis-lock's `BLPOP` from a caller that may access only the lock.
-pub(crate) fn only_watches_lock(caller: &Caller, name: &str, args: &[Bytes]) -> bool {
+pub(crate) fn only_polls_lock(caller: &Caller, name: &str, args: &[Bytes]) -> bool {
     matches!((name, args), ("blpop", [signal, _]) if opens_only_lock(caller, signal))
 }
 
 /// Polls the lock until its key no longer exists.
 pub(super) async fn freed(cache: &Cache, caller: &Caller, namespace: &str, lock: &str, timeout: Duration) {
-    let (look, mut pause) = (One { key: lock, backend: None, action: Action::Pick(Pick::Nothing) }, PAUSES.0);
+    let (probe, mut pause) = (One { key: lock, backend: None, action: Action::Pick(Pick::Nothing) }, PAUSES.0);
     loop {
         let call = Call { caller, namespace, reads: Reads::Strict, deadline: Deadline::after(timeout) };
-        if matches!(cache.one(call, &look, |outcome| matches!(outcome, Outcome::Miss)).await, Ok(true)) {
+        if matches!(cache.one(call, &probe, |outcome| matches!(outcome, Outcome::Miss)).await, Ok(true)) {
             return;
         }
         tokio::time::sleep(pause).await;

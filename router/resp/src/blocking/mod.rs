@@ -18,7 +18,7 @@ use std::{
 };
 
 use futures_util::{StreamExt, stream};
-pub(crate) use lock_signal::{only_watches_lock, opens_only_lock};
+pub(crate) use lock_signal::{only_polls_lock, opens_only_lock};
 pub(crate) use queues::Queues;
 use ringhold_commands::{Blocking, CommandSpec, Error, MemoryKeyspace, Reply};
 use ringhold_model::value::Kind;
@@ -88,7 +88,7 @@ pub(crate) async fn start(
     let end = blocking.timeout(&words, environment.now_ms)?.and_then(|timeout| Instant::now().checked_add(timeout));
     let kind = if spec.group() == "list" { Kind::Sequence } else { Kind::SortedSet };
     let lock = lock_signal::lock_of(spec.name, args);
-    let is_list_closed = || cx.cache.list_refusal().is_some() || only_watches_lock(&cx.session.caller, spec.name, args);
+    let is_list_closed = || cx.cache.list_refusal().is_some() || only_polls_lock(&cx.session.caller, spec.name, args);
     let keys = match lock.is_some() && is_list_closed() {
         true => Vec::new(),
         false => awaited(cx.session.namespace(), blocking.keys.of(&words).copied().collect(), kind)?,
@@ -133,7 +133,7 @@ impl Blocked {
     pub(crate) async fn finish<S: Stream>(&self, cx: &mut Context<'_>, io: &mut TimedIo<S>, reply: &mut Reply) {
         let mark = reply.out.len();
         match self.wait(cx, io, reply).await {
-            Ok(is_connected) => cx.session.is_over |= !is_connected,
+            Ok(is_connected) => cx.session.is_closing |= !is_connected,
             Err(failure) => reply.error(&failure.into()),
         }
         cx.record(Some(self.known), &self.request, &reply.out[mark..], Instant::now());
@@ -142,7 +142,7 @@ impl Blocked {
     /// Waits and retries until the command has a reply. Returns false if the client has disconnected.
     async fn wait<S: Stream>(&self, cx: &Context<'_>, io: &mut TimedIo<S>, reply: &mut Reply) -> Result<bool, Failure> {
         let (cache, caller) = (cx.cache, &cx.session.caller);
-        let (_places, turns) = cx.front.common.blocked.join(&self.keys);
+        let (_entries, turns) = cx.front.common.blocked.join(&self.keys);
         let mut arrivals = Vec::with_capacity(turns.len());
         for (turn, Awaited { namespace, key, kind }) in turns.into_iter().zip(&self.keys) {
             let at_head = move |head| {

@@ -40,7 +40,7 @@ struct Queue {
 }
 
 /// One client's entries in the queues of its keys. Dropping it leaves the queues.
-pub(super) struct Places<'a> {
+pub(super) struct QueueEntries<'a> {
     queues: &'a Queues,
     keys: &'a [Awaited],
 }
@@ -62,7 +62,7 @@ impl Queues {
     pub(super) fn join<'a>(
         &'a self,
         keys: &'a [Awaited],
-    ) -> (Places<'a>, Vec<impl Future<Output = impl Send + use<>> + Send + use<>>) {
+    ) -> (QueueEntries<'a>, Vec<impl Future<Output = impl Send + use<>> + Send + use<>>) {
         let mut by_key = self.by_key.lock();
         let turns = keys.iter().map(|key| {
             let queue = by_key.entry(key.clone()).or_default();
@@ -79,11 +79,11 @@ impl Queues {
         });
         let turns = turns.collect();
         self.clients.fetch_add(1, Relaxed);
-        (Places { queues: self, keys }, turns)
+        (QueueEntries { queues: self, keys }, turns)
     }
 }
 
-impl Drop for Places<'_> {
+impl Drop for QueueEntries<'_> {
     fn drop(&mut self) {
         let mut by_key = self.queues.by_key.lock();
         for key in self.keys {

@@ -1,7 +1,7 @@
 //! Turns the change feed into the invalidations of `CLIENT TRACKING` and into keyspace notifications.
 //!
 //! ```text
-//! change feed ──▶ listener ─┬─ tracked keys ──▶ mailbox ─────────▶ connection
+//! change feed ──▶ listener ─┬─ tracked keys ──▶ invalidations ───▶ connection
 //!                           └─ audiences ─────▶ pub/sub hub ─────▶ connection
 //! ```
 //!
@@ -9,19 +9,19 @@
 //! notifications. If it may have missed an event (rule F3), tracking clients are told to drop their whole cache and
 //! subscribers are disconnected.
 //!
-//! Reading order: `watch` → `tracking` → `tracked` → `mailbox` → `notifications` → `audiences`.
+//! Reading order: `listener` → `tracking` → `tracked` → `invalidations` → `notifications` → `audiences`.
 
 mod audiences;
-mod mailbox;
+mod invalidations;
+mod listener;
 mod notifications;
 mod tracked;
 mod tracking;
-mod watch;
 
 pub(crate) use self::{
-    mailbox::Mailbox,
+    invalidations::InvalidationQueue,
+    listener::Listeners,
     notifications::{Notifications, check_notification_channel},
     tracked::{Mode, TrackingOptions},
     tracking::{Tracking, note_request},
-    watch::Watches,
 };

@@ -7,7 +7,7 @@ use ringhold_commands::{Error, glob::prefix_of};
 use ringhold_model::{FeatureLevel, key::key_text, wire::Topic};
 use ringhold_router_core::cache::{Caller, Failure, Permission, Reach, Scope};
 
-use super::{audiences::Viewpoint, watch::Watch};
+use super::{audiences::Viewpoint, listener::Listener};
 use crate::context::Context;
 
 /// The prefixes of the two kinds of notification channels. The database number follows them.
@@ -18,12 +18,12 @@ const CHANNEL_PREFIXES: [&[u8]; 2] = [b"__keyspace@", b"__keyevent@"];
 #[derive(Debug)]
 pub(crate) struct Notifications {
     id: u64,
-    watches: BTreeMap<Viewpoint, Arc<Watch>>,
+    listeners: BTreeMap<Viewpoint, Arc<Listener>>,
 }
 
 impl Notifications {
     pub(crate) const fn new(id: u64) -> Self {
-        Self { id, watches: BTreeMap::new() }
+        Self { id, listeners: BTreeMap::new() }
     }
 
     /// Joins the audiences of the databases that the topics may match, and waits until their change feeds have started.
@@ -41,7 +41,7 @@ impl Notifications {
             if session.caller.check(Permission::Granted(Scope::Read, Reach::Keys), Some(namespace)).is_ok() {
                 joined.push((
                     (topics[0].namespace.clone(), database),
-                    cx.front.watches.of(namespace),
+                    cx.front.listeners.get_or_create(namespace),
                     is_named || is_meant,
                 ));
             }
@@ -50,10 +50,11 @@ impl Notifications {
         // change is missed when they are switched on later.
         let has_feed = cx.front.shared.view.load().state.level >= FeatureLevel::V3;
         let awaited =
-            joined.iter().filter(|(_, watch, is_named)| (*is_named && has_feed) || watch.state.flags().is_on());
+            joined.iter().filter(|(_, listener, is_named)| (*is_named && has_feed) || listener.state.flags().is_on());
         let deadline = cx.deadline;
-        let is_heard = async |watch: &Watch| watch.state.ready(deadline).await || !watch.state.flags().is_on();
-        let waits: Vec<_> = awaited.map(|(_, watch, _)| is_heard(watch)).collect();
+        let has_started =
+            async |listener: &Listener| listener.state.ready(deadline).await || !listener.state.flags().is_on();
+        let waits: Vec<_> = awaited.map(|(_, listener, _)| has_started(listener)).collect();
         if join_all(waits).await.contains(&false) {
             return Err(Error::coded(
                 "LOADING",
@@ -61,9 +62,9 @@ impl Notifications {
             ));
         }
         let Some(own) = cx.session.subscriptions.as_mut().map(|own| &mut own.notifications) else { return Ok(()) };
-        for (viewpoint, watch, _) in joined {
-            watch.state.audiences.lock().add(viewpoint.clone(), own.id, &cx.session.caller);
-            own.watches.insert(viewpoint, watch);
+        for (viewpoint, listener, _) in joined {
+            listener.state.audiences.lock().add(viewpoint.clone(), own.id, &cx.session.caller);
+            own.listeners.insert(viewpoint, listener);
         }
         Ok(())
     }
@@ -71,17 +72,19 @@ impl Notifications {
     /// Applies the permissions of a renewed credential. Returns false if its databases differ from those of the former
     /// credential.
     pub(crate) fn renew(&self, former: &Caller, caller: &Caller) -> bool {
-        for (viewpoint, watch) in &self.watches {
-            watch.state.audiences.lock().add(viewpoint.clone(), self.id, caller);
+        for (viewpoint, listener) in &self.listeners {
+            listener.state.audiences.lock().add(viewpoint.clone(), self.id, caller);
         }
-        self.watches.is_empty()
+        self.listeners.is_empty()
             || former.grant().map(|grant| &grant.namespaces) == caller.grant().map(|grant| &grant.namespaces)
     }
 }
 
 impl Drop for Notifications {
     fn drop(&mut self) {
-        self.watches.iter().for_each(|(viewpoint, watch)| watch.state.audiences.lock().remove(viewpoint, self.id));
+        self.listeners
+            .iter()
+            .for_each(|(viewpoint, listener)| listener.state.audiences.lock().remove(viewpoint, self.id));
     }
 }
 

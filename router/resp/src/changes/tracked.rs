@@ -9,7 +9,7 @@ use bytes::Bytes;
 use ringhold_model::{OpId, key::key_bytes};
 use ringhold_router_core::cache::{Caller, OwnWrites};
 
-use super::Mailbox;
+use super::InvalidationQueue;
 
 /// The maximum size of the table, in bytes. Beyond that, the connection with the most keys is told to drop its whole
 /// cache.
@@ -37,8 +37,8 @@ pub(crate) struct TrackingOptions {
     pub prefixes: Vec<Bytes>,
     /// With `NOLOOP`, the connection's own writes, for which it gets no invalidations.
     pub own_writes: Option<OwnWrites>,
-    /// The id and the mailbox of the connection that gets the invalidations instead.
-    pub redirect: Option<(u64, Arc<Mailbox>)>,
+    /// The id and the invalidation queue of the connection that gets the invalidations instead.
+    pub redirect: Option<(u64, Arc<InvalidationQueue>)>,
 }
 
 /// A connection that tracks keys.
@@ -46,18 +46,18 @@ pub(crate) struct TrackingOptions {
 pub(super) struct Tracker {
     pub options: TrackingOptions,
     pub caller: Caller,
-    pub mailbox: Arc<Mailbox>,
+    pub invalidations: Arc<InvalidationQueue>,
 }
 
 impl Tracker {
-    /// Returns the mailbox that receives this tracker's invalidations. If its `REDIRECT` target has closed, notifies
-    /// the tracker of that and returns `None`.
-    pub(super) fn recipient(&self) -> Option<&Mailbox> {
+    /// Returns the queue that receives this tracker's invalidations. If its `REDIRECT` target has closed, notifies the
+    /// tracker of that and returns `None`.
+    pub(super) fn recipient(&self) -> Option<&InvalidationQueue> {
         match &self.options.redirect {
-            None => Some(&self.mailbox),
+            None => Some(&self.invalidations),
             Some((_, target)) if !target.is_closed() => Some(target),
             Some((id, _)) => {
-                self.mailbox.report_broken_redirect(*id);
+                self.invalidations.report_broken_redirect(*id);
                 None
             }
         }
@@ -144,10 +144,12 @@ impl Tracked {
         self.invalidate_readers(key, |reader, _| reader == id);
     }
 
-    fn invalidate_readers(&mut self, key: &str, is_told: impl Fn(u64, &Tracker) -> bool) {
+    fn invalidate_readers(&mut self, key: &str, should_invalidate: impl Fn(u64, &Tracker) -> bool) {
         let Some((key, mut readers)) = self.readers.remove_entry(key) else { return };
         readers.retain(|id| {
-            let Some((tracker, keys)) = self.trackers.get_mut(id).filter(|(tracker, _)| is_told(*id, tracker)) else {
+            let Some((tracker, keys)) =
+                self.trackers.get_mut(id).filter(|(tracker, _)| should_invalidate(*id, tracker))
+            else {
                 return true;
             };
             keys.remove(&key);
@@ -165,7 +167,7 @@ impl Tracked {
         (self.readers, self.bytes) = Default::default();
         for (tracker, keys) in self.trackers.values_mut() {
             keys.clear();
-            tracker.recipient().into_iter().for_each(Mailbox::invalidate_all);
+            tracker.recipient().into_iter().for_each(InvalidationQueue::invalidate_all);
         }
     }
 
@@ -181,7 +183,7 @@ impl Tracked {
             .get(&id)
             .and_then(|(tracker, _)| tracker.recipient())
             .into_iter()
-            .for_each(Mailbox::invalidate_all);
+            .for_each(InvalidationQueue::invalidate_all);
     }
 
     fn forget_keys_of(&mut self, id: u64) {
@@ -205,15 +207,18 @@ mod tests {
         let mut tracked = Tracked::default();
         let [modest, greedy] = [1, 2].map(|id| {
             let caller = Caller::anyone([127, 0, 0, 1].into());
-            let tracker = Arc::new(Tracker { options: TrackingOptions::default(), caller, mailbox: Arc::default() });
+            let tracker =
+                Arc::new(Tracker { options: TrackingOptions::default(), caller, invalidations: Arc::default() });
             tracked.add(id, &tracker);
             tracker
         });
         tracked.track(1, "0");
         (0..40).for_each(|key| tracked.track(2, &key.to_string()));
-        assert!(tracked.bytes <= BYTES_MAX && greedy.mailbox.has_mail() && !modest.mailbox.has_mail());
+        assert!(
+            tracked.bytes <= BYTES_MAX && greedy.invalidations.has_pending() && !modest.invalidations.has_pending()
+        );
         tracked.invalidate("0", None);
-        assert!(modest.mailbox.has_mail());
+        assert!(modest.invalidations.has_pending());
         tracked.remove(2);
         assert_eq!((tracked.bytes, tracked.readers.len()), (0, 0));
     }

@@ -10,7 +10,7 @@ use ringhold_model::key::key_text;
 use ringhold_router_core::cache::{Caller, Permission, Reach, Scope};
 use ringhold_rpc::Deadline;
 
-use super::{Mailbox, Mode, TrackingOptions, Watches, tracked::Tracker, watch::Watch};
+use super::{InvalidationQueue, Listeners, Mode, TrackingOptions, listener::Listener, tracked::Tracker};
 use crate::{commands::Known, context::Context};
 
 /// How long the first read in another database waits for that database's change feed.
@@ -21,15 +21,20 @@ pub(crate) struct Tracking {
     id: u64,
     tracker: Arc<Tracker>,
     /// The listeners of the namespaces that the connection has used.
-    watches: BTreeMap<String, Arc<Watch>>,
+    listeners: BTreeMap<String, Arc<Listener>>,
     /// Whether `CLIENT CACHING` applies to the current command, or to the current transaction or script.
     pub is_flagged: bool,
 }
 
 impl Tracking {
-    pub(crate) fn new(id: u64, caller: &Caller, mailbox: &Arc<Mailbox>, options: TrackingOptions) -> Self {
-        let tracker = Arc::new(Tracker { options, caller: caller.clone(), mailbox: mailbox.clone() });
-        Self { id, tracker, watches: BTreeMap::new(), is_flagged: false }
+    pub(crate) fn new(
+        id: u64,
+        caller: &Caller,
+        invalidations: &Arc<InvalidationQueue>,
+        options: TrackingOptions,
+    ) -> Self {
+        let tracker = Arc::new(Tracker { options, caller: caller.clone(), invalidations: invalidations.clone() });
+        Self { id, tracker, listeners: BTreeMap::new(), is_flagged: false }
     }
 
     pub(crate) fn options(&self) -> &TrackingOptions {
@@ -43,39 +48,40 @@ impl Tracking {
 
     /// Tells the client to drop its whole cache.
     pub(crate) fn invalidate_all(&self) {
-        self.tracker.recipient().into_iter().for_each(Mailbox::invalidate_all);
+        self.tracker.recipient().into_iter().for_each(InvalidationQueue::invalidate_all);
     }
 
     /// Replaces the options and the caller's permissions, and keeps the tracked keys.
     pub(crate) fn update(&mut self, caller: &Caller, options: TrackingOptions) {
-        self.tracker = Arc::new(Tracker { options, caller: caller.clone(), mailbox: self.tracker.mailbox.clone() });
-        self.watches.values().for_each(|watch| watch.state.tracked.lock().add(self.id, &self.tracker));
+        self.tracker =
+            Arc::new(Tracker { options, caller: caller.clone(), invalidations: self.tracker.invalidations.clone() });
+        self.listeners.values().for_each(|listener| listener.state.tracked.lock().add(self.id, &self.tracker));
     }
 
     /// Returns whether a caller may read all namespaces in which this connection tracks keys.
     pub(crate) fn is_allowed_for(&self, caller: &Caller) -> bool {
         let may_read =
             |namespace: &String| caller.check(Permission::Granted(Scope::Read, Reach::Keys), Some(namespace)).is_ok();
-        self.watches.keys().all(may_read)
+        self.listeners.keys().all(may_read)
     }
 
     /// Registers the connection with a namespace's listener. Returns whether the listener is ready by the deadline.
-    pub(crate) async fn watch(&mut self, watches: &Watches, namespace: &str, deadline: Deadline) -> bool {
-        let watch = self.watches.entry(namespace.into()).or_insert_with(|| watches.of(namespace));
-        watch.state.tracked.lock().add(self.id, &self.tracker);
-        watch.state.ready(deadline).await
+    pub(crate) async fn listen(&mut self, listeners: &Listeners, namespace: &str, deadline: Deadline) -> bool {
+        let listener = self.listeners.entry(namespace.into()).or_insert_with(|| listeners.get_or_create(namespace));
+        listener.state.tracked.lock().add(self.id, &self.tracker);
+        listener.state.ready(deadline).await
     }
 
     /// Tracks the keys that the connection is about to read.
-    async fn note_reads<'k>(&mut self, watches: &Watches, namespace: &str, keys: impl Iterator<Item = &'k Bytes>) {
+    async fn note_reads<'k>(&mut self, listeners: &Listeners, namespace: &str, keys: impl Iterator<Item = &'k Bytes>) {
         let mode = self.options().mode;
         if (mode == Mode::OptIn && !self.is_flagged) || (mode == Mode::OptOut && self.is_flagged) {
             return;
         }
-        if !self.watches.contains_key(namespace) {
-            self.watch(watches, namespace, Deadline::after(START_WAIT)).await;
+        if !self.listeners.contains_key(namespace) {
+            self.listen(listeners, namespace, Deadline::after(START_WAIT)).await;
         }
-        let state = &self.watches[namespace].state;
+        let state = &self.listeners[namespace].state;
         for key in keys.filter(|key| mode != Mode::Broadcast || self.tracker.has_prefix_of(key)) {
             let key = key_text(key);
             if !state.is_ready() {
@@ -90,8 +96,8 @@ impl Tracking {
     /// Invalidates the written keys for the writing connection together with its reply, as Redis does. The change event
     /// would arrive a moment later.
     fn note_writes<'k>(&self, namespace: &str, keys: impl Iterator<Item = &'k Bytes>) {
-        if let Some(watch) = self.watches.get(namespace).filter(|_| self.options().own_writes.is_none()) {
-            let mut tracked = watch.state.tracked.lock();
+        if let Some(listener) = self.listeners.get(namespace).filter(|_| self.options().own_writes.is_none()) {
+            let mut tracked = listener.state.tracked.lock();
             keys.for_each(|key| tracked.invalidate_for(self.id, &key_text(key)));
         }
     }
@@ -99,7 +105,7 @@ impl Tracking {
 
 impl Drop for Tracking {
     fn drop(&mut self) {
-        self.watches.values().for_each(|watch| watch.state.tracked.lock().remove(self.id));
+        self.listeners.values().for_each(|listener| listener.state.tracked.lock().remove(self.id));
     }
 }
 
@@ -113,6 +119,6 @@ pub(crate) async fn note_request(cx: &mut Context<'_>, database: usize, known: &
     if known.spec().is_some_and(|spec| spec.is_write()) {
         tracking.note_writes(&namespace, keys());
     } else if may_read && known.name != "watch" && keys().next().is_some() {
-        tracking.note_reads(&cx.front.watches, &namespace, keys()).await;
+        tracking.note_reads(&cx.front.listeners, &namespace, keys()).await;
     }
 }

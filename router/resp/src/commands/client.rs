@@ -16,8 +16,8 @@ pub(super) const COMMANDS: &[Command] = &[command("client", -2, Permission::Know
 
 /// Runs a subcommand of `CLIENT`.
 pub(super) async fn run(cx: &mut Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
-    let Some((part, args)) = args.split_first() else { return Err(Error::arity("client")) };
-    let name = String::from_utf8_lossy(part).to_lowercase();
+    let Some((subcommand, args)) = args.split_first() else { return Err(Error::arity("client")) };
+    let name = String::from_utf8_lossy(subcommand).to_lowercase();
     match (&name[..], args) {
         ("id", []) => reply.integer(cx.session.id as i64),
         ("getname", []) if cx.session.name.is_empty() => reply.null(),
@@ -26,7 +26,7 @@ pub(super) async fn run(cx: &mut Context<'_>, args: &[Bytes], reply: &mut Reply)
         ("trackinginfo", []) => tracking::info(cx, reply),
         ("setname", [given]) => {
             cx.session.name = client_name(given)?;
-            noted(cx, reply);
+            update_registry(cx, reply);
         }
         ("setinfo", [option, given]) => set_info(cx, option, given, reply)?,
         ("info", []) => reply.verbatim(&cx.front.common.clients.lines(|id, _| id == cx.session.id)),
@@ -44,7 +44,7 @@ pub(super) async fn run(cx: &mut Context<'_>, args: &[Bytes], reply: &mut Reply)
             | "tracking" | "trackinginfo" | "caching" | "help",
             _,
         ) => return Err(Error::arity(&format!("client|{name}"))),
-        _ => return Err(Error::unknown_subcommand("client", part)),
+        _ => return Err(Error::unknown_subcommand("client", subcommand)),
     }
     Ok(())
 }
@@ -53,8 +53,8 @@ fn is_switch(word: &[u8]) -> bool {
     word.eq_ignore_ascii_case(b"on") || word.eq_ignore_ascii_case(b"off")
 }
 
-fn noted(cx: &Context<'_>, reply: &mut Reply) {
-    cx.front.common.clients.note(cx.session);
+fn update_registry(cx: &Context<'_>, reply: &mut Reply) {
+    cx.front.common.clients.update(cx.session);
     reply.ok();
 }
 
@@ -67,7 +67,7 @@ fn set_info(cx: &mut Context<'_>, option: &Bytes, given: &Bytes, reply: &mut Rep
     };
     cx.session.library[place] = client_name(given)
         .map_err(|_| Error::new(format!("{name} cannot contain spaces, newlines or special characters.")))?;
-    noted(cx, reply);
+    update_registry(cx, reply);
     Ok(())
 }
 
@@ -88,8 +88,8 @@ fn list(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error
         _ => return Err(Error::SYNTAX),
     };
     let own = cx.front.shared.admission.is_on.then(|| cx.session.caller.payer().to_string());
-    let is_wanted = |id: u64, holder: &str| {
-        own.as_ref().is_none_or(|own| own == holder) && ids.as_ref().is_none_or(|ids| ids.contains(&(id as i64)))
+    let is_wanted = |id: u64, credential: &str| {
+        own.as_ref().is_none_or(|own| own == credential) && ids.as_ref().is_none_or(|ids| ids.contains(&(id as i64)))
     };
     reply.verbatim(&cx.front.common.clients.lines(is_wanted));
     Ok(())

@@ -17,11 +17,11 @@ const CATCH_UP_WAIT: Duration = Duration::from_millis(300);
 
 pub(super) async fn run(
     cx: &Context<'_>,
-    (part, args): (&str, &[Bytes]),
+    (subcommand, args): (&str, &[Bytes]),
     given: &[u8],
     reply: &mut Reply,
 ) -> Result<(), Error> {
-    match (part, args) {
+    match (subcommand, args) {
         ("get", [_, ..]) => {
             let patterns: Vec<Pattern> = args
                 .iter()
@@ -60,7 +60,7 @@ pub(super) async fn run(
             ));
         }
         ("rewrite", []) => return Err(Error::new("The server is running without a config file")),
-        ("get" | "set" | "resetstat" | "rewrite", _) => return Err(Error::arity(&format!("config|{part}"))),
+        ("get" | "set" | "resetstat" | "rewrite", _) => return Err(Error::arity(&format!("config|{subcommand}"))),
         _ => return Err(Error::unknown_subcommand("config", given)),
     }
     Ok(())
@@ -70,7 +70,7 @@ pub(super) async fn run(
 async fn set_notifications(cx: &Context<'_>, value: &[u8]) -> Result<(), Error> {
     let failed =
         |why: &dyn Display| Error::new(format!("CONFIG SET failed (possibly related to argument '{NOTIFY}') - {why}"));
-    let flags: NotifyFlags = String::from_utf8_lossy(value).parse().map_err(|fault| failed(&fault))?;
+    let flags: NotifyFlags = String::from_utf8_lossy(value).parse().map_err(|error| failed(&error))?;
     let (name, caller) = (cx.session.namespace(), &cx.session.caller);
     caller.check(Permission::Granted(Scope::Write, Reach::Namespace), Some(name))?;
     cx.cache.catch_up(cx.deadline).await?;

@@ -43,11 +43,11 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
             return Ok(());
         }
         ("hello", args) => return hello(cx, args, reply).await,
-        ("quit", _) => cx.session.is_over = true,
+        ("quit", _) => cx.session.is_closing = true,
         ("reset", _) => {
             *cx.session = Session::begin(cx.session.id, cx.session.peer, cx.cache).await;
             reply.protocol = cx.session.protocol;
-            cx.front.common.clients.note(cx.session);
+            cx.front.common.clients.update(cx.session);
             reply.status("RESET");
             return Ok(());
         }
@@ -58,7 +58,7 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
         }
         _ => return Err(Error::arity(name)),
     }
-    cx.front.common.clients.note(cx.session);
+    cx.front.common.clients.update(cx.session);
     reply.ok();
     Ok(())
 }
@@ -114,7 +114,7 @@ async fn hello(cx: &mut Context<'_>, args: &[Bytes], reply: &mut Reply) -> Resul
         cx.session.name = name;
     }
     (cx.session.protocol, reply.protocol) = (protocol, protocol);
-    cx.front.common.clients.note(cx.session);
+    cx.front.common.clients.update(cx.session);
     reply.map(7);
     for (name, value) in [("server", "redis"), ("version", &cx.front.shared.options.redis_version)] {
         reply.bulk(name.as_bytes());

@@ -12,15 +12,15 @@ pub(super) const COMMANDS: &[Command] = &[command("command", -1, Permission::Kno
 
 /// Runs `COMMAND` or one of its subcommands.
 pub(super) fn run(args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
-    let Some((part, args)) = args.split_first() else {
-        tell_each(ALL_COMMANDS.iter().map(Some), reply);
+    let Some((subcommand, args)) = args.split_first() else {
+        describe_each(ALL_COMMANDS.iter().map(Some), reply);
         return Ok(());
     };
-    match (&part.to_ascii_lowercase()[..], args) {
+    match (&subcommand.to_ascii_lowercase()[..], args) {
         (b"count", []) => reply.integer(ALL_COMMANDS.len() as i64),
         (b"list", filter) => list(filter, reply)?,
-        (b"info", []) => tell_each(ALL_COMMANDS.iter().map(Some), reply),
-        (b"info", names) => tell_each(names.iter().map(|name| find(name)), reply),
+        (b"info", []) => describe_each(ALL_COMMANDS.iter().map(Some), reply),
+        (b"info", names) => describe_each(names.iter().map(|name| find(name)), reply),
         (b"docs", names) => {
             let named = || names.iter().filter_map(|name| find(name)).collect();
             let wanted: Vec<&Known> = if names.is_empty() { ALL_COMMANDS.iter().collect() } else { named() };
@@ -39,9 +39,9 @@ pub(super) fn run(args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
             keys.into_iter().for_each(|key| reply.bulk(key));
         }
         (b"count" | b"help", _) | (b"getkeys", []) => {
-            return Err(Error::arity(&format!("command|{}", String::from_utf8_lossy(part).to_lowercase())));
+            return Err(Error::arity(&format!("command|{}", String::from_utf8_lossy(subcommand).to_lowercase())));
         }
-        _ => return Err(Error::unknown_subcommand("command", part)),
+        _ => return Err(Error::unknown_subcommand("command", subcommand)),
     }
     Ok(())
 }
@@ -104,7 +104,7 @@ fn is_in_category(known: &Known, category: &str) -> bool {
     }
 }
 
-fn tell_each(commands: impl ExactSizeIterator<Item = Option<&'static Known>>, reply: &mut Reply) {
+fn describe_each(commands: impl ExactSizeIterator<Item = Option<&'static Known>>, reply: &mut Reply) {
     reply.array(commands.len());
     for found in commands {
         let Some(command) = found else {

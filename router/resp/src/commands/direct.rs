@@ -27,11 +27,11 @@ use smallvec::SmallVec;
 use crate::errors::unexpected;
 
 /// Writes the reply for the outcome of an action.
-pub(crate) type Answer = fn(Outcome<'_>, &mut Reply) -> Result<(), Error>;
+pub(crate) type WriteReply = fn(Outcome<'_>, &mut Reply) -> Result<(), Error>;
 
 /// Returns the action on the key `args[0]` and the function that writes its reply, or `None` if the command is not on
 /// the fast path.
-pub(crate) fn direct<'r>(name: &str, args: &'r [Bytes]) -> Option<(Action<'r>, Answer)> {
+pub(crate) fn direct<'r>(name: &str, args: &'r [Bytes]) -> Option<(Action<'r>, WriteReply)> {
     let expiry = |unit: TimeUnit, time: &[u8]| unit.expiry(time, wall_ms(), name).ok().and_then(Expiry::ttl);
     Some(match (name, args) {
         ("get", [_]) => (Action::Get, value_or_nil),

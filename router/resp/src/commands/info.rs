@@ -13,12 +13,12 @@ use ringhold_rpc::Deadline;
 
 use super::{
     config::{memory_max, policy},
-    keyspace::LOOKS,
+    keyspace::READ_NAMESPACE,
 };
 use crate::context::Context;
 
 /// The timeout for the nodes' statistics. It is short because many clients wait for `INFO` before their first command.
-const FIGURES_WAIT: Duration = Duration::from_secs(1);
+const STATS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The number of keys sampled per node and database to estimate `expires`. It is small because many clients send `INFO`
 /// when they connect.
@@ -37,14 +37,14 @@ static SYSTEM_MEMORY: LazyLock<u64> = LazyLock::new(|| {
 const SYMFONY_SECTION: &str = "Memory";
 
 /// The sections that need statistics from the nodes.
-const OF_NODES: [&str; 3] = ["memory", "stats", "keyspace"];
+const NODE_SECTIONS: [&str; 3] = ["memory", "stats", "keyspace"];
 /// All sections, in output order.
 const SECTIONS: [&str; 8] =
     ["server", "clients", "memory", "persistence", "stats", "replication", "cluster", "keyspace"];
 
 /// The merged statistics of all nodes.
 #[derive(Default)]
-struct Figures {
+struct ClusterStats {
     rss_bytes: u64,
     uptime_ms: u64,
     spaces: BTreeMap<NamespaceId, SpaceStats>,
@@ -58,14 +58,14 @@ pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
     let names: Vec<String> = names.iter().map(|name| String::from_utf8_lossy(name).to_lowercase()).collect();
     let is_all = names.is_empty() || names.iter().any(|name| matches!(&name[..], "all" | "default" | "everything"));
     let wanted = || SECTIONS.iter().filter(|section| is_all || names.iter().any(|name| name == *section));
-    let may_see_figures = cx.session.caller.check(LOOKS, Some(cx.session.namespace())).is_ok();
-    let figures = match may_see_figures && wanted().any(|section| OF_NODES.contains(section)) {
+    let may_see_stats = cx.session.caller.check(READ_NAMESPACE, Some(cx.session.namespace())).is_ok();
+    let cluster_stats = match may_see_stats && wanted().any(|section| NODE_SECTIONS.contains(section)) {
         true => {
-            let deadline = Deadline::after(FIGURES_WAIT).earlier(cx.deadline);
+            let deadline = Deadline::after(STATS_TIMEOUT).earlier(cx.deadline);
             let databases = if wanted().any(|section| *section == "keyspace") { cx.session.databases() } else { 0 };
             let shares = join_all((0..databases).map(|database| expiring_share(cx, database, deadline)));
-            let (figures, shares) = tokio::join!(figures(cx, deadline), shares);
-            Some(Figures { expiring: shares.into_iter().flatten().collect(), ..figures })
+            let (cluster_stats, shares) = tokio::join!(cluster_stats(cx, deadline), shares);
+            Some(ClusterStats { expiring: shares.into_iter().flatten().collect(), ..cluster_stats })
         }
         false => None,
     };
@@ -75,8 +75,10 @@ pub(super) async fn text(cx: &Context<'_>, names: &[Bytes]) -> String {
         let mut title = (*section).to_owned();
         title[..1].make_ascii_uppercase();
         let _ = write!(text, "{begin}# {title}\r\n");
-        for (name, value) in
-            figures.iter().flat_map(|figures| figure_lines(cx, section, figures)).chain(lines(cx, section))
+        for (name, value) in cluster_stats
+            .iter()
+            .flat_map(|cluster_stats| stats_lines(cx, section, cluster_stats))
+            .chain(lines(cx, section))
         {
             let _ = write!(text, "{name}:{value}\r\n");
         }
@@ -95,23 +97,23 @@ async fn expiring_share(cx: &Context<'_>, database: usize, deadline: Deadline) -
     (all > 0).then(|| (namespace, (all - permanent) as f64 / all as f64))
 }
 
-async fn figures(cx: &Context<'_>, deadline: Deadline) -> Figures {
+async fn cluster_stats(cx: &Context<'_>, deadline: Deadline) -> ClusterStats {
     let nodes = cx.front.cache.node_stats(None, deadline).await;
     let view = cx.front.shared.view.load();
     let is_seen = |space: &&SpaceStats| {
         let name = view.state.namespaces.get(&space.namespace).map(|namespace| &namespace.name[..]);
         space.backend == view.default_backend() && name.is_some_and(|name| cx.session.caller.sees(name))
     };
-    let mut figures = Figures::default();
+    let mut cluster_stats = ClusterStats::default();
     for stats in nodes.iter().filter_map(|(_, stats)| stats.as_ref()) {
-        figures.rss_bytes += stats.rss_bytes;
-        figures.uptime_ms = figures.uptime_ms.max(stats.uptime_ms);
+        cluster_stats.rss_bytes += stats.rss_bytes;
+        cluster_stats.uptime_ms = cluster_stats.uptime_ms.max(stats.uptime_ms);
         for space in stats.spaces.iter().filter(is_seen) {
             let empty = || SpaceStats::empty(space.namespace, space.backend);
-            figures.spaces.entry(space.namespace).or_insert_with(empty).add(space);
+            cluster_stats.spaces.entry(space.namespace).or_insert_with(empty).add(space);
         }
     }
-    figures
+    cluster_stats
 }
 
 type Line = (String, String);
@@ -174,10 +176,10 @@ fn lines(cx: &Context<'_>, section: &str) -> Vec<Line> {
 }
 
 /// Returns the lines of a section that contain statistics of the stored data.
-fn figure_lines(cx: &Context<'_>, section: &str, figures: &Figures) -> Vec<Line> {
-    let sum = |of: fn(&SpaceStats) -> u64| figures.spaces.values().map(of).sum::<u64>();
+fn stats_lines(cx: &Context<'_>, section: &str, cluster_stats: &ClusterStats) -> Vec<Line> {
+    let sum = |of: fn(&SpaceStats) -> u64| cluster_stats.spaces.values().map(of).sum::<u64>();
     match section {
-        "memory" => memory_lines(cx, figures),
+        "memory" => memory_lines(cx, cluster_stats),
         "stats" => vec![
             line("total_commands_processed", &sum(|space| space.hits + space.misses + space.sets + space.deletes)),
             line("instantaneous_ops_per_sec", &(sum(|space| space.ops_10s) / WINDOW_SECONDS)),
@@ -190,8 +192,9 @@ fn figure_lines(cx: &Context<'_>, section: &str, figures: &Figures) -> Vec<Line>
             let view = cx.front.shared.view.load();
             let of = |database: usize| {
                 let namespace = view.namespace(cx.session.namespace_of(database)?)?;
-                let items = figures.spaces.get(&namespace).map(|space| space.items).filter(|items| *items > 0)?;
-                let expires = figures.expiring.get(&namespace).map_or(0, |share| (share * items as f64).round() as u64);
+                let items = cluster_stats.spaces.get(&namespace).map(|space| space.items).filter(|items| *items > 0)?;
+                let expires =
+                    cluster_stats.expiring.get(&namespace).map_or(0, |share| (share * items as f64).round() as u64);
                 Some((format!("db{database}"), format!("keys={items},expires={expires},avg_ttl=0")))
             };
             (0..cx.session.databases()).filter_map(of).collect()
@@ -200,12 +203,12 @@ fn figure_lines(cx: &Context<'_>, section: &str, figures: &Figures) -> Vec<Line>
     }
 }
 
-fn memory_lines(cx: &Context<'_>, figures: &Figures) -> Vec<Line> {
+fn memory_lines(cx: &Context<'_>, cluster_stats: &ClusterStats) -> Vec<Line> {
     let view = cx.front.shared.view.load();
     let (mut used, mut peak, mut items) = (0, 0, 0);
     let mut peaks = cx.front.common.memory_peaks.lock();
     peaks.retain(|namespace, _| view.state.namespaces.contains_key(namespace));
-    for (namespace, space) in &figures.spaces {
+    for (namespace, space) in &cluster_stats.spaces {
         let (bytes, own_peak) = (space.bytes + space.copy_bytes, peaks.entry(*namespace).or_default());
         *own_peak = bytes.max(*own_peak);
         (used, peak, items) = (used + bytes, peak + *own_peak, items + space.items + space.copy_items);
@@ -220,9 +223,9 @@ fn memory_lines(cx: &Context<'_>, figures: &Figures) -> Vec<Line> {
         _ if bytes_max == 0 || ratio(items, items_max) > ratio(used, bytes_max) => "max_items",
         _ => "max_memory",
     };
-    let sizes = [("used_memory", used), ("used_memory_rss", figures.rss_bytes), ("used_memory_peak", peak)];
+    let sizes = [("used_memory", used), ("used_memory_rss", cluster_stats.rss_bytes), ("used_memory_peak", peak)];
     let others = [
-        line("mem_fragmentation_ratio", &format!("{:.2}", ratio(figures.rss_bytes, used))),
+        line("mem_fragmentation_ratio", &format!("{:.2}", ratio(cluster_stats.rss_bytes, used))),
         line("ringhold_used_items", &items),
         line("ringhold_max_items", &items_max),
         line("ringhold_binding_limit", &binding_limit),

@@ -14,17 +14,17 @@ use ringhold_rpc::Deadline;
 use super::table::{Command, NO_KEYS, command};
 use crate::context::Context;
 
-pub(super) const LOOKS: Permission = Permission::Granted(Scope::Read, Reach::Namespace);
-const EMPTIES: Permission = Permission::Granted(Scope::Write, Reach::Namespace);
+pub(super) const READ_NAMESPACE: Permission = Permission::Granted(Scope::Read, Reach::Namespace);
+const WRITE_NAMESPACE: Permission = Permission::Granted(Scope::Write, Reach::Namespace);
 
 /// The command table rows of this module.
 pub(super) const COMMANDS: &[Command] = &[
-    command("dbsize", 1, LOOKS, NO_KEYS),
-    command("flushall", -1, EMPTIES, NO_KEYS),
-    command("flushdb", -1, EMPTIES, NO_KEYS),
-    command("keys", 2, LOOKS, NO_KEYS),
-    command("randomkey", 1, LOOKS, NO_KEYS),
-    command("scan", -2, LOOKS, NO_KEYS),
+    command("dbsize", 1, READ_NAMESPACE, NO_KEYS),
+    command("flushall", -1, WRITE_NAMESPACE, NO_KEYS),
+    command("flushdb", -1, WRITE_NAMESPACE, NO_KEYS),
+    command("keys", 2, READ_NAMESPACE, NO_KEYS),
+    command("randomkey", 1, READ_NAMESPACE, NO_KEYS),
+    command("scan", -2, READ_NAMESPACE, NO_KEYS),
 ];
 
 /// The number of low bits of a hash that a cursor omits.
@@ -32,7 +32,7 @@ const CURSOR_SHIFT: u32 = 12;
 /// The number of keys that `KEYS` fetches per page.
 const PAGE_KEYS: usize = 10_000;
 /// The maximum total size of the keys in a `KEYS` reply, in bytes.
-const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
+const KEYS_REPLY_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Runs one of this module's [`COMMANDS`].
 pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
@@ -59,8 +59,8 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
                 return Err(Error::SYNTAX);
             }
             match name {
-                "flushdb" => empty(cx, cx.session.database()).await?,
-                _ => Box::pin(empty_all(cx)).await?,
+                "flushdb" => flush(cx, cx.session.database()).await?,
+                _ => Box::pin(flush_all(cx)).await?,
             }
             reply.ok();
         }
@@ -73,12 +73,12 @@ fn is_one_of(word: &[u8], words: &[&str]) -> bool {
 }
 
 /// Removes all keys of the caller's databases.
-async fn empty_all(cx: &Context<'_>) -> Result<(), Error> {
+async fn flush_all(cx: &Context<'_>) -> Result<(), Error> {
     let databases = 0..cx.session.databases();
     let namespaces: Vec<&str> = databases.clone().filter_map(|database| cx.session.namespace_of(database)).collect();
     let clears = async {
         for database in databases {
-            empty(cx, database).await?;
+            flush(cx, database).await?;
         }
         Ok(())
     };
@@ -86,7 +86,7 @@ async fn empty_all(cx: &Context<'_>) -> Result<(), Error> {
 }
 
 /// Removes all keys of a database.
-async fn empty(cx: &Context<'_>, database: usize) -> Result<(), Error> {
+async fn flush(cx: &Context<'_>, database: usize) -> Result<(), Error> {
     let deadline = Deadline::after(cx.front.shared.options.request_timeout);
     let Some(namespace) = cx.session.namespace_of(database) else { return Ok(()) };
     let Some(filter) = cx.cache.records(namespace, None, deadline).await? else { return Ok(()) };
@@ -113,7 +113,7 @@ async fn all(cx: &Context<'_>, glob: &[u8]) -> Result<Vec<Vec<u8>>, Error> {
         cx.cache.confirm(&cx.session.caller)?;
         let found = page.entries.iter().filter_map(|entry| matching(entry, glob));
         keys.extend(found.inspect(|key| bytes += key.len()));
-        if bytes > ANSWER_BYTES_MAX {
+        if bytes > KEYS_REPLY_BYTES_MAX {
             return Err(Error::new("too many keys match to fit into one reply; use SCAN"));
         }
         from_hash = page.next_hash;

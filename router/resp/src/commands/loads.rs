@@ -61,10 +61,10 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
     }
     let (lease, wait) = (lease_s.unwrap_or_default(), wait_ms.unwrap_or_default());
     let op = One { key: &cache_key(key)?, backend: None, action: Action::Get };
-    let mut told = Ok(());
+    let mut result = Ok(());
     let mut on_outcome = |_: usize, outcome: Outcome<'_>, token: Option<Version>| {
         reply.array(2);
-        told = value_or_nil(outcome, reply);
+        result = value_or_nil(outcome, reply);
         match token {
             Some(token) => reply.bulk(token.to_string().as_bytes()),
             None => reply.null(),
@@ -78,7 +78,7 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
         let loading = Loading { lease, wait, early: Duration::ZERO, leaving: &cx.front.shared.leaving };
         cx.cache.read_or_claim(call, &reads, loading, &mut on_outcome).await?;
     }
-    told
+    result
 }
 
 /// Splits options into name-value pairs.

@@ -27,15 +27,15 @@ mod tracking;
 mod transactions;
 
 use bytes::Bytes;
-pub(super) use direct::Answer;
+pub(super) use direct::WriteReply;
 use ringhold_commands::{Error, Protocol, Reply};
 use ringhold_model::wire::Action;
 pub(super) use scripts::{ScriptProgram, Scripts, is_eval};
 use table::{Family, Handler};
 pub(super) use table::{Known, find};
-pub(super) use transactions::{end_refused, queue, stays_outside};
+pub(super) use transactions::{end_refused, queue, runs_immediately};
 
-use crate::{blocking::only_watches_lock, context::Context, request::Request};
+use crate::{blocking::only_polls_lock, context::Context, request::Request};
 
 /// The largest reply of a data command or a transaction, in bytes.
 pub(super) const REPLY_BYTES_MAX: usize = 256 * 1024 * 1024;
@@ -74,7 +74,7 @@ pub(super) fn check(cx: &Context<'_>, request: &Request) -> Result<&'static Know
         // The exception applies only outside a transaction, because inside one `BLPOP` does not wait and would pop from
         // the list.
         Handler::Data(spec)
-            if cx.session.queue.is_none() && only_watches_lock(&cx.session.caller, spec.name, &request.args[1..]) =>
+            if cx.session.queue.is_none() && only_polls_lock(&cx.session.caller, spec.name, &request.args[1..]) =>
         {
             cx.session.caller.check(table::READ_WRITE, Some(cx.session.namespace()))?;
         }
@@ -95,7 +95,7 @@ fn argument_too_long(cx: &Context<'_>, bytes: usize) -> Error {
 
 /// Returns the action on the key `args[0]` and the function that writes its reply, if the command maps to a single
 /// built-in action.
-pub(super) fn direct<'r>(known: &Known, args: &'r [Bytes]) -> Option<(Action<'r>, Answer)> {
+pub(super) fn direct<'r>(known: &Known, args: &'r [Bytes]) -> Option<(Action<'r>, WriteReply)> {
     match known.handler {
         Handler::Data(spec) => direct::direct(spec.name, args),
         Handler::Router(..) if known.name == "ringhold.set" => Some((loads::set(args).ok()?, direct::ok_or_nil)),

@@ -50,8 +50,11 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
         }
         ("publish", [channel, payload]) => {
             check_channel(cx, channel)?;
-            let message =
-                Message { namespace: space(cx).into(), channel: (&channel[..]).into(), payload: (&payload[..]).into() };
+            let message = Message {
+                namespace: channel_namespace(cx).into(),
+                channel: (&channel[..]).into(),
+                payload: (&payload[..]).into(),
+            };
             let admitted = cx.front.throttle.admit(&message.namespace, channel.len() + payload.len());
             let _in_flight = tokio::time::timeout(cx.deadline.remaining(), admitted).await.map_err(|_| {
                 Error::coded("LOADING", "this namespace publishes faster than its messages are delivered; try again")
@@ -60,13 +63,13 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
             reply.integer(receivers as i64);
             Ok(())
         }
-        _ => survey(cx, args, reply).await,
+        _ => introspect(cx, args, reply).await,
     }
 }
 
 /// Returns the namespace of the caller's channels. As in Redis, all databases share their channels, so it is that of
 /// database 0.
-fn space(cx: &Context<'_>) -> String {
+fn channel_namespace(cx: &Context<'_>) -> String {
     cx.session.namespace_of(0).unwrap_or_default().to_owned()
 }
 
@@ -81,8 +84,12 @@ pub(super) fn check_channel(cx: &Context<'_>, name: &[u8]) -> Result<(), Error> 
 
 fn topic(cx: &Context<'_>, name: &Bytes, is_pattern: bool) -> Result<Topic, Error> {
     let pattern = is_pattern.then(|| Pattern::parse(&pattern_of(name))).transpose();
-    let pattern = pattern.map_err(|fault| Error::new(fault.to_string()))?;
-    Ok(Topic { namespace: space(cx), name: name.to_vec(), pattern: pattern.map(|pattern| pattern.as_str().to_owned()) })
+    let pattern = pattern.map_err(|error| Error::new(error.to_string()))?;
+    Ok(Topic {
+        namespace: channel_namespace(cx),
+        name: name.to_vec(),
+        pattern: pattern.map(|pattern| pattern.as_str().to_owned()),
+    })
 }
 
 async fn subscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
@@ -94,12 +101,12 @@ async fn subscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &mu
         }
         topics.push(topic(cx, given, name == "psubscribe")?);
     }
-    let (hub, id, namespace) = (&cx.front.hub, cx.session.id, space(cx));
+    let (hub, id, namespace) = (&cx.front.hub, cx.session.id, channel_namespace(cx));
     let own = cx.session.subscriptions.get_or_insert_with(|| Subscriptions::new(hub.clone(), id));
     if own.topics.len() + topics.len() > TOPICS_MAX {
         return Err(Error::new(format!("a connection may have {TOPICS_MAX} subscriptions")));
     }
-    hub.check_room(&namespace, topics.iter().filter(|topic| !own.topics.contains(topic)))?;
+    hub.check_limits(&namespace, topics.iter().filter(|topic| !own.topics.contains(topic)))?;
     Box::pin(Notifications::subscribe(cx, &topics)).await?;
     let own = cx.session.subscriptions.get_or_insert_with(|| Subscriptions::new(hub.clone(), id));
     let (mut new, mut counts) = (Vec::new(), Vec::with_capacity(names.len()));
@@ -113,7 +120,7 @@ async fn subscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &mu
         new.iter().for_each(|topic| _ = own.remove(topic));
         return Err(Error::coded("LOADING", "no node that serves could be reached; try again"));
     }
-    names.iter().zip(counts).for_each(|(given, count)| tell(name, Some(given), count, reply));
+    names.iter().zip(counts).for_each(|(given, count)| confirm(name, Some(given), count, reply));
     Ok(())
 }
 
@@ -126,20 +133,20 @@ async fn unsubscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &
     let mut topics: Vec<_> = names.iter().map(|given| (given.clone(), topic(cx, given, is_pattern).ok())).collect();
     let Some(own) = &mut cx.session.subscriptions else {
         if names.is_empty() {
-            return tell(name, None, 0, reply);
+            return confirm(name, None, 0, reply);
         }
-        return names.iter().for_each(|given| tell(name, Some(given), 0, reply));
+        return names.iter().for_each(|given| confirm(name, Some(given), 0, reply));
     };
     if names.is_empty() {
         let all = own.topics.iter().filter(|topic| topic.pattern.is_some() == is_pattern);
         topics.extend(all.map(|topic| (Bytes::copy_from_slice(&topic.name), Some(topic.clone()))));
     }
     if topics.is_empty() {
-        return tell(name, None, own.topics.len(), reply);
+        return confirm(name, None, own.topics.len(), reply);
     }
     for (given, topic) in &topics {
         topic.iter().for_each(|topic| _ = own.remove(topic));
-        tell(name, Some(given), own.topics.len(), reply);
+        confirm(name, Some(given), own.topics.len(), reply);
     }
     own.confirmed(deadline).await;
     if own.topics.is_empty() {
@@ -147,7 +154,7 @@ async fn unsubscribe(cx: &mut Context<'_>, name: &str, names: &[Bytes], reply: &
     }
 }
 
-fn tell(name: &str, given: Option<&Bytes>, count: usize, reply: &mut Reply) {
+fn confirm(name: &str, given: Option<&Bytes>, count: usize, reply: &mut Reply) {
     reply.push(3);
     reply.bulk(name.as_bytes());
     match given {
@@ -157,15 +164,15 @@ fn tell(name: &str, given: Option<&Bytes>, count: usize, reply: &mut Reply) {
     reply.integer(count as i64);
 }
 
-async fn survey(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
-    let part = args[0].to_ascii_lowercase();
+async fn introspect(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
+    let subcommand = args[0].to_ascii_lowercase();
     let mut topics: BTreeMap<Topic, u64> = BTreeMap::new();
-    if matches!(&part[..], b"channels" | b"numsub" | b"numpat") {
-        for (topic, clients) in cx.front.cache.topics(&space(cx), cx.deadline).await? {
+    if matches!(&subcommand[..], b"channels" | b"numsub" | b"numpat") {
+        for (topic, clients) in cx.front.cache.topics(&channel_namespace(cx), cx.deadline).await? {
             *topics.entry(topic).or_default() += clients;
         }
     }
-    match (&part[..], &args[1..]) {
+    match (&subcommand[..], &args[1..]) {
         (b"channels", patterns @ ([] | [_])) => {
             let pattern = patterns.first().map(|glob| topic(cx, glob, true)).transpose()?;
             let pattern = pattern.and_then(|topic| Pattern::parse(&topic.pattern?).ok());
@@ -188,7 +195,7 @@ async fn survey(cx: &Context<'_>, args: &[Bytes], reply: &mut Reply) -> Result<(
         (b"numpat", []) => reply.integer(topics.keys().filter(|topic| topic.pattern.is_some()).count() as i64),
         (b"shardchannels", _) => reply.array(0),
         (b"channels" | b"numpat", _) => {
-            return Err(Error::arity(&format!("pubsub|{}", String::from_utf8_lossy(&part))));
+            return Err(Error::arity(&format!("pubsub|{}", String::from_utf8_lossy(&subcommand))));
         }
         _ => return Err(Error::unknown_subcommand("pubsub", &args[0])),
     }

@@ -40,9 +40,10 @@ const ITEM_BYTES: u64 = 100;
 
 /// Runs one of this module's [`COMMANDS`].
 pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply: &mut Reply) -> Result<(), Error> {
-    let part = args.first().map(|part| String::from_utf8_lossy(part).to_lowercase()).unwrap_or_default();
+    let subcommand =
+        args.first().map(|subcommand| String::from_utf8_lossy(subcommand).to_lowercase()).unwrap_or_default();
     let after = args.get(1..).unwrap_or_default();
-    match (name, &part[..], after) {
+    match (name, &subcommand[..], after) {
         // Without authentication, Redis calls the user `default`.
         ("acl", "whoami", []) => match cx.session.caller.grant() {
             Some(_) => reply.bulk(cx.session.caller.payer().to_string().as_bytes()),
@@ -51,7 +52,7 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
         ("acl", "whoami", _) => return Err(Error::arity("acl|whoami")),
         ("wait", ..) => return wait(cx, args, reply),
         ("cluster" | "readonly" | "readwrite", ..) => return Err(errors::NO_CLUSTER),
-        ("config", ..) => return Box::pin(config::run(cx, (&part, after), &args[0], reply)).await,
+        ("config", ..) => return Box::pin(config::run(cx, (&subcommand, after), &args[0], reply)).await,
         ("info", ..) => reply.verbatim(&info::text(cx, args).await),
         // Ringhold keeps no latency history or slow log, so these replies are empty. Latencies are in `/metrics` and in
         // traces.
@@ -106,7 +107,7 @@ async fn memory_usage(cx: &Context<'_>, key: &[u8], reply: &mut Reply) -> Result
     // Older nodes report the size only together with the value.
     let has_size = cx.cache.supports(FeatureLevel::V3, cx.deadline).await?;
     let action = if has_size { Action::Pick(Pick::Nothing) } else { Action::Peek };
-    let answer = |outcome: Outcome<'_>| match outcome {
+    let convert = |outcome: Outcome<'_>| match outcome {
         Outcome::Hit(item) => {
             let size = item.value.last_chunk().filter(|_| has_size).map_or(item.size, |size| u64::from_le_bytes(*size));
             Ok(Some((key.len() + item.metadata.map_or(0, <[u8]>::len)) as u64 + size + ITEM_BYTES))
@@ -114,7 +115,7 @@ async fn memory_usage(cx: &Context<'_>, key: &[u8], reply: &mut Reply) -> Result
         Outcome::Miss => Ok(None),
         other => Err(unexpected(&other)),
     };
-    match cx.point(key, (Reads::Fresh, action), answer).await? {
+    match cx.point(key, (Reads::Fresh, action), convert).await? {
         Some(bytes) => reply.integer(bytes as i64),
         None => reply.null(),
     }

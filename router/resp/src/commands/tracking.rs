@@ -36,8 +36,8 @@ pub(super) async fn switch(cx: &mut Context<'_>, state: &[u8], args: &[Bytes]) -
         tracking.update(&session.caller, options);
         return Ok(());
     }
-    let mut tracking = Tracking::new(session.id, &session.caller, &session.mailbox, options);
-    if !tracking.watch(&cx.front.watches, &namespace, cx.deadline).await {
+    let mut tracking = Tracking::new(session.id, &session.caller, &session.invalidations, options);
+    if !tracking.listen(&cx.front.listeners, &namespace, cx.deadline).await {
         return Err(Error::coded("LOADING", "tracking needs all primaries, and one cannot be reached; try again"));
     }
     session.tracking = Some(Box::new(tracking));
@@ -70,12 +70,12 @@ impl Arguments {
                 }
                 b"redirect" => {
                     let id = number::integer(args.next().ok_or(Error::SYNTAX)?)? as u64;
-                    let holder = cx.front.shared.admission.is_on.then(|| cx.session.caller.payer().to_string());
-                    let mailbox = cx.front.common.clients.mailbox(id, holder.as_deref()).ok_or(Error::of(
+                    let credential = cx.front.shared.admission.is_on.then(|| cx.session.caller.payer().to_string());
+                    let invalidations = cx.front.common.clients.invalidations(id, credential.as_deref()).ok_or(Error::of(
                         "ERR The client ID you want redirect to does not exist on this router. Both connections must reach the same \
                          router and use the same credential; with RESP3, one connection is enough",
                     ))?;
-                    parsed.options.redirect = Some((id, mailbox));
+                    parsed.options.redirect = Some((id, invalidations));
                 }
                 _ => return Err(Error::SYNTAX),
             }

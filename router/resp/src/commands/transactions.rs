@@ -57,7 +57,7 @@ pub(super) async fn run(cx: &mut Context<'_>, name: &str, args: &[Bytes], reply:
 }
 
 /// Returns whether a command runs immediately after `MULTI` instead of being queued.
-pub(crate) fn stays_outside(name: &str) -> bool {
+pub(crate) fn runs_immediately(name: &str) -> bool {
     matches!(name, "multi" | "exec" | "discard" | "watch" | "quit" | "reset")
 }
 

@@ -24,7 +24,7 @@ use super::{Connection, OUT_BYTES, REQUESTS_MAX};
 /// The maximum number of request bytes that are buffered while the client is not reading its replies.
 const INBOX_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// The lower inbox limit for an unauthenticated client, in bytes.
-const STRANGER_INBOX_BYTES_MAX: usize = 1024 * 1024;
+const UNAUTHENTICATED_INBOX_BYTES_MAX: usize = 1024 * 1024;
 /// A client that has sent this many more bytes is still writing its pipeline, and has not stalled.
 const PROGRESS_BYTES: usize = 512 * 1024;
 /// A client with a full inbox must read within this fraction of the write-stall timeout.
@@ -52,7 +52,7 @@ impl<S: Stream> Connection<'_, S> {
     }
 
     fn inbox_bytes_max(&self) -> usize {
-        if self.bounds().is_stranger { STRANGER_INBOX_BYTES_MAX } else { INBOX_BYTES_MAX }
+        if self.bounds().is_unauthenticated { UNAUTHENTICATED_INBOX_BYTES_MAX } else { INBOX_BYTES_MAX }
     }
 
     /// Writes the replies from the offset `sent` on, and advances it. Returns false if it was reading ahead and the inbox is full.
@@ -131,7 +131,7 @@ impl<S: Stream> Connection<'_, S> {
             "not executed: more than {} bytes of commands were sent without reading any reply; use shorter pipelines",
             self.inbox_bytes_max()
         ));
-        self.session.is_over = true;
+        self.session.is_closing = true;
         let mut end = None;
         loop {
             self.discard_requests().await?;

@@ -46,7 +46,7 @@ struct State {
     /// The ids of the connections that are subscribed to each topic.
     topics: HashMap<Topic, BTreeSet<u64>>,
     /// The topics whose subscriber count has not been sent to the node yet.
-    unknown: BTreeSet<Topic>,
+    unsent: BTreeSet<Topic>,
     /// The namespaces that have subscribers.
     namespaces: HashMap<String, Namespace>,
 }
@@ -64,7 +64,11 @@ struct Namespace {
 
 impl Hub {
     /// Returns an error if the new subscriptions would exceed the namespace's memory or pattern limit.
-    pub(crate) fn check_room<'t>(&self, namespace: &str, topics: impl Iterator<Item = &'t Topic>) -> Result<(), Error> {
+    pub(crate) fn check_limits<'t>(
+        &self,
+        namespace: &str,
+        topics: impl Iterator<Item = &'t Topic>,
+    ) -> Result<(), Error> {
         let state = self.state.lock();
         let own = state.namespaces.get(namespace);
         let (mut bytes, mut weights) = own.map_or((0, 0), |own| (own.subscription_bytes, own.pattern_weight));
@@ -100,7 +104,7 @@ impl Hub {
             own.pattern_weight += weight(topic);
         }
         subscribers.insert(id);
-        self.note(state, topic)
+        self.record_change(state, topic)
     }
 
     /// Removes a subscription, and the connection's outbox if it was its last one. Returns the sequence number of the
@@ -123,12 +127,12 @@ impl Hub {
                 state.namespaces.remove(&topic.namespace);
             }
         }
-        self.note(state, topic)
+        self.record_change(state, topic)
     }
 
-    fn note(&self, state: &mut State, topic: &Topic) -> u64 {
+    fn record_change(&self, state: &mut State, topic: &Topic) -> u64 {
         state.changes += 1;
-        state.unknown.insert(topic.clone());
+        state.unsent.insert(topic.clone());
         self.changed.notify_one();
         state.changes
     }
@@ -148,21 +152,21 @@ impl Hub {
 
     /// Confirms all changes if the worker has no subscriptions, because no mailbox needs to be updated then. Returns
     /// whether it has none.
-    pub(super) fn rest(&self) -> bool {
+    pub(super) fn confirm_if_idle(&self) -> bool {
         let mut state = self.state.lock();
         let is_idle = state.topics.is_empty();
         if is_idle {
-            state.unknown.clear();
+            state.unsent.clear();
             self.confirm(state.changes);
         }
         is_idle
     }
 
     /// Marks every topic as changed, so that all are sent to a new mailbox.
-    pub(super) fn announce_all(&self) {
+    pub(super) fn mark_all_changed(&self) {
         let mut state = self.state.lock();
-        let State { unknown, topics, .. } = &mut *state;
-        unknown.extend(topics.keys().cloned());
+        let State { unsent, topics, .. } = &mut *state;
+        unsent.extend(topics.keys().cloned());
         self.changed.notify_one();
     }
 
@@ -174,9 +178,9 @@ impl Hub {
     /// Removes and returns the changed topics with their subscriber counts, and the sequence number of the last change.
     pub(super) fn changes(&self) -> (Vec<(Topic, u64)>, u64) {
         let mut state = self.state.lock();
-        let unknown = std::mem::take(&mut state.unknown);
+        let unsent = std::mem::take(&mut state.unsent);
         let count = |topic: &Topic| state.topics.get(topic).map_or(0, |subscribers| subscribers.len() as u64);
-        let changes = unknown.into_iter().map(|topic| {
+        let changes = unsent.into_iter().map(|topic| {
             let count = count(&topic);
             (topic, count)
         });
@@ -233,7 +237,7 @@ impl Hub {
     }
 
     /// Disconnects all subscribers, because they may have missed messages.
-    pub(super) fn break_off(&self) {
+    pub(super) fn disconnect_all(&self) {
         let state = self.state.lock();
         state.namespaces.values().flat_map(|own| own.outboxes.values()).for_each(Outbox::close);
     }
@@ -271,7 +275,7 @@ mod tests {
             name: [&n.to_be_bytes()[..], &[0; 4_000]].concat(),
             pattern: None,
         };
-        let has_room = |namespace| hub.check_room(namespace, std::iter::once(&topic(namespace, 0))).is_ok();
+        let has_room = |namespace| hub.check_limits(namespace, std::iter::once(&topic(namespace, 0))).is_ok();
         for n in 0..SUBSCRIPTION_BYTES_MAX / cost(&topic("greedy", 0)) {
             hub.subscribe(1, &outbox, &topic("greedy", n));
         }

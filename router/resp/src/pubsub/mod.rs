@@ -8,10 +8,10 @@
 //! when the mailbox is lost, or when the client reads too slowly. Subscriptions, buffered messages and messages in
 //! flight are limited per namespace, so that a flood affects only the namespace that causes it.
 //!
-//! Reading order: `subscriptions` → `hub` → `outbox` → `feed` → `recent` → `throttle`.
+//! Reading order: `subscriptions` → `hub` → `outbox` → `mailbox` → `recent` → `throttle`.
 
-mod feed;
 mod hub;
+mod mailbox;
 mod outbox;
 mod recent;
 mod subscriptions;

@@ -92,13 +92,13 @@ pub(crate) struct Outbox(Arc<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    waiting: Mutex<Waiting>,
-    news: Notify,
+    queue: Mutex<Queue>,
+    notify: Notify,
     closed: CancellationToken,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Queue {
     all: VecDeque<Delivery>,
     bytes: usize,
 }
@@ -109,19 +109,19 @@ impl Outbox {
         if self.0.closed.is_cancelled() {
             return;
         }
-        let mut waiting = self.0.waiting.lock();
-        waiting.bytes += delivery.size();
-        waiting.all.push_back(delivery);
-        let is_full = waiting.bytes > BYTES_MAX && waiting.all.len() > 1;
-        drop(waiting);
-        if is_full { self.close() } else { self.0.news.notify_one() }
+        let mut queue = self.0.queue.lock();
+        queue.bytes += delivery.size();
+        queue.all.push_back(delivery);
+        let is_full = queue.bytes > BYTES_MAX && queue.all.len() > 1;
+        drop(queue);
+        if is_full { self.close() } else { self.0.notify.notify_one() }
     }
 
     /// Drops the queued messages and wakes the connection, which then closes.
     pub(super) fn close(&self) {
         self.0.closed.cancel();
-        *self.0.waiting.lock() = Waiting::default();
-        self.0.news.notify_one();
+        *self.0.queue.lock() = Queue::default();
+        self.0.notify.notify_one();
     }
 
     /// Waits until the outbox is closed.
@@ -131,17 +131,17 @@ impl Outbox {
 
     /// Returns the size of the queued messages, in bytes.
     pub(super) fn bytes(&self) -> usize {
-        self.0.waiting.lock().bytes
+        self.0.queue.lock().bytes
     }
 
     /// Makes the connection's next wait for messages return immediately.
-    pub(crate) fn remind(&self) {
-        self.0.news.notify_one();
+    pub(crate) fn wake(&self) {
+        self.0.notify.notify_one();
     }
 
     /// Waits until a message may be queued or the outbox has been closed.
-    pub(crate) async fn news(&self) {
-        self.0.news.notified().await;
+    pub(crate) async fn notified(&self) {
+        self.0.notify.notified().await;
     }
 
     /// Removes the next message, or returns `None` if the queue is empty.
@@ -149,12 +149,12 @@ impl Outbox {
     /// # Errors
     /// The outbox is closed because messages may have been missed, and the connection must close too.
     pub(crate) fn next(&self) -> Result<Option<Delivery>, Closed> {
-        let mut waiting = self.0.waiting.lock();
+        let mut queue = self.0.queue.lock();
         if self.0.closed.is_cancelled() {
             return Err(Closed);
         }
-        let next = waiting.all.pop_front();
-        waiting.bytes -= next.as_ref().map_or(0, Delivery::size);
+        let next = queue.all.pop_front();
+        queue.bytes -= next.as_ref().map_or(0, Delivery::size);
         Ok(next)
     }
 }

@@ -6,7 +6,7 @@ use smallvec::smallvec;
 
 use super::{Bounds, Dropped, Error, Parser, REQUEST_BYTES_MAX, Request};
 
-const BOUNDS: Bounds = Bounds { argument_bytes: 1_000, is_stranger: false };
+const BOUNDS: Bounds = Bounds { argument_bytes: 1_000, is_unauthenticated: false };
 
 /// Parses all requests in `bytes`, feeding the parser pieces whose lengths cycle through `pieces`.
 fn parsed(bytes: &[u8], pieces: &[usize], bounds: Bounds) -> Result<Vec<Request>, Error> {
@@ -64,7 +64,7 @@ fn lines_that_people_type_have_words_and_quotes() {
 }
 
 #[test]
-fn what_is_no_request_is_refused_in_the_words_of_redis() {
+fn malformed_requests_get_the_same_errors_as_in_redis() {
     let long = [b"*".as_slice(), &[b'1'; 70_000]].concat();
     let typed = [b'x'; 70_000];
     for (bytes, text) in [
@@ -82,11 +82,11 @@ fn what_is_no_request_is_refused_in_the_words_of_redis() {
 }
 
 #[test]
-fn who_has_not_said_who_it_is_may_say_little() {
-    let stranger = Bounds { is_stranger: true, ..BOUNDS };
-    assert!(parsed(b"*2\r\n$4\r\nAUTH\r\n$1\r\nx\r\n", &[1], stranger).is_ok());
-    assert_eq!(refused(b"*11\r\n", stranger), "ERR Protocol error: unauthenticated multibulk length");
-    assert_eq!(refused(b"*1\r\n$20000\r\n", stranger), "ERR Protocol error: unauthenticated bulk length");
+fn an_unauthenticated_client_has_lower_limits() {
+    let unauthenticated = Bounds { is_unauthenticated: true, ..BOUNDS };
+    assert!(parsed(b"*2\r\n$4\r\nAUTH\r\n$1\r\nx\r\n", &[1], unauthenticated).is_ok());
+    assert_eq!(refused(b"*11\r\n", unauthenticated), "ERR Protocol error: unauthenticated multibulk length");
+    assert_eq!(refused(b"*1\r\n$20000\r\n", unauthenticated), "ERR Protocol error: unauthenticated bulk length");
 }
 
 #[test]
@@ -115,10 +115,10 @@ fn a_request_that_is_too_long_names_that_limit() {
 }
 
 #[test]
-fn what_is_only_announced_takes_no_memory() {
+fn announced_lengths_allocate_no_memory() {
     let (mut parser, mut inbox) = (Parser::default(), BytesMut::from(&b"*2000000\r\n$500000000\r\nabc"[..]));
     assert!(parser.next(&mut inbox, BOUNDS).unwrap().is_none());
-    assert!(parser.found.capacity() < 100 && inbox.len() < 40 && parser.wanted() < 100);
+    assert!(parser.spans.capacity() < 100 && inbox.len() < 40 && parser.capacity_needed() < 100);
 }
 
 proptest! {

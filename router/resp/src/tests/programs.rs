@@ -9,7 +9,7 @@ use ringhold_model::{
 };
 use ringhold_router_core::cache::mock_cluster::{Answer, Asked, MockCluster, alike, each};
 
-use super::{stored, told};
+use super::{replies_to, stored};
 
 fn cluster(level: FeatureLevel, members: &[u64]) -> MockCluster {
     let mut state = alike(9, 3, members);
@@ -58,10 +58,12 @@ async fn commands_of_any_kind_on_different_keys_take_one_round_trip() {
     let mock = cluster(FeatureLevel::V3, &[1]);
     mock.script(1, |asked| Answer::After(Duration::from_millis(10), each(asked, ran)));
     let start = tokio::time::Instant::now();
-    let said =
-        told(&mock, "HGETALL a\r\nMGET b c\r\nZADD d 1 x\r\nDEL e f\r\nGET g\r\nEXPIRETIME g\r\nSPOP h\r\nSET i 1\r\n")
-            .await;
-    assert_eq!(said, ":7\r\n*2\r\n$1\r\n1\r\n$1\r\n1\r\n:7\r\n:2\r\n$1\r\n1\r\n:7\r\n:7\r\n+OK\r\n");
+    let replies = replies_to(
+        &mock,
+        "HGETALL a\r\nMGET b c\r\nZADD d 1 x\r\nDEL e f\r\nGET g\r\nEXPIRETIME g\r\nSPOP h\r\nSET i 1\r\n",
+    )
+    .await;
+    assert_eq!(replies, ":7\r\n*2\r\n$1\r\n1\r\n$1\r\n1\r\n:7\r\n:2\r\n$1\r\n1\r\n:7\r\n:7\r\n+OK\r\n");
     assert!(start.elapsed() < Duration::from_millis(20), "{:?}", start.elapsed());
 }
 
@@ -69,7 +71,7 @@ async fn commands_of_any_kind_on_different_keys_take_one_round_trip() {
 async fn a_transaction_takes_one_round_trip_on_one_key_and_two_on_several() {
     let mock = cluster(FeatureLevel::V3, &[1]);
     mock.script(1, |asked| Answer::Now(each(asked, ran)));
-    told(&mock, "MULTI\r\nINCR a\r\nEXEC\r\nMULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\nRENAME a b\r\n").await;
+    replies_to(&mock, "MULTI\r\nINCR a\r\nEXEC\r\nMULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\nRENAME a b\r\n").await;
     assert_eq!(
         requests(&mock),
         ["Runa", "Runa Runb", "Commita Commitb", "Holdb Reada", "Deletea Namea Nameb Setb", "Commitb", "Commita"]
@@ -80,7 +82,7 @@ async fn a_transaction_takes_one_round_trip_on_one_key_and_two_on_several() {
 async fn a_key_that_is_only_read_is_committed_before_the_written_one() {
     let mock = cluster(FeatureLevel::V4, &[1]);
     mock.script(1, |asked| Answer::Now(each(asked, ran)));
-    told(&mock, "COPY a b REPLACE\r\n").await;
+    replies_to(&mock, "COPY a b REPLACE\r\n").await;
     assert_eq!(requests(&mock), ["Holdb Reada", "Nameb Setb", "Commita", "Commitb"]);
 }
 
@@ -97,8 +99,8 @@ async fn a_lost_hold_is_retried_silently_unless_a_part_was_applied() {
             let is_lost = |op: &PointOp<'_>| is_commit && commits == 1 && lost.contains(&op.key);
             Answer::Now(each(asked, |op| if is_lost(op) { PointResult::Failed(Fault::HoldLost) } else { ran(op) }))
         });
-        let said = told(&mock, "MULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\n").await;
-        assert!(said.ends_with(expected), "{said}");
+        let replies = replies_to(&mock, "MULTI\r\nINCR a\r\nINCR b\r\nEXEC\r\n").await;
+        assert!(replies.ends_with(expected), "{replies}");
     }
 }
 
@@ -109,7 +111,7 @@ async fn a_read_of_a_held_key_waits_at_the_primary_and_is_not_hedged() {
         Method::PointWait => Answer::After(Duration::from_secs(2), each(asked, ran)),
         _ => Answer::Now(each(asked, |_| PointResult::Failed(Fault::Held))),
     });
-    assert_eq!(told(&mock, "GET a\r\n").await, "$1\r\n1\r\n");
+    assert_eq!(replies_to(&mock, "GET a\r\n").await, "$1\r\n1\r\n");
     assert_eq!((mock.points(1), mock.asked(1, Method::PointWait).len(), mock.points(2)), (1, 1, 0));
 }
 
@@ -121,10 +123,10 @@ async fn only_the_primary_is_asked_for_a_deadline() {
         mock.script(2, |asked| Answer::Now(each(asked, ran)));
         for commands in ["EXPIRETIME a\r\n", "PEXPIRETIME a\r\nPEXPIRETIME b\r\n", "MULTI\r\nPEXPIRETIME a\r\nEXEC\r\n"]
         {
-            let said = told(&mock, commands).await;
-            assert!(!said.contains("-ERR") && mock.points(2) == 0, "{level:?} {commands}: {said}");
+            let replies = replies_to(&mock, commands).await;
+            assert!(!replies.contains("-ERR") && mock.points(2) == 0, "{level:?} {commands}: {replies}");
         }
-        told(&mock, "PEXPIRETIME a\r\nGET b\r\n").await;
+        replies_to(&mock, "PEXPIRETIME a\r\nGET b\r\n").await;
         let hedged = mock.asked(2, Method::Point);
         let keys: Vec<_> = hedged.iter().flat_map(|asked| asked.point().ops).map(|op| op.key).collect();
         assert_eq!(keys, ["b"], "the other reads of a pipeline are hedged");
@@ -139,7 +141,7 @@ async fn on_older_nodes_a_command_runs_again_when_somebody_was_faster() {
         let is_refused = !asked.point().ops[0].action.is_read() && std::mem::take(&mut is_late);
         Answer::Now(each(asked, |op| if is_refused { unmet.clone() } else { stored(op) }))
     });
-    assert_eq!(told(&mock, "APPEND a xy\r\n").await, ":3\r\n");
+    assert_eq!(replies_to(&mock, "APPEND a xy\r\n").await, ":3\r\n");
     assert_eq!(requests(&mock), ["Geta Picka", "Seta", "Geta Picka", "Seta"]);
     let asked = mock.asked(1, Method::Point);
     let last = asked[3].point();
@@ -155,8 +157,8 @@ async fn on_older_nodes_a_conflict_on_one_key_does_not_write_the_others_twice() 
         let is_refused = !asked.point().ops[0].action.is_read() && std::mem::take(&mut is_late);
         Answer::Now(each(asked, |op| if is_refused && op.key == "c" { unmet.clone() } else { stored(op) }))
     });
-    let said = told(&mock, "MULTI\r\nDEL h\r\nHSET h a 1\r\nINCR c\r\nEXEC\r\n").await;
-    assert!(said.ends_with("*3\r\n:1\r\n:1\r\n:2\r\n"), "{said}");
+    let replies = replies_to(&mock, "MULTI\r\nDEL h\r\nHSET h a 1\r\nINCR c\r\nEXEC\r\n").await;
+    assert!(replies.ends_with("*3\r\n:1\r\n:1\r\n:2\r\n"), "{replies}");
     assert_eq!(requests(&mock)[1..], ["Setc Seth", "Getc Pickc", "Setc"]);
 }
 
@@ -165,7 +167,7 @@ async fn on_older_nodes_a_replica_is_asked_for_the_same_members() {
     let mock = cluster(FeatureLevel::V2, &[1, 2]);
     mock.script(1, |_| Answer::Never);
     mock.script(2, |asked| Answer::Now(each(asked, |_| PointResult::Miss)));
-    assert_eq!(told(&mock, "HGET h field\r\n").await, "$-1\r\n");
+    assert_eq!(replies_to(&mock, "HGET h field\r\n").await, "$-1\r\n");
     let asked = mock.asked(2, Method::Point);
     assert_eq!(asked[0].point().ops[1].action, Action::Pick(Pick::Named(vec![b"field"])));
 }

@@ -21,17 +21,17 @@ const CHANNEL: &[u8] = b"__redis__:invalidate";
 /// The pending invalidations of one connection. Any worker may add to it, because `REDIRECT` may name a connection of
 /// another worker.
 #[derive(Debug, Default)]
-pub(crate) struct Mailbox {
+pub(crate) struct InvalidationQueue {
     /// Whether any message is pending. Relaxed ordering is enough, because a connection that misses the flag is woken
     /// by the `Notify`.
-    has_mail: AtomicBool,
+    has_pending: AtomicBool,
     is_closed: AtomicBool,
-    waiting: Mutex<Waiting>,
-    news: Notify,
+    pending: Mutex<Pending>,
+    notify: Notify,
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct Pending {
     drops_all: bool,
     keys: VecDeque<Arc<str>>,
     bytes: usize,
@@ -39,35 +39,35 @@ struct Waiting {
     broken_redirect: Option<u64>,
 }
 
-impl Mailbox {
+impl InvalidationQueue {
     /// Queues an invalidation of one key.
     pub(super) fn invalidate(&self, key: &Arc<str>) {
-        self.post(|waiting| {
-            waiting.bytes += size_of::<Arc<str>>() + key.len();
-            waiting.keys.push_back(key.clone());
-            if waiting.bytes > BYTES_MAX {
-                waiting.drop_all();
+        self.post(|pending| {
+            pending.bytes += size_of::<Arc<str>>() + key.len();
+            pending.keys.push_back(key.clone());
+            if pending.bytes > BYTES_MAX {
+                pending.drop_all();
             }
         });
     }
 
     /// Queues an invalidation of the client's whole cache.
     pub(crate) fn invalidate_all(&self) {
-        self.post(Waiting::drop_all);
+        self.post(Pending::drop_all);
     }
 
     /// Queues a `tracking-redir-broken` message, which reports that the `REDIRECT` target has closed.
     pub(super) fn report_broken_redirect(&self, id: u64) {
-        self.post(|waiting| waiting.broken_redirect = Some(id));
+        self.post(|pending| pending.broken_redirect = Some(id));
     }
 
-    fn post(&self, add: impl FnOnce(&mut Waiting)) {
-        add(&mut self.waiting.lock());
-        self.has_mail.store(true, Relaxed);
-        self.news.notify_one();
+    fn post(&self, add: impl FnOnce(&mut Pending)) {
+        add(&mut self.pending.lock());
+        self.has_pending.store(true, Relaxed);
+        self.notify.notify_one();
     }
 
-    /// Marks the mailbox as closed, because its connection has ended or switched to another credential.
+    /// Marks the invalidation queue as closed, because its connection has ended or switched to another credential.
     pub(crate) fn close(&self) {
         self.is_closed.store(true, Relaxed);
     }
@@ -77,19 +77,19 @@ impl Mailbox {
     }
 
     #[inline]
-    pub(crate) fn has_mail(&self) -> bool {
-        self.has_mail.load(Relaxed)
+    pub(crate) fn has_pending(&self) -> bool {
+        self.has_pending.load(Relaxed)
     }
 
     /// Waits until a message may be pending.
-    pub(crate) async fn news(&self) {
-        self.news.notified().await;
+    pub(crate) async fn notified(&self) {
+        self.notify.notified().await;
     }
 
     /// Appends all waiting messages. A RESP2 connection can get them only while it is a subscriber; otherwise they are discarded, as in Redis.
     pub(crate) fn write(&self, reply: &mut Reply, is_subscriber: bool) {
-        self.has_mail.store(false, Relaxed);
-        let Waiting { drops_all, keys, broken_redirect, .. } = std::mem::take(&mut *self.waiting.lock());
+        self.has_pending.store(false, Relaxed);
+        let Pending { drops_all, keys, broken_redirect, .. } = std::mem::take(&mut *self.pending.lock());
         let is_resp3 = reply.protocol == Protocol::Resp3;
         if let Some(id) = broken_redirect.filter(|_| is_resp3) {
             reply.push(2);
@@ -115,7 +115,7 @@ impl Mailbox {
     }
 }
 
-impl Waiting {
+impl Pending {
     fn drop_all(&mut self) {
         *self = Self { drops_all: true, broken_redirect: self.broken_redirect, ..Self::default() };
     }
@@ -127,11 +127,11 @@ mod tests {
 
     #[test]
     fn a_client_that_does_not_read_is_told_to_drop_everything() {
-        let (mailbox, key) = (Mailbox::default(), Arc::from("k".repeat(BYTES_MAX / 2)));
-        [&key, &key, &Arc::from("last")].into_iter().for_each(|key| mailbox.invalidate(key));
+        let (invalidations, key) = (InvalidationQueue::default(), Arc::from("k".repeat(BYTES_MAX / 2)));
+        [&key, &key, &Arc::from("last")].into_iter().for_each(|key| invalidations.invalidate(key));
         let mut reply = Reply::new(Protocol::Resp3, usize::MAX);
-        mailbox.write(&mut reply, false);
+        invalidations.write(&mut reply, false);
         assert_eq!(reply.out, b">2\r\n$10\r\ninvalidate\r\n_\r\n>2\r\n$10\r\ninvalidate\r\n*1\r\n$4\r\nlast\r\n");
-        assert!(!mailbox.has_mail());
+        assert!(!invalidations.has_pending());
     }
 }

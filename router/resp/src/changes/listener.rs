@@ -19,16 +19,16 @@ use crate::pubsub::Hub;
 
 /// The change feed listeners of one worker, by namespace.
 #[derive(Debug)]
-pub(crate) struct Watches {
+pub(crate) struct Listeners {
     cache: Cache,
     view: ViewCell,
     hub: Arc<Hub>,
-    running: Mutex<BTreeMap<String, Weak<Watch>>>,
+    running: Mutex<BTreeMap<String, Weak<Listener>>>,
 }
 
 /// The change feed listener of one namespace. Its task ends when the last connection drops it.
 #[derive(Debug)]
-pub(super) struct Watch {
+pub(super) struct Listener {
     pub state: Arc<State>,
     _task: JoinSet<()>,
 }
@@ -45,26 +45,26 @@ pub(super) struct State {
     is_ready: watch::Sender<bool>,
 }
 
-impl Watches {
+impl Listeners {
     pub(crate) fn new(cache: Cache, view: ViewCell, hub: Arc<Hub>) -> Self {
         Self { cache, view, hub, running: Mutex::default() }
     }
 
     /// Returns the listener of a namespace, creating it if needed. It starts once notifications are on, or
     /// [`State::ready`] has been called.
-    pub(super) fn of(&self, namespace: &str) -> Arc<Watch> {
+    pub(super) fn get_or_create(&self, namespace: &str) -> Arc<Listener> {
         let mut running = self.running.lock();
-        if let Some(watch) = running.get(namespace).and_then(Weak::upgrade) {
-            return watch;
+        if let Some(listener) = running.get(namespace).and_then(Weak::upgrade) {
+            return listener;
         }
-        running.retain(|_, watch| watch.strong_count() > 0);
+        running.retain(|_, listener| listener.strong_count() > 0);
         let (tracked, audiences, wanted, is_ready) = Default::default();
         let (view, hub) = (self.view.clone(), self.hub.clone());
         let state = Arc::new(State { namespace: namespace.into(), view, hub, tracked, audiences, wanted, is_ready });
         let task = JoinSet::from_iter([state.clone().run(self.cache.clone())]);
-        let watch = Arc::new(Watch { state, _task: task });
-        running.insert(namespace.into(), Arc::downgrade(&watch));
-        watch
+        let listener = Arc::new(Listener { state, _task: task });
+        running.insert(namespace.into(), Arc::downgrade(&listener));
+        listener
     }
 }
 
@@ -97,7 +97,7 @@ impl State {
                 () = self.wanted.notified() => break,
             }
         }
-        let mut listener = cache.changes(&self.namespace, None);
+        let mut feed = cache.changes(&self.namespace, None);
         let (mut backend, mut was_ready) = (self.view.load().default_backend(), false);
         loop {
             let changed = self.view.newer_than(self.view.load().index());
@@ -108,7 +108,7 @@ impl State {
             }
             let notice = tokio::select! {
                 biased;
-                notice = listener.next() => notice,
+                notice = feed.next() => notice,
                 () = changed => continue,
             };
             match notice {

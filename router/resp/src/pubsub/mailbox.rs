@@ -31,11 +31,11 @@ impl Redis {
     pub async fn listen(&self) {
         let mut backoff = Backoff::new(PAUSES.0, PAUSES.1);
         loop {
-            while self.hub.rest() {
+            while self.hub.confirm_if_idle() {
                 self.hub.changed.notified().await;
             }
-            let feed = match self.cache.open_feed(Deadline::after(CHANGE_WAIT)).await {
-                Ok(feed) => feed,
+            let mailbox = match self.cache.open_feed(Deadline::after(CHANGE_WAIT)).await {
+                Ok(mailbox) => mailbox,
                 Err(failure) => {
                     // Retry indefinitely, because each `SUBSCRIBE` has its own deadline.
                     tracing::debug!(?failure, "no feed of messages can be opened");
@@ -44,58 +44,60 @@ impl Redis {
                 }
             };
             backoff.reset();
-            if let Err(failure) = self.follow(feed).await {
+            if let Err(failure) = self.follow(mailbox).await {
                 tracing::info!(
                     ?failure,
                     "a feed of messages ended: its subscribers are disconnected, so that they look again"
                 );
-                self.hub.break_off();
+                self.hub.disconnect_all();
             }
         }
     }
 
     /// Delivers messages until no subscribers are left. Moves the mailbox to another node whenever its node is about to
     /// stop.
-    async fn follow(&self, mut feed: Feed) -> Result<(), Failure> {
+    async fn follow(&self, mut mailbox: Feed) -> Result<(), Failure> {
         let (mut recent, mut next) = (Recent::default(), 0);
         loop {
-            self.hub.announce_all();
+            self.hub.mark_all_changed();
             tokio::select! {
-                heard = self.hear(&feed, (&mut next, &mut recent), true) => heard?,
-                failed = self.change(&feed) => failed?,
+                polled = self.poll_messages(&mailbox, (&mut next, &mut recent), true) => polled?,
+                failed = self.sync_subscriptions(&mailbox) => failed?,
             }
             if self.hub.is_idle() {
                 // Unsubscribe explicitly. Otherwise the node would count the last subscribers and buffer their messages
                 // until the mailbox times out.
-                let _ = self.send_topics(&feed, self.hub.changes().0).await;
+                let _ = self.send_topics(&mailbox, self.hub.changes().0).await;
                 return Ok(());
             }
             recent.begin_move();
             let successor = tokio::select! {
-                idle = self.hear(&feed, (&mut next, &mut recent), false) => idle.map(|()| None)?,
+                idle = self.poll_messages(&mailbox, (&mut next, &mut recent), false) => idle.map(|()| None)?,
                 successor = self.open_successor() => successor,
             };
             if let Some(successor) = successor {
                 // Deliver the messages that only the old mailbox has first, to keep their order.
-                self.drain(&feed, (&mut next, &mut recent)).await?;
-                let _ = self.cache.close_feed(&feed, Deadline::after(CLOSE_WAIT)).await;
+                self.drain(&mailbox, (&mut next, &mut recent)).await?;
+                let _ = self.cache.close_feed(&mailbox, Deadline::after(CLOSE_WAIT)).await;
                 recent.finish_move();
-                (feed, next) = (successor, 0);
+                (mailbox, next) = (successor, 0);
             }
         }
     }
 
     /// Polls for messages until no subscribers are left or, if `stops_for_move` is set, until the node is about to
     /// stop.
-    async fn hear(
+    async fn poll_messages(
         &self,
-        feed: &Feed,
+        mailbox: &Feed,
         (next, recent): (&mut u64, &mut Recent),
         stops_for_move: bool,
     ) -> Result<(), Failure> {
         while !self.hub.is_idle() {
-            let is_leaving =
-                self.cache.listen(feed, next, LISTEN_WAIT, |message, id| self.deliver_new(recent, message, id)).await?;
+            let is_leaving = self
+                .cache
+                .listen(mailbox, next, LISTEN_WAIT, |message, id| self.deliver_new(recent, message, id))
+                .await?;
             if is_leaving && stops_for_move {
                 break;
             }
@@ -104,10 +106,12 @@ impl Redis {
     }
 
     /// Delivers the messages that are in a mailbox now, without waiting for more.
-    async fn drain(&self, feed: &Feed, (next, recent): (&mut u64, &mut Recent)) -> Result<(), Failure> {
+    async fn drain(&self, mailbox: &Feed, (next, recent): (&mut u64, &mut Recent)) -> Result<(), Failure> {
         for _ in 0..DRAIN_CALLS_MAX {
             let before = *next;
-            self.cache.listen(feed, next, Duration::ZERO, |message, id| self.deliver_new(recent, message, id)).await?;
+            self.cache
+                .listen(mailbox, next, Duration::ZERO, |message, id| self.deliver_new(recent, message, id))
+                .await?;
             if *next == before {
                 break;
             }
@@ -124,29 +128,31 @@ impl Redis {
     /// Opens a mailbox with the same topics at a node that is not stopping. Returns once the publishes that were
     /// already in flight have finished.
     async fn open_successor(&self) -> Option<Feed> {
-        let feed = self.cache.open_feed(Deadline::after(CHANGE_WAIT)).await.ok()?;
-        self.send_topics(&feed, self.hub.all_topics()).await.ok()?;
+        let mailbox = self.cache.open_feed(Deadline::after(CHANGE_WAIT)).await.ok()?;
+        self.send_topics(&mailbox, self.hub.all_topics()).await.ok()?;
         tokio::time::sleep(OVERLAP).await;
-        Some(feed)
+        Some(mailbox)
     }
 
     /// Sends each subscription change to the mailbox. Returns only on failure.
-    async fn change(&self, feed: &Feed) -> Result<(), Failure> {
+    async fn sync_subscriptions(&self, mailbox: &Feed) -> Result<(), Failure> {
         loop {
             self.hub.changed.notified().await;
             let (topics, change) = self.hub.changes();
-            self.send_topics(feed, topics).await?;
+            self.send_topics(mailbox, topics).await?;
             self.hub.confirm(change);
         }
     }
 
-    async fn send_topics(&self, feed: &Feed, topics: Vec<(Topic, u64)>) -> Result<(), Failure> {
+    async fn send_topics(&self, mailbox: &Feed, topics: Vec<(Topic, u64)>) -> Result<(), Failure> {
         let (mut part, mut bytes, count) = (Vec::new(), 0, topics.len());
         for (at, (topic, clients)) in topics.into_iter().enumerate() {
             bytes += size_of::<Topic>() + topic.name.len() + topic.pattern.as_ref().map_or(0, String::len);
             part.push((topic, clients));
             if bytes >= CHANGE_BYTES_MAX || at + 1 == count {
-                self.cache.change_feed(feed, (false, std::mem::take(&mut part)), Deadline::after(CHANGE_WAIT)).await?;
+                self.cache
+                    .change_feed(mailbox, (false, std::mem::take(&mut part)), Deadline::after(CHANGE_WAIT))
+                    .await?;
                 bytes = 0;
             }
         }
