@@ -37,13 +37,13 @@ fn main() {
     // Only release builds include the commit, because a development build would otherwise be recompiled after each
     // commit.
     if is_release && env::var_os("RINGHOLD_VERSION").is_none() {
-        tell_commit();
+        add_commit_to_version();
     }
     println!("cargo::rerun-if-env-changed=RINGHOLD_REQUIRE_TOOLS");
     let are_required = env::var("RINGHOLD_REQUIRE_TOOLS").is_ok_and(|value| value == "1");
     // The binary itself does not depend on these programs, so installing one must not cost a user another release build.
     if !is_release && !are_required {
-        watch(PACKAGE_DATABASE);
+        rerun_if_changed(PACKAGE_DATABASE);
     }
     let path = env::var_os("PATH").unwrap_or_default();
     // Debian keeps each version of PostgreSQL in a folder outside the path.
@@ -64,22 +64,22 @@ fn main() {
 }
 
 /// Runs this script again when the file changes, if the file exists.
-fn watch(file: &str) {
+fn rerun_if_changed(file: &str) {
     if Path::new(file).exists() {
         println!("cargo::rerun-if-changed={file}");
     }
 }
 
 /// Adds the commit to the version, if the package is the root of a Git repository.
-fn tell_commit() {
-    let git = |asked: &str| {
-        let output = Command::new("git").arg("rev-parse").args(asked.split(' ')).output().ok()?;
+fn add_commit_to_version() {
+    let git = |arguments: &str| {
+        let output = Command::new("git").arg("rev-parse").args(arguments.split(' ')).output().ok()?;
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
     if let (Some(""), Some(commit)) = (git("--show-prefix").as_deref(), git("--short=9 HEAD")) {
         // Register `HEAD` as well as the reflog, which changes with every commit but may be disabled in a clone.
         for file in ["--git-path logs/HEAD", "--git-path HEAD"].into_iter().filter_map(git) {
-            watch(&file);
+            rerun_if_changed(&file);
         }
         println!("cargo::rustc-env=RINGHOLD_VERSION={}+{commit}", env!("CARGO_PKG_VERSION"));
     }

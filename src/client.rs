@@ -1,9 +1,9 @@
 //! The REST client that the command-line commands use.
 //!
-//! Reading order: this file → `answer` → `explain` (error messages) → `retry` → `tls`.
+//! Reading order: this file → `response` → `explain` (error messages) → `retry` → `tls`.
 
-mod answer;
 mod explain;
+mod response;
 mod retry;
 mod tls;
 
@@ -18,9 +18,9 @@ use ringhold_router::Secret;
 use serde_json::{Value, json};
 
 pub(crate) use self::{
-    answer::{Answer, gap},
-    explain::{reason, root_cause, shown},
-    retry::{Retrying, Setback},
+    explain::{reason, root_cause, without_password},
+    response::{ApiResponse, gap},
+    retry::{AttemptError, Retrying},
     tls::{handshake_failure, http_client},
 };
 use crate::{
@@ -72,9 +72,13 @@ impl Client {
     }
 
     /// Prints a response: its raw JSON with `--output json`, and otherwise the result of `text`.
-    pub(crate) fn show(&self, answer: &Answer, text: impl FnOnce() -> Result<String, Failure>) -> Result<(), Failure> {
+    pub(crate) fn show(
+        &self,
+        response: &ApiResponse,
+        text: impl FnOnce() -> Result<String, Failure>,
+    ) -> Result<(), Failure> {
         match self.output {
-            Output::Json => print_line(answer.text()),
+            Output::Json => print_line(response.text()),
             Output::Table => print_line(&text()?),
         }
     }
@@ -83,47 +87,47 @@ impl Client {
     /// printed in either case.
     pub(crate) fn show_or(
         &self,
-        answer: &Answer,
+        response: &ApiResponse,
         failure: Option<Failure>,
         text: impl FnOnce() -> Result<String, Failure>,
     ) -> Result<(), Failure> {
-        let Some(failure) = failure else { return self.show(answer, text) };
+        let Some(failure) = failure else { return self.show(response, text) };
         if self.output == Output::Json {
-            print_line(answer.text())?;
+            print_line(response.text())?;
         }
         Err(failure)
     }
 
     /// Prints all fields of a response except its envelope fields, such as `success`.
-    pub(crate) fn show_all(&self, answer: &Answer) -> Result<(), Failure> {
-        self.show(answer, || {
-            answer.warn_of_gap();
-            Ok(describe(&answer.substance()))
+    pub(crate) fn show_all(&self, response: &ApiResponse) -> Result<(), Failure> {
+        self.show(response, || {
+            response.warn_if_incomplete();
+            Ok(describe(&response.payload()))
         })
     }
 
     /// Calls the API and reads the whole response. An HTTP error status becomes a [`Failure`].
-    pub(crate) async fn call(&self, method: Method, path: &Path) -> Result<Answer, Failure> {
-        self.answer(self.request(method, path).timeout(self.timeout)).await
+    pub(crate) async fn call(&self, method: Method, path: &Path) -> Result<ApiResponse, Failure> {
+        self.send_and_read(self.request(method, path).timeout(self.timeout)).await
     }
 
     /// Like [`Self::call`], but returns `None` if the backend named in `path` is not configured.
-    pub(crate) async fn call_configured(&self, method: Method, path: &Path) -> Result<Option<Answer>, Failure> {
+    pub(crate) async fn call_configured(&self, method: Method, path: &Path) -> Result<Option<ApiResponse>, Failure> {
         let request = self.request(method, path).timeout(self.timeout);
         let response = request.send().await.map_err(|error| self.explain(&error))?;
         let status = response.status();
         let text = response.text().await.map_err(|error| self.explain(&error))?;
         match status.is_success() {
-            true => Answer::new(text).map(Some),
+            true => ApiResponse::new(text).map(Some),
             false if explain::is_unconfigured(&text) => Ok(None),
-            false => Err(explain::refusal(status, &text)),
+            false => Err(explain::http_error(status, &text)),
         }
     }
 
     /// Like [`Self::call`], with a JSON body.
-    pub(crate) async fn call_with(&self, method: Method, path: &Path, body: String) -> Result<Answer, Failure> {
+    pub(crate) async fn call_with(&self, method: Method, path: &Path, body: String) -> Result<ApiResponse, Failure> {
         let request = self.request(method, path).header(CONTENT_TYPE, "application/json").body(body);
-        self.answer(request.timeout(self.timeout)).await
+        self.send_and_read(request.timeout(self.timeout)).await
     }
 
     /// Sends a request and returns the response for streaming. An HTTP error status becomes a [`Failure`].
@@ -134,12 +138,12 @@ impl Client {
         }
         let status = response.status();
         let body = response.text().await.unwrap_or_default();
-        Err(explain::refusal(status, &body))
+        Err(explain::http_error(status, &body))
     }
 
     /// Awaits a long `call`, and times out only if `progress` does not change for a whole timeout period. reqwest's own
     /// read timeout would include the time spent sending, and so abort a long upload.
-    pub(crate) async fn patiently<T>(
+    pub(crate) async fn with_stall_timeout<T>(
         &self,
         progress: impl Fn() -> u64,
         call: impl Future<Output = Result<T, Failure>>,
@@ -150,17 +154,17 @@ impl Client {
             match tokio::time::timeout(self.timeout, &mut call).await {
                 Ok(ended) => return ended,
                 Err(_) if progress() != before => {}
-                Err(_) => return Err(explain::silence(&self.base)),
+                Err(_) => return Err(explain::timed_out(&self.base)),
             }
         }
     }
 
     /// Returns the next chunk of a streaming response, or `None` at its end.
-    pub(crate) async fn next_piece(
+    pub(crate) async fn next_chunk(
         &self,
         response: &mut Response,
     ) -> Result<Option<impl AsRef<[u8]> + use<>>, Failure> {
-        self.patiently(|| 0, async { response.chunk().await.map_err(|error| self.explain(&error)) }).await
+        self.with_stall_timeout(|| 0, async { response.chunk().await.map_err(|error| self.explain(&error)) }).await
     }
 
     /// Starts building a request, with the API key and namespace headers set.
@@ -181,10 +185,10 @@ impl Client {
     }
 
     /// Sends a request and reads the whole response, without adding a timeout.
-    pub(crate) async fn answer(&self, request: RequestBuilder) -> Result<Answer, Failure> {
+    pub(crate) async fn send_and_read(&self, request: RequestBuilder) -> Result<ApiResponse, Failure> {
         let response = self.open(request).await?;
         let text = response.text().await.map_err(|error| self.explain(&error))?;
-        Answer::new(text)
+        ApiResponse::new(text)
     }
 }
 

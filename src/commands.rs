@@ -14,10 +14,9 @@ mod cluster;
 mod doctor;
 mod export;
 mod export_folder;
-mod feed;
-mod figures;
 mod health;
 mod import;
+mod input;
 mod keys;
 mod left_out;
 mod load;
@@ -29,6 +28,7 @@ mod remove;
 mod schedule;
 mod set;
 mod settings;
+mod stats;
 mod warm;
 mod watch;
 
@@ -70,8 +70,8 @@ async fn dispatch(command: Command, client: &Client, global: &Global) -> Result<
         Command::Touch(arguments) => atomic::touch(&arguments, client).await,
         Command::Keys(arguments) => keys::keys(&arguments, client).await,
         Command::Watch(arguments) => watch::watch(&arguments, client).await,
-        Command::Stats(arguments) => figures::stats(&arguments, client).await,
-        Command::Analytics(arguments) => figures::analytics(&arguments, client).await,
+        Command::Stats(arguments) => stats::stats(&arguments, client).await,
+        Command::Analytics(arguments) => stats::analytics(&arguments, client).await,
         Command::Backup(arguments) => backup::backup(&arguments, client, global.namespace.as_deref()).await,
         Command::Restore(arguments) => backup::restore(&arguments, client, global.namespace.as_deref()).await,
         Command::Migrate(arguments) => migrate::migrate(&arguments, client, global.namespace.as_deref()).await,

@@ -10,10 +10,10 @@ pub(crate) enum Failure {
     Usage(anyhow::Error),
     NotFound(String),
     /// A check such as `safe-to-stop` ran correctly, and its result is negative.
-    No(String),
+    Negative(String),
     Failed(anyhow::Error),
     /// The reader of standard output has closed the pipe, as `head` does. Nothing is printed.
-    ReaderGone,
+    BrokenPipe,
 }
 
 impl Failure {
@@ -21,8 +21,8 @@ impl Failure {
     /// closed pipe.
     pub(crate) const fn code(&self) -> u8 {
         match self {
-            Self::ReaderGone => 0,
-            Self::Failed(_) | Self::No(_) => 1,
+            Self::BrokenPipe => 0,
+            Self::Failed(_) | Self::Negative(_) => 1,
             Self::Usage(_) => 2,
             Self::NotFound(_) => 3,
         }
@@ -32,8 +32,8 @@ impl Failure {
     pub(crate) fn report(&self) -> ExitCode {
         match self {
             Self::Usage(_) | Self::Failed(_) => print_note(&format!("error: {}", self.text())),
-            Self::NotFound(_) | Self::No(_) => print_note(&self.text()),
-            Self::ReaderGone => {}
+            Self::NotFound(_) | Self::Negative(_) => print_note(&self.text()),
+            Self::BrokenPipe => {}
         }
         ExitCode::from(self.code())
     }
@@ -42,8 +42,8 @@ impl Failure {
     pub(crate) fn text(&self) -> String {
         match self {
             Self::Usage(error) | Self::Failed(error) => with_causes(error),
-            Self::NotFound(what) | Self::No(what) => what.clone(),
-            Self::ReaderGone => String::new(),
+            Self::NotFound(what) | Self::Negative(what) => what.clone(),
+            Self::BrokenPipe => String::new(),
         }
     }
 
@@ -53,8 +53,8 @@ impl Failure {
             Self::Usage(error) => Self::Usage(error.context(subject.to_string())),
             Self::Failed(error) => Self::Failed(error.context(subject.to_string())),
             Self::NotFound(what) => Self::NotFound(format!("{subject}: {what}")),
-            Self::No(what) => Self::No(format!("{subject}: {what}")),
-            Self::ReaderGone => self,
+            Self::Negative(what) => Self::Negative(format!("{subject}: {what}")),
+            Self::BrokenPipe => self,
         }
     }
 
@@ -68,7 +68,7 @@ impl Failure {
 
     pub(crate) fn of_output(error: io::Error) -> Self {
         match error.kind() {
-            io::ErrorKind::BrokenPipe => Self::ReaderGone,
+            io::ErrorKind::BrokenPipe => Self::BrokenPipe,
             _ => Self::Failed(anyhow::Error::new(error).context("the output cannot be written")),
         }
     }

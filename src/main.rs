@@ -50,7 +50,7 @@ fn main() -> ExitCode {
 fn run(cli: Cli) -> Result<(), Failure> {
     let Cli { global, command } = cli;
     let gather = |flags: &BTreeMap<&'static str, String>| {
-        Given::gather(global.env_file.as_deref(), flags).map_err(|faults| Failure::Usage(faults.into()))
+        Given::gather(global.env_file.as_deref(), flags).map_err(|errors| Failure::Usage(errors.into()))
     };
     match command {
         None => roles::start(Role::Dev, &gather(&BTreeMap::new())?),

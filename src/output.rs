@@ -8,7 +8,7 @@ use serde_json::value::RawValue;
 use crate::{
     failure::Failure,
     fields::Fields,
-    terminal::{Escaping, steers},
+    terminal::{Escaping, is_terminal_control},
 };
 
 /// Writes to standard output, escaping control characters if it is a terminal. A closed pipe ends the command quietly.
@@ -136,7 +136,7 @@ pub(crate) fn cell(value: &RawValue) -> String {
 
 /// Returns `text` with all terminal control characters escaped.
 pub(crate) fn escaped(text: &str) -> String {
-    text.chars().flat_map(|c| if steers(c) { c.escape_default().collect() } else { vec![c] }).collect()
+    text.chars().flat_map(|c| if is_terminal_control(c) { c.escape_default().collect() } else { vec![c] }).collect()
 }
 
 #[cfg(test)]

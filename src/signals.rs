@@ -21,7 +21,7 @@ const HANGUP: &str = "SIGHUP";
 ///
 /// The signal thread has its own runtime, so that a second signal works however busy the other threads are. It lives as
 /// long as the process and is never joined.
-pub(crate) fn watch() -> anyhow::Result<CancellationToken> {
+pub(crate) fn cancel_on_signal() -> anyhow::Result<CancellationToken> {
     let cancel = CancellationToken::new();
     let runtime =
         runtime::Builder::new_current_thread().enable_all().build().context("signals cannot be waited for")?;

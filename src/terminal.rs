@@ -33,7 +33,7 @@ impl<W: Write> Write for Escaping<W> {
         let complete = self.pending.len() - self.pending.utf8_chunks().last().map_or(0, |chunk| chunk.invalid().len());
         let mut text = String::with_capacity(complete);
         for character in String::from_utf8_lossy(&self.pending[..complete]).chars() {
-            if steers(character) && !matches!(character, '\n' | '\t') {
+            if is_terminal_control(character) && !matches!(character, '\n' | '\t') {
                 write!(text, "\\u{:04x}", u32::from(character)).map_err(io::Error::other)?;
             } else {
                 text.push(character);
@@ -50,7 +50,7 @@ impl<W: Write> Write for Escaping<W> {
 
 /// Returns whether a terminal acts on this character instead of showing it: a control character or a bidirectional
 /// override.
-pub(crate) fn steers(character: char) -> bool {
+pub(crate) fn is_terminal_control(character: char) -> bool {
     character.is_control() || matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 

@@ -15,11 +15,11 @@ use tokio::sync::mpsc::{Sender, channel};
 use self::batch::Collector;
 use crate::{
     build_info,
-    settings::{Role, Sampler, TraceSettings, unsupported_of_traces},
+    settings::{Role, Sampler, TraceSettings, unsupported_trace_variables},
 };
 
 /// The maximum number of spans waiting to be exported. Further spans are dropped.
-const WAITING_MAX: usize = 8_192;
+const QUEUED_SPANS_MAX: usize = 8_192;
 
 /// The handle of the export thread. Dropping it flushes the remaining spans and joins the thread.
 pub(crate) struct Traces {
@@ -51,14 +51,14 @@ struct Ended {
 pub(crate) fn start(settings: &TraceSettings, role: Role) -> anyhow::Result<Option<Traces>> {
     let Some(endpoint) = &settings.endpoint else { return Ok(None) };
     let text = |(name, value): (OsString, OsString)| Some((name.into_string().ok()?, value.into_string().ok()?));
-    for warning in unsupported_of_traces(env::vars_os().filter_map(text)) {
+    for warning in unsupported_trace_variables(env::vars_os().filter_map(text)) {
         tracing::warn!("{warning}");
     }
-    let (sender, receiver) = channel(WAITING_MAX);
+    let (sender, receiver) = channel(QUEUED_SPANS_MAX);
     let collector = Collector::new(endpoint, settings, resource(&settings.attributes, role))?;
     let thread = std::thread::Builder::new().name("traces".to_owned()).spawn(move || collector.run(receiver));
     let thread = thread.context("the thread that sends traces cannot be started")?;
-    trace::keep(Box::new(Begins { sampler: settings.sampler, spans: sender.clone() }));
+    trace::keep(Box::new(Tracer { sampler: settings.sampler, spans: sender.clone() }));
     Ok(Some(Traces { spans: sender, thread: Some(thread) }))
 }
 
@@ -82,12 +82,12 @@ impl Drop for Traces {
 }
 
 /// The tracer, which starts the spans that the sampler selects.
-struct Begins {
+struct Tracer {
     sampler: Sampler,
     spans: Sender<Message>,
 }
 
-impl Keeper for Begins {
+impl Keeper for Tracer {
     fn begin(&self, kind: Kind, name: Cow<'static, str>, parent: Option<TraceContext>) -> Option<Box<dyn Kept>> {
         let trace = parent.map_or_else(|| rand::random::<u128>().max(1), |parent| parent.trace);
         let is_sampled = match parent {
@@ -105,7 +105,7 @@ impl Keeper for Begins {
             notes: Vec::new(),
             failure: None,
         };
-        is_sampled.then(|| Box::new(Begun { span: Some(ended), spans: self.spans.clone() }) as Box<dyn Kept>)
+        is_sampled.then(|| Box::new(OpenSpan { span: Some(ended), spans: self.spans.clone() }) as Box<dyn Kept>)
     }
 }
 
@@ -117,13 +117,13 @@ fn is_in_share(trace: u128, share: f64) -> bool {
 }
 
 /// A span in progress. Dropping it ends the span and queues it for export.
-struct Begun {
+struct OpenSpan {
     /// The span's data, which is moved out on drop.
     span: Option<Ended>,
     spans: Sender<Message>,
 }
 
-impl Kept for Begun {
+impl Kept for OpenSpan {
     fn context(&self) -> TraceContext {
         self.span.as_ref().expect("it is taken only by the end").context
     }
@@ -137,7 +137,7 @@ impl Kept for Begun {
     }
 }
 
-impl Drop for Begun {
+impl Drop for OpenSpan {
     fn drop(&mut self) {
         if let Some(span) = self.span.take() {
             // Drop the span if the queue is full, because the collector is not keeping up.
@@ -154,7 +154,7 @@ mod tests {
     fn a_sampler_keeps_its_share_and_follows_what_a_trace_began_with_where_it_is_to() {
         let (spans, _receiver) = channel(1);
         let kept = |follows_parent, share, parent| {
-            let begins = Begins { sampler: Sampler { follows_parent, share }, spans: spans.clone() };
+            let begins = Tracer { sampler: Sampler { follows_parent, share }, spans: spans.clone() };
             (0..1_000).filter(|_| begins.begin(Kind::Server, "a".into(), parent).is_some()).count()
         };
         assert_eq!((kept(true, 0.0, None), kept(true, 1.0, None)), (0, 1_000));

@@ -12,7 +12,7 @@ const FOREIGN_CHARS_MAX: usize = 200;
 
 /// Explains a transport error: a TLS failure, an unreachable router, a timeout or a broken connection.
 pub(super) fn transport(error: &reqwest::Error, base: &str) -> Failure {
-    let (cause, base) = (root_cause(error), shown(base));
+    let (cause, base) = (root_cause(error), without_password(base));
     Failure::Failed(if let Some(cause) = handshake_failure(error) {
         anyhow!("the TLS connection to {base} failed: {cause}")
     } else if error.is_connect() && !error.is_timeout() {
@@ -20,22 +20,22 @@ pub(super) fn transport(error: &reqwest::Error, base: &str) -> Failure {
             "cannot reach {base} ({cause}); is a router running? start one with `ringhold`, or name another with --url"
         )
     } else if error.is_timeout() {
-        return silence(&base);
+        return timed_out(&base);
     } else {
         anyhow!("the connection to {base} broke ({cause}); a write may or may not have been applied; try again")
     })
 }
 
 /// Returns the error for a request that timed out.
-pub(super) fn silence(base: &str) -> Failure {
-    let base = shown(base);
+pub(super) fn timed_out(base: &str) -> Failure {
+    let base = without_password(base);
     Failure::failed(format!(
         "{base} did not answer in time; see `ringhold cluster status`, or wait longer with --timeout"
     ))
 }
 
 /// Returns a URL for display, with its password masked.
-pub(crate) fn shown(address: &str) -> String {
+pub(crate) fn without_password(address: &str) -> String {
     let Some(mut url) = Url::parse(address).ok().filter(|url| url.password().is_some()) else {
         return address.to_owned();
     };
@@ -54,12 +54,12 @@ pub(crate) fn root_cause(error: &reqwest::Error) -> String {
 }
 
 /// Explains a response with an HTTP error status.
-pub(super) fn refusal(status: StatusCode, body: &str) -> Failure {
+pub(super) fn http_error(status: StatusCode, body: &str) -> Failure {
     let Ok(fields) = serde_json::from_str::<Fields<'_>>(body) else {
         let shown: String = body.chars().take(FOREIGN_CHARS_MAX).collect();
         return Failure::failed(format!("HTTP {status}; does --url name a ringhold router? it said: {shown}"));
     };
-    let detail = fields.get("detail").map_or_else(|| body.to_owned(), |detail| faults(detail, 0));
+    let detail = fields.get("detail").map_or_else(|| body.to_owned(), |detail| format_detail(detail, 0));
     match fields.text("code").as_deref() {
         Some("unknown_node") => return Failure::NotFound(format!("{detail}; `ringhold cluster nodes` lists them")),
         Some("unknown_key") => return Failure::NotFound(format!("{detail}; `ringhold apikeys list` lists them")),
@@ -75,31 +75,31 @@ pub(super) fn refusal(status: StatusCode, body: &str) -> Failure {
 /// Returns whether an error body says that the requested backend is not configured.
 pub(super) fn is_unconfigured(body: &str) -> bool {
     let fields: Fields<'_> = serde_json::from_str(body).unwrap_or_default();
-    let faults = fields.get("detail").and_then(|detail| serde_json::from_str::<Vec<Fields<'_>>>(detail.get()).ok());
-    faults.is_some_and(|faults| faults.iter().any(|fault| fault.text("type").as_deref() == Some("not_available")))
+    let details = fields.get("detail").and_then(|detail| serde_json::from_str::<Vec<Fields<'_>>>(detail.get()).ok());
+    details.is_some_and(|details| details.iter().any(|entry| entry.text("type").as_deref() == Some("not_available")))
 }
 
 /// Returns the error message for one failed item of a batch.
 pub(crate) fn reason(error: &RawValue) -> String {
     let detail = Fields::of(error).and_then(|error| error.get("detail"));
     // Skip the first two parts of the location, which identify the item. The caller prints its key.
-    detail.map_or_else(|| cell(error), |detail| faults(detail, 2))
+    detail.map_or_else(|| cell(error), |detail| format_detail(detail, 2))
 }
 
 /// Formats an error's `detail`, which is either a string or a list of validation errors. The first `known` parts of
 /// each error's location are omitted.
-fn faults(detail: &RawValue, known: usize) -> String {
-    let Ok(faults) = serde_json::from_str::<Vec<Fields<'_>>>(detail.get()) else { return cell(detail) };
-    let faults = faults.iter().map(|fault| {
-        let place = fault.get("loc").map(|loc| place(loc, known)).unwrap_or_default();
-        let text = fault.get("msg").map_or_else(|| "not valid".to_owned(), cell);
-        if place.is_empty() { text } else { format!("{place}: {text}") }
+fn format_detail(detail: &RawValue, known: usize) -> String {
+    let Ok(details) = serde_json::from_str::<Vec<Fields<'_>>>(detail.get()) else { return cell(detail) };
+    let details = details.iter().map(|entry| {
+        let location = entry.get("loc").map(|loc| location(loc, known)).unwrap_or_default();
+        let text = entry.get("msg").map_or_else(|| "not valid".to_owned(), cell);
+        if location.is_empty() { text } else { format!("{location}: {text}") }
     });
-    faults.collect::<Vec<_>>().join("; ")
+    details.collect::<Vec<_>>().join("; ")
 }
 
 /// Formats an error location such as `["body", "ttl"]` as `body.ttl`.
-fn place(loc: &RawValue, known: usize) -> String {
+fn location(loc: &RawValue, known: usize) -> String {
     let parts: Vec<&RawValue> = serde_json::from_str(loc.get()).unwrap_or_default();
     parts.into_iter().skip(known).map(cell).collect::<Vec<_>>().join(".")
 }
@@ -123,8 +123,8 @@ fn hint(status: StatusCode, outcome: Option<&str>) -> &'static str {
 mod tests {
     use super::*;
 
-    fn said(status: u16, body: &str) -> String {
-        match refusal(StatusCode::from_u16(status).unwrap(), body) {
+    fn message_for(status: u16, body: &str) -> String {
+        match http_error(StatusCode::from_u16(status).unwrap(), body) {
             Failure::Failed(error) => format!("{error:#}"),
             other => panic!("{other:?}"),
         }
@@ -134,13 +134,16 @@ mod tests {
     fn every_fault_of_a_refusal_is_said_with_its_place() {
         let body = r#"{"detail": [{"loc": ["body", "ttl"], "msg": "too large"}, {"loc": ["body", 0, "key"], "msg": "empty"}],
             "code": "validation", "request_id": "r1"}"#;
-        assert_eq!(said(422, body), "body.ttl: too large; body.0.key: empty (HTTP 422, validation) [request r1]");
+        assert_eq!(
+            message_for(422, body),
+            "body.ttl: too large; body.0.key: empty (HTTP 422, validation) [request r1]"
+        );
     }
 
     #[test]
     fn an_address_is_shown_without_its_password() {
-        assert_eq!(shown("https://me:hunter2@cache:8000"), "https://me:****@cache:8000");
-        assert_eq!(shown("http://localhost:8000"), "http://localhost:8000");
+        assert_eq!(without_password("https://me:hunter2@cache:8000"), "https://me:****@cache:8000");
+        assert_eq!(without_password("http://localhost:8000"), "http://localhost:8000");
     }
 
     #[test]
@@ -154,30 +157,30 @@ mod tests {
     #[test]
     fn an_unavailable_cluster_says_whether_to_try_again() {
         assert!(
-            said(503, r#"{"detail": "no owner", "outcome": "not_applied"}"#)
+            message_for(503, r#"{"detail": "no owner", "outcome": "not_applied"}"#)
                 .contains("nothing was changed, so try again")
         );
-        assert!(said(504, r#"{"detail": "late", "outcome": "unknown"}"#).contains("may have been applied"));
+        assert!(message_for(504, r#"{"detail": "late", "outcome": "unknown"}"#).contains("may have been applied"));
     }
 
     #[test]
     fn a_condition_that_is_not_met_says_which_version_is_there() {
         let body = r#"{"detail": "no", "code": "condition_not_met", "version": "1-2", "request_id": "r1"}"#;
-        assert_eq!(said(409, body), "no; its version is 1-2 (HTTP 409, condition_not_met) [request r1]");
+        assert_eq!(message_for(409, body), "no; its version is 1-2 (HTTP 409, condition_not_met) [request r1]");
         let body = r#"{"detail": "no", "code": "condition_not_met", "version": null}"#;
-        assert_eq!(said(409, body), "no (HTTP 409, condition_not_met)");
+        assert_eq!(message_for(409, body), "no (HTTP 409, condition_not_met)");
     }
 
     #[test]
     fn a_node_that_is_not_there_is_not_found() {
         let body = r#"{"detail": "The cluster has no node 9", "code": "unknown_node", "request_id": "r1"}"#;
-        let failure = refusal(StatusCode::NOT_FOUND, body);
+        let failure = http_error(StatusCode::NOT_FOUND, body);
         assert_eq!(failure.code(), 3);
         assert!(matches!(failure, Failure::NotFound(text) if text.contains("no node 9")));
     }
 
     #[test]
     fn another_server_is_recognised() {
-        assert!(said(502, "<html>").contains("does --url name a ringhold router?"));
+        assert!(message_for(502, "<html>").contains("does --url name a ringhold router?"));
     }
 }

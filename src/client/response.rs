@@ -6,11 +6,11 @@ use crate::{failure::Failure, fields::Fields, terminal::print_note};
 
 /// The body of a successful response, which is a JSON object.
 #[derive(Clone, Debug)]
-pub(crate) struct Answer {
+pub(crate) struct ApiResponse {
     text: String,
 }
 
-impl Answer {
+impl ApiResponse {
     /// Checks that `text` is a JSON object. Anything else means that the server is not a router.
     pub(super) fn new(text: String) -> Result<Self, Failure> {
         if serde_json::from_str::<Fields<'_>>(&text).is_err() {
@@ -49,9 +49,9 @@ impl Answer {
         Ok(self.field("found")?.get() == "true")
     }
 
-    /// Returns all fields except the envelope: `success`, `message`, and the coverage, which [`Self::warn_of_gap`]
+    /// Returns all fields except the envelope: `success`, `message`, and the coverage, which [`Self::warn_if_incomplete`]
     /// reports.
-    pub(crate) fn substance(&self) -> Fields<'_> {
+    pub(crate) fn payload(&self) -> Fields<'_> {
         let mut fields = self.fields();
         fields.0.retain(|(name, _)| !matches!(name.as_ref(), "success" | "message" | "coverage" | "complete"));
         fields
@@ -63,7 +63,7 @@ impl Answer {
     }
 
     /// Prints a warning to standard error if part of the cluster did not contribute to the response.
-    pub(crate) fn warn_of_gap(&self) {
+    pub(crate) fn warn_if_incomplete(&self) {
         if let Some(coverage) = gap(&self.fields()) {
             print_note(&format!("warning: incomplete, only {coverage} answered; see `ringhold cluster status`"));
         }
@@ -73,12 +73,12 @@ impl Answer {
 /// Describes an object's `coverage`, such as "2 of 3 nodes", if it is incomplete. Returns `None` otherwise.
 pub(crate) fn gap(fields: &Fields<'_>) -> Option<String> {
     let coverage = fields.get("coverage")?;
-    let is_whole = match Fields::of(coverage) {
+    let is_complete = match Fields::of(coverage) {
         Some(coverage) => coverage.get("complete").is_none_or(|complete| complete.get() == "true"),
         None => coverage.get().trim_matches('"').split_once('/').is_none_or(|(some, all)| some == all),
     };
-    let says_so = fields.get("complete").is_some_and(|complete| complete.get() == "false");
-    (!is_whole || says_so).then(|| extent(coverage))
+    let is_marked_incomplete = fields.get("complete").is_some_and(|complete| complete.get() == "false");
+    (!is_complete || is_marked_incomplete).then(|| extent(coverage))
 }
 
 fn extent(coverage: &RawValue) -> String {
@@ -115,9 +115,9 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_object_is_no_answer_of_a_router() {
+    fn a_body_that_is_not_a_json_object_is_rejected() {
         for text in ["", "<html>", "[]", "1"] {
-            assert!(Answer::new(text.to_owned()).is_err());
+            assert!(ApiResponse::new(text.to_owned()).is_err());
         }
     }
 }

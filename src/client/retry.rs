@@ -7,7 +7,7 @@ use reqwest::{Method, RequestBuilder, Response, StatusCode, header::RETRY_AFTER}
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
-use super::{Answer, Client, Path, explain};
+use super::{ApiResponse, Client, Path, explain};
 use crate::failure::Failure;
 
 /// The pause before retrying after a transient failure.
@@ -29,7 +29,7 @@ pub(crate) struct Retrying {
 
 /// Why an attempt failed.
 #[derive(Debug)]
-pub(crate) enum Setback {
+pub(crate) enum AttemptError {
     /// A retry would fail again.
     Permanent(Failure),
     /// The cluster or the connection may recover.
@@ -43,7 +43,7 @@ pub(crate) enum Setback {
 /// The retry state of one call.
 #[derive(Debug)]
 pub(crate) struct Retries {
-    patience: Duration,
+    retry_for: Duration,
     first_failure: Option<Instant>,
     failures: u32,
     rate_limited: Duration,
@@ -55,7 +55,7 @@ impl Retrying {
     }
 
     pub(crate) const fn retries(&self) -> Retries {
-        Retries { patience: self.client.timeout, first_failure: None, failures: 0, rate_limited: Duration::ZERO }
+        Retries { retry_for: self.client.timeout, first_failure: None, failures: 0, rate_limited: Duration::ZERO }
     }
 
     /// Builds a request for `namespace`, overriding the one from the command line.
@@ -70,29 +70,29 @@ impl Retrying {
         namespace: &str,
         path: &Path,
         body: Option<&Value>,
-    ) -> Result<Answer, Failure> {
+    ) -> Result<ApiResponse, Failure> {
         let mut retries = self.retries();
         loop {
             let request = self.request(method.clone(), namespace, path);
             match self.attempt(body.into_iter().fold(request, RequestBuilder::json)).await {
-                Ok(answer) => return Ok(answer),
-                Err(setback) => retries.pause(setback).await?,
+                Ok(response) => return Ok(response),
+                Err(attempt_error) => retries.pause(attempt_error).await?,
             }
         }
     }
 
     /// Sends a request once and reads the whole response.
-    pub(crate) async fn attempt(&self, request: RequestBuilder) -> Result<Answer, Setback> {
+    pub(crate) async fn attempt(&self, request: RequestBuilder) -> Result<ApiResponse, AttemptError> {
         let response = self.open(request.timeout(self.client.timeout)).await?;
-        let text = response.text().await.map_err(|error| Setback::Transient(self.client.explain(&error)))?;
-        Answer::new(text).map_err(Setback::Permanent)
+        let text = response.text().await.map_err(|error| AttemptError::Transient(self.client.explain(&error)))?;
+        ApiResponse::new(text).map_err(AttemptError::Permanent)
     }
 
     /// Sends a request once and returns the response for streaming.
-    pub(crate) async fn open(&self, request: RequestBuilder) -> Result<Response, Setback> {
+    pub(crate) async fn open(&self, request: RequestBuilder) -> Result<Response, AttemptError> {
         let send = async { request.send().await.map_err(|error| self.client.explain(&error)) };
-        let setback = if self.was_reached.get() { Setback::Transient } else { Setback::Permanent };
-        let response = self.client.patiently(|| 0, send).await.map_err(setback)?;
+        let attempt_error = if self.was_reached.get() { AttemptError::Transient } else { AttemptError::Permanent };
+        let response = self.client.with_stall_timeout(|| 0, send).await.map_err(attempt_error)?;
         self.was_reached.set(true);
         let status = response.status();
         if status.is_success() {
@@ -101,34 +101,35 @@ impl Retrying {
         let seconds = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
         let body = tokio::time::timeout(self.client.timeout, response.text()).await;
         let body = body.ok().and_then(Result::ok).unwrap_or_default();
-        let failure = explain::refusal(status, &body);
+        let failure = explain::http_error(status, &body);
         Err(match status {
-            StatusCode::TOO_MANY_REQUESTS => {
-                Setback::RateLimited(failure, Duration::from_secs(seconds.unwrap_or(1)).clamp(PAUSE, RETRY_AFTER_MAX))
-            }
+            StatusCode::TOO_MANY_REQUESTS => AttemptError::RateLimited(
+                failure,
+                Duration::from_secs(seconds.unwrap_or(1)).clamp(PAUSE, RETRY_AFTER_MAX),
+            ),
             StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => {
-                Setback::Transient(failure)
+                AttemptError::Transient(failure)
             }
-            _ if explain::is_unconfigured(&body) => Setback::Unconfigured(failure),
-            _ => Setback::Permanent(failure),
+            _ if explain::is_unconfigured(&body) => AttemptError::Unconfigured(failure),
+            _ => AttemptError::Permanent(failure),
         })
     }
 }
 
 impl Retries {
     /// Waits until the next attempt is due, or returns the error if the call must not be retried again.
-    pub(crate) async fn pause(&mut self, setback: Setback) -> Result<(), Failure> {
-        let pause = match setback {
-            Setback::Permanent(failure) | Setback::Unconfigured(failure) => return Err(failure),
-            Setback::Transient(failure) => {
+    pub(crate) async fn pause(&mut self, attempt_error: AttemptError) -> Result<(), Failure> {
+        let pause = match attempt_error {
+            AttemptError::Permanent(failure) | AttemptError::Unconfigured(failure) => return Err(failure),
+            AttemptError::Transient(failure) => {
                 self.failures += 1;
                 let failing_for = self.first_failure.get_or_insert_with(Instant::now).elapsed();
-                if self.failures >= ATTEMPTS_MIN && failing_for >= self.patience {
+                if self.failures >= ATTEMPTS_MIN && failing_for >= self.retry_for {
                     return Err(failure);
                 }
                 PAUSE
             }
-            Setback::RateLimited(failure, pause) => {
+            AttemptError::RateLimited(failure, pause) => {
                 self.rate_limited += pause;
                 if self.rate_limited > RATE_LIMIT_WAIT_MAX {
                     return Err(failure);
@@ -145,19 +146,19 @@ impl Retries {
 mod tests {
     use super::*;
 
-    async fn gives_up_after(setback: impl Fn(Failure) -> Setback) -> Duration {
-        let patience = Duration::from_secs(30);
-        let mut retries = Retries { patience, first_failure: None, failures: 0, rate_limited: Duration::ZERO };
+    async fn gives_up_after(attempt_error: impl Fn(Failure) -> AttemptError) -> Duration {
+        let retry_for = Duration::from_secs(30);
+        let mut retries = Retries { retry_for, first_failure: None, failures: 0, rate_limited: Duration::ZERO };
         let start = Instant::now();
-        while retries.pause(setback(Failure::failed("no"))).await.is_ok() {}
+        while retries.pause(attempt_error(Failure::failed("no"))).await.is_ok() {}
         start.elapsed()
     }
 
     #[tokio::test(start_paused = true)]
     async fn every_kind_of_retry_ends() {
-        assert_eq!(gives_up_after(Setback::Permanent).await, Duration::ZERO);
-        assert_eq!(gives_up_after(Setback::Transient).await, Duration::from_secs(30));
-        let limited = |failure| Setback::RateLimited(failure, Duration::from_secs(60));
+        assert_eq!(gives_up_after(AttemptError::Permanent).await, Duration::ZERO);
+        assert_eq!(gives_up_after(AttemptError::Transient).await, Duration::from_secs(30));
+        let limited = |failure| AttemptError::RateLimited(failure, Duration::from_secs(60));
         assert_eq!(gives_up_after(limited).await, RATE_LIMIT_WAIT_MAX);
     }
 }

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use crate::{
     cli::{AccessCommand, AuditArgs, CreateKeyArgs, word},
-    client::{Answer, Client, Path, given},
+    client::{ApiResponse, Client, Path, given},
     failure::Failure,
     output::{describe, escaped, list, table},
     terminal::print_note,
@@ -40,17 +40,17 @@ pub(super) async fn run(command: AccessCommand, client: &Client) -> Result<(), F
             show_key(&client.call_with(Method::POST, &path, request(&arguments)).await?, client)
         }
         AccessCommand::List => {
-            let answer = client.call(Method::GET, &path).await?;
-            client.show(&answer, || Ok(list(&answer.list("keys")?, COLUMNS)))
+            let response = client.call(Method::GET, &path).await?;
+            client.show(&response, || Ok(list(&response.list("keys")?, COLUMNS)))
         }
         AccessCommand::Rotate { id, overlap } => {
             let path = path.segment(&id).segment("rotate");
             show_key(&client.call_with(Method::POST, &path, json!({"overlap": overlap}).to_string()).await?, client)
         }
         AccessCommand::Revoke { id } => {
-            let answer = client.call(Method::DELETE, &path.segment(&id)).await?;
+            let response = client.call(Method::DELETE, &path.segment(&id)).await?;
             let missing = || Failure::NotFound(format!("there is no API key {id}; `ringhold apikeys list` lists them"));
-            client.show_or(&answer, (!answer.is_found()?).then(missing), || Ok(answer.message()))
+            client.show_or(&response, (!response.is_found()?).then(missing), || Ok(response.message()))
         }
     }
 }
@@ -58,13 +58,13 @@ pub(super) async fn run(command: AccessCommand, client: &Client) -> Result<(), F
 pub(super) async fn audit(arguments: &AuditArgs, client: &Client) -> Result<(), Failure> {
     let AuditArgs { limit, cursor } = arguments;
     let path = Path::new("/api/audit").query("limit", *limit).query("cursor", cursor.as_ref());
-    let answer = client.call(Method::GET, &path).await?;
+    let response = client.call(Method::GET, &path).await?;
     let row = |entry: &Entry| {
         let what = entry.refusal.as_ref().map_or_else(|| changes(&entry.changes), |why| format!("refused: {why}"));
         [&entry.at, &entry.who, &entry.action, &entry.subject, &what].map(|text| escaped(text)).to_vec()
     };
-    client.show(&answer, || {
-        let entries: Vec<Entry> = serde_json::from_str(answer.field("entries")?.get())
+    client.show(&response, || {
+        let entries: Vec<Entry> = serde_json::from_str(response.field("entries")?.get())
             .map_err(|error| Failure::failed(format!("the audit log cannot be read: {error}")))?;
         Ok(table(&["at", "who", "action", "subject", "changes"], entries.iter().map(row).collect()))
     })
@@ -84,10 +84,10 @@ fn changes(changes: &[Change]) -> String {
 }
 
 /// Prints a new API key to standard output, and the warning that its secret is shown only once to standard error.
-fn show_key(answer: &Answer, client: &Client) -> Result<(), Failure> {
-    client.show(answer, || {
-        print_note(&answer.message());
-        Ok(describe(&answer.substance()))
+fn show_key(response: &ApiResponse, client: &Client) -> Result<(), Failure> {
+    client.show(response, || {
+        print_note(&response.message());
+        Ok(describe(&response.payload()))
     })
 }
 

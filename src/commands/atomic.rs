@@ -4,12 +4,12 @@ use reqwest::Method;
 use serde_json::json;
 
 use super::{
-    point::{bare, is_dots},
+    point::{bare, is_dot_segment},
     set,
 };
 use crate::{
     cli::{IncrArgs, Output, SetArgs, TouchArgs},
-    client::{Answer, Client, Path, given},
+    client::{ApiResponse, Client, Path, given},
     failure::Failure,
     fields::Fields,
     output::print_line,
@@ -18,17 +18,17 @@ use crate::{
 pub(super) async fn incr(arguments: &IncrArgs, client: &Client) -> Result<(), Failure> {
     let IncrArgs { key, by, initial, ttl, target } = arguments;
     let body = given(json!({"by": by, "initial": initial, "ttl": ttl, "backend": target.backend}));
-    let answer = call(client, "/api/cache/incr", key, body).await?;
-    client.show(&answer, || Ok(answer.field("value")?.get().to_owned()))
+    let response = call(client, "/api/cache/incr", key, body).await?;
+    client.show(&response, || Ok(response.field("value")?.get().to_owned()))
 }
 
 /// Stores a value and prints the one that it replaced, if any.
 pub(super) async fn getset(arguments: &SetArgs, client: &Client) -> Result<(), Failure> {
-    let answer = call(client, "/api/cache/getset", &arguments.key, set::body(arguments)?).await?;
+    let response = call(client, "/api/cache/getset", &arguments.key, set::body(arguments)?).await?;
     if client.output == Output::Json {
-        return print_line(answer.text());
+        return print_line(response.text());
     }
-    let before = answer.field("cache_item").ok().and_then(Fields::of);
+    let before = response.field("cache_item").ok().and_then(Fields::of);
     before.and_then(|item| item.get("value").map(bare)).map_or(Ok(()), |value| print_line(&value))
 }
 
@@ -36,15 +36,15 @@ pub(super) async fn getset(arguments: &SetArgs, client: &Client) -> Result<(), F
 pub(super) async fn touch(arguments: &TouchArgs, client: &Client) -> Result<(), Failure> {
     let TouchArgs { key, ttl, target } = arguments;
     let body = given(json!({"ttl": ttl, "backend": target.backend}));
-    let answer = call(client, "/api/cache/touch", key, body).await?;
-    if !answer.is_found()? {
+    let response = call(client, "/api/cache/touch", key, body).await?;
+    if !response.is_found()? {
         return Err(Failure::NotFound(format!("{key:?} is not in the cache")));
     }
-    client.show(&answer, || Ok(answer.message()))
+    client.show(&response, || Ok(response.message()))
 }
 
-async fn call(client: &Client, path: &str, key: &str, body: String) -> Result<Answer, Failure> {
-    if is_dots(key) {
+async fn call(client: &Client, path: &str, key: &str, body: String) -> Result<ApiResponse, Failure> {
+    if is_dot_segment(key) {
         return Err(Failure::usage("the keys \".\" and \"..\" cannot stand in a URL; use `get` and `set` with them"));
     }
     client.call_with(Method::POST, &Path::new(path).segment(key), body).await

@@ -29,10 +29,10 @@ pub(super) async fn run(command: BehindCommand, client: &Client) -> Result<(), F
 }
 
 async fn show(path: &Path, (rows, columns): (&str, &[&str]), client: &Client) -> Result<(), Failure> {
-    let answer = client.call(Method::GET, path).await?;
-    answer.warn_of_gap();
-    client.show(&answer, || {
-        let rows = answer.list(rows)?;
+    let response = client.call(Method::GET, path).await?;
+    response.warn_if_incomplete();
+    client.show(&response, || {
+        let rows = response.list(rows)?;
         Ok(if rows.is_empty() { "there is nothing".to_owned() } else { list(&rows, columns) })
     })
 }
@@ -44,12 +44,12 @@ async fn change(
     count: &str,
     client: &Client,
 ) -> Result<(), Failure> {
-    let answer = client.call(method, &letters.query("key", key)).await?;
-    let count = answer.fields().number(count).unwrap_or_default();
+    let response = client.call(method, &letters.query("key", key)).await?;
+    let count = response.fields().number(count).unwrap_or_default();
     let missing = key.filter(|_| count == 0).map(|key| {
         Failure::NotFound(format!(
             "{key:?} is not among the rejected items; `ringhold write-behind letters` lists them"
         ))
     });
-    client.show_or(&answer, missing, || Ok(count.to_string()))
+    client.show_or(&response, missing, || Ok(count.to_string()))
 }

@@ -28,7 +28,7 @@ use crate::{
 /// The requests to measure, named by the last segment of their path.
 const MEASURED: [&str; 4] = ["set", "get", "set-batch", "get-batch"];
 /// The seconds by which the items' TTL outlasts the run, so that they expire if the cleanup fails.
-const TTL_BEYOND: u64 = 60;
+const EXTRA_TTL_SECONDS: u64 = 60;
 
 /// The state that all concurrent callers share.
 struct Work {
@@ -39,7 +39,7 @@ struct Work {
 }
 
 /// The results for one kind of request.
-struct Figures {
+struct Results {
     request: &'static str,
     items_per_second: f64,
     /// The latency of each request, in microseconds.
@@ -57,21 +57,21 @@ pub(super) async fn bench(arguments: &BenchArgs, client: &Client) -> Result<(), 
     });
     let measured = tokio::select! {
         measured = work.measure_all() => measured,
-        _ = tokio::signal::ctrl_c() => Err(Failure::No("interrupted".to_owned())),
+        _ = tokio::signal::ctrl_c() => Err(Failure::Negative("interrupted".to_owned())),
     };
     let removed = work.for_all_keys("delete-batch").await;
     let measured = measured?;
     removed?;
     print_line(&match client.output {
-        Output::Json => json!({"results": measured.iter().map(Figures::json).collect::<Vec<_>>()}).to_string(),
+        Output::Json => json!({"results": measured.iter().map(Results::json).collect::<Vec<_>>()}).to_string(),
         Output::Table => {
-            table(&["request", "items/s", "median", "99 %", "longest"], measured.iter().map(Figures::row).collect())
+            table(&["request", "items/s", "median", "99 %", "longest"], measured.iter().map(Results::row).collect())
         }
     })
 }
 
 impl Work {
-    async fn measure_all(self: &Arc<Self>) -> Result<Vec<Figures>, Failure> {
+    async fn measure_all(self: &Arc<Self>) -> Result<Vec<Results>, Failure> {
         self.for_all_keys("set-batch").await?;
         let length = self.arguments.seconds * 1_000 * MEASURED.len() as u64;
         let bar = progress::bar(Some(length), "{msg:9} {wide_bar} {eta} left");
@@ -84,7 +84,7 @@ impl Work {
         Ok(measured)
     }
 
-    async fn measure(self: &Arc<Self>, request: &'static str, bar: &ProgressBar) -> Result<Figures, Failure> {
+    async fn measure(self: &Arc<Self>, request: &'static str, bar: &ProgressBar) -> Result<Results, Failure> {
         let (begin, before) = (Instant::now(), bar.position());
         let length = Duration::from_secs(self.arguments.seconds);
         let items = if request.ends_with("-batch") { self.batch() } else { 1 };
@@ -95,9 +95,9 @@ impl Work {
                 let mut times = histogram();
                 while begin.elapsed() < length {
                     let first = rand::random_range(0..=work.keys.len() - items);
-                    let asked = Instant::now();
+                    let sent_at = Instant::now();
                     work.call(request, &work.keys[first..first + items]).await?;
-                    times.record(asked.elapsed().as_micros() as u64).context("the time cannot be counted")?;
+                    times.record(sent_at.elapsed().as_micros() as u64).context("the time cannot be counted")?;
                     bar.set_position(before + begin.elapsed().min(length).as_millis() as u64);
                 }
                 Ok::<_, Failure>(times)
@@ -108,7 +108,7 @@ impl Work {
             times.add(ended.context("a caller failed")??).context("times cannot be added")?;
         }
         let items_per_second = (times.len() * items as u64) as f64 / begin.elapsed().as_secs_f64();
-        Ok(Figures { request, items_per_second, times })
+        Ok(Results { request, items_per_second, times })
     }
 
     async fn for_all_keys(&self, request: &str) -> Result<(), Failure> {
@@ -126,7 +126,7 @@ impl Work {
     async fn call(&self, request: &str, keys: &[String]) -> Result<(), Failure> {
         let path = Path::new(&format!("/api/cache/{request}"));
         let backend = self.arguments.target.backend.as_deref();
-        let ttl = self.arguments.seconds * MEASURED.len() as u64 + TTL_BEYOND;
+        let ttl = self.arguments.seconds * MEASURED.len() as u64 + EXTRA_TTL_SECONDS;
         let item = |key: &String| json!({"key": key, "value": self.value, "ttl": ttl, "backend": backend});
         let (path, body) = match request {
             "get" => {
@@ -140,17 +140,17 @@ impl Work {
             "set-batch" => (path, keys.iter().map(item).collect()),
             _ => (path.query("backend", backend), json!(keys)),
         };
-        let answer = self.client.call_with(Method::POST, &path, body.to_string()).await?;
-        if answer.fields().number("failed_count").unwrap_or_default() == 0 {
+        let response = self.client.call_with(Method::POST, &path, body.to_string()).await?;
+        if response.fields().number("failed_count").unwrap_or_default() == 0 {
             return Ok(());
         }
-        let results = answer.list("results")?;
+        let results = response.list("results")?;
         let error = results.iter().find_map(|result: &Fields<'_>| result.get("error")).map(reason);
         Err(Failure::failed(format!("{request}: {}", error.unwrap_or_default())))
     }
 }
 
-impl Figures {
+impl Results {
     /// Returns the p50, p99 and maximum latency, in microseconds.
     fn times_us(&self) -> [u64; 3] {
         [self.times.value_at_quantile(0.5), self.times.value_at_quantile(0.99), self.times.max()]

@@ -11,7 +11,7 @@ use ringhold_rpc::tls::Role;
 pub(super) use self::files::write;
 use self::{
     authority::{Authority, names_of},
-    files::{Pair, pairs},
+    files::{PemPaths, pairs},
 };
 use crate::{
     cli::{CertsCommand, CertsOptions},
@@ -41,7 +41,7 @@ pub(crate) fn certs(command: CertsCommand) -> Result<(), Failure> {
 fn init(nodes: &[String], cluster: &str, options: &CertsOptions) -> anyhow::Result<()> {
     std::fs::create_dir_all(&options.dir).with_context(|| format!("{} cannot be made", options.dir.display()))?;
     let made = Authority::make(cluster)?;
-    let pair = Pair::of_authority(&options.dir);
+    let pair = PemPaths::of_authority(&options.dir);
     pair.create(&made, &[])?;
     let (certificate, key) = (pair.certificate.display(), pair.key.display());
     print_line(&format!(
@@ -57,8 +57,9 @@ fn init(nodes: &[String], cluster: &str, options: &CertsOptions) -> anyhow::Resu
 }
 
 fn open(folder: &Path) -> anyhow::Result<Authority> {
-    let (certificate, key) =
-        Pair::of_authority(folder).read().context("there is no CA to sign with; `ringhold certs init` creates one")?;
+    let (certificate, key) = PemPaths::of_authority(folder)
+        .read()
+        .context("there is no CA to sign with; `ringhold certs init` creates one")?;
     Authority::open(&certificate, &key)
 }
 
@@ -71,9 +72,9 @@ fn issue(
 ) -> anyhow::Result<()> {
     let folder = options.dir.join(name);
     std::fs::create_dir_all(&folder).with_context(|| format!("{} cannot be made", folder.display()))?;
-    let (known, _) = Pair::of_authority(&options.dir).read()?;
+    let (known, _) = PemPaths::of_authority(&options.dir).read()?;
     let made = authority.issue(role, hosts, options.days)?;
-    Pair::in_folder(folder.clone()).create(&made, &[(&folder.join("ca.crt"), &known)])?;
+    PemPaths::in_folder(folder.clone()).create(&made, &[(&folder.join("ca.crt"), &known)])?;
     print_line(&format!("{}: all that a {role} of {} needs", folder.display(), authority.cluster())).map_err(shown)
 }
 

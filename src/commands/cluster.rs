@@ -7,10 +7,10 @@ mod nodes;
 mod plan;
 mod poll;
 mod recovery;
+pub(super) mod responses;
 #[cfg(test)]
 #[path = "cluster/tests/samples.rs"]
 pub(super) mod samples;
-pub(super) mod shapes;
 pub(super) mod status;
 mod wait;
 
@@ -56,14 +56,14 @@ pub(super) async fn run(command: ClusterCommand, client: &Client) -> Result<(), 
         ClusterCommand::Resume => plan::moves("resume", client).await,
         ClusterCommand::Cancel => plan::moves("cancel", client).await,
         ClusterCommand::Drain(DrainArgs { node, wait, cancel }) => {
-            nodes::change((Method::POST, node, "/drain"), json!({"cancel": cancel}), client).await?;
+            nodes::change(Method::POST, node, "/drain", json!({"cancel": cancel}), client).await?;
             if wait { wait::until_empty(node, client).await } else { Ok(()) }
         }
         ClusterCommand::Remove(RemoveArgs { node, force }) => {
-            nodes::change((Method::POST, node, "/remove"), json!({"force": force}), client).await
+            nodes::change(Method::POST, node, "/remove", json!({"force": force}), client).await
         }
         ClusterCommand::Weight(WeightArgs { node, weight }) => {
-            nodes::change((Method::PATCH, node, ""), json!({"weight": weight.0}), client).await
+            nodes::change(Method::PATCH, node, "", json!({"weight": weight.0}), client).await
         }
         ClusterCommand::SafeToStop { node } => nodes::safe_to_stop(node, client).await,
         ClusterCommand::Settings(arguments) => settings(&arguments, client).await,
@@ -83,22 +83,22 @@ pub(super) async fn run(command: ClusterCommand, client: &Client) -> Result<(), 
 
 /// Shows the replication settings, or changes those that are given.
 async fn settings(arguments: &SettingsArgs, client: &Client) -> Result<(), Failure> {
-    let answer = match given(json!(arguments)) {
+    let response = match given(json!(arguments)) {
         none if none == "{}" => client.call(Method::GET, &status::path()).await?,
         body => client.call_with(Method::PATCH, &Path::new("/api/cluster/settings"), body).await?,
     };
-    answer.warn_of_gap();
+    response.warn_if_incomplete();
     match client.output {
-        Output::Json => print_line(answer.field("settings")?.get()),
-        Output::Table => print_line(&describe(&answer.object("settings")?)),
+        Output::Json => print_line(response.field("settings")?.get()),
+        Output::Table => print_line(&describe(&response.object("settings")?)),
     }
 }
 
 async fn config(field: Option<&str>, backend: Option<&str>, client: &Client) -> Result<(), Failure> {
-    let answer = client.call(Method::GET, &Path::new("/api/cache/config").query("backend", backend)).await?;
-    let Some(name) = field else { return client.show_all(&answer) };
-    let config = answer.object("config")?;
-    let value = config.get(name).or_else(|| answer.fields().get(name));
+    let response = client.call(Method::GET, &Path::new("/api/cache/config").query("backend", backend)).await?;
+    let Some(name) = field else { return client.show_all(&response) };
+    let config = response.object("config")?;
+    let value = config.get(name).or_else(|| response.fields().get(name));
     let value =
         value.ok_or_else(|| Failure::usage(format!("there is no {name:?}; the fields are {}", FIELDS.join(", "))))?;
     match client.output {
@@ -109,16 +109,16 @@ async fn config(field: Option<&str>, backend: Option<&str>, client: &Client) -> 
 
 async fn change(fields: &[(String, String)], backend: Option<&str>, client: &Client) -> Result<(), Failure> {
     let path = Path::new("/api/cache/config").query("backend", backend);
-    let answer = client.call_with(Method::PATCH, &path, patch(fields)?).await?;
-    client.show(&answer, || {
-        let mut shown = answer.object("config")?;
+    let response = client.call_with(Method::PATCH, &path, patch(fields)?).await?;
+    client.show(&response, || {
+        let mut shown = response.object("config")?;
         if fields.iter().any(|(name, _)| name == DEFAULT) {
             // The default backend is not part of any backend's configuration. If only that was changed, show nothing
             // else.
             if fields.len() == 1 {
                 shown.0.clear();
             }
-            shown.0.push((DEFAULT.into(), answer.field(DEFAULT)?));
+            shown.0.push((DEFAULT.into(), response.field(DEFAULT)?));
         }
         Ok(describe(&shown))
     })
@@ -170,13 +170,13 @@ async fn quota(arguments: &QuotaArgs, client: &Client) -> Result<(), Failure> {
 async fn namespaces(arguments: &NamespacesArgs, client: &Client) -> Result<(), Failure> {
     let path = Path::new("/api/namespaces");
     let Some(name) = &arguments.remove else {
-        let answer = client.call(Method::GET, &path).await?;
-        return client.show(&answer, || Ok(list(&answer.list("namespaces")?, &[])));
+        let response = client.call(Method::GET, &path).await?;
+        return client.show(&response, || Ok(list(&response.list("namespaces")?, &[])));
     };
-    let answer = client.call(Method::DELETE, &path.namespace(name)).await?;
+    let response = client.call(Method::DELETE, &path.namespace(name)).await?;
     let missing =
         || Failure::NotFound(format!("there is no namespace {name}; `ringhold cluster namespaces` lists them"));
-    client.show_or(&answer, (!answer.is_found()?).then(missing), || Ok(answer.message()))
+    client.show_or(&response, (!response.is_found()?).then(missing), || Ok(response.message()))
 }
 
 #[cfg(test)]

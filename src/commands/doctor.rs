@@ -14,25 +14,25 @@ use serde_json::json;
 use time::{OffsetDateTime, format_description::well_known::Rfc2822};
 
 use super::cluster::{
-    shapes::{self, Node, Status},
+    responses::{self, Node, Status},
     status,
 };
 use crate::{
     cli::{DoctorArgs, Global, Output},
-    client::{Client, handshake_failure, http_client, root_cause, shown},
+    client::{Client, handshake_failure, http_client, root_cause, without_password},
     failure::Failure,
     output::{escaped, print_line},
     settings::ENV_FILE,
 };
 
 /// The timeout for one process's health response.
-const WAIT_MAX: Duration = Duration::from_secs(5);
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum tolerated clock skew, in seconds.
-const APART_MAX: f64 = 2.0;
+const CLOCK_SKEW_SECONDS_MAX: f64 = 2.0;
 
 /// The result of checking one router or node, the cluster as a whole, or a settings file.
 #[derive(Debug, Default, Serialize)]
-struct Place {
+struct CheckResult {
     name: String,
     /// The process's release, or `None` if it did not respond or the checked item is not a process.
     version: Option<String>,
@@ -62,61 +62,61 @@ struct Check {
     detail: String,
 }
 
-/// Runs all checks and prints the results. Returns [`Failure::No`] if any problem was found.
+/// Runs all checks and prints the results. Returns [`Failure::Negative`] if any problem was found.
 pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Global) -> Result<(), Failure> {
     let urls: Vec<_> = [&global.url].into_iter().chain(&arguments.places).collect();
     let http = http_client(global, global.ca_file.is_some() || urls.iter().any(|url| url.starts_with("https:")))?;
-    let look = async |url: &&String| Place::new(shown(url), ask(&http, url).await);
-    let mut places = join_all(urls.iter().map(look)).await;
+    let check_router = async |url: &&String| CheckResult::new(without_password(url), fetch_health(&http, url).await);
+    let mut places = join_all(urls.iter().map(check_router)).await;
     let mut ranges = None;
     // The list of nodes comes from the first router. If it is down or has no cluster, its own result already reports
     // that.
     if places[0].knows_cluster {
         let cluster: Result<Status, _> =
-            client.call(Method::GET, &status::path()).await.and_then(|answer| shapes::read(&answer));
+            client.call(Method::GET, &status::path()).await.and_then(|response| responses::read(&response));
         if let Ok(status) = &cluster {
             ranges = Some(status.ranges.total);
             let living = status.nodes.iter().filter(|node| node.is_alive);
-            places.extend(join_all(living.map(|node| look_at_node(&http, node))).await);
+            places.extend(join_all(living.map(|node| check_node(&http, node))).await);
         }
-        places.push(whole(cluster, &places));
+        places.push(check_cluster(cluster, &places));
     }
     // Check only the settings file, not the environment, where `CACHE_API_KEY` may be this client's own credential.
     let file = global.env_file.as_deref().or_else(|| Some(Path::new(ENV_FILE)).filter(|file| file.is_file()));
     if let Some(file) = file {
         let mut changes = settings_file::check(file, ranges, global).await;
         // A node that was started with this file has reported the same.
-        changes.retain(|change| !places.iter().any(|place| place.changes.contains(change)));
-        places.push(Place { name: format!("settings in {}", file.display()), changes, ..Place::default() });
+        changes.retain(|change| !places.iter().any(|result| result.changes.contains(change)));
+        places.push(CheckResult { name: format!("settings in {}", file.display()), changes, ..CheckResult::default() });
     }
-    let count = places.iter().filter(|place| !place.changes.is_empty()).count();
+    let count = places.iter().filter(|result| !result.changes.is_empty()).count();
     print_line(&match client.output {
         Output::Json => json!({"ok": count == 0, "places": places}).to_string(),
-        Output::Table => places.iter().map(Place::text).collect::<Vec<_>>().join("\n"),
+        Output::Table => places.iter().map(CheckResult::text).collect::<Vec<_>>().join("\n"),
     })?;
     if count == 0 {
         Ok(())
     } else {
-        Err(Failure::No(format!("{count} of {} checked items need a change", places.len())))
+        Err(Failure::Negative(format!("{count} of {} checked items need a change", places.len())))
     }
 }
 
 /// Checks a node at its health port, trying plain HTTP first and then TLS.
-async fn look_at_node(http: &reqwest::Client, node: &Node) -> Place {
+async fn check_node(http: &reqwest::Client, node: &Node) -> CheckResult {
     let address = &node.addresses.health;
-    let asked = match ask(http, &format!("http://{address}")).await {
-        Err(_) => ask(http, &format!("https://{address}")).await,
-        answered => answered,
+    let fetched = match fetch_health(http, &format!("http://{address}")).await {
+        Err(_) => fetch_health(http, &format!("https://{address}")).await,
+        reached => reached,
     };
-    let other = asked.as_ref().ok().and_then(|(health, _)| health.node).filter(|other| *other != node.id);
-    let mut place = Place::new(format!("node {} at {address}", node.id), asked);
+    let other = fetched.as_ref().ok().and_then(|(health, _)| health.node).filter(|other| *other != node.id);
+    let mut result = CheckResult::new(format!("node {} at {address}", node.id), fetched);
     if let Some(other) = other {
-        place.changes.push(format!("this address leads to node {other}"));
+        result.changes.push(format!("this address leads to node {other}"));
     }
-    if other.is_some() || place.version.is_none() {
-        place.changes.push(why_unreachable(address, other.is_some()).to_owned());
+    if other.is_some() || result.version.is_none() {
+        result.changes.push(why_unreachable(address, other.is_some()).to_owned());
     }
-    place
+    result
 }
 
 /// Explains why a live node could not be reached at its health `address`.
@@ -134,58 +134,58 @@ fn why_unreachable(address: &str, is_other_node: bool) -> &'static str {
 
 /// Checks the cluster as a whole: the status that its router reports, and whether all checked processes have the same
 /// version.
-fn whole(cluster: Result<Status, Failure>, places: &[Place]) -> Place {
+fn check_cluster(cluster: Result<Status, Failure>, places: &[CheckResult]) -> CheckResult {
     let mut changes = match cluster {
         Ok(status) => {
             let is_full = status.ranges.full == status.ranges.total;
             let ranges = (!is_full).then(|| format!("ranges  {}", status::ranges(&status.ranges)));
             // Collapse the padding with which `cluster status` aligns these lines.
-            let troubles = ranges.into_iter().chain(status::troubles(&status));
-            troubles.map(|trouble| trouble.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+            let problems = ranges.into_iter().chain(status::problems(&status));
+            problems.map(|problem| problem.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
         }
         Err(failure) => vec![failure.text()],
     };
-    let versions: BTreeSet<_> = places.iter().filter_map(|place| place.version.as_deref()).collect();
+    let versions: BTreeSet<_> = places.iter().filter_map(|result| result.version.as_deref()).collect();
     if versions.len() > 1 {
         let versions = versions.into_iter().collect::<Vec<_>>().join(", ");
         changes.push(format!("versions differ: {versions}; upgrade the older ones"));
     }
-    Place { name: "the cluster".to_owned(), changes, ..Place::default() }
+    CheckResult { name: "the cluster".to_owned(), changes, ..CheckResult::default() }
 }
 
 /// Fetches a process's `/health`. Returns it with the seconds by which that process's clock is ahead of the local one,
 /// or an error message.
-async fn ask(http: &reqwest::Client, url: &str) -> Result<(Health, f64), String> {
+async fn fetch_health(http: &reqwest::Client, url: &str) -> Result<(Health, f64), String> {
     let begin = OffsetDateTime::now_utc();
-    let answer = http.get(format!("{url}/health")).timeout(WAIT_MAX).send().await;
-    let answer = answer.map_err(|error| match handshake_failure(&error) {
+    let response = http.get(format!("{url}/health")).timeout(HEALTH_TIMEOUT).send().await;
+    let response = response.map_err(|error| match handshake_failure(&error) {
         Some(cause) => format!("the TLS connection failed: {cause}"),
         None => format!("cannot be reached from here: {}", root_cause(&error)),
     })?;
-    let ahead = ahead(&answer, begin).unwrap_or_default();
-    let health = answer.json().await.map_err(|_| "does not answer like a router or node".to_owned())?;
+    let ahead = ahead(&response, begin).unwrap_or_default();
+    let health = response.json().await.map_err(|_| "does not answer like a router or node".to_owned())?;
     Ok((health, ahead))
 }
 
 /// Returns the smallest clock skew that is consistent with the `Date` header, which has whole seconds and was delayed
 /// in transit.
-fn ahead(answer: &Response, begin: OffsetDateTime) -> Option<f64> {
-    let there = OffsetDateTime::parse(answer.headers().get(DATE)?.to_str().ok()?, &Rfc2822).ok()?;
+fn ahead(response: &Response, begin: OffsetDateTime) -> Option<f64> {
+    let there = OffsetDateTime::parse(response.headers().get(DATE)?.to_str().ok()?, &Rfc2822).ok()?;
     let behind = (begin - there).as_seconds_f64() - 1.0;
     Some(if behind > 0.0 { -behind } else { (there - OffsetDateTime::now_utc()).as_seconds_f64().max(0.0) })
 }
 
-impl Place {
-    fn new(name: String, asked: Result<(Health, f64), String>) -> Self {
-        let (health, ahead) = match asked {
-            Ok(told) => told,
+impl CheckResult {
+    fn new(name: String, fetched: Result<(Health, f64), String>) -> Self {
+        let (health, ahead) = match fetched {
+            Ok(fetched) => fetched,
             Err(why) => return Self { name, changes: vec![why], ..Self::default() },
         };
         let knows_cluster = health.checks.iter().all(|check| check.ok || check.name != "view");
         // Without a cluster the other checks fail too, and would only hide the cause.
         let failed = health.checks.into_iter().filter(|check| !check.ok && (knows_cluster || check.name == "view"));
         let failed = failed.map(|check| format!("{}: {}", check.name, check.detail));
-        let clock = (ahead.abs() > APART_MAX).then(|| {
+        let clock = (ahead.abs() > CLOCK_SKEW_SECONDS_MAX).then(|| {
             let side = if ahead > 0.0 { "ahead of" } else { "behind" };
             format!("its clock is {:.0} s {side} the one here; let both follow a time server", ahead.abs())
         });

@@ -70,15 +70,15 @@ async fn write(file: &FilePath, arguments: &ExportArgs, client: &Client) -> Resu
         .query("format", Some(word(&arguments.format)))
         .query("pattern", arguments.pattern.as_deref())
         .query("backend", arguments.target.backend.as_deref());
-    let mut response = client.patiently(|| 0, client.open(client.request(Method::GET, &path))).await?;
+    let mut response = client.with_stall_timeout(|| 0, client.open(client.request(Method::GET, &path))).await?;
     let mut target = Target::create(file)?;
     let mut tail = Tail::default();
     let bar = progress::bytes("export", None);
-    while let Some(piece) = client.next_piece(&mut response).await? {
-        let piece = piece.as_ref();
-        target.write(piece)?;
-        tail.push(piece);
-        bar.inc(piece.len() as u64);
+    while let Some(chunk) = client.next_chunk(&mut response).await? {
+        let chunk = chunk.as_ref();
+        target.write(chunk)?;
+        tail.push(chunk);
+        bar.inc(chunk.len() as u64);
         if arguments.format == ExportFormat::Ndjson {
             bar.set_message(format!("{} lines", tail.lines));
         }
@@ -102,10 +102,10 @@ impl Target {
         Ok(Self::File(PartialFile::create(path, ORDINARY).with_context(|| unwritable(path))?))
     }
 
-    fn write(&mut self, piece: &[u8]) -> Result<(), Failure> {
+    fn write(&mut self, chunk: &[u8]) -> Result<(), Failure> {
         match self {
-            Self::Stdout(out) => out.write_all(piece).map_err(Failure::of_output),
-            Self::File(partial) => Ok(partial.file.write_all(piece).with_context(|| unwritable(&partial.path))?),
+            Self::Stdout(out) => out.write_all(chunk).map_err(Failure::of_output),
+            Self::File(partial) => Ok(partial.file.write_all(chunk).with_context(|| unwritable(&partial.path))?),
         }
     }
 
@@ -139,9 +139,9 @@ struct Tail {
 }
 
 impl Tail {
-    fn push(&mut self, piece: &[u8]) {
-        self.lines += piece.iter().filter(|byte| **byte == b'\n').count() as u64;
-        self.bytes.extend_from_slice(&piece[piece.len().saturating_sub(TAIL_BYTES_MAX)..]);
+    fn push(&mut self, chunk: &[u8]) {
+        self.lines += chunk.iter().filter(|byte| **byte == b'\n').count() as u64;
+        self.bytes.extend_from_slice(&chunk[chunk.len().saturating_sub(TAIL_BYTES_MAX)..]);
         let excess = self.bytes.len().saturating_sub(TAIL_BYTES_MAX);
         self.bytes.drain(..excess);
     }
@@ -193,7 +193,7 @@ mod tests {
 
     fn verdict(text: &str, format: ExportFormat) -> Result<(), String> {
         let mut tail = Tail::default();
-        text.as_bytes().chunks(7).for_each(|piece| tail.push(piece));
+        text.as_bytes().chunks(7).for_each(|chunk| tail.push(chunk));
         tail.verdict(format).map_err(|failure| format!("{failure:?}"))
     }
 

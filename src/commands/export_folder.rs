@@ -17,7 +17,7 @@ use crate::{
 };
 
 /// The length of the timestamp in a file name, such as `20270131T235959Z`.
-const STAMP_BYTES: usize = 16;
+const TIMESTAMP_BYTES: usize = 16;
 /// How many seconds ahead of the clock to look for existing files, so that a new file's name sorts after theirs.
 const SECONDS_AHEAD_MAX: u64 = 60;
 
@@ -62,8 +62,8 @@ impl ExportFolder {
 
     fn new_file(&self, now: OffsetDateTime) -> PathBuf {
         let ((year, month, day), (hour, minute, second)) = (now.to_calendar_date(), now.to_hms());
-        let stamp = format!("{year:04}{:02}{day:02}T{hour:02}{minute:02}{second:02}Z", u8::from(month));
-        self.folder.join(format!("{}-{stamp}{}", self.prefix, self.suffix))
+        let timestamp = format!("{year:04}{:02}{day:02}T{hour:02}{minute:02}{second:02}Z", u8::from(month));
+        self.folder.join(format!("{}-{timestamp}{}", self.prefix, self.suffix))
     }
 
     /// Deletes all but the newest `count` files, and the partial files of failed exports.
@@ -105,8 +105,8 @@ impl ExportFolder {
         for entry in fs::read_dir(&self.folder)? {
             let path = entry?.path();
             let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-            let stamp = name.strip_prefix(&self.prefix).and_then(|rest| rest.strip_prefix('-'));
-            if stamp.and_then(|rest| rest.strip_suffix(suffix)).is_some_and(is_stamp) {
+            let timestamp = name.strip_prefix(&self.prefix).and_then(|rest| rest.strip_prefix('-'));
+            if timestamp.and_then(|rest| rest.strip_suffix(suffix)).is_some_and(is_timestamp) {
                 files.push(path);
             }
         }
@@ -125,8 +125,8 @@ pub(super) fn newest(folder: &Path, namespace: Option<&str>) -> Result<PathBuf, 
     })
 }
 
-fn is_stamp(text: &str) -> bool {
-    text.len() == STAMP_BYTES && text.bytes().all(|byte| byte.is_ascii_digit() || matches!(byte, b'T' | b'Z'))
+fn is_timestamp(text: &str) -> bool {
+    text.len() == TIMESTAMP_BYTES && text.bytes().all(|byte| byte.is_ascii_digit() || matches!(byte, b'T' | b'Z'))
 }
 
 #[cfg(test)]

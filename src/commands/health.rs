@@ -7,7 +7,7 @@ use anyhow::anyhow;
 
 use crate::{
     cli::{Global, HealthArgs},
-    client::{handshake_failure, http_client, root_cause, shown},
+    client::{handshake_failure, http_client, root_cause, without_password},
     failure::Failure,
     output::print_line,
     terminal::print_note,
@@ -17,7 +17,7 @@ use crate::{
 const NODE: &str = "http://127.0.0.1:7480";
 
 /// Probes the URLs in order, and reports the first one that accepts a connection. An HTTP error status becomes
-/// [`Failure::No`].
+/// [`Failure::Negative`].
 pub(super) async fn health(arguments: &HealthArgs, global: &Global) -> Result<(), Failure> {
     let usual = [NODE.to_owned(), global.url.clone()];
     let places = if arguments.places.is_empty() { &usual[..] } else { &arguments.places };
@@ -27,25 +27,25 @@ pub(super) async fn health(arguments: &HealthArgs, global: &Global) -> Result<()
         let request = http.get(format!("{place}{path}")).timeout(Duration::from_secs(global.timeout));
         let response = match request.send().await.map_err(|error| (handshake_failure(&error), error)) {
             Err((Some(cause), _)) => {
-                return Err(anyhow!("the TLS connection to {} failed: {cause}", shown(place)).into());
+                return Err(anyhow!("the TLS connection to {} failed: {cause}", without_password(place)).into());
             }
             Err((None, error)) if error.is_connect() => continue,
             Err((None, error)) => {
-                return Err(anyhow!("{} does not respond: {}", shown(place), root_cause(&error)).into());
+                return Err(anyhow!("{} does not respond: {}", without_password(place), root_cause(&error)).into());
             }
             Ok(response) => response,
         };
         if *place != places[0] {
             print_note(&format!(
                 "note: nothing listens at {}; this is the health of {}",
-                shown(&places[0]),
-                shown(place)
+                without_password(&places[0]),
+                without_password(place)
             ));
         }
         let is_good = response.status().is_success();
         let text = response.text().await.unwrap_or_default();
-        return if is_good { print_line(text.trim_end()) } else { Err(Failure::No(text.trim_end().to_owned())) };
+        return if is_good { print_line(text.trim_end()) } else { Err(Failure::Negative(text.trim_end().to_owned())) };
     }
-    let places: Vec<_> = places.iter().map(|place| shown(place)).collect();
+    let places: Vec<_> = places.iter().map(|place| without_password(place)).collect();
     Err(Failure::Failed(anyhow!("nothing listens at {}", places.join(" or "))))
 }

@@ -21,12 +21,12 @@ use serde_json::value::RawValue;
 use self::rows::Conversion;
 use super::{
     export_folder::newest,
-    feed::{Source, last_line},
+    input::{Source, last_line},
     left_out, progress,
 };
 use crate::{
     cli::{ImportArgs, word},
-    client::{Answer, Client, Path, reason},
+    client::{ApiResponse, Client, Path, reason},
     failure::Failure,
     fields::Fields,
     output::{cell, table},
@@ -41,9 +41,9 @@ pub(super) async fn import(arguments: &ImportArgs, client: &Client, namespace: O
     let newest = arguments.file.is_dir().then(|| newest(&arguments.file, namespace)).transpose()?;
     let file = newest.as_ref().unwrap_or(&arguments.file);
     let mut source = Source::open(file)?;
-    let mut first = source.first_piece().map_err(|error| unreadable(file, error))?;
+    let mut first = source.first_chunk().map_err(|error| unreadable(file, error))?;
     format::check(file, &first, arguments.key.is_some())?;
-    let (answer, converted) = match &arguments.key {
+    let (response, converted) = match &arguments.key {
         None => {
             let content_type = content_type(&Decoder::default().decode(&first));
             if let Some(line) = closing_line(file, &first).filter(|_| content_type == NDJSON) {
@@ -53,7 +53,7 @@ pub(super) async fn import(arguments: &ImportArgs, client: &Client, namespace: O
         }
         Some(template) => {
             let (conversion, mut items) = Conversion::start(file, (source, first), template, arguments)?;
-            let first = items.first_piece().map_err(|error| unreadable(file, error))?;
+            let first = items.first_chunk().map_err(|error| unreadable(file, error))?;
             if first.is_empty() {
                 return conversion.finish().map(drop).map_err(|failure| failure.about("nothing was imported"));
             }
@@ -61,14 +61,14 @@ pub(super) async fn import(arguments: &ImportArgs, client: &Client, namespace: O
         }
     };
     // A closed standard output must not hide a failure.
-    let printed = client.show(&answer, || Ok(summary(&answer)));
-    answer.warn_of_gap();
+    let printed = client.show(&response, || Ok(summary(&response)));
+    response.warn_if_incomplete();
     match converted.map_err(|failure| failure.about("only the rows before this one were imported"))? {
         Some(note) => print_note(&format!("note: {note}.")),
         None if arguments.key.is_none() => left_out::note_import(),
         None => {}
     }
-    check(&answer, file).and(printed)
+    check(&response, file).and(printed)
 }
 
 fn unreadable(file: &FilePath, error: std::io::Error) -> anyhow::Error {
@@ -81,23 +81,23 @@ async fn upload(
     client: &Client,
     (source, first): (Source, Vec<u8>),
     content_type: &str,
-) -> Result<Answer, Failure> {
+) -> Result<ApiResponse, Failure> {
     let bar = progress::bytes("import", source.size);
     let counter = bar.clone();
     let stream = source.into_stream(first).map_err(|error| unreadable(&arguments.file, error))?;
-    let stream = stream.inspect_ok(move |piece| counter.inc(piece.len() as u64));
+    let stream = stream.inspect_ok(move |chunk| counter.inc(chunk.len() as u64));
 
     let path = Path::new("/api/cache/import").query("on_conflict", Some(word(&arguments.on_conflict)));
     let request = client.request(Method::POST, &path).header(CONTENT_TYPE, content_type);
-    let call = client.answer(request.body(Body::wrap_stream(stream)));
-    let answer = client.patiently(|| bar.position(), call).await;
+    let call = client.send_and_read(request.body(Body::wrap_stream(stream)));
+    let response = client.with_stall_timeout(|| bar.position(), call).await;
     bar.finish_and_clear();
-    answer
+    response
 }
 
 /// Fails if the file was truncated, or if any of its items was rejected.
-fn check(answer: &Answer, file: &FilePath) -> Result<(), Failure> {
-    let fields = answer.fields();
+fn check(response: &ApiResponse, file: &FilePath) -> Result<(), Failure> {
+    let fields = response.fields();
     if fields.get("is_cut").is_some_and(|is_cut| is_cut.get() == "true") {
         let name = format::name(file);
         return Err(Failure::failed(format!(
@@ -109,7 +109,7 @@ fn check(answer: &Answer, file: &FilePath) -> Result<(), Failure> {
     match fields.number("failed_count") {
         Some(0) | None => Ok(()),
         Some(count)
-            if fields.number("total_items") == Some(count) && answer.list("errors")?.iter().all(lacks_field) =>
+            if fields.number("total_items") == Some(count) && response.list("errors")?.iter().all(lacks_field) =>
         {
             let advice = format::ROWS_ADVICE;
             Err(Failure::failed(format!(
@@ -132,13 +132,13 @@ fn closing_line(file: &FilePath, first: &[u8]) -> Option<String> {
     closes.then(|| format!("{line}\n"))
 }
 
-fn summary(answer: &Answer) -> String {
-    let fields = answer.fields();
-    let mut text = answer.message();
+fn summary(response: &ApiResponse) -> String {
+    let fields = response.fields();
+    let mut text = response.message();
     if let Some(skipped) = fields.number("skipped_count").filter(|count| *count > 0) {
         text.push_str(&format!(", {skipped} were there already"));
     }
-    let errors = answer.list("errors").unwrap_or_default();
+    let errors = response.list("errors").unwrap_or_default();
     if errors.is_empty() {
         return text;
     }

@@ -17,9 +17,9 @@ use crate::failure::Failure;
 
 /// The size of one chunk in bytes: small enough to buffer for a slow receiver, and large enough to keep up with a fast
 /// one.
-const PIECE_BYTES: usize = 64 * 1024;
+const CHUNK_BYTES: usize = 64 * 1024;
 /// The maximum number of queued chunks. A full queue blocks the reading thread.
-const PIECES_WAITING_MAX: usize = 4;
+const QUEUED_CHUNKS_MAX: usize = 4;
 
 pub(super) struct Source {
     reader: Box<dyn Read + Send>,
@@ -48,10 +48,10 @@ impl Source {
     }
 
     /// Reads the first chunk, which is short only if the source ends there.
-    pub(super) fn first_piece(&mut self) -> io::Result<Vec<u8>> {
-        let mut piece = Vec::with_capacity(PIECE_BYTES);
-        self.reader.by_ref().take(PIECE_BYTES as u64).read_to_end(&mut piece)?;
-        Ok(piece)
+    pub(super) fn first_chunk(&mut self) -> io::Result<Vec<u8>> {
+        let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+        self.reader.by_ref().take(CHUNK_BYTES as u64).read_to_end(&mut chunk)?;
+        Ok(chunk)
     }
 
     /// Returns a stream that yields `first` and then the rest of the source. A dedicated thread reads until the source
@@ -60,32 +60,32 @@ impl Source {
         self,
         first: Vec<u8>,
     ) -> io::Result<impl Stream<Item = io::Result<Vec<u8>>> + Send + 'static> {
-        let (sender, receiver) = mpsc::channel(PIECES_WAITING_MAX);
+        let (sender, receiver) = mpsc::channel(QUEUED_CHUNKS_MAX);
         let mut reader = self.reader;
         thread::Builder::new().name("read".to_owned()).spawn(move || {
-            let mut piece = Ok(first);
+            let mut chunk = Ok(first);
             // Stop at the end of the input, at an error, or when the stream has been dropped.
-            while piece.as_ref().is_ok_and(|bytes| !bytes.is_empty()) {
-                if sender.blocking_send(piece).is_err() {
+            while chunk.as_ref().is_ok_and(|bytes| !bytes.is_empty()) {
+                if sender.blocking_send(chunk).is_err() {
                     return;
                 }
-                piece = read_piece(&mut reader);
+                chunk = read_chunk(&mut reader);
             }
-            if piece.is_err() {
-                let _ = sender.blocking_send(piece);
+            if chunk.is_err() {
+                let _ = sender.blocking_send(chunk);
             }
         })?;
-        Ok(stream::unfold(receiver, |mut receiver| async { receiver.recv().await.map(|piece| (piece, receiver)) }))
+        Ok(stream::unfold(receiver, |mut receiver| async { receiver.recv().await.map(|chunk| (chunk, receiver)) }))
     }
 }
 
-fn read_piece(reader: &mut impl Read) -> io::Result<Vec<u8>> {
-    let mut piece = vec![0; PIECE_BYTES];
+fn read_chunk(reader: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut chunk = vec![0; CHUNK_BYTES];
     loop {
-        match reader.read(&mut piece) {
+        match reader.read(&mut chunk) {
             Ok(count) => {
-                piece.truncate(count);
-                return Ok(piece);
+                chunk.truncate(count);
+                return Ok(chunk);
             }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(error) => return Err(error),
@@ -98,7 +98,7 @@ fn read_piece(reader: &mut impl Read) -> io::Result<Vec<u8>> {
 pub(super) fn last_line(path: &Path) -> Option<String> {
     let mut file = File::open(path).ok().filter(|file| file.metadata().is_ok_and(|known| known.is_file()))?;
     let length = file.metadata().ok()?.len();
-    file.seek(SeekFrom::Start(length.saturating_sub(PIECE_BYTES as u64))).ok()?;
+    file.seek(SeekFrom::Start(length.saturating_sub(CHUNK_BYTES as u64))).ok()?;
     let mut end = Vec::new();
     file.read_to_end(&mut end).ok()?;
     let line = end.trim_ascii_end().rsplit(|byte| *byte == b'\n').next()?;
@@ -126,13 +126,13 @@ mod tests {
     async fn a_stream_gives_every_byte_in_order() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("big");
-        let bytes: Vec<u8> = (0..PIECE_BYTES * 9 + 5).map(|at| (at % 251) as u8).collect();
+        let bytes: Vec<u8> = (0..CHUNK_BYTES * 9 + 5).map(|at| (at % 251) as u8).collect();
         std::fs::write(&path, &bytes).unwrap();
 
         let mut source = Source::open(&path).unwrap();
         assert_eq!(source.size, Some(bytes.len() as u64));
-        let first = source.first_piece().unwrap();
-        assert_eq!(first.len(), PIECE_BYTES);
+        let first = source.first_chunk().unwrap();
+        assert_eq!(first.len(), CHUNK_BYTES);
         let pieces: Vec<Vec<u8>> = source.into_stream(first).unwrap().try_collect().await.unwrap();
         assert_eq!(pieces.concat(), bytes);
     }

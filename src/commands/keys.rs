@@ -22,16 +22,16 @@ pub(super) async fn keys(arguments: &KeysArgs, client: &Client) -> Result<(), Fa
         return walk(arguments, client).await;
     }
     let path = path(arguments, arguments.limit).query("offset", Some(arguments.offset));
-    let answer = client.call(Method::GET, &path).await?;
-    answer.warn_of_gap();
+    let response = client.call(Method::GET, &path).await?;
+    response.warn_if_incomplete();
     if client.output == Output::Json {
-        return print_line(answer.text());
+        return print_line(response.text());
     }
-    let keys = answer.list("keys")?;
+    let keys = response.list("keys")?;
     if !keys.is_empty() {
         print_line(&list(&keys, COLUMNS))?;
     }
-    if let Some(total) = answer.fields().number("total_keys") {
+    if let Some(total) = response.fields().number("total_keys") {
         print_note(&format!("{} of {total} keys", keys.len()));
     }
     Ok(())
@@ -41,10 +41,10 @@ async fn walk(arguments: &KeysArgs, client: &Client) -> Result<(), Failure> {
     let mut cursor = Some(String::new());
     while let Some(at) = cursor {
         let path = path(arguments, WALK_PAGE).query("cursor", Some(at));
-        let answer = client.call(Method::GET, &path).await?;
-        answer.warn_of_gap();
+        let response = client.call(Method::GET, &path).await?;
+        response.warn_if_incomplete();
         let keys: Vec<&RawValue> =
-            serde_json::from_str(answer.field("keys")?.get()).context("the list of keys cannot be read")?;
+            serde_json::from_str(response.field("keys")?.get()).context("the list of keys cannot be read")?;
         let mut page = String::new();
         for raw in keys {
             match client.output {
@@ -54,7 +54,7 @@ async fn walk(arguments: &KeysArgs, client: &Client) -> Result<(), Failure> {
             page.push('\n');
         }
         print(&page)?;
-        cursor = answer.fields().text("next_cursor");
+        cursor = response.fields().text("next_cursor");
     }
     Ok(())
 }

@@ -26,16 +26,16 @@ pub(super) async fn note_export(arguments: &ExportArgs, client: &Client, namespa
     };
     let mut places = Vec::new();
     // The export has succeeded, so a failure here only makes the note less specific.
-    if let Ok(answer) = client.call(Method::GET, &Path::new("/api/cache/analytics/backends")).await {
+    if let Ok(response) = client.call(Method::GET, &Path::new("/api/cache/analytics/backends")).await {
         let is_exported = |row: &Fields<'_>| match &arguments.target.backend {
             Some(backend) => row.text("backend").as_ref() == Some(backend),
             None => row.get("is_default").is_some_and(|is_default| is_default.get() == "true"),
         };
-        let rows = answer.list("backends").unwrap_or_default();
+        let rows = response.list("backends").unwrap_or_default();
         places.extend(rows.iter().filter(|row| !is_exported(row)).filter_map(|row| holding(row, "backend", "backend")));
     }
-    if let Ok(answer) = client.call(Method::GET, &Path::new("/api/namespaces")).await {
-        let rows = answer.list("namespaces").unwrap_or_default();
+    if let Ok(response) = client.call(Method::GET, &Path::new("/api/namespaces")).await {
+        let rows = response.list("namespaces").unwrap_or_default();
         let others = rows.iter().filter(|row| row.text("name").as_deref() != namespace.or(Some(DEFAULT_NAMESPACE)));
         let others: Vec<_> = others.filter_map(|row| holding(row, "namespace", "name")).collect();
         places.extend(others.iter().take(NAMED_MAX).cloned());

@@ -8,7 +8,7 @@ use reqwest::Method;
 use serde_json::value::RawValue;
 
 use super::{
-    point::{is_dots, print, show},
+    point::{is_dot_segment, print, show},
     set::{loaded, value},
 };
 use crate::{
@@ -20,7 +20,7 @@ use crate::{
 
 /// Prints the cached value. On a miss, runs `command`, and stores and prints its output.
 pub(super) async fn get(arguments: &GetArgs, command: &str, client: &Client) -> Result<(), Failure> {
-    if is_dots(&arguments.key) {
+    if is_dot_segment(&arguments.key) {
         return Err(Failure::usage("the keys \".\" and \"..\" cannot stand in a URL; use `get` and `set` with them"));
     }
     let backend = arguments.target.backend.as_deref();
@@ -29,11 +29,11 @@ pub(super) async fn get(arguments: &GetArgs, command: &str, client: &Client) -> 
     let path =
         path.query("lease", Some(arguments.lease)).query("wait", Some(client.timeout.as_millis().min(60_000) / 2));
     let token = loop {
-        let answer = client.call(Method::GET, &path).await?;
-        if answer.is_found()? {
-            return show(arguments, &answer.fields(), client.output);
+        let response = client.call(Method::GET, &path).await?;
+        if response.is_found()? {
+            return show(arguments, &response.fields(), client.output);
         }
-        match answer.fields().get("token") {
+        match response.fields().get("token") {
             // Another caller still holds the claim, so ask again.
             Some(token) if token.get() == RawValue::NULL.get() => {}
             // Routers of the previous release do not support claims and send no token.
@@ -64,7 +64,7 @@ async fn release(arguments: &GetArgs, token: Option<&str>, client: &Client) {
     let backend = arguments.target.backend.as_deref();
     let path = Path::new("/api/cache/delete").segment(&arguments.key).query("backend", backend);
     let request = client.request(Method::DELETE, &path).header("If-Match", format!("\"{token}\""));
-    let _ = client.answer(request.timeout(client.timeout)).await;
+    let _ = client.send_and_read(request.timeout(client.timeout)).await;
 }
 
 /// Runs a shell command and returns its standard output, without trailing newlines.

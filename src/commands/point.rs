@@ -5,7 +5,7 @@ use serde_json::{json, value::RawValue};
 
 use crate::{
     cli::{DeleteArgs, GetArgs, Output},
-    client::{Answer, Client, Path},
+    client::{ApiResponse, Client, Path},
     failure::Failure,
     fields::Fields,
     output::{describe, print_line},
@@ -14,10 +14,10 @@ use crate::{
 /// Prints a key's value, or with `--full` the whole item. A miss is [`Failure::NotFound`].
 pub(super) async fn get(arguments: &GetArgs, client: &Client) -> Result<(), Failure> {
     let backend = arguments.target.backend.as_deref();
-    if is_dots(&arguments.key) {
+    if is_dot_segment(&arguments.key) {
         let path = Path::new("/api/cache/get-batch").query("backend", backend);
-        let answer = client.call_with(Method::POST, &path, json!([arguments.key]).to_string()).await?;
-        let results = answer.list("results")?;
+        let response = client.call_with(Method::POST, &path, json!([arguments.key]).to_string()).await?;
+        let results = response.list("results")?;
         let result = results.first().and_then(|result| result.get("result")).and_then(Fields::of);
         return show(arguments, &result.unwrap_or_default(), client.output);
     }
@@ -25,9 +25,9 @@ pub(super) async fn get(arguments: &GetArgs, client: &Client) -> Result<(), Fail
     show(arguments, &client.call(Method::GET, &path).await?.fields(), client.output)
 }
 
-pub(super) fn show(arguments: &GetArgs, answer: &Fields<'_>, output: Output) -> Result<(), Failure> {
-    let is_found = answer.get("found").is_some_and(|found| found.get() == "true");
-    let Some(raw) = answer.get("cache_item").filter(|_| is_found) else {
+pub(super) fn show(arguments: &GetArgs, response: &Fields<'_>, output: Output) -> Result<(), Failure> {
+    let is_found = response.get("found").is_some_and(|found| found.get() == "true");
+    let Some(raw) = response.get("cache_item").filter(|_| is_found) else {
         return Err(Failure::NotFound(format!("{:?} is not in the cache", arguments.key)));
     };
     let item = Fields::of(raw).unwrap_or_default();
@@ -59,15 +59,15 @@ pub(super) fn bare(value: &RawValue) -> String {
 pub(super) async fn delete(arguments: &DeleteArgs, client: &Client) -> Result<(), Failure> {
     let mut missing = Vec::new();
     for key in &arguments.keys {
-        let answer = delete_one(key, arguments.target.backend.as_deref(), client).await?;
-        let fields = answer.fields();
+        let response = delete_one(key, arguments.target.backend.as_deref(), client).await?;
+        let fields = response.fields();
         let is_found = fields.get("found").is_some_and(|found| found.get() == "true");
         let is_missing = !is_found && fields.number("deleted_count").unwrap_or_default() == 0;
         if is_missing {
             missing.push(format!("{key:?}"));
         }
         if !is_missing || client.output == Output::Json {
-            client.show(&answer, || Ok(answer.message()))?;
+            client.show(&response, || Ok(response.message()))?;
         }
     }
     match &missing[..] {
@@ -77,8 +77,8 @@ pub(super) async fn delete(arguments: &DeleteArgs, client: &Client) -> Result<()
     }
 }
 
-async fn delete_one(key: &str, backend: Option<&str>, client: &Client) -> Result<Answer, Failure> {
-    if is_dots(key) {
+async fn delete_one(key: &str, backend: Option<&str>, client: &Client) -> Result<ApiResponse, Failure> {
+    if is_dot_segment(key) {
         let path = Path::new("/api/cache/clear").query("pattern", Some(key)).query("backend", backend);
         return client.call(Method::POST, &path).await;
     }
@@ -89,6 +89,6 @@ async fn delete_one(key: &str, backend: Option<&str>, client: &Client) -> Result
 /// Returns whether a key is `.` or `..`. These cannot be URL path segments, even when escaped, because URLs are
 /// normalised before they are sent (WHATWG URL, "double-dot path segment"). They must be sent in a body or as a
 /// pattern, where a dot is literal.
-pub(super) fn is_dots(key: &str) -> bool {
+pub(super) fn is_dot_segment(key: &str) -> bool {
     matches!(key, "." | "..")
 }

@@ -8,7 +8,7 @@ use serde_json::{json, value::RawValue};
 
 use crate::{
     cli::{ClearArgs, InvalidateArgs, Output},
-    client::{Answer, Client, Path, given},
+    client::{ApiResponse, Client, Path, given},
     failure::Failure,
     output::print_line,
 };
@@ -24,15 +24,15 @@ pub(super) async fn clear(arguments: &ClearArgs, client: &Client) -> Result<(), 
 
 /// Clears every configured backend, with one API call each. A failure on one backend does not stop the others.
 async fn clear_everywhere(path: &Path, client: &Client) -> Result<(), Failure> {
-    let (mut answers, mut outcome) = (Vec::new(), Ok(()));
+    let (mut responses, mut outcome) = (Vec::new(), Ok(()));
     for backend in Backend::ALL {
         match client.call_configured(Method::POST, &path.clone().query("backend", Some(backend))).await {
-            Ok(answer) => answers.extend(answer),
+            Ok(response) => responses.extend(response),
             Err(failure) => outcome = outcome.and(Err(failure)),
         }
     }
     outcome?;
-    let count: u64 = answers.iter().filter_map(|answer| answer.fields().number("deleted_count")).sum();
+    let count: u64 = responses.iter().filter_map(|response| response.fields().number("deleted_count")).sum();
     match client.output {
         Output::Table => print_line(&removed(count)),
         // Print the first backend's response, with its count replaced by the total.
@@ -42,7 +42,7 @@ async fn clear_everywhere(path: &Path, client: &Client) -> Result<(), Failure> {
                 "message" => format!("\"{name}\":\"Cleared {count} items\""),
                 _ => format!("\"{name}\":{}", value.get()),
             };
-            let fields = answers.first().map(Answer::fields).unwrap_or_default();
+            let fields = responses.first().map(ApiResponse::fields).unwrap_or_default();
             print_line(&format!("{{{}}}", fields.0.iter().map(own).collect::<Vec<_>>().join(",")))
         }
     }
@@ -54,8 +54,8 @@ pub(super) async fn invalidate(arguments: &InvalidateArgs, client: &Client) -> R
     show(&client.call_with(Method::POST, &Path::new("/api/cache/invalidate"), body).await?, client)
 }
 
-fn show(answer: &Answer, client: &Client) -> Result<(), Failure> {
-    client.show(answer, || Ok(removed(answer.fields().number("deleted_count").unwrap_or_default())))
+fn show(response: &ApiResponse, client: &Client) -> Result<(), Failure> {
+    client.show(response, || Ok(removed(response.fields().number("deleted_count").unwrap_or_default())))
 }
 
 fn removed(count: u64) -> String {

@@ -7,7 +7,7 @@ use reqwest::Method;
 use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 
-use super::feed;
+use super::input;
 use crate::{
     cli::{GetArgs, SetArgs},
     client::{Client, Path},
@@ -37,15 +37,15 @@ struct Body<'a> {
 }
 
 pub(super) async fn set(arguments: &SetArgs, client: &Client) -> Result<(), Failure> {
-    let answer = client.call_with(Method::POST, &Path::new("/api/cache/set"), body(arguments)?).await?;
-    client.show(&answer, || Ok(answer.message()))
+    let response = client.call_with(Method::POST, &Path::new("/api/cache/set"), body(arguments)?).await?;
+    client.show(&response, || Ok(response.message()))
 }
 
 pub(super) fn body(arguments: &SetArgs) -> Result<String, Failure> {
     let text = match (&arguments.value, &arguments.file) {
         (Some(value), None) if value != "-" => Cow::Borrowed(value.as_str()),
-        (_, Some(file)) => Cow::Owned(feed::read_text(file)?),
-        _ => Cow::Owned(feed::read_text("-".as_ref())?),
+        (_, Some(file)) => Cow::Owned(input::read_text(file)?),
+        _ => Cow::Owned(input::read_text("-".as_ref())?),
     };
     let body = Body {
         key: &arguments.key,

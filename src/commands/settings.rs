@@ -27,7 +27,7 @@ pub(crate) fn show(given: &Given, output: Output) -> Result<(), Failure> {
         }
     });
     // Invalid settings determine the exit code, even if standard output was closed early.
-    let settings = build(given).map_err(|faults| Failure::Usage(faults.into()))?;
+    let settings = build(given).map_err(|errors| Failure::Usage(errors.into()))?;
     for warning in settings.warnings {
         print_note(&format!("warning: {warning}"));
     }

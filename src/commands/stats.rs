@@ -25,23 +25,23 @@ const NODE_COLUMNS: &[&str] = &[
 
 pub(super) async fn stats(arguments: &StatsArgs, client: &Client) -> Result<(), Failure> {
     let path = Path::new("/api/cache/stats").query("backend", arguments.target.backend.as_deref());
-    let answer = client.call(Method::GET, &path).await?;
+    let response = client.call(Method::GET, &path).await?;
     if client.output == Output::Json {
-        return print_line(answer.text());
+        return print_line(response.text());
     }
-    print_line(&describe(&answer.object("statistics")?))?;
+    print_line(&describe(&response.object("statistics")?))?;
     // Routers of earlier releases do not report the capacity.
-    if let Ok(capacity) = answer.object("capacity") {
+    if let Ok(capacity) = response.object("capacity") {
         print_line(&format!("\n{}", capacity_text(&capacity)))?;
     }
-    let nodes = answer.list("nodes").unwrap_or_default();
+    let nodes = response.list("nodes").unwrap_or_default();
     if !nodes.is_empty() {
         print_line(&format!("\nnodes:\n{}", list(&nodes, NODE_COLUMNS)))?;
     }
     let warnings =
-        answer.fields().get("warnings").and_then(|list| serde_json::from_str::<Vec<String>>(list.get()).ok());
+        response.fields().get("warnings").and_then(|list| serde_json::from_str::<Vec<String>>(list.get()).ok());
     warnings.iter().flatten().for_each(|warning| print_note(&format!("warning: {warning}")));
-    answer.warn_of_gap();
+    response.warn_if_incomplete();
     Ok(())
 }
 
@@ -63,13 +63,13 @@ fn capacity_text(capacity: &Fields<'_>) -> String {
 pub(super) async fn analytics(arguments: &AnalyticsArgs, client: &Client) -> Result<(), Failure> {
     let path = Path::new("/api/cache/analytics").segment(&word(&arguments.topic));
     let path = path.query("limit", arguments.limit).query("backend", arguments.target.backend.as_deref());
-    let answer = client.call(Method::GET, &path).await?;
+    let response = client.call(Method::GET, &path).await?;
     if client.output == Output::Json {
-        return print_line(answer.text());
+        return print_line(response.text());
     }
-    let mut fields = answer.substance();
+    let mut fields = response.payload();
     fields.0.retain(|(name, _)| name != "merging");
     print_line(&describe(&fields))?;
-    answer.warn_of_gap();
+    response.warn_if_incomplete();
     Ok(())
 }

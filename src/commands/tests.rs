@@ -18,12 +18,12 @@ struct Canned {
 }
 
 impl Canned {
-    fn answering(answers: &[(u16, &str)]) -> Self {
+    fn responding(responses: &[(u16, &str)]) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let url = format!("http://{}", listener.local_addr().unwrap());
-        let answers: Vec<_> = answers.iter().map(|(status, body)| (*status, (*body).to_owned())).collect();
+        let responses: Vec<_> = responses.iter().map(|(status, body)| (*status, (*body).to_owned())).collect();
         let seen =
-            thread::spawn(move || answers.iter().map(|(status, body)| serve(&listener, *status, body)).collect());
+            thread::spawn(move || responses.iter().map(|(status, body)| serve(&listener, *status, body)).collect());
         Self { url, seen }
     }
 
@@ -72,8 +72,8 @@ fn read_request(stream: &TcpStream) -> String {
 fn message(ended: Result<(), Failure>) -> String {
     match ended.expect_err("a failure") {
         Failure::Usage(error) | Failure::Failed(error) => format!("{error:#}"),
-        Failure::NotFound(text) | Failure::No(text) => text,
-        Failure::ReaderGone => "reader gone".to_owned(),
+        Failure::NotFound(text) | Failure::Negative(text) => text,
+        Failure::BrokenPipe => "reader gone".to_owned(),
     }
 }
 
@@ -83,7 +83,7 @@ const MISS: &str = r#"{"success": true, "found": false, "message": "no", "key": 
 
 #[test]
 fn get_asks_for_the_escaped_key_in_the_namespace() {
-    let (ended, seen) = Canned::answering(&[(200, HIT)]).run(&["-n", "shop", "get", "a/b ü", "-b", "memory"]);
+    let (ended, seen) = Canned::responding(&[(200, HIT)]).run(&["-n", "shop", "get", "a/b ü", "-b", "memory"]);
     ended.unwrap();
     assert!(seen[0].starts_with("GET /api/cache/get/a%2Fb%20%C3%BC?backend=memory HTTP/1.1\r\n"), "{seen:?}");
     assert!(seen[0].to_lowercase().contains("x-cache-namespace: shop"), "{seen:?}");
@@ -91,21 +91,21 @@ fn get_asks_for_the_escaped_key_in_the_namespace() {
 
 #[test]
 fn a_miss_ends_with_3() {
-    let (ended, _) = Canned::answering(&[(200, MISS)]).run(&["get", "a"]);
+    let (ended, _) = Canned::responding(&[(200, MISS)]).run(&["get", "a"]);
     let failure = ended.unwrap_err();
     assert_eq!(failure.code(), 3);
     assert!(matches!(failure, Failure::NotFound(_)));
 }
 
 #[test]
-fn keys_that_no_path_can_hold_go_another_way() {
+fn dot_keys_are_sent_outside_the_url_path() {
     let batch =
         r#"{"results": [{"key": "..", "success": true, "result": {"found": true, "cache_item": {"value": 1}}}]}"#;
-    let (ended, seen) = Canned::answering(&[(200, batch)]).run(&["get", ".."]);
+    let (ended, seen) = Canned::responding(&[(200, batch)]).run(&["get", ".."]);
     ended.unwrap();
     assert!(seen[0].starts_with("POST /api/cache/get-batch ") && seen[0].ends_with(r#"[".."]"#), "{seen:?}");
 
-    let (ended, seen) = Canned::answering(&[(200, r#"{"deleted_count": 1}"#)]).run(&["delete", "."]);
+    let (ended, seen) = Canned::responding(&[(200, r#"{"deleted_count": 1}"#)]).run(&["delete", "."]);
     ended.unwrap();
     assert!(seen[0].starts_with("POST /api/cache/clear?pattern=. "), "{seen:?}");
 }
@@ -113,7 +113,7 @@ fn keys_that_no_path_can_hold_go_another_way() {
 #[test]
 fn set_sends_what_was_given_and_nothing_else() {
     let line = ["set", "k", "1.50", "--ttl", "0", "--tag", "a"];
-    let (ended, seen) = Canned::answering(&[(200, r#"{"success": true, "message": "ok"}"#)]).run(&line);
+    let (ended, seen) = Canned::responding(&[(200, r#"{"success": true, "message": "ok"}"#)]).run(&line);
     ended.unwrap();
     assert!(seen[0].ends_with(r#"{"key":"k","value":1.50,"ttl":0,"metadata":{"tags":["a"]}}"#), "{seen:?}");
 }
@@ -121,13 +121,13 @@ fn set_sends_what_was_given_and_nothing_else() {
 #[test]
 fn a_refusal_ends_with_1_and_says_what_is_wrong() {
     let body = r#"{"detail": [{"loc": ["body", "ttl"], "msg": "too large"}], "code": "validation"}"#;
-    let (ended, _) = Canned::answering(&[(422, body)]).run(&["set", "k", "1"]);
+    let (ended, _) = Canned::responding(&[(422, body)]).run(&["set", "k", "1"]);
     assert_eq!(ended.as_ref().unwrap_err().code(), 1);
     assert_eq!(message(ended), "body.ttl: too large (HTTP 422, validation)");
 }
 
 #[test]
-fn a_router_that_does_not_run_is_said_to() {
+fn an_unreachable_router_is_reported() {
     let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let text = message(run_at(&format!("http://127.0.0.1:{port}"), &["stats"]));
     assert!(text.contains("is a router running? start one with `ringhold`"), "{text}");
@@ -139,7 +139,7 @@ fn all_keys_are_listed_by_following_the_cursor() {
         (200, r#"{"keys": [{"key": "a"}], "next_cursor": "c/1", "total_keys": 2}"#),
         (200, r#"{"keys": [{"key": "b"}], "next_cursor": null, "total_keys": null}"#),
     ];
-    let (ended, seen) = Canned::answering(&pages).run(&["keys", "*", "--all"]);
+    let (ended, seen) = Canned::responding(&pages).run(&["keys", "*", "--all"]);
     ended.unwrap();
     assert!(seen[0].starts_with("GET /api/cache/keys?pattern=%2A&limit=1000&cursor= "), "{seen:?}");
     assert!(seen[1].starts_with("GET /api/cache/keys?pattern=%2A&limit=1000&cursor=c%2F1 "), "{seen:?}");
@@ -152,11 +152,11 @@ fn an_export_gets_its_name_only_when_it_is_complete() {
     let name = path.to_str().unwrap();
     let whole = "{\"key\": \"a\", \"value\": 1}\n{\"coverage\": \"3/3\"}\n";
 
-    let (ended, _) = Canned::answering(&[(200, "{\"key\": \"a\", \"value\": 1}\n<cut>")]).run(&["export", name]);
+    let (ended, _) = Canned::responding(&[(200, "{\"key\": \"a\", \"value\": 1}\n<cut>")]).run(&["export", name]);
     assert_eq!(ended.unwrap_err().code(), 1);
     assert!(!path.exists());
 
-    let (ended, seen) = Canned::answering(&[(200, whole)]).run(&["export", name, "-p", "a*"]);
+    let (ended, seen) = Canned::responding(&[(200, whole)]).run(&["export", name, "-p", "a*"]);
     ended.unwrap();
     assert!(seen[0].starts_with("GET /api/cache/export?format=ndjson&pattern=a%2A "), "{seen:?}");
     assert_eq!(std::fs::read_to_string(&path).unwrap(), whole);
@@ -167,8 +167,9 @@ fn an_import_streams_the_file_and_reports_what_failed() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("in.ndjson");
     std::fs::write(&path, "{\"key\": \"a\", \"value\": 1}\n").unwrap();
-    let answer = (200, r#"{"success": true, "imported_count": 0, "failed_count": 1}"#);
-    let (ended, seen) = Canned::answering(&[answer]).run(&["import", path.to_str().unwrap(), "--on-conflict", "skip"]);
+    let response = (200, r#"{"success": true, "imported_count": 0, "failed_count": 1}"#);
+    let (ended, seen) =
+        Canned::responding(&[response]).run(&["import", path.to_str().unwrap(), "--on-conflict", "skip"]);
     assert!(message(ended).contains("1 items could not be imported"));
     assert!(seen[0].starts_with("POST /api/cache/import?on_conflict=skip "), "{seen:?}");
     assert!(seen[0].contains("application/x-ndjson") && seen[0].contains("{\"key\": \"a\", \"value\": 1}"), "{seen:?}");
@@ -196,12 +197,12 @@ fn a_missing_file_is_named() {
 
 #[test]
 fn the_configuration_is_patched_and_shown() {
-    let answer = (200, r#"{"success": true, "config": {"backend": "memory", "max_items": 5}}"#);
-    let (ended, seen) = Canned::answering(&[answer]).run(&["cluster", "config", "set", "max_items=5"]);
+    let response = (200, r#"{"success": true, "config": {"backend": "memory", "max_items": 5}}"#);
+    let (ended, seen) = Canned::responding(&[response]).run(&["cluster", "config", "set", "max_items=5"]);
     ended.unwrap();
     assert!(seen[0].starts_with("PATCH /api/cache/config ") && seen[0].ends_with(r#"{"max_items":5}"#), "{seen:?}");
 
-    let (ended, _) = Canned::answering(&[answer]).run(&["cluster", "config", "get", "max_item"]);
+    let (ended, _) = Canned::responding(&[response]).run(&["cluster", "config", "get", "max_item"]);
     assert_eq!(ended.unwrap_err().code(), 2);
 }
 
@@ -224,7 +225,7 @@ fn every_other_command_asks_its_endpoint() {
         (&["cluster", "quota", "shop", "--max-items", "5"], "PUT /api/namespaces/shop/quota "),
         (&["audit", "--limit", "5"], "GET /api/audit?limit=5 "),
     ] {
-        let (ended, seen) = Canned::answering(&[(200, list)]).run(line);
+        let (ended, seen) = Canned::responding(&[(200, list)]).run(line);
         ended.unwrap_or_else(|failure| panic!("{line:?}: {failure:?}"));
         assert!(seen[0].starts_with(request), "{line:?}: {seen:?}");
     }
@@ -234,15 +235,15 @@ fn every_other_command_asks_its_endpoint() {
 fn clearing_all_means_every_backend_that_there_is() {
     let unconfigured = r#"{"detail": [{"type": "not_available", "loc": ["query", "backend"], "msg": "no"}]}"#;
     let cleared = r#"{"success": true, "deleted_count": 2}"#;
-    let answers = [(200, cleared), (422, unconfigured), (422, unconfigured), (200, cleared), (503, "{}")];
-    let (ended, seen) = Canned::answering(&answers).run(&["clear", "--all"]);
+    let responses = [(200, cleared), (422, unconfigured), (422, unconfigured), (200, cleared), (503, "{}")];
+    let (ended, seen) = Canned::responding(&responses).run(&["clear", "--all"]);
     assert!(message(ended).contains("HTTP 503"), "one that fails is told");
     for (request, backend) in seen.iter().zip(["memory", "redis", "memcached", "database", "file"]) {
         assert!(request.starts_with(&format!("POST /api/cache/clear?backend={backend} ")), "{seen:?}");
     }
-    let answers = [(200, cleared), (422, unconfigured), (422, unconfigured), (200, cleared), (200, cleared)];
+    let responses = [(200, cleared), (422, unconfigured), (422, unconfigured), (200, cleared), (200, cleared)];
     for output in ["table", "json"] {
-        Canned::answering(&answers).run(&["clear", "--all", "-o", output]).0.unwrap();
+        Canned::responding(&responses).run(&["clear", "--all", "-o", output]).0.unwrap();
     }
 }
 
@@ -250,7 +251,7 @@ fn clearing_all_means_every_backend_that_there_is() {
 fn what_was_not_there_ends_with_3() {
     let (none, one) =
         (r#"{"found": false, "deleted_count": 0, "replayed_count": 0}"#, r#"{"found": true, "message": "x"}"#);
-    let (ended, seen) = Canned::answering(&[(200, none), (200, one)]).run(&["delete", "nobody", "somebody"]);
+    let (ended, seen) = Canned::responding(&[(200, none), (200, one)]).run(&["delete", "nobody", "somebody"]);
     assert_eq!((ended.as_ref().unwrap_err().code(), seen.len()), (3, 2), "the others are removed");
     assert_eq!(message(ended), "\"nobody\" is not in the cache");
     for line in [
@@ -258,10 +259,10 @@ fn what_was_not_there_ends_with_3() {
         &["write-behind", "replay", "nobody"],
         &["cluster", "namespaces", "--remove", "nobody"],
     ] {
-        let (ended, _) = Canned::answering(&[(200, none)]).run(line);
+        let (ended, _) = Canned::responding(&[(200, none)]).run(line);
         assert_eq!(ended.unwrap_err().code(), 3, "{line:?}");
     }
-    Canned::answering(&[(200, none)]).run(&["write-behind", "replay"]).0.unwrap();
+    Canned::responding(&[(200, none)]).run(&["write-behind", "replay"]).0.unwrap();
 }
 
 #[test]
@@ -269,7 +270,7 @@ fn every_operator_command_asks_its_endpoint() {
     use super::cluster::samples::{PLAN, STATUS};
     let safe = r#"{"node": 3, "safe": true, "reasons": [], "primary_ranges": 3, "single_copy_writes": 1,
         "ranges_that_would_lose_last_copy": 0, "ranges_below_min_in_sync": 0}"#;
-    for (line, answer, request, body) in [
+    for (line, response, request, body) in [
         (&["cluster", "status"][..], STATUS, "GET /api/cluster ", ""),
         (&["cluster", "plan"], PLAN, "POST /api/cluster/plan ", "{}"),
         (&["cluster", "plan", "--drain", "3"], PLAN, "POST /api/cluster/plan ", r#"{"drain":[3]}"#),
@@ -292,7 +293,7 @@ fn every_operator_command_asks_its_endpoint() {
         ),
     ] {
         for output in ["table", "json"] {
-            let (ended, seen) = Canned::answering(&[(200, answer)]).run(&[line, &["-o", output]].concat());
+            let (ended, seen) = Canned::responding(&[(200, response)]).run(&[line, &["-o", output]].concat());
             ended.unwrap_or_else(|failure| panic!("{line:?}: {failure:?}"));
             assert!(seen[0].starts_with(request) && seen[0].ends_with(body), "{line:?}: {seen:?}");
         }
@@ -303,11 +304,11 @@ fn every_operator_command_asks_its_endpoint() {
 fn a_node_that_should_not_be_stopped_ends_with_1_and_the_reasons() {
     let unsafe_ = r#"{"node": 2, "safe": false, "reasons": ["a", "b"], "primary_ranges": 3, "single_copy_writes": null,
         "ranges_that_would_lose_last_copy": 0, "ranges_below_min_in_sync": 0}"#;
-    let (ended, _) = Canned::answering(&[(200, unsafe_)]).run(&["cluster", "safe-to-stop", "2"]);
+    let (ended, _) = Canned::responding(&[(200, unsafe_)]).run(&["cluster", "safe-to-stop", "2"]);
     assert_eq!(ended.as_ref().unwrap_err().code(), 1);
     assert_eq!(message(ended), "node 2 should not be stopped now:\n  a\n  b");
     let unknown = r#"{"detail": "The cluster has no node 2", "code": "unknown_node"}"#;
-    let (ended, _) = Canned::answering(&[(404, unknown)]).run(&["cluster", "safe-to-stop", "2"]);
+    let (ended, _) = Canned::responding(&[(404, unknown)]).run(&["cluster", "safe-to-stop", "2"]);
     assert_eq!(ended.unwrap_err().code(), 3);
 }
 
@@ -315,12 +316,12 @@ fn a_node_that_should_not_be_stopped_ends_with_1_and_the_reasons() {
 fn a_drain_is_waited_for_until_the_node_holds_nothing() {
     use super::cluster::samples::{PLAN, STATUS};
     let empty = STATUS.replace(r#""pending_ranges": 1, "ranges": 7"#, r#""pending_ranges": 0, "ranges": 0"#);
-    let answers = [(200, PLAN), (200, STATUS), (503, "{}"), (200, empty.as_str())];
-    let (ended, seen) = Canned::answering(&answers).run(&["cluster", "drain", "2", "--wait"]);
+    let responses = [(200, PLAN), (200, STATUS), (503, "{}"), (200, empty.as_str())];
+    let (ended, seen) = Canned::responding(&responses).run(&["cluster", "drain", "2", "--wait"]);
     ended.unwrap();
     assert!(seen[1..].iter().all(|request| request.starts_with("GET /api/cluster ")) && seen.len() == 4, "{seen:?}");
     let cancelled = STATUS.replace(r#""membership": "leaving""#, r#""membership": "active""#);
-    let (ended, _) = Canned::answering(&[(200, PLAN), (200, &cancelled)]).run(&["cluster", "drain", "2", "--wait"]);
+    let (ended, _) = Canned::responding(&[(200, PLAN), (200, &cancelled)]).run(&["cluster", "drain", "2", "--wait"]);
     assert!(message(ended).contains("was cancelled"));
 }
 
@@ -328,20 +329,20 @@ fn a_drain_is_waited_for_until_the_node_holds_nothing() {
 fn a_change_is_waited_for_until_the_plan_is_reached_but_not_while_moves_are_paused() {
     use super::cluster::samples::{PLAN, STATUS};
     let reached = STATUS.replace(r#""is_reached": false"#, r#""is_reached": true"#);
-    let answers = [(200, PLAN), (200, STATUS), (200, reached.as_str())];
-    let (ended, seen) = Canned::answering(&answers).run(&["cluster", "apply", "--wait"]);
+    let responses = [(200, PLAN), (200, STATUS), (200, reached.as_str())];
+    let (ended, seen) = Canned::responding(&responses).run(&["cluster", "apply", "--wait"]);
     ended.unwrap();
     assert_eq!(seen.len(), 3);
     let paused = STATUS.replace(r#""moves_paused": false"#, r#""moves_paused": true"#);
-    let (ended, _) = Canned::answering(&[(200, PLAN), (200, &paused)]).run(&["cluster", "apply", "--wait"]);
+    let (ended, _) = Canned::responding(&[(200, PLAN), (200, &paused)]).run(&["cluster", "apply", "--wait"]);
     assert!(message(ended).contains("moves are paused"));
 }
 
 #[test]
 fn a_watched_cluster_is_shown_until_the_router_is_gone_for_a_while() {
     use super::cluster::samples::STATUS;
-    let answers = [(200, STATUS), (503, "{}"), (200, STATUS)];
-    let (ended, seen) = Canned::answering(&answers).run(&["cluster", "status", "--watch", "--every", "0.1"]);
+    let responses = [(200, STATUS), (503, "{}"), (200, STATUS)];
+    let (ended, seen) = Canned::responding(&responses).run(&["cluster", "status", "--watch", "--every", "0.1"]);
     assert!(message(ended).contains("is a router running?"));
     assert_eq!(seen.len(), 3);
 }

@@ -7,7 +7,7 @@ use std::path::Path as FilePath;
 use reqwest::Method;
 use serde_json::value::RawValue;
 
-use super::{feed, progress};
+use super::{input, progress};
 use crate::{
     cli::{Output, WarmArgs},
     client::{Client, Path, reason},
@@ -32,7 +32,7 @@ pub(super) async fn warm(arguments: &WarmArgs, client: &Client) -> Result<(), Fa
 }
 
 async fn store(file: &FilePath, arguments: &WarmArgs, client: &Client) -> Result<(), Failure> {
-    let text = feed::read_text(file)?;
+    let text = input::read_text(file)?;
     let shown = file.display();
     if holds_items(&text) {
         return Err(Failure::failed(format!(
@@ -46,10 +46,10 @@ async fn store(file: &FilePath, arguments: &WarmArgs, client: &Client) -> Result
     let (mut stored, mut failed) = (0, 0);
     for batch in batches(&items) {
         bar.inc(batch.len() as u64);
-        let answer = client.call_with(Method::POST, &path, batch).await?;
-        stored += answer.fields().number("successful_count").unwrap_or_default();
-        failed += answer.fields().number("failed_count").unwrap_or_default();
-        let results = answer.list("results").unwrap_or_default();
+        let response = client.call_with(Method::POST, &path, batch).await?;
+        stored += response.fields().number("successful_count").unwrap_or_default();
+        failed += response.fields().number("failed_count").unwrap_or_default();
+        let results = response.list("results").unwrap_or_default();
         for result in results.iter().filter(|result| is_failed(result)).take(FAILURES_SHOWN_MAX) {
             let key = result.get("key").map(cell).unwrap_or_default();
             print_note(&format!("{key}: {}", result.get("error").map(reason).unwrap_or_default()));

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 
 use crate::{
     cli::{Output, WatchArgs, word},
-    client::{Client, Path, Retrying, Setback},
+    client::{AttemptError, Client, Path, Retrying},
     failure::Failure,
     output::{escaped, print},
     terminal::print_note,
@@ -27,18 +27,18 @@ pub(super) async fn watch(arguments: &WatchArgs, client: &Client) -> Result<(), 
     let mut printer = Printer { output: client.output, remaining: arguments.count, ..Printer::default() };
     loop {
         let request = client.request(Method::GET, &path).header("Last-Event-ID", &printer.last_id);
-        let setback = match timeout(client.timeout, retrying.open(request)).await {
+        let attempt_error = match timeout(client.timeout, retrying.open(request)).await {
             Ok(Ok(response)) => {
                 if printer.follow(response).await? {
                     return Ok(());
                 }
                 retries = retrying.retries();
-                Setback::Transient(Failure::failed("the router has ended the stream"))
+                AttemptError::Transient(Failure::failed("the router has ended the stream"))
             }
-            Ok(Err(setback)) => setback,
-            Err(_) => Setback::Transient(Failure::failed("the router does not respond")),
+            Ok(Err(attempt_error)) => attempt_error,
+            Err(_) => AttemptError::Transient(Failure::failed("the router does not respond")),
         };
-        retries.pause(setback).await?;
+        retries.pause(attempt_error).await?;
     }
 }
 

@@ -28,7 +28,7 @@ use crate::{
 /// The default internal port of the first node. Each further node tries the next port.
 const NODE_PORT: u16 = 7_400;
 /// The offset from a node's internal port to its health and metrics port.
-const TO_HEALTH: u16 = 80;
+const HEALTH_PORT_OFFSET: u16 = 80;
 
 /// Starts the nodes and the router, prints their addresses, and runs them until `cancel` is triggered.
 ///
@@ -113,7 +113,7 @@ fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
     for number in 0..settings.dev.nodes {
         let folder = node_folder(settings, number);
         let ports = settings.dev.first_port;
-        locations.push((folder, bind(ports, number as u16)?, bind(ports, number as u16 + TO_HEALTH)?));
+        locations.push((folder, bind(ports, number as u16)?, bind(ports, number as u16 + HEALTH_PORT_OFFSET)?));
     }
     let seeds =
         locations.iter().map(|(_, listen, _)| Ok(listen.local_addr()?.to_string())).collect::<io::Result<Vec<_>>>()?;
@@ -247,7 +247,7 @@ mod tests {
 
     #[test]
     fn a_port_that_was_asked_for_is_taken_or_said_to_be_taken() {
-        let taken = bind(Some(0), TO_HEALTH).unwrap();
+        let taken = bind(Some(0), HEALTH_PORT_OFFSET).unwrap();
         let port = taken.local_addr().unwrap().port();
         let error = bind(Some(port), 0).unwrap_err().to_string();
         assert!(error.contains(&format!("port {port}")) && error.contains("--node-port"), "{error}");

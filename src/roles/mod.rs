@@ -21,14 +21,14 @@ use crate::{
 
 /// Validates the settings, sets up logging, tracing and signal handling, and runs the role until it stops.
 pub(crate) fn start(role: Role, given: &Given) -> Result<(), Failure> {
-    let settings = build(given).map_err(|faults| Failure::Usage(faults.into()))?;
+    let settings = build(given).map_err(|errors| Failure::Usage(errors.into()))?;
     telemetry::init(&settings.log, role)?;
     for warning in settings.warnings_for(role) {
         tracing::warn!("{warning}");
     }
     descriptors::raise_limit();
     let traces = traces::start(&settings.traces, role)?;
-    let cancel = signals::watch()?;
+    let cancel = signals::cancel_on_signal()?;
     tracing::debug!(version = build_info::VERSION, %role, "ringhold starts");
     run(role, settings, &cancel)?;
     drop(traces);

@@ -8,9 +8,9 @@ use ringhold_rpc::tls::Files;
 use super::{parse, read::Reader, types::InternalTls};
 
 /// The length in bytes below which an API key is considered guessable and causes a warning.
-const KEY_BYTES_FEW: usize = 16;
+const KEY_BYTES_MIN: usize = 16;
 /// The length in bytes below which a JWT secret causes a warning. RFC 7518 requires a secret as long as the signature.
-const JWT_BYTES_FEW: usize = 32;
+const JWT_BYTES_MIN: usize = 32;
 
 /// Reads the paths of the API's TLS files. Returns `None` if the API uses plain HTTP.
 pub(super) fn tls(reader: &mut Reader<'_>) -> Option<TlsFiles> {
@@ -73,19 +73,19 @@ pub(super) fn health_tls(reader: &mut Reader<'_>) -> bool {
 /// Reads the settings for client authentication. Returns `None` if it is off.
 pub(super) fn authentication(reader: &mut Reader<'_>, warnings: &mut Vec<String>) -> Option<Authentication> {
     let is_on = reader.boolean("CACHE_AUTH_ENABLED");
-    let mut secret = |name, few| {
+    let mut secret = |name, bytes_min| {
         let text = reader.optional(name, parse::plain)?;
         if !is_on {
             warnings.push(format!(
                 "{name} is set, but CACHE_AUTH_ENABLED is false: the API is open to everyone who reaches it"
             ));
-        } else if text.len() < few {
-            warnings.push(format!("{name} is shorter than {few} bytes; it may be guessed"));
+        } else if text.len() < bytes_min {
+            warnings.push(format!("{name} is shorter than {bytes_min} bytes; it may be guessed"));
         }
         Some(Secret(text))
     };
-    let api_key = secret("CACHE_API_KEY", KEY_BYTES_FEW);
-    let jwt_secret = secret("CACHE_JWT_SECRET", JWT_BYTES_FEW);
+    let api_key = secret("CACHE_API_KEY", KEY_BYTES_MIN);
+    let jwt_secret = secret("CACHE_JWT_SECRET", JWT_BYTES_MIN);
     if is_on && api_key.is_none() && jwt_secret.is_none() {
         warnings.push(
             "CACHE_AUTH_ENABLED is true without CACHE_API_KEY and CACHE_JWT_SECRET: only API keys that the cluster already has \

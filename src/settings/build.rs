@@ -19,7 +19,7 @@ use crate::{build_info, descriptors};
 use super::{
     authentication::{authentication, health_tls, internal_tls, tls},
     backends::backends,
-    fault::Faults,
+    error::SettingErrors,
     given::Given,
     initial::InitialSettings,
     machine::Machine,
@@ -42,7 +42,7 @@ const REACHABLE: &str = "a host:port that other nodes and routers can connect to
 
 /// Parses and validates every variable regardless of the role, so that an error shows up before the role that needs the
 /// variable is started.
-pub(crate) fn build(given: &Given) -> Result<Settings, Faults> {
+pub(crate) fn build(given: &Given) -> Result<Settings, SettingErrors> {
     let (mut reader, machine) = (Reader::new(given), Machine::here());
     let mut warnings = given.warnings.clone();
     let limits = limits(&mut reader);
@@ -74,7 +74,7 @@ pub(crate) fn build(given: &Given) -> Result<Settings, Faults> {
         machine,
         warnings,
     };
-    if reader.faults.is_empty() { Ok(settings) } else { Err(Faults(reader.faults)) }
+    if reader.errors.is_empty() { Ok(settings) } else { Err(SettingErrors(reader.errors)) }
 }
 
 fn limits(reader: &mut Reader<'_>) -> Limits {

@@ -16,10 +16,10 @@ fn given(pairs: &[(&'static str, &str)]) -> Given {
 }
 
 fn built(pairs: &[(&'static str, &str)]) -> Settings {
-    build(&given(pairs)).unwrap_or_else(|faults| panic!("{faults}"))
+    build(&given(pairs)).unwrap_or_else(|errors| panic!("{errors}"))
 }
 
-fn faults(pairs: &[(&'static str, &str)]) -> String {
+fn errors(pairs: &[(&'static str, &str)]) -> String {
     build(&given(pairs)).expect_err("a fault").to_string()
 }
 
@@ -142,8 +142,8 @@ fn every_variable_has_an_effect() {
                 assert!(is_set(&built(&[(other, with), (name, value)])), "{name}={value} has no effect");
             }
             Asks(wanted) => {
-                let faults = faults(&[(name, value)]);
-                assert!(faults.contains(name) && faults.contains(wanted), "{name}: {faults}");
+                let errors = errors(&[(name, value)]);
+                assert!(errors.contains(name) && errors.contains(wanted), "{name}: {errors}");
             }
             Warned => {
                 let warnings = built(&[(name, value)]).warnings;
@@ -217,7 +217,7 @@ const WRONG: &[(&str, &str)] = &[
 
 #[test]
 fn all_faults_are_named_at_once_and_each_once() {
-    let all = faults(WRONG);
+    let all = errors(WRONG);
     assert!(all.starts_with(&format!("{} settings cannot be used", WRONG.len())), "{all}");
     for (name, _) in WRONG {
         assert_eq!(all.matches(&format!("  {name} = ")).count(), 1, "{name} in {all}");
@@ -226,16 +226,16 @@ fn all_faults_are_named_at_once_and_each_once() {
 
 #[test]
 fn a_fault_says_value_origin_and_what_is_expected() {
-    let fault = faults(&[("CACHE_MAX_ITEMS", "many")]);
+    let error = errors(&[("CACHE_MAX_ITEMS", "many")]);
     assert!(
-        fault.contains(r#"CACHE_MAX_ITEMS = "many" (flag): expected a whole number, 0 or more (0: no limit)"#),
-        "{fault}"
+        error.contains(r#"CACHE_MAX_ITEMS = "many" (flag): expected a whole number, 0 or more (0: no limit)"#),
+        "{error}"
     );
 }
 
 #[test]
 fn a_fault_never_shows_a_secret() {
-    let all = faults(&[
+    let all = errors(&[
         ("REDIS_PASSWORD", "hush\t"),
         ("REDIS_URL", "http://me:hush@host"),
         ("CACHE_API_KEY", "hush\t"),
@@ -246,11 +246,11 @@ fn a_fault_never_shows_a_secret() {
 
 #[test]
 fn settings_that_exclude_each_other_are_refused() {
-    assert!(faults(&[("RINGHOLD_LISTEN", "0.0.0.0:7400")]).contains("RINGHOLD_ADVERTISE"));
-    assert!(faults(&[("CACHE_BACKEND", "redis")]).contains("REDIS_URL"));
-    assert!(faults(&[("CACHE_BACKEND", "memcached")]).contains("MEMCACHED_URL"));
-    assert!(faults(&[("CACHE_ENCRYPTION_ENABLED", "true")]).contains("CACHE_ENCRYPTION_KEY as well"));
-    assert!(faults(&[("CACHE_MAX_TTL", "60"), ("CACHE_DEFAULT_TTL", "61")]).contains("CACHE_DEFAULT_TTL"));
+    assert!(errors(&[("RINGHOLD_LISTEN", "0.0.0.0:7400")]).contains("RINGHOLD_ADVERTISE"));
+    assert!(errors(&[("CACHE_BACKEND", "redis")]).contains("REDIS_URL"));
+    assert!(errors(&[("CACHE_BACKEND", "memcached")]).contains("MEMCACHED_URL"));
+    assert!(errors(&[("CACHE_ENCRYPTION_ENABLED", "true")]).contains("CACHE_ENCRYPTION_KEY as well"));
+    assert!(errors(&[("CACHE_MAX_TTL", "60"), ("CACHE_DEFAULT_TTL", "61")]).contains("CACHE_DEFAULT_TTL"));
 }
 
 #[test]
@@ -333,7 +333,7 @@ fn nodes_and_routers_know_each_other_by_a_certificate() {
 }
 
 #[test]
-fn tokens_may_be_asked_for_whom_they_are() {
+fn accepted_token_audiences_can_be_configured() {
     let secret = ("CACHE_JWT_SECRET", "x".repeat(32));
     let pairs = [("CACHE_AUTH_ENABLED", "true"), (secret.0, &secret.1), ("CACHE_JWT_AUDIENCE", "cache, https://api")];
     let authentication = built(&pairs).router.options.authentication.expect("it is on");
@@ -376,8 +376,8 @@ fn the_reference_file_names_every_variable_with_its_default() {
 fn the_reference_file_starts_without_a_warning() {
     let mut given = Given::default();
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/ringhold.env");
-    given.add_file(file.as_ref()).unwrap_or_else(|faults| panic!("{faults}"));
-    assert!(build(&given).unwrap_or_else(|faults| panic!("{faults}")).warnings.is_empty());
+    given.add_file(file.as_ref()).unwrap_or_else(|errors| panic!("{errors}"));
+    assert!(build(&given).unwrap_or_else(|errors| panic!("{errors}")).warnings.is_empty());
 }
 
 #[test]

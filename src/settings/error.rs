@@ -5,7 +5,7 @@ use std::fmt;
 use super::{given::Origin, variables::Variable};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Fault {
+pub(crate) struct SettingError {
     name: String,
     /// The offending value with secrets already masked, or `None` if it must not be shown.
     value: Option<String>,
@@ -14,7 +14,7 @@ pub(crate) struct Fault {
     cause: Option<String>,
 }
 
-impl Fault {
+impl SettingError {
     /// Creates the error that `name` has `value` instead of what is `expected`. The value of a known variable is masked
     /// according to its secrecy. That of an unknown variable is omitted, because it may be a secret under a misspelt
     /// name.
@@ -39,7 +39,7 @@ impl Fault {
     }
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for SettingError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name)?;
         if let Some(value) = &self.value {
@@ -55,22 +55,22 @@ impl fmt::Display for Fault {
 
 /// All errors found in the settings. The list is never empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Faults(pub(crate) Vec<Fault>);
+pub(crate) struct SettingErrors(pub(crate) Vec<SettingError>);
 
-impl From<Fault> for Faults {
-    fn from(fault: Fault) -> Self {
-        Self(vec![fault])
+impl From<SettingError> for SettingErrors {
+    fn from(error: SettingError) -> Self {
+        Self(vec![error])
     }
 }
 
-impl fmt::Display for Faults {
+impl fmt::Display for SettingErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0.len() {
             1 => writeln!(f, "one setting cannot be used; nothing was started")?,
             count => writeln!(f, "{count} settings cannot be used; nothing was started")?,
         }
-        for fault in &self.0 {
-            writeln!(f, "  {fault}")?;
+        for error in &self.0 {
+            writeln!(f, "  {error}")?;
         }
         f.write_str(
             "Correct them in the `.env` file, the environment or the flags; `ringhold settings` shows each value and its source.",
@@ -78,4 +78,4 @@ impl fmt::Display for Faults {
     }
 }
 
-impl std::error::Error for Faults {}
+impl std::error::Error for SettingErrors {}

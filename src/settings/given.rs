@@ -7,7 +7,7 @@ use strsim::{damerau_levenshtein, levenshtein};
 
 use super::{
     env_file::{Entry, entries},
-    fault::{Fault, Faults},
+    error::{SettingError, SettingErrors},
     variables::{Secrecy, VARIABLES, Variable},
 };
 
@@ -60,7 +60,10 @@ impl Origin {
 impl Given {
     /// Reads and merges all sources: `.env` in the working folder (or `env_file`, which must exist), the environment,
     /// and `flags` by variable name.
-    pub(crate) fn gather(env_file: Option<&Path>, flags: &BTreeMap<&'static str, String>) -> Result<Self, Faults> {
+    pub(crate) fn gather(
+        env_file: Option<&Path>,
+        flags: &BTreeMap<&'static str, String>,
+    ) -> Result<Self, SettingErrors> {
         let mut given = Self::default();
         match env_file {
             Some(path) => given.add_file(path)?,
@@ -78,18 +81,18 @@ impl Given {
 
     /// Adds the variables of an `.env` file. A malformed setting or an unknown `CACHE_` variable is an error. Lines
     /// meant for other programs cause at most a warning.
-    pub(crate) fn add_file(&mut self, path: &Path) -> Result<(), Faults> {
+    pub(crate) fn add_file(&mut self, path: &Path) -> Result<(), SettingErrors> {
         let shown = path.display().to_string();
-        let bytes = fs::read(path).map_err(|error| Fault::of_file(&shown, &error))?;
-        let text = text::decode(&bytes).map_err(|error| Fault::of_file(&shown, &error))?;
-        let mut faults = Vec::new();
+        let bytes = fs::read(path).map_err(|error| SettingError::of_file(&shown, &error))?;
+        let text = text::decode(&bytes).map_err(|error| SettingError::of_file(&shown, &error))?;
+        let mut errors = Vec::new();
         for entry in entries(&text, |name| std::env::var(name).ok()) {
-            faults.extend(self.add_entry(entry, &shown));
+            errors.extend(self.add_entry(entry, &shown));
         }
-        if faults.is_empty() { Ok(()) } else { Err(Faults(faults)) }
+        if errors.is_empty() { Ok(()) } else { Err(SettingErrors(errors)) }
     }
 
-    fn add_entry(&mut self, Entry { line, name, value }: Entry, path: &str) -> Option<Fault> {
+    fn add_entry(&mut self, Entry { line, name, value }: Entry, path: &str) -> Option<SettingError> {
         let is_composed = value.as_ref().is_ok_and(|value| value.is_composed);
         let origin = Origin::File { path: path.to_owned(), line, is_composed };
         let variable = Variable::named(&name);
@@ -97,7 +100,7 @@ impl Given {
             (Some(variable), Ok(value))
                 if value.doubt.is_some() && !value.text.is_empty() && variable.secrecy != Secrecy::Open =>
             {
-                Some(Fault::of_line(&name, "variables that are set: a part of the value is missing", &origin))
+                Some(SettingError::of_line(&name, "variables that are set: a part of the value is missing", &origin))
             }
             (Some(variable), Ok(value)) => {
                 if let Some(doubt) = value.doubt {
@@ -108,8 +111,8 @@ impl Given {
                 self.add(variable, value.text, origin);
                 None
             }
-            (Some(_), Err(expected)) => Some(Fault::of_line(&name, expected, &origin)),
-            (None, _) if is_ours(&name) => Some(Fault::of_line(&name, &no_such(&name), &origin)),
+            (Some(_), Err(expected)) => Some(SettingError::of_line(&name, expected, &origin)),
+            (None, _) if is_ours(&name) => Some(SettingError::of_line(&name, &no_such(&name), &origin)),
             // Do not show the name, because it may be part of a secret that was split across lines.
             (None, Err(expected)) => {
                 self.warnings.push(format!("line {line} of {path} is ignored; expected {expected}"));
@@ -226,9 +229,9 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("my.env");
         std::fs::write(&file, "CACHE_MAX_ITEM=1\nCACHE_NOT_A_THING_AT_ALL=1\n").unwrap();
-        let faults = Given::default().add_file(&file).unwrap_err().to_string();
-        assert!(faults.contains("did you mean CACHE_MAX_ITEMS?"), "{faults}");
-        assert!(faults.contains("CACHE_NOT_A_THING_AT_ALL"), "{faults}");
+        let errors = Given::default().add_file(&file).unwrap_err().to_string();
+        assert!(errors.contains("did you mean CACHE_MAX_ITEMS?"), "{errors}");
+        assert!(errors.contains("CACHE_NOT_A_THING_AT_ALL"), "{errors}");
 
         let mut given = Given::default();
         given.add_environment([("CACHE_MAX_ITEM".to_owned(), "1".to_owned())].into_iter());
@@ -247,7 +250,7 @@ mod tests {
         let file = folder.path().join("my.env");
         std::fs::write(&file, text).unwrap();
         let mut given = Given::default();
-        given.add_file(&file).map(|()| given).map_err(|faults| faults.to_string())
+        given.add_file(&file).map(|()| given).map_err(|errors| errors.to_string())
     }
 
     #[test]
@@ -261,13 +264,13 @@ mod tests {
             ("\nPORT=x\n", "PORT = \"x\" (file "),
             ("REDIS_PASSWORD=hunter2\nPORT=$REDIS_PASSWORD\n", "PORT (file "),
         ] {
-            let faults = match read(text.as_bytes()) {
+            let errors = match read(text.as_bytes()) {
                 Ok(given) => crate::settings::build(&given).unwrap_err().to_string(),
-                Err(faults) => faults,
+                Err(errors) => errors,
             };
             assert!(
-                faults.contains(said) && faults.contains("my.env, line ") && !faults.contains("hunter"),
-                "{faults}"
+                errors.contains(said) && errors.contains("my.env, line ") && !errors.contains("hunter"),
+                "{errors}"
             );
         }
     }
@@ -292,13 +295,13 @@ mod tests {
             assert_eq!(given.get(variable("PORT")).0, "9000");
             assert_eq!(given.get(variable("OTEL_SERVICE_NAME")).0, "\u{fc}ber");
         }
-        let faults = read(b"PORT=1\n# f\xfcr\n").unwrap_err();
-        assert!(faults.contains("line 2 is not UTF-8"), "{faults}");
+        let errors = read(b"PORT=1\n# f\xfcr\n").unwrap_err();
+        assert!(errors.contains("line 2 is not UTF-8"), "{errors}");
     }
 
     #[test]
     fn a_named_file_must_exist() {
-        let faults = Given::default().add_file(Path::new("/nowhere/at/all.env")).unwrap_err().to_string();
-        assert!(faults.contains("--env-file") && faults.contains("/nowhere/at/all.env"), "{faults}");
+        let errors = Given::default().add_file(Path::new("/nowhere/at/all.env")).unwrap_err().to_string();
+        assert!(errors.contains("--env-file") && errors.contains("/nowhere/at/all.env"), "{errors}");
     }
 }

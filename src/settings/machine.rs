@@ -57,7 +57,7 @@ impl Machine {
         let disk = statvfs(folder).ok().and_then(|disk| {
             nearly_full(disk.f_bavail.saturating_mul(disk.f_frsize), disk.f_blocks.saturating_mul(disk.f_frsize))
         });
-        let disk = disk.map(|told| format!("the disk of {} {told}", folder.display()));
+        let disk = disk.map(|problem| format!("the disk of {} {problem}", folder.display()));
         self.too_small_for(nodes, max_memory).into_iter().chain(disk).collect()
     }
 
@@ -170,16 +170,16 @@ mod tests {
         for (nodes, max_memory, allowed) in
             [(1, 700_000_001, "700000000"), (3, 300_000_000, "233333333"), (1, 0, "700000000")]
         {
-            let told = container.too_small_for(nodes, max_memory).expect("it is too much");
-            assert!(told.starts_with(&format!("max_memory (CACHE_MAX_MEMORY) = {max_memory} ")), "{told}");
+            let problem = container.too_small_for(nodes, max_memory).expect("it is too much");
+            assert!(problem.starts_with(&format!("max_memory (CACHE_MAX_MEMORY) = {max_memory} ")), "{problem}");
             assert!(
-                told.contains("the container") && told.contains(" 1000000000 bytes") && told.contains(allowed),
-                "{told}"
+                problem.contains("the container") && problem.contains(" 1000000000 bytes") && problem.contains(allowed),
+                "{problem}"
             );
         }
         let machine = Machine { is_confined: false, ..container };
         assert_eq!(machine.too_small_for(1, 0), None, "whoever has a machine may use it up");
-        assert!(machine.too_small_for(1, 900_000_000).is_some_and(|told| told.contains("the machine")));
+        assert!(machine.too_small_for(1, 900_000_000).is_some_and(|problem| problem.contains("the machine")));
     }
 
     #[test]
@@ -191,7 +191,7 @@ mod tests {
         ] {
             assert_eq!(nearly_full(free, size).is_some(), is_told, "{free} of {size}");
         }
-        assert!(nearly_full(5_000_000, 100_000_000).is_some_and(|told| told.starts_with("has 5 MB left")));
+        assert!(nearly_full(5_000_000, 100_000_000).is_some_and(|problem| problem.starts_with("has 5 MB left")));
     }
 
     #[test]

@@ -17,7 +17,7 @@ mod build;
 #[path = "tests/compose.rs"]
 mod compose;
 mod env_file;
-mod fault;
+mod error;
 mod given;
 mod initial;
 mod machine;
@@ -35,7 +35,7 @@ pub(crate) use build::{REDIS_PORT, build};
 pub(crate) use given::{ENV_FILE, Given};
 pub(crate) use initial::{DEFAULT_BACKEND, FieldValues, InitialSettings, RANGES};
 pub(crate) use machine::Machine;
-pub(crate) use traces::unsupported as unsupported_of_traces;
+pub(crate) use traces::unsupported as unsupported_trace_variables;
 pub(crate) use types::{
     DevRedisPort, InternalTls, LogFormat, LogSettings, NodeSettings, RouterSettings, Sampler, Settings, TraceSettings,
 };

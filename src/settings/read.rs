@@ -3,7 +3,7 @@
 use std::{ops::RangeInclusive, str::FromStr, time::Duration};
 
 use super::{
-    fault::Fault,
+    error::SettingError,
     given::{Given, Origin},
     parse,
     variables::Variable,
@@ -14,12 +14,12 @@ use crate::units;
 /// that reading can continue.
 pub(crate) struct Reader<'a> {
     given: &'a Given,
-    pub(crate) faults: Vec<Fault>,
+    pub(crate) errors: Vec<SettingError>,
 }
 
 impl<'a> Reader<'a> {
     pub(crate) const fn new(given: &'a Given) -> Self {
-        Self { given, faults: Vec::new() }
+        Self { given, errors: Vec::new() }
     }
 
     /// Reads the variable `name` with the given parser.
@@ -29,7 +29,7 @@ impl<'a> Reader<'a> {
         if let Some(value) = parse(text) {
             return value;
         }
-        self.keep(Fault::new(name, text, variable.expected, &origin));
+        self.keep(SettingError::new(name, text, variable.expected, &origin));
         parse(variable.default).expect("every default is a value of its variable, as a test reads them all")
     }
 
@@ -79,13 +79,13 @@ impl<'a> Reader<'a> {
     /// Records an error for a value that is well formed but not acceptable. `expected` says what is required.
     pub(crate) fn refuse(&mut self, name: &'static str, expected: &str) {
         let (text, origin) = self.given.get(Self::variable(name));
-        self.keep(Fault::new(name, text, expected, &origin));
+        self.keep(SettingError::new(name, text, expected, &origin));
     }
 
     /// Records an error once, even if several roles read the variable.
-    fn keep(&mut self, fault: Fault) {
-        if !self.faults.contains(&fault) {
-            self.faults.push(fault);
+    fn keep(&mut self, error: SettingError) {
+        if !self.errors.contains(&error) {
+            self.errors.push(error);
         }
     }
 

@@ -9,7 +9,7 @@ use percent_encoding::percent_decode_str;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 
 use super::{
-    fault::Fault,
+    error::SettingError,
     given::{Given, Origin},
     parse,
     types::{Sampler, TraceSettings},
@@ -29,7 +29,7 @@ const SAMPLERS: &[(&str, bool, Share)] = &[
     ("parentbased_traceidratio", true, Share::Given),
 ];
 /// The name prefixes of the variables that configure tracing.
-const OF_TRACES: &[&str] = &[
+const TRACE_PREFIXES: &[&str] = &[
     "OTEL_ATTRIBUTE_",
     "OTEL_BSP_",
     "OTEL_CONFIG_FILE",
@@ -41,7 +41,8 @@ const OF_TRACES: &[&str] = &[
     "OTEL_TRACES_",
 ];
 /// The prefixes within `OTEL_EXPORTER_OTLP_` that configure logs, metrics or profiles instead of traces.
-const OF_OTHERS: &[&str] = &["OTEL_EXPORTER_OTLP_LOGS_", "OTEL_EXPORTER_OTLP_METRICS_", "OTEL_EXPORTER_OTLP_PROFILES_"];
+const OTHER_SIGNAL_PREFIXES: &[&str] =
+    &["OTEL_EXPORTER_OTLP_LOGS_", "OTEL_EXPORTER_OTLP_METRICS_", "OTEL_EXPORTER_OTLP_PROFILES_"];
 /// Unsupported variables with the values that match Ringhold's behaviour anyway, and so cause no warning.
 const DONE_ANYWAY: &[(&str, &str)] = &[
     ("OTEL_EXPORTER_OTLP_COMPRESSION", "none"),
@@ -93,15 +94,15 @@ pub(crate) fn unsupported(environment: impl Iterator<Item = (String, String)>) -
     let starts = |name: &str, with: &[&str]| with.iter().any(|start| name.starts_with(start));
     let is_ignored = |(name, value): &(String, String)| {
         !value.is_empty()
-            && starts(name, OF_TRACES)
-            && !starts(name, OF_OTHERS)
+            && starts(name, TRACE_PREFIXES)
+            && !starts(name, OTHER_SIGNAL_PREFIXES)
             && Variable::named(name).is_none()
             && !DONE_ANYWAY.contains(&(name.as_str(), value.as_str()))
     };
-    let told = |(name, _): (String, String)| {
+    let warning = |(name, _): (String, String)| {
         format!("{name} is not supported and has no effect: spans are sent in batches, by OTLP over HTTP in JSON")
     };
-    environment.filter(is_ignored).map(told).collect()
+    environment.filter(is_ignored).map(warning).collect()
 }
 
 struct Reader<'a> {
@@ -119,8 +120,8 @@ impl Reader<'_> {
             return None;
         }
         parse(text).or_else(|| {
-            let fault = Fault::new(name, text, variable.expected, &origin);
-            self.warnings.push(format!("{fault}; it is ignored"));
+            let error = SettingError::new(name, text, variable.expected, &origin);
+            self.warnings.push(format!("{error}; it is ignored"));
             if variable.default.is_empty() { None } else { parse(variable.default) }
         })
     }
@@ -262,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_said_of_traces_counts_before_what_is_said_of_everything() {
+    fn trace_specific_variables_override_the_general_ones() {
         let general = [
             ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://c:4318/base/"),
             ("OTEL_EXPORTER_OTLP_HEADERS", "X-Api-Key=a%20b, other = c"),
@@ -310,8 +311,8 @@ mod tests {
             ("OTEL_SPAN_EVENT_COUNT_LIMIT", ""),
             ("PATH", "/bin"),
         ];
-        let told = unsupported(environment.iter().map(|(name, value)| (name.to_string(), value.to_string())));
-        let names: Vec<_> = told.iter().filter_map(|warning| warning.split(' ').next()).collect();
+        let warning = unsupported(environment.iter().map(|(name, value)| (name.to_string(), value.to_string())));
+        let names: Vec<_> = warning.iter().filter_map(|warning| warning.split(' ').next()).collect();
         assert_eq!(names, ["OTEL_BSP_MAX_QUEUE_SIZE", "OTEL_EXPORTER_OTLP_PROTOCOL"]);
     }
 }

@@ -19,7 +19,7 @@ const SPANS_MAX: usize = 512;
 /// How long the first span of a batch waits for more spans.
 const WAIT: Duration = Duration::from_secs(1);
 /// The timeout for the final batch, which delays the exit of the process.
-const LAST_MAX: Duration = Duration::from_secs(5);
+const FINAL_BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The client of an OTLP collector.
 pub(super) struct Collector {
@@ -49,20 +49,20 @@ impl Collector {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.expect("a runtime without threads needs a file descriptor or two");
         runtime.block_on(async {
-            let mut is_heard = true;
+            let mut was_accepted = true;
             loop {
                 let (batch, is_last) = batch(&mut spans).await;
                 if !batch.is_empty() {
-                    let timeout = if is_last { self.timeout.min(LAST_MAX) } else { self.timeout };
+                    let timeout = if is_last { self.timeout.min(FINAL_BATCH_TIMEOUT) } else { self.timeout };
                     let sent = self.send(&batch, timeout).await;
                     match &sent {
-                        Err(error) if is_heard => {
+                        Err(error) if was_accepted => {
                             tracing::warn!("the trace collector does not accept spans: {error:#}")
                         }
-                        Ok(()) if !is_heard => tracing::info!("the trace collector accepts spans again"),
+                        Ok(()) if !was_accepted => tracing::info!("the trace collector accepts spans again"),
                         _ => {}
                     }
-                    is_heard = sent.is_ok();
+                    was_accepted = sent.is_ok();
                 }
                 if is_last {
                     return;
@@ -73,8 +73,8 @@ impl Collector {
 
     async fn send(&self, spans: &[Ended], timeout: Duration) -> anyhow::Result<()> {
         let request = self.client.post(&self.url).timeout(timeout).json(&request(&self.resource, spans));
-        let answer = request.send().await?;
-        ensure!(answer.status().is_success(), "it answers {}", answer.status());
+        let response = request.send().await?;
+        ensure!(response.status().is_success(), "it answers {}", response.status());
         Ok(())
     }
 }

@@ -27,8 +27,8 @@ pub(super) async fn create(api: &Retrying, state: &ClusterState) -> Result<(Data
     }
     let key: [u8; DATA_KEY_BYTES] = rand::random();
     let (path, body) = (Path::new("/api/cluster/backup/wrap-key"), json!({"data_key": STANDARD.encode(key)}));
-    let answer = api.call(Method::POST, DEFAULT_NAMESPACE, &path, Some(&body)).await?;
-    Ok((DataKey::new(&key), serde_json::from_str(answer.text()).map_err(anyhow::Error::new)?))
+    let response = api.call(Method::POST, DEFAULT_NAMESPACE, &path, Some(&body)).await?;
+    Ok((DataKey::new(&key), serde_json::from_str(response.text()).map_err(anyhow::Error::new)?))
 }
 
 /// Asks the cluster to unwrap the data key of a backup.
@@ -36,7 +36,7 @@ pub(super) async fn unwrap(api: &Retrying, wrapped: &WrappedKey) -> Result<DataK
     // Make an ordinary call first, so that a wrong URL or API key is not reported as a missing encryption key.
     source::state(api).await?;
     let (path, body) = (Path::new("/api/cluster/backup/unwrap-key"), json!({"wrapped_key": wrapped.wrapped_key}));
-    let answer = api.call(Method::POST, DEFAULT_NAMESPACE, &path, Some(&body)).await.map_err(|failure| {
+    let response = api.call(Method::POST, DEFAULT_NAMESPACE, &path, Some(&body)).await.map_err(|failure| {
         let id = match wrapped.encryption_key_id.as_str() {
             "" => String::new(),
             id => format!(" (id `{id}`)"),
@@ -45,6 +45,6 @@ pub(super) async fn unwrap(api: &Retrying, wrapped: &WrappedKey) -> Result<DataK
             "the backup is encrypted, so CACHE_ENCRYPTION_KEY on every node must include the key that the cluster had then{id}"
         ))
     })?;
-    let key = answer.fields().text("data_key").and_then(|key| STANDARD.decode(key).ok()?.try_into().ok());
+    let key = response.fields().text("data_key").and_then(|key| STANDARD.decode(key).ok()?.try_into().ok());
     key.map(|key| DataKey::new(&key)).ok_or_else(|| Failure::failed("the router returned no data key"))
 }

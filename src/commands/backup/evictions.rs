@@ -16,9 +16,9 @@ use crate::{
 };
 
 /// The initial eviction counters of the spaces that hold items or will receive some.
-pub(super) struct Evictions(Vec<Watched>);
+pub(super) struct Evictions(Vec<Baseline>);
 
-struct Watched {
+struct Baseline {
     space: Space,
     counter: u64,
     /// The number of items that the space should hold at the end. It caps the count where the eviction counter may
@@ -28,22 +28,22 @@ struct Watched {
 
 impl Evictions {
     /// Reads the counters before the first change.
-    pub(super) async fn watch(api: &Retrying, backup: &Contents, held: &[SpaceSize]) -> Result<Self, Failure> {
+    pub(super) async fn start(api: &Retrying, backup: &Contents, held: &[SpaceSize]) -> Result<Self, Failure> {
         let mut spaces: BTreeMap<_, _> = held.iter().map(|size| (&size.space, Some(size.items))).collect();
         for (space, demand) in &backup.spaces {
             spaces.insert(space, (demand.tiered > 0).then_some(demand.lasting));
         }
-        let mut watched = Vec::new();
+        let mut baselines = Vec::new();
         for (space, expected) in spaces {
-            watched.push(Watched { space: space.clone(), counter: counter(api, space).await?, expected });
+            baselines.push(Baseline { space: space.clone(), counter: counter(api, space).await?, expected });
         }
-        Ok(Self(watched))
+        Ok(Self(baselines))
     }
 
-    /// Returns the number of items evicted since [`Evictions::watch`].
+    /// Returns the number of items evicted since [`Evictions::start`].
     pub(super) async fn count(&self, api: &Retrying) -> Result<u64, Failure> {
         let mut total = 0;
-        for Watched { space, counter: before, expected } in &self.0 {
+        for Baseline { space, counter: before, expected } in &self.0 {
             let mut evicted = counter(api, space).await?.saturating_sub(*before);
             if let Some(expected) = expected.filter(|_| evicted > 0) {
                 evicted = evicted.min(expected.saturating_sub(source::count(api, space).await?.unwrap_or(0)));
@@ -56,6 +56,6 @@ impl Evictions {
 
 async fn counter(api: &Retrying, space: &Space) -> Result<u64, Failure> {
     let path = Path::new("/api/cache/stats").query("backend", Some(space.backend));
-    let answer = api.call(Method::GET, &space.namespace, &path, None).await?;
-    Ok(answer.object("statistics")?.number("eviction_count").unwrap_or(0))
+    let response = api.call(Method::GET, &space.namespace, &path, None).await?;
+    Ok(response.object("statistics")?.number("eviction_count").unwrap_or(0))
 }

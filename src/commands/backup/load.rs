@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     cli::{Conflict, word},
-    client::{Answer, Path, Retrying, Setback, reason},
+    client::{ApiResponse, AttemptError, Path, Retrying, reason},
     commands::progress,
     failure::Failure,
     fields::Fields,
@@ -77,34 +77,36 @@ async fn import(
     let request = api.request(Method::POST, &space.namespace, &path);
     let request = request.header(CONTENT_TYPE, "application/x-ndjson").body(body);
     let (mut retries, mut stored_earlier) = (api.retries(), 0);
-    let answer = loop {
+    let response = loop {
         let request = request.try_clone().ok_or_else(|| Failure::failed("the request cannot be built"))?;
         match api.attempt(request).await {
-            Ok(answer) => {
-                let Some(failure) = transient_failure(&answer)? else { break answer };
-                stored_earlier += number(&answer, "successful_count")?;
-                retries.pause(Setback::Transient(failure)).await?;
+            Ok(response) => {
+                let Some(failure) = transient_failure(&response)? else { break response };
+                stored_earlier += number(&response, "successful_count")?;
+                retries.pause(AttemptError::Transient(failure)).await?;
             }
-            Err(setback) => retries.pause(setback).await?,
+            Err(attempt_error) => retries.pause(attempt_error).await?,
         }
     };
-    let skipped = number(&answer, "skipped_count")?;
-    counts.restored_count += number(&answer, "successful_count")? + skipped.min(stored_earlier);
+    let skipped = number(&response, "skipped_count")?;
+    counts.restored_count += number(&response, "successful_count")? + skipped.min(stored_earlier);
     counts.skipped_count += skipped.saturating_sub(stored_earlier);
-    counts.expired_count += number(&answer, "expired_count")?;
-    counts.failed_count += number(&answer, "failed_count")?;
+    counts.expired_count += number(&response, "expired_count")?;
+    counts.failed_count += number(&response, "failed_count")?;
     let room = ERRORS_MAX.saturating_sub(counts.errors.len());
-    counts.errors.extend(answer.list("errors")?.iter().take(room).map(|error| format!("{space}, {}", describe(error))));
+    counts
+        .errors
+        .extend(response.list("errors")?.iter().take(room).map(|error| format!("{space}, {}", describe(error))));
     Ok(())
 }
 
 /// Returns the error of the first item that failed transiently, if any.
-fn transient_failure(answer: &Answer) -> Result<Option<Failure>, Failure> {
+fn transient_failure(response: &ApiResponse) -> Result<Option<Failure>, Failure> {
     let is_transient = |item: &&Fields<'_>| {
         let code = item.get("error").and_then(Fields::of).and_then(|error| error.text("code"));
         matches!(code.as_deref(), Some("unavailable" | "outcome_unknown" | "deadline_passed"))
     };
-    Ok(answer.list("errors")?.iter().find(is_transient).map(|item| Failure::failed(describe(item))))
+    Ok(response.list("errors")?.iter().find(is_transient).map(|item| Failure::failed(describe(item))))
 }
 
 fn describe(item: &Fields<'_>) -> String {

@@ -98,7 +98,7 @@ pub(super) async fn restore(
     let mut restore = prepared.map_err(|failure| failure.about("nothing was changed"))?;
     // Print the plan before the first change, so that even an interrupted restore has listed the API keys that it
     // revives.
-    unless_reader_gone(print_plan(&restore, &file, dry_run, client.output))?;
+    ignore_broken_pipe(print_plan(&restore, &file, dry_run, client.output))?;
 
     let counts = if dry_run { None } else { Some(run(&mut restore).await?) };
     let printed = match (client.output, &counts) {
@@ -118,7 +118,7 @@ pub(super) async fn restore(
         (Output::Table, None) if !restore.takes_all_values() => Ok(()),
         (Output::Table, None) => print_line("The backup is intact and can be restored. Nothing was changed."),
     };
-    unless_reader_gone(printed)?;
+    ignore_broken_pipe(printed)?;
     match counts {
         Some(counts) => counts.check(allow_eviction),
         None if restore.takes_all_values() => Ok(()),
@@ -140,8 +140,8 @@ async fn run(restore: &mut Restore<'_>) -> Result<Counts, Failure> {
 }
 
 /// Ignores a closed standard output, as after `| head`, which must neither stop a restore nor hide its failure.
-fn unless_reader_gone(printed: Result<(), Failure>) -> Result<(), Failure> {
-    if matches!(printed, Err(Failure::ReaderGone)) { Ok(()) } else { printed }
+fn ignore_broken_pipe(printed: Result<(), Failure>) -> Result<(), Failure> {
+    if matches!(printed, Err(Failure::BrokenPipe)) { Ok(()) } else { printed }
 }
 
 fn check_path(path: &Path, namespace: Option<&str>) -> Result<(), Failure> {

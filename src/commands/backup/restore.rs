@@ -110,14 +110,14 @@ impl<'a> Restore<'a> {
 
     /// Restores the configuration and the items.
     pub(crate) async fn run(&mut self) -> Result<Counts, Failure> {
-        let evictions = Evictions::watch(self.api, &self.contents, &self.target.held).await?;
+        let evictions = Evictions::start(self.api, &self.contents, &self.target.held).await?;
         let loaded = async {
-            make(self.api, &self.plan.before).await?;
+            apply_steps(self.api, &self.plan.before).await?;
             load(self.api, &mut self.reader, &self.header, &self.contents, self.conflict).await
         };
         let loaded = loaded.await;
         // Run the final steps even after a failure, so that no namespace is left without its quota.
-        let finished = make(self.api, &self.plan.after).await;
+        let finished = apply_steps(self.api, &self.plan.after).await;
         let mut counts = loaded?;
         finished?;
         counts.evicted_count = evictions.count(self.api).await?;
@@ -127,7 +127,7 @@ impl<'a> Restore<'a> {
 
     /// Sets the quotas after [`Restore::run`] was cancelled.
     pub(crate) async fn abandon(&self) -> Result<(), Failure> {
-        make(self.api, &self.plan.after).await
+        apply_steps(self.api, &self.plan.after).await
     }
 
     /// Returns warnings about the ways in which the restored cluster will differ from the backup.
@@ -159,9 +159,9 @@ impl<'a> Restore<'a> {
     }
 }
 
-async fn make(api: &Retrying, steps: &[Step]) -> Result<(), Failure> {
+async fn apply_steps(api: &Retrying, steps: &[Step]) -> Result<(), Failure> {
     for step in steps {
-        step.make(api).await?;
+        step.apply(api).await?;
     }
     Ok(())
 }
@@ -174,11 +174,11 @@ async fn check_empty(api: &Retrying, held: &[SpaceSize], contents: &Contents) ->
     }
     let namespaces: BTreeSet<&str> = contents.spaces.keys().map(|space| &*space.namespace).collect();
     for namespace in namespaces {
-        let answer = api.call(Method::GET, namespace, &Path::new("/api/cluster/backup/foreign-rows"), None).await;
-        let answer =
-            answer.map_err(|failure| failure.about("the backends cannot be checked; --on-conflict skips that"))?;
+        let response = api.call(Method::GET, namespace, &Path::new("/api/cluster/backup/foreign-rows"), None).await;
+        let response =
+            response.map_err(|failure| failure.about("the backends cannot be checked; --on-conflict skips that"))?;
         let backends: Vec<String> =
-            serde_json::from_str(answer.field("backends")?.get()).map_err(anyhow::Error::new)?;
+            serde_json::from_str(response.field("backends")?.get()).map_err(anyhow::Error::new)?;
         if let Some(backend) = backends.first() {
             return Err(Failure::failed(format!(
                 "backend {backend} holds items that another cluster wrote in namespace {namespace}, and a restore overwrites them. \

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     build_info::VERSION,
-    client::{Path, Retrying, Setback},
+    client::{AttemptError, Path, Retrying},
     commands::progress,
     failure::Failure,
     fields::Fields,
@@ -82,39 +82,39 @@ async fn save_space(api: &Retrying, writer: &mut Writer, space: &Space, bar: &Pr
     let (mark, position, mut retries) = (writer.mark(), bar.position(), api.retries());
     let mut fresh_starts = 0;
     loop {
-        let setback = match export(api, writer, space, bar).await {
+        let attempt_error = match export(api, writer, space, bar).await {
             Ok(items) => return Ok(items),
-            Err(setback) => setback,
+            Err(attempt_error) => attempt_error,
         };
         // An export can outlast the retry timeout. If this attempt wrote a block, the cluster had recovered, so the
         // timeout starts anew.
         if bar.position() > position && fresh_starts < FRESH_STARTS_MAX {
             (retries, fresh_starts) = (api.retries(), fresh_starts + 1);
         }
-        retries.pause(setback).await?;
+        retries.pause(attempt_error).await?;
         writer.truncate(mark)?;
         bar.set_position(position);
     }
 }
 
-async fn export(api: &Retrying, writer: &mut Writer, space: &Space, bar: &ProgressBar) -> Result<u64, Setback> {
+async fn export(api: &Retrying, writer: &mut Writer, space: &Space, bar: &ProgressBar) -> Result<u64, AttemptError> {
     let path = Path::new("/api/cache/export?format=ndjson").query("backend", Some(space.backend));
     let mut response = api.open(api.request(Method::GET, &space.namespace, &path)).await?;
     let mut write = |block: &[u8], items| {
         bar.inc(items);
-        writer.items(space, block).map_err(|error| Setback::Permanent(error.into()))
+        writer.items(space, block).map_err(|error| AttemptError::Permanent(error.into()))
     };
     let mut lines = Lines::default();
-    while let Some(piece) = api.client.next_piece(&mut response).await.map_err(|_| broken())? {
-        lines.push(piece.as_ref(), &mut write)?;
+    while let Some(chunk) = api.client.next_chunk(&mut response).await.map_err(|_| broken())? {
+        lines.push(chunk.as_ref(), &mut write)?;
     }
     lines.finish(&mut write)
 }
 
-fn broken() -> Setback {
+fn broken() -> AttemptError {
     let message =
         "the export broke off; the router's log says why, and `ringhold cluster status` whether nodes are down";
-    Setback::Transient(Failure::failed(message))
+    AttemptError::Transient(Failure::failed(message))
 }
 
 /// Splits an export into blocks of whole lines. The newest line is held back, because the last line closes the export
@@ -130,8 +130,12 @@ struct Lines {
 }
 
 impl Lines {
-    fn push(&mut self, piece: &[u8], write: &mut impl FnMut(&[u8], u64) -> Result<(), Setback>) -> Result<(), Setback> {
-        for part in piece.split_inclusive(|byte| *byte == b'\n') {
+    fn push(
+        &mut self,
+        chunk: &[u8],
+        write: &mut impl FnMut(&[u8], u64) -> Result<(), AttemptError>,
+    ) -> Result<(), AttemptError> {
+        for part in chunk.split_inclusive(|byte| *byte == b'\n') {
             if self.buffer.ends_with(b"\n") {
                 (self.newest, self.held, self.items) = (self.buffer.len(), self.held + 1, self.items + 1);
                 if self.newest >= BLOCK_BYTES || self.held >= BLOCK_ITEMS {
@@ -143,13 +147,13 @@ impl Lines {
             self.buffer.extend_from_slice(part);
         }
         if self.buffer.len() - self.newest > LINE_BYTES_MAX {
-            return Err(Setback::Permanent(Failure::failed("an item is too large for a backup")));
+            return Err(AttemptError::Permanent(Failure::failed("an item is too large for a backup")));
         }
         Ok(())
     }
 
     /// Checks the closing line, writes the last block and returns the number of items.
-    fn finish(self, write: &mut impl FnMut(&[u8], u64) -> Result<(), Setback>) -> Result<u64, Setback> {
+    fn finish(self, write: &mut impl FnMut(&[u8], u64) -> Result<(), AttemptError>) -> Result<u64, AttemptError> {
         let (block, last) = self.buffer.split_at(self.newest);
         let last: Fields<'_> = serde_json::from_slice(last).map_err(|_| broken())?;
         if last.get("coverage").is_none() || last.number("total_items") != Some(self.items) {
@@ -170,14 +174,14 @@ mod tests {
     const ITEM: &str = "{\"key\":\"a\",\"value\":1}\n";
 
     /// Returns the number of items in each block.
-    fn blocks(items: usize, last: &str) -> Result<Vec<u64>, Setback> {
+    fn blocks(items: usize, last: &str) -> Result<Vec<u64>, AttemptError> {
         let (mut lines, mut blocks) = (Lines::default(), Vec::new());
         let mut write = |block: &[u8], items| {
             assert_eq!(block, ITEM.repeat(items as usize).as_bytes());
             blocks.push(items);
             Ok(())
         };
-        (ITEM.repeat(items) + last).as_bytes().chunks(7).try_for_each(|piece| lines.push(piece, &mut write))?;
+        (ITEM.repeat(items) + last).as_bytes().chunks(7).try_for_each(|chunk| lines.push(chunk, &mut write))?;
         assert_eq!(lines.finish(&mut write)?, items as u64);
         Ok(blocks)
     }
@@ -191,7 +195,7 @@ mod tests {
         assert_eq!(blocks(2_000, &end(2_000, true)).unwrap(), [2_000]);
         assert_eq!(blocks(0, &end(0, true)).unwrap(), [0; 0]);
         for last in [&end(3, false), &end(4, true), &end(3, true)[..20], ""] {
-            assert!(matches!(blocks(3, last), Err(Setback::Transient(_))), "{last}");
+            assert!(matches!(blocks(3, last), Err(AttemptError::Transient(_))), "{last}");
         }
     }
 }

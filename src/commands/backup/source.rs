@@ -6,7 +6,7 @@ use ringhold_model::{cluster::ClusterState, config::Backend, key::DEFAULT_NAMESP
 
 use super::file::{Space, SpaceSize};
 use crate::{
-    client::{Answer, Path, Retrying, Setback, gap},
+    client::{ApiResponse, AttemptError, Path, Retrying, gap},
     failure::Failure,
     fields::Fields,
 };
@@ -21,8 +21,8 @@ pub(super) struct Inventory {
 }
 
 pub(super) async fn state(api: &Retrying) -> Result<ClusterState, Failure> {
-    let answer = api.call(Method::GET, DEFAULT_NAMESPACE, &Path::new("/api/cluster/backup"), None).await?;
-    let saved = STANDARD.decode(answer.fields().text("state").unwrap_or_default()).map_err(anyhow::Error::new)?;
+    let response = api.call(Method::GET, DEFAULT_NAMESPACE, &Path::new("/api/cluster/backup"), None).await?;
+    let saved = STANDARD.decode(response.fields().text("state").unwrap_or_default()).map_err(anyhow::Error::new)?;
     Ok(ClusterState::from_saved(&saved).map_err(anyhow::Error::new)?)
 }
 
@@ -72,9 +72,9 @@ pub(super) async fn count(api: &Retrying, space: &Space) -> Result<Option<u64>, 
     let mut retries = api.retries();
     loop {
         match first_page(api, space).await {
-            Ok(answer) => return number(&answer, "total_keys").map(Some),
-            Err(Setback::Unconfigured(_)) => return Ok(None),
-            Err(setback) => retries.pause(setback).await.map_err(|failure| failure.about(space))?,
+            Ok(response) => return number(&response, "total_keys").map(Some),
+            Err(AttemptError::Unconfigured(_)) => return Ok(None),
+            Err(attempt_error) => retries.pause(attempt_error).await.map_err(|failure| failure.about(space))?,
         }
     }
 }
@@ -84,28 +84,28 @@ pub(crate) async fn is_down(api: &Retrying, backend: Backend) -> Result<bool, Fa
     let (space, mut retries) = (Space::of_default(backend), api.retries());
     loop {
         match first_page(api, &space).await {
-            Ok(_) | Err(Setback::Unconfigured(_)) => return Ok(false),
-            Err(Setback::Transient(_)) => return Ok(true),
-            Err(setback) => retries.pause(setback).await?,
+            Ok(_) | Err(AttemptError::Unconfigured(_)) => return Ok(false),
+            Err(AttemptError::Transient(_)) => return Ok(true),
+            Err(attempt_error) => retries.pause(attempt_error).await?,
         }
     }
 }
 
-async fn first_page(api: &Retrying, space: &Space) -> Result<Answer, Setback> {
+async fn first_page(api: &Retrying, space: &Space) -> Result<ApiResponse, AttemptError> {
     let path = Path::new("/api/cache/keys?cursor=&limit=1").query("backend", Some(space.backend));
-    let answer = api.attempt(api.request(Method::GET, &space.namespace, &path)).await?;
-    check_coverage(&answer.fields())?;
-    Ok(answer)
+    let response = api.attempt(api.request(Method::GET, &space.namespace, &path)).await?;
+    check_coverage(&response.fields())?;
+    Ok(response)
 }
 
 /// Rejects a response to which not every range has contributed.
-pub(super) fn check_coverage(fields: &Fields<'_>) -> Result<(), Setback> {
+pub(super) fn check_coverage(fields: &Fields<'_>) -> Result<(), AttemptError> {
     let Some(coverage) = gap(fields) else { return Ok(()) };
     let message = format!("the items are incomplete: only {coverage} answered; see `ringhold cluster status`");
-    Err(Setback::Transient(Failure::failed(message)))
+    Err(AttemptError::Transient(Failure::failed(message)))
 }
 
 /// Returns a required numeric field of a response.
-pub(super) fn number(answer: &Answer, name: &str) -> Result<u64, Failure> {
-    answer.field(name)?.get().parse().map_err(|_| Failure::failed(format!("{name} in the response is not a number")))
+pub(super) fn number(response: &ApiResponse, name: &str) -> Result<u64, Failure> {
+    response.field(name)?.get().parse().map_err(|_| Failure::failed(format!("{name} in the response is not a number")))
 }

@@ -76,7 +76,7 @@ impl Step {
     }
 
     /// Applies the step to the cluster through the API.
-    pub(super) async fn make(&self, api: &Retrying) -> Result<(), Failure> {
+    pub(super) async fn apply(&self, api: &Retrying) -> Result<(), Failure> {
         let (method, path, mut body) = match self {
             Self::Namespace { name, quota, reservation } => {
                 let mut body = json!(quota);

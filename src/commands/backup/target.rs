@@ -9,7 +9,7 @@ use super::{
     source::{self, number},
 };
 use crate::{
-    client::{Path, Retrying, Setback},
+    client::{AttemptError, Path, Retrying},
     failure::Failure,
 };
 
@@ -81,7 +81,7 @@ async fn formed_state(api: &Retrying) -> Result<ClusterState, Failure> {
     loop {
         match source::state(api).await? {
             state if state.plan.is_some() => return Ok(state),
-            _ => retries.pause(Setback::Transient(Failure::failed("the cluster is still forming"))).await?,
+            _ => retries.pause(AttemptError::Transient(Failure::failed("the cluster is still forming"))).await?,
         }
     }
 }

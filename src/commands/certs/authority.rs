@@ -11,11 +11,11 @@ use ringhold_rpc::tls::{Identity, Role};
 use time::{Duration, OffsetDateTime};
 use x509_parser::{extensions::GeneralName, pem::parse_x509_pem};
 
-use super::files::Identified;
+use super::files::PemPair;
 
 const AUTHORITY_DAYS: u32 = 3_650;
 /// How far certificates are backdated, to allow for clocks that are behind.
-const EARLIER: Duration = Duration::hours(1);
+const BACKDATE: Duration = Duration::hours(1);
 
 /// A cluster's CA, ready to sign certificates.
 pub(super) struct Authority {
@@ -25,13 +25,13 @@ pub(super) struct Authority {
 
 impl Authority {
     /// Creates a self-signed CA certificate and its key.
-    pub(super) fn make(cluster: &str) -> anyhow::Result<Identified> {
+    pub(super) fn make(cluster: &str) -> anyhow::Result<PemPair> {
         let mut params = params(&format!("Ringhold authority of {cluster}"), AUTHORITY_DAYS);
         params.subject_alt_names = vec![uri(&format!("spiffe://{cluster}"))?];
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let key = KeyPair::generate()?;
-        Ok(Identified { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
+        Ok(PemPair { certificate: params.self_signed(&key)?.pem(), key: key.serialize_pem() })
     }
 
     pub(super) fn open(certificate: &str, key: &str) -> anyhow::Result<Self> {
@@ -49,7 +49,7 @@ impl Authority {
         &self.cluster
     }
 
-    pub(super) fn issue(&self, role: Role, hosts: &[String], days: u32) -> anyhow::Result<Identified> {
+    pub(super) fn issue(&self, role: Role, hosts: &[String], days: u32) -> anyhow::Result<PemPair> {
         let identity = Identity { cluster: self.cluster.clone(), role };
         let mut names = vec![uri(&identity.to_string())?];
         for host in hosts {
@@ -63,14 +63,14 @@ impl Authority {
         self.issue_again(names, days)
     }
 
-    pub(super) fn issue_again(&self, names: Vec<SanType>, days: u32) -> anyhow::Result<Identified> {
+    pub(super) fn issue_again(&self, names: Vec<SanType>, days: u32) -> anyhow::Result<PemPair> {
         let mut params = params(&format!("Ringhold {}", self.cluster), days);
         params.subject_alt_names = names;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
         params.use_authority_key_identifier_extension = true;
         let key = KeyPair::generate()?;
-        Ok(Identified { certificate: params.signed_by(&key, &self.issuer)?.pem(), key: key.serialize_pem() })
+        Ok(PemPair { certificate: params.signed_by(&key, &self.issuer)?.pem(), key: key.serialize_pem() })
     }
 }
 
@@ -103,6 +103,6 @@ fn params(name: &str, days: u32) -> CertificateParams {
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
     let now = OffsetDateTime::now_utc();
-    (params.not_before, params.not_after) = (now - EARLIER, now + Duration::days(days.into()));
+    (params.not_before, params.not_after) = (now - BACKDATE, now + Duration::days(days.into()));
     params
 }

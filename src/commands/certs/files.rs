@@ -18,22 +18,22 @@ use anyhow::Context;
 use crate::commands::partial_file::{PRIVATE, PartialFile};
 
 /// A certificate and its private key, in PEM format.
-pub(super) struct Identified {
+pub(super) struct PemPair {
     pub(super) certificate: String,
     pub(super) key: String,
 }
 
-pub(super) struct Pair {
+pub(super) struct PemPaths {
     pub(super) certificate: PathBuf,
     pub(super) key: PathBuf,
 }
 
 /// Returns the paths of all node and router certificates in the subfolders of `folder`.
-pub(super) fn pairs(folder: &Path) -> anyhow::Result<Vec<Pair>> {
+pub(super) fn pairs(folder: &Path) -> anyhow::Result<Vec<PemPaths>> {
     let entries = fs::read_dir(folder).with_context(|| format!("{} cannot be read", folder.display()))?;
     let mut found = Vec::new();
     for entry in entries {
-        let pair = Pair::in_folder(entry?.path());
+        let pair = PemPaths::in_folder(entry?.path());
         if pair.certificate.exists() && pair.key.exists() {
             found.push(pair);
         }
@@ -42,7 +42,7 @@ pub(super) fn pairs(folder: &Path) -> anyhow::Result<Vec<Pair>> {
     Ok(found)
 }
 
-impl Pair {
+impl PemPaths {
     pub(super) fn of_authority(folder: &Path) -> Self {
         Self { certificate: folder.join("ca.crt"), key: folder.join("ca.key") }
     }
@@ -58,7 +58,7 @@ impl Pair {
     }
 
     /// Writes both files, neither of which may exist, together with `others`.
-    pub(super) fn create(&self, made: &Identified, others: &[(&Path, &str)]) -> anyhow::Result<()> {
+    pub(super) fn create(&self, made: &PemPair, others: &[(&Path, &str)]) -> anyhow::Result<()> {
         if let Some(taken) = [&self.key, &self.certificate].into_iter().find(|path| path.exists()) {
             anyhow::bail!("{} exists; take another --dir, or `ringhold certs renew`", taken.display());
         }
@@ -66,7 +66,7 @@ impl Pair {
     }
 
     /// Replaces both files, each atomically, so that a concurrent reader never sees a partial file.
-    pub(super) fn replace(&self, made: &Identified) -> anyhow::Result<()> {
+    pub(super) fn replace(&self, made: &PemPair) -> anyhow::Result<()> {
         write_together(&[(&self.key, &made.key), (&self.certificate, &made.certificate)])
     }
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::{
     plan,
-    shapes::{self, Safety},
+    responses::{self, Safety},
     status,
 };
 use crate::{
@@ -31,33 +31,35 @@ const COLUMNS: &[&str] = &[
 ];
 
 pub(super) async fn nodes(client: &Client) -> Result<(), Failure> {
-    let answer = client.call(Method::GET, &status::path()).await?;
+    let response = client.call(Method::GET, &status::path()).await?;
     match client.output {
-        Output::Json => print_line(answer.field("nodes")?.get()),
-        Output::Table => print_line(&list(&answer.list("nodes")?, COLUMNS)),
+        Output::Json => print_line(response.field("nodes")?.get()),
+        Output::Table => print_line(&list(&response.list("nodes")?, COLUMNS)),
     }
 }
 
-/// Sends a change for one node, and shows the resulting data moves. `what` is the suffix of the URL path.
+/// Sends a change for one node, and shows the resulting data moves. `suffix` is appended to the URL path.
 pub(super) async fn change(
-    (method, node, what): (Method, u64, &str),
+    method: Method,
+    node: u64,
+    suffix: &str,
     body: Value,
     client: &Client,
 ) -> Result<(), Failure> {
-    let path = Path::new(&format!("/api/cluster/nodes/{node}{what}"));
+    let path = Path::new(&format!("/api/cluster/nodes/{node}{suffix}"));
     plan::show(&client.call_with(method, &path, body.to_string()).await?, client)
 }
 
 /// Reports whether a node is safe to stop. If it is not, the exit code is 1, so that scripts can test it.
 pub(super) async fn safe_to_stop(node: u64, client: &Client) -> Result<(), Failure> {
-    let answer = client.call(Method::GET, &Path::new(&format!("/api/cluster/nodes/{node}/safe-to-stop"))).await?;
-    answer.warn_of_gap();
-    let safety: Safety = shapes::read(&answer)?;
+    let response = client.call(Method::GET, &Path::new(&format!("/api/cluster/nodes/{node}/safe-to-stop"))).await?;
+    response.warn_if_incomplete();
+    let safety: Safety = responses::read(&response)?;
     let no = || {
         let reasons: Vec<_> = safety.reasons.iter().map(|reason| format!("\n  {}", escaped(reason))).collect();
-        Failure::No(format!("node {node} should not be stopped now:{}", reasons.concat()))
+        Failure::Negative(format!("node {node} should not be stopped now:{}", reasons.concat()))
     };
-    client.show_or(&answer, (!safety.safe).then(no), || Ok(safe_text(node, &safety)))
+    client.show_or(&response, (!safety.safe).then(no), || Ok(safe_text(node, &safety)))
 }
 
 fn safe_text(node: u64, safety: &Safety) -> String {

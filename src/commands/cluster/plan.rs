@@ -6,12 +6,12 @@ use reqwest::Method;
 use serde_json::{Map, json};
 
 use super::{
-    shapes::{self, Plan, Planned},
+    responses::{self, Plan, Planned},
     wait,
 };
 use crate::{
     cli::{ApplyArgs, ChangeArgs},
-    client::{Answer, Client, Path, given},
+    client::{ApiResponse, Client, Path, given},
     failure::Failure,
     output::{escaped, table},
     units::{bytes, span},
@@ -43,10 +43,10 @@ fn body(change: &ChangeArgs) -> String {
     }))
 }
 
-pub(super) fn show(answer: &Answer, client: &Client) -> Result<(), Failure> {
-    client.show(answer, || {
-        answer.warn_of_gap();
-        shapes::read(answer).map(|planned| text(&planned))
+pub(super) fn show(response: &ApiResponse, client: &Client) -> Result<(), Failure> {
+    client.show(response, || {
+        response.warn_if_incomplete();
+        responses::read(response).map(|planned| text(&planned))
     })
 }
 

@@ -6,7 +6,7 @@ use reqwest::Method;
 
 use super::status;
 use crate::{
-    client::{Answer, Client},
+    client::{ApiResponse, Client},
     failure::Failure,
 };
 
@@ -27,14 +27,14 @@ impl<'c> Poll<'c> {
     }
 
     /// Returns the next status. Fails after [`FAILURES_MAX`] consecutive errors.
-    pub(super) async fn next(&mut self) -> Result<Answer, Failure> {
+    pub(super) async fn next(&mut self) -> Result<ApiResponse, Failure> {
         let mut failures = 0;
         loop {
             if !std::mem::take(&mut self.is_first) {
                 tokio::time::sleep(self.every).await;
             }
             match self.client.call(Method::GET, &status::path()).await {
-                Ok(answer) => return Ok(answer),
+                Ok(response) => return Ok(response),
                 Err(failure) if failures + 1 >= FAILURES_MAX => return Err(failure),
                 Err(_) => failures += 1,
             }

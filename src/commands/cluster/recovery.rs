@@ -25,9 +25,9 @@ use crate::{
 /// Saves the replicated state. The file is written atomically, and only its owner can read it, because it holds the
 /// hashes of API keys.
 pub(super) async fn backup(file: &Path, client: &Client) -> Result<(), Failure> {
-    let answer = client.call(Method::GET, &ApiPath::new("/api/cluster/backup")).await?;
-    let state = state_in(answer.text())?;
-    write(file, answer.text())?;
+    let response = client.call(Method::GET, &ApiPath::new("/api/cluster/backup")).await?;
+    let state = state_in(response.text())?;
+    write(file, response.text())?;
     print_note("note: this leaves out all items; `ringhold backup` saves them too");
     print_line(&format!("saved {} to {}", about(&state), file.display()))
 }

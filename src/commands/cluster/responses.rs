@@ -7,11 +7,11 @@ pub(in crate::commands) use ringhold_router::rest::render::{
     PlanResponse as Planned, SafeToStopResponse as Safety,
 };
 
-use crate::{client::Answer, failure::Failure};
+use crate::{client::ApiResponse, failure::Failure};
 
 /// Deserialises a response. If that fails, the error suggests that the router has another version.
-pub(in crate::commands) fn read<T: DeserializeOwned>(answer: &Answer) -> Result<T, Failure> {
-    serde_json::from_str(answer.text()).map_err(|error| {
+pub(in crate::commands) fn read<T: DeserializeOwned>(response: &ApiResponse) -> Result<T, Failure> {
+    serde_json::from_str(response.text()).map_err(|error| {
         Failure::failed(format!(
             "the response has an unexpected format ({error}); are the router and `ringhold` of the same version?"
         ))

@@ -12,11 +12,11 @@ use serde_json::Value;
 
 use super::{
     poll::Poll,
-    shapes::{self, Node, Ranges, Status, Transfers},
+    responses::{self, Node, Ranges, Status, Transfers},
 };
 use crate::{
     cli::{Output, StatusArgs},
-    client::{Answer, Client, Path},
+    client::{ApiResponse, Client, Path},
     failure::Failure,
     output::{escaped, print_control, print_line, table},
     units::{bytes, span, span_or_dash},
@@ -36,21 +36,21 @@ pub(in crate::commands) fn path() -> Path {
 /// Prints the status. With `--watch`, it refreshes until it is interrupted or the router stays unreachable.
 pub(super) async fn status(arguments: &StatusArgs, client: &Client) -> Result<(), Failure> {
     // No coverage warning is needed, because the table shows which nodes did not respond.
-    let show = |answer: &Answer| client.show(answer, || shapes::read(answer).map(|status| text(&status)));
+    let show = |response: &ApiResponse| client.show(response, || responses::read(response).map(|status| text(&status)));
     if !arguments.watch {
         return match client.call(Method::GET, &path()).await {
-            Ok(answer) => show(&answer),
+            Ok(response) => show(&response),
             Err(failure) => Err(why_no_cluster(client).await.map_or(failure, Failure::failed)),
         };
     }
     let clears = client.output == Output::Table && stdout().is_terminal();
     let mut poll = Poll::new(client, arguments.every);
     loop {
-        let answer = poll.next().await?;
+        let response = poll.next().await?;
         if clears {
             print_control(CLEAR)?;
         }
-        show(&answer)?;
+        show(&response)?;
         if client.output == Output::Table && !clears {
             print_line("")?;
         }
@@ -86,11 +86,11 @@ fn head(status: &Status) -> String {
         ),
         format!("ranges  {}", ranges(&status.ranges)),
     ];
-    lines.into_iter().chain(troubles(status)).collect::<Vec<_>>().join("\n")
+    lines.into_iter().chain(problems(status)).collect::<Vec<_>>().join("\n")
 }
 
 /// Returns a line for each problem that may need an operator's attention.
-pub(in crate::commands) fn troubles(status: &Status) -> Vec<String> {
+pub(in crate::commands) fn problems(status: &Status) -> Vec<String> {
     let mut lines = Vec::new();
     let down = status.nodes.iter().filter(|node| node.state == "down");
     lines.extend(down.map(|Node { id, .. }| match status.leader {

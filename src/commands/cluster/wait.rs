@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use super::{
     poll::Poll,
-    shapes::{self, Status},
+    responses::{self, Status},
     status::progress,
 };
 use crate::{client::Client, commands::progress::bar, failure::Failure, output::print_line};
 
 /// The interval between two polls.
-const EVERY: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(super) async fn until_reached(client: &Client) -> Result<(), Failure> {
     until(client, |status| {
@@ -37,7 +37,7 @@ pub(super) async fn until_empty(node: u64, client: &Client) -> Result<(), Failur
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
     Done,
-    Under(String),
+    InProgress(String),
 }
 
 impl Step {
@@ -48,18 +48,18 @@ impl Step {
             (false, true) => Err(Failure::failed(
                 "moves are paused, so this would never finish; `ringhold cluster resume` continues them",
             )),
-            (false, false) => Ok(Self::Under(format!("{what}{}", progress(&status.transfers, false)))),
+            (false, false) => Ok(Self::InProgress(format!("{what}{}", progress(&status.transfers, false)))),
         }
     }
 }
 
-async fn until(client: &Client, look: impl Fn(&Status) -> Result<Step, Failure>) -> Result<(), Failure> {
+async fn until(client: &Client, check: impl Fn(&Status) -> Result<Step, Failure>) -> Result<(), Failure> {
     let bar = bar(None, "{spinner} {msg} ({elapsed})");
-    let mut poll = Poll::new(client, EVERY);
+    let mut poll = Poll::new(client, POLL_INTERVAL);
     loop {
-        match look(&shapes::read(&poll.next().await?)?)? {
+        match check(&responses::read(&poll.next().await?)?)? {
             Step::Done => break,
-            Step::Under(text) => bar.set_message(text),
+            Step::InProgress(text) => bar.set_message(text),
         }
     }
     bar.finish_and_clear();

@@ -18,7 +18,7 @@ pub(super) async fn check(file: &Path, ranges: Option<usize>, global: &Global) -
     let mut given = Given::default();
     let settings = match given.add_file(file).and_then(|()| build(&given)) {
         Ok(settings) => settings,
-        Err(faults) => return faults.0.iter().map(ToString::to_string).collect(),
+        Err(errors) => return errors.0.iter().map(ToString::to_string).collect(),
     };
     let mut warnings = settings.warnings;
     let initial = settings.node.initial;

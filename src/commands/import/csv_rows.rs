@@ -68,7 +68,7 @@ pub(super) fn layout(start: &[u8], columns: &[String], separator: Option<u8>) ->
         // Malformed quoting can hide the header. Only whole lines are checked, because `start` may end anywhere.
         let lines = &start[..start.iter().rposition(|byte| matches!(byte, b'\r' | b'\n')).unwrap_or(start.len())];
         let quoting =
-            quotes::check(lines, separator, 1).err().map(|fault| format!(". Also, {fault}")).unwrap_or_default();
+            quotes::check(lines, separator, 1).err().map(|error| format!(". Also, {error}")).unwrap_or_default();
         bail!(
             "no row at its top has the {} {} that --key names; the first row has {}. A CSV file needs a header row with the names of \
              its columns. If they are not separated by commas, semicolons, tabs or bars, give --separator{quoting}",

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     cli::{ImportArgs, KeyTemplate},
-    commands::feed::Source,
+    commands::input::Source,
     failure::Failure,
 };
 

@@ -7,7 +7,7 @@ use std::{
 
 use ringhold_model::text::Decoder;
 
-const PIECE_BYTES: usize = 64 * 1024;
+const CHUNK_BYTES: usize = 64 * 1024;
 /// The maximum size of a row, in bytes. Without a limit, an unclosed quote would pull the rest of the file into memory.
 const ROW_BYTES_MAX: usize = 64 << 20;
 
@@ -68,10 +68,10 @@ impl<'a, R: Read> Text<'a, R> {
         while self.at == self.decoded.len()
             && let Some(source) = &mut self.source
         {
-            let mut piece = Vec::with_capacity(PIECE_BYTES);
-            source.take(PIECE_BYTES as u64).read_to_end(&mut piece)?;
-            (self.decoded, self.at) = (self.decoder.decode(&piece).into_owned(), 0);
-            if piece.len() < PIECE_BYTES {
+            let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+            source.take(CHUNK_BYTES as u64).read_to_end(&mut chunk)?;
+            (self.decoded, self.at) = (self.decoder.decode(&chunk).into_owned(), 0);
+            if chunk.len() < CHUNK_BYTES {
                 self.decoded.extend(self.decoder.end());
                 self.source = None;
             }

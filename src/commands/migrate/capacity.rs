@@ -60,9 +60,9 @@ impl Limit {
 
 /// The limits of all nodes, by setting and then by node.
 #[derive(Debug, Default)]
-pub(super) struct Room(BTreeMap<[String; 4], BTreeMap<u64, Limit>>);
+pub(super) struct Capacity(BTreeMap<[String; 4], BTreeMap<u64, Limit>>);
 
-impl Room {
+impl Capacity {
     /// Adds the limits from the preview of one batch in `namespace`.
     pub(super) fn add(&mut self, namespace: &str, limits: Vec<Limit>) {
         for mut limit in limits {

@@ -4,8 +4,9 @@
 //! allow, and writes through the import endpoint. One batch is read while the previous one is stored.
 //!
 //! Reading order: `source` → `info` → `doubts` → `replication` → `slots` → `databases` → `survey` → `item` → `throttle` → `pages` →
-//! `values` → `lists` → `scan` → `room` → `report` → `target`.
+//! `values` → `lists` → `scan` → `capacity` → `report` → `target`.
 
+mod capacity;
 mod databases;
 mod doubts;
 mod info;
@@ -14,7 +15,6 @@ mod lists;
 mod pages;
 mod replication;
 mod report;
-mod room;
 mod scan;
 mod slots;
 mod source;

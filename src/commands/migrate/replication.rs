@@ -22,7 +22,7 @@ pub(super) struct Replication {
 }
 
 impl Replication {
-    pub(super) async fn watch(server: &mut Connection, doubts: &mut Doubts) -> Result<Self, Failure> {
+    pub(super) async fn start(server: &mut Connection, doubts: &mut Doubts) -> Result<Self, Failure> {
         let last = Info::read(server, "replication").await?;
         let role = match last.as_ref().and_then(|info| info.get("role")) {
             Some(role) => Some(role.to_owned()),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{doubts::Doubts, item::Problem, room::Room, survey::Survey};
+use super::{capacity::Capacity, doubts::Doubts, item::Problem, survey::Survey};
 use crate::{commands::backup::counted, failure::Failure};
 
 /// The number of example keys shown for each problem.
@@ -32,7 +32,7 @@ pub(super) struct Report {
     pub(super) expired: u64,
     pub(super) evicted: u64,
     /// The capacity that the keys need. Only a dry run computes it.
-    pub(super) room: Room,
+    pub(super) capacity: Capacity,
     /// The keys that were not copied, grouped by reason.
     problems: BTreeMap<String, Group>,
 }
@@ -72,21 +72,21 @@ impl Report {
     }
 
     fn fits(&self) -> bool {
-        self.room.tightest().iter().all(|limit| limit.fits())
+        self.capacity.tightest().iter().all(|limit| limit.fits())
     }
 
     /// Fails if any key was not copied (or in a dry run would not be), or may have been missed.
     pub(super) fn check(&self, allows_eviction: bool, doubts: &Doubts) -> Result<(), Failure> {
-        let mut faults = Vec::new();
+        let mut errors = Vec::new();
         if self.failed() > 0 {
             let verb = if self.is_dry_run { "cannot" } else { "could not" };
-            faults.push(format!("{} {verb} be copied", counted(self.failed(), "key")));
+            errors.push(format!("{} {verb} be copied", counted(self.failed(), "key")));
         }
         if !self.fits() && !allows_eviction {
-            faults.push("the keys do not fit into the cache".into());
+            errors.push("the keys do not fit into the cache".into());
         }
-        faults.extend(doubts.check().err().map(|failure| failure.text()));
-        if faults.is_empty() { Ok(()) } else { Err(Failure::failed(faults.join(", and "))) }
+        errors.extend(doubts.check().err().map(|failure| failure.text()));
+        if errors.is_empty() { Ok(()) } else { Err(Failure::failed(errors.join(", and "))) }
     }
 
     pub(super) fn to_text(&self, survey: &Survey) -> String {
@@ -105,7 +105,7 @@ impl Report {
         for (reason, Group { count, examples }) in &self.problems {
             text += &format!("\n\nLeft out {}: {reason}.\n  {}", counted(*count, "key"), examples.join("\n  "));
         }
-        let limits: Vec<_> = self.room.tightest().iter().map(|limit| limit.describe() + ".").collect();
+        let limits: Vec<_> = self.capacity.tightest().iter().map(|limit| limit.describe() + ".").collect();
         if !limits.is_empty() {
             let verdict = if self.fits() { "fit" } else { "do not fit" };
             text += &format!("\n\nThe keys {verdict}, replicas included:\n  {}", limits.join("\n  "));
@@ -133,7 +133,7 @@ impl Report {
             "evicted_count": self.evicted,
             "problems": self.problems.iter().map(problem).collect::<Vec<_>>(),
             "fits": self.is_dry_run.then(|| self.fits()),
-            "limits": self.room.tightest(),
+            "limits": self.capacity.tightest(),
             "missing_commands": survey.missing_commands,
             "warnings": survey.warnings.iter().chain(doubts.reasons()).collect::<Vec<_>>(),
             "doubts": doubts.to_json(),

@@ -14,7 +14,7 @@ use super::{
     replication::Replication,
     source::Source,
     throttle::Throttle,
-    values::{Found, Values, scan_page},
+    values::{KeyResult, Values, scan_page},
 };
 use crate::{cli::Doubt, failure::Failure};
 
@@ -67,7 +67,7 @@ impl Scanner<'_> {
 
     /// Scans the selected database, and returns the number of keys that the scan has listed.
     async fn walk(&mut self, values: &mut Values, database: &Database, has_namespace: bool) -> Result<u64, Failure> {
-        let mut replication = Replication::watch(&mut values.server, self.doubts).await?;
+        let mut replication = Replication::start(&mut values.server, self.doubts).await?;
         let (mut batch, mut cursor, mut listed) = (Batch { database: database.number, ..Batch::default() }, 0, 0);
         let (step, end) = (self.throttle.step(), self.bar.position() + database.keys);
         loop {
@@ -130,7 +130,7 @@ impl Scanner<'_> {
         self.add(batch, values.read_whole(small).await?).await
     }
 
-    async fn add(&self, batch: &mut Batch, found: Vec<Found>) -> Result<(), Failure> {
+    async fn add(&self, batch: &mut Batch, found: Vec<KeyResult>) -> Result<(), Failure> {
         for (name, item) in found {
             batch.begun.get_or_insert_with(Instant::now);
             batch.bytes += item.as_ref().map_or(name.len(), Item::bytes);

@@ -103,7 +103,7 @@ impl Survey {
         }
         self.command_stats.insert(server.address.clone(), stats);
         self.slots.check(server, doubts).await?;
-        let mut replication = Replication::watch(server, doubts).await?;
+        let mut replication = Replication::start(server, doubts).await?;
         let keyspace = Info::read(server, "keyspace").await?.unwrap_or_default();
         self.databases.extend(databases::find(server, &keyspace, only, doubts).await?);
         replication.check(server, doubts).await

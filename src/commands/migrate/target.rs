@@ -8,14 +8,14 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
 
 use super::{
+    capacity::Limit,
     item::{Item, Problem},
     report::Report,
-    room::Limit,
     scan::Batch,
 };
 use crate::{
     cli::{MigrateArgs, word},
-    client::{Answer, Client, Path, Retrying, Setback, reason},
+    client::{ApiResponse, AttemptError, Client, Path, Retrying, reason},
     failure::Failure,
     fields::Fields,
 };
@@ -92,7 +92,9 @@ impl<'a> Target<'a> {
             let preview: Preview = loop {
                 match target.post(namespace, &path, NO_ITEMS.to_vec()).await {
                     Ok(preview) => break preview,
-                    Err(setback) => retries.pause(setback).await.map_err(|failure| failure.about(namespace))?,
+                    Err(attempt_error) => {
+                        retries.pause(attempt_error).await.map_err(|failure| failure.about(namespace))?
+                    }
                 }
             };
             target.value_bytes_max = preview.max_value_size;
@@ -118,9 +120,9 @@ impl<'a> Target<'a> {
                         break (outcome, expired);
                     };
                     stored_earlier += outcome.successful_count;
-                    retries.pause(Setback::Transient(Failure::failed(reason(&item.error)))).await?;
+                    retries.pause(AttemptError::Transient(Failure::failed(reason(&item.error)))).await?;
                 }
-                Err(setback) => retries.pause(setback).await?,
+                Err(attempt_error) => retries.pause(attempt_error).await?,
             }
         };
         // A retried batch skips the keys that an earlier attempt has stored, so count those as copied.
@@ -145,20 +147,20 @@ impl<'a> Target<'a> {
         Ok(())
     }
 
-    async fn import(&self, namespace: &str, lines: Vec<u8>, report: &mut Report) -> Result<Outcome, Setback> {
+    async fn import(&self, namespace: &str, lines: Vec<u8>, report: &mut Report) -> Result<Outcome, AttemptError> {
         let path = |path| Path::new(path).query("on_conflict", Some(word(&self.arguments.on_conflict)));
         if self.arguments.dry_run {
             let preview: Preview = self.post(namespace, &path("/api/cache/import/preview"), lines).await?;
-            report.room.add(namespace, preview.limits);
+            report.capacity.add(namespace, preview.limits);
             return Ok(preview.outcome);
         }
         let on_full = if self.arguments.allow_eviction { "evict" } else { "refuse" };
         self.post(namespace, &path("/api/cache/import").query("on_full", Some(on_full)), lines).await
     }
 
-    async fn post<T: DeserializeOwned>(&self, namespace: &str, path: &Path, lines: Vec<u8>) -> Result<T, Setback> {
+    async fn post<T: DeserializeOwned>(&self, namespace: &str, path: &Path, lines: Vec<u8>) -> Result<T, AttemptError> {
         let request = self.api.request(Method::POST, namespace, path).header(CONTENT_TYPE, "application/x-ndjson");
-        parse(&self.api.attempt(request.body(lines)).await?).map_err(Setback::Permanent)
+        parse(&self.api.attempt(request.body(lines)).await?).map_err(AttemptError::Permanent)
     }
 }
 
@@ -177,8 +179,8 @@ async fn namespaces(client: &Client, databases: &[u32]) -> Result<BTreeMap<u32, 
     Ok(databases.iter().filter_map(|&number| Some((number, namespace(number)?))).collect())
 }
 
-fn parse<T: DeserializeOwned>(answer: &Answer) -> Result<T, Failure> {
-    serde_json::from_str(answer.text()).map_err(|error| {
+fn parse<T: DeserializeOwned>(response: &ApiResponse) -> Result<T, Failure> {
+    serde_json::from_str(response.text()).map_err(|error| {
         Failure::failed(format!("unexpected response ({error}); are the router and `ringhold` of the same version?"))
     })
 }

@@ -24,7 +24,7 @@ use crate::failure::Failure;
 const MEMBER_BYTES_GUESS: u64 = 4_096;
 
 /// A key with its converted item, or with the reason why it cannot be copied.
-pub(super) type Found = (Vec<u8>, Result<Item, Problem>);
+pub(super) type KeyResult = (Vec<u8>, Result<Item, Problem>);
 
 /// A key whose type and size have been looked up.
 #[derive(Debug)]
@@ -70,7 +70,11 @@ impl Values {
     }
 
     /// Looks up the types and sizes of keys. Those that cannot be copied are added to `found`.
-    pub(super) async fn inspect(&mut self, names: Vec<Vec<u8>>, found: &mut Vec<Found>) -> Result<Vec<Key>, Failure> {
+    pub(super) async fn inspect(
+        &mut self,
+        names: Vec<Vec<u8>>,
+        found: &mut Vec<KeyResult>,
+    ) -> Result<Vec<Key>, Failure> {
         let mut commands = Pipeline::new();
         for name in &names {
             commands.cmd("TYPE").arg(name);
@@ -111,7 +115,7 @@ impl Values {
     }
 
     /// Reads small keys, each with one command.
-    pub(super) async fn read_whole(&mut self, keys: Vec<Key>) -> Result<Vec<Found>, Failure> {
+    pub(super) async fn read_whole(&mut self, keys: Vec<Key>) -> Result<Vec<KeyResult>, Failure> {
         let mut commands = Pipeline::new();
         for Key { name, kind, .. } in &keys {
             match kind {
@@ -149,7 +153,12 @@ impl Values {
     }
 
     /// Reads a large structure page by page. For the throttle, a page counts as one key.
-    pub(super) async fn read_pages(&mut self, key: Key, size: Size, throttle: &mut Throttle) -> Result<Found, Failure> {
+    pub(super) async fn read_pages(
+        &mut self,
+        key: Key,
+        size: Size,
+        throttle: &mut Throttle,
+    ) -> Result<KeyResult, Failure> {
         let content = match key.kind {
             Kind::Sequence => lists::read(self, &key.name, throttle).await?,
             _ => self.scan_members(&key, size, throttle).await?,

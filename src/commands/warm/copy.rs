@@ -18,13 +18,13 @@ pub(super) async fn copy(source: &str, arguments: &WarmArgs, client: &Client) ->
         .query("backend", arguments.backend.as_deref())
         .query("pattern", arguments.pattern.as_deref())
         .query("items_per_second", arguments.per_second);
-    let mut response = client.patiently(|| 0, client.open(client.request(Method::POST, &path))).await?;
+    let mut response = client.with_stall_timeout(|| 0, client.open(client.request(Method::POST, &path))).await?;
     // The total is not known until the first progress line arrives.
     let bar = progress::bar(Some(0), "warm {wide_bar} {human_pos}/{human_len} items {per_sec} {eta} left");
     // Holds the line being received, and after the loop the last line, which has the result.
     let mut line = Vec::new();
-    while let Some(piece) = client.next_piece(&mut response).await? {
-        for byte in piece.as_ref() {
+    while let Some(chunk) = client.next_chunk(&mut response).await? {
+        for byte in chunk.as_ref() {
             if line.last() == Some(&b'\n') {
                 line.clear();
             }

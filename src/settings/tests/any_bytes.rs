@@ -17,13 +17,13 @@ fn settings(input: &[u8]) {
     written.expect("there is room");
     let mut given = Given::default();
     let outcome = given.add_file(file.path()).and_then(|()| build(&given).map(drop));
-    if let Err(faults) = outcome {
-        let shown = faults.to_string();
+    if let Err(errors) = outcome {
+        let shown = errors.to_string();
         assert!(!shown.contains(CANARY), "{shown}");
     }
 }
 
 #[test]
-fn no_file_stops_it_from_naming_what_is_wrong() {
+fn no_settings_file_causes_a_panic_or_leaks_a_secret() {
     replay::replay("settings", settings);
 }

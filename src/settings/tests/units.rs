@@ -5,7 +5,7 @@ use super::{Given, VARIABLES, build};
 fn meaning(name: &'static str, value: &str) -> Result<String, String> {
     let mut given = Given::default();
     given.add_flags(&[(name, value.to_owned())].into());
-    build(&given).map(|settings| format!("{settings:?}")).map_err(|faults| faults.to_string())
+    build(&given).map(|settings| format!("{settings:?}")).map_err(|errors| errors.to_string())
 }
 
 #[test]
@@ -30,7 +30,7 @@ fn bounds_apply_to_the_converted_value() {
     for (name, value) in
         [("CACHE_MAX_VALUE_SIZE", "65mb"), ("CACHE_CLEANUP_INTERVAL", "2d"), ("CACHE_MAX_TTL", "500ms")]
     {
-        assert!(meaning(name, value).is_err_and(|faults| faults.contains(name)), "{name}={value}");
+        assert!(meaning(name, value).is_err_and(|errors| errors.contains(name)), "{name}={value}");
     }
 }
 
