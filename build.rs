@@ -41,7 +41,7 @@ fn main() {
     }
     println!("cargo::rerun-if-env-changed=RINGHOLD_REQUIRE_TOOLS");
     let are_required = env::var("RINGHOLD_REQUIRE_TOOLS").is_ok_and(|value| value == "1");
-    // The binary itself does not depend on these programs, so installing one must not cost a user another release build.
+    // Only tests use the detected programs, so installing a package must not trigger another release build.
     if !is_release && !are_required {
         rerun_if_changed(PACKAGE_DATABASE);
     }
@@ -55,7 +55,8 @@ fn main() {
             println!("cargo::rustc-cfg={cfg}");
         }
     }
-    // The differential test compares replies byte for byte, and each version of Redis words some of them differently.
+    // Detect Redis 7.0 exactly. The differential test compares replies byte for byte, and other versions word some
+    // replies differently.
     println!("cargo::rustc-check-cfg=cfg(has_redis_7_0)");
     let version = Command::new("redis-server").arg("--version").output();
     if are_required || version.is_ok_and(|output| String::from_utf8_lossy(&output.stdout).contains(" v=7.0.")) {
@@ -77,7 +78,8 @@ fn add_commit_to_version() {
         output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
     };
     if let (Some(""), Some(commit)) = (git("--show-prefix").as_deref(), git("--short=9 HEAD")) {
-        // Register `HEAD` as well as the reflog, which changes with every commit but may be disabled in a clone.
+        // Run this script again when the commit changes. The reflog changes with every commit, but a clone may have it
+        // disabled, so register `HEAD` too.
         for file in ["--git-path logs/HEAD", "--git-path HEAD"].into_iter().filter_map(git) {
             rerun_if_changed(&file);
         }

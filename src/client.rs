@@ -142,7 +142,7 @@ impl Client {
     }
 
     /// Awaits a long `call`, and times out only if `progress` does not change for a whole timeout period. reqwest's own
-    /// read timeout would include the time spent sending, and so abort a long upload.
+    /// read timeout is not used, because it includes the time spent sending and would abort a long upload.
     pub(crate) async fn with_stall_timeout<T>(
         &self,
         progress: impl Fn() -> u64,

@@ -50,9 +50,9 @@ pub(crate) fn prepare() {
     use_small_pages();
 }
 
-/// Starts a thread that periodically returns freed pages to the system, for a process that holds items. mimalloc checks
-/// the purge delay only when it frees other pages, so a node that is idle after a clear would keep them all. The thread
-/// ends with the process.
+/// Starts a thread that periodically returns freed pages to the system. A process that stores items needs it: mimalloc
+/// returns pages only while it is freeing other pages, so a node that is idle after a clear would keep all its memory.
+/// The thread ends with the process.
 pub(crate) fn purge_while_quiet() -> io::Result<()> {
     let purge = || {
         // mimalloc ignores `mi_collect` on a thread that has never allocated.
@@ -66,8 +66,8 @@ pub(crate) fn purge_while_quiet() -> io::Result<()> {
     thread::Builder::new().name("purge".into()).spawn(purge).map(drop)
 }
 
-/// Keeps freed pages for longer, for a process that holds no items. The next request reuses them, and each purged page
-/// would cost a page fault.
+/// Delays the return of freed pages to the system, in a process that stores no items. The next request then reuses
+/// those pages without page faults.
 pub(crate) fn keep_freed_pages() {
     // SAFETY: this only sets a number, and a test checks that the index is the intended option.
     unsafe { mi::mi_option_set(PURGE_DELAY, 1_000) }
@@ -75,9 +75,9 @@ pub(crate) fn keep_freed_pages() {
 
 /// Disables transparent huge pages for this process.
 ///
-/// mimalloc requests them where the system allows it. Touching one byte then commits 2 MiB, so an idle node that uses 4
-/// MiB takes 47, and the kernel later refills purged parts of a huge page. mimalloc's own option for this is read
-/// before `main`, so it can only be set from outside.
+/// mimalloc requests huge pages where the system allows it. Touching one byte then commits 2 MiB, so an idle node takes
+/// 47 MiB instead of 4. The kernel also refills the parts of a huge page that mimalloc has returned. mimalloc has its
+/// own option for this, but reads it before `main` starts, so this program cannot set it.
 fn use_small_pages() {
     #[cfg(target_os = "linux")]
     // An error is ignored, because a kernel without this call has no transparent huge pages either.
@@ -176,7 +176,8 @@ mod tests {
 
     #[test]
     fn the_options_are_those_that_are_meant() {
-        // The options have no names in the bindings, so check their neighbours, by name or by default value.
+        // The bindings do not name these options, so verify each index through the names or default values of the
+        // options next to it.
         // SAFETY: this only reads a number.
         let default = |option| unsafe { mi::mi_option_get(option) };
         assert_eq!(mi::mi_option_use_numa_nodes, 16, "follows purge_delay");

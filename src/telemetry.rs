@@ -20,7 +20,8 @@ pub(crate) fn init(settings: &LogSettings, role: Role) -> anyhow::Result<()> {
     let is_terminal = io::stderr().is_terminal();
     let builder =
         tracing_subscriber::fmt().with_env_filter(filter).with_writer(thread_exit::stderr).with_ansi(is_terminal);
-    // A failed write would be reported with `eprintln!`, which panics if standard error is a closed pipe.
+    // Do not report failed log writes: the logger would use `eprintln!`, which panics if standard error is a closed
+    // pipe.
     let builder = builder.log_internal_errors(false);
     let opened = match resolved(settings.format, role, is_terminal) {
         LogFormat::Json => {
@@ -33,9 +34,9 @@ pub(crate) fn init(settings: &LogSettings, role: Role) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Returns the effective log filter. The default `info` silences libraries that log every step and warn about harmless
-/// events, such as a late vote. In `dev` it shows little more than warnings, unless it was set explicitly. Any other
-/// filter is used unchanged.
+/// Returns the effective log filter. The default filter, `info`, is extended to silence libraries that are verbose or
+/// warn about harmless events. In `ringhold dev` the default shows little more than warnings, unless the user has set
+/// `info` explicitly. Any other filter is used unchanged.
 fn quieted(settings: &LogSettings, role: Role) -> &str {
     match settings.filter.as_str() {
         "info" if role == Role::Dev && !settings.is_given => "warn,ringhold::signals=info,openraft=off",

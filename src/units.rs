@@ -21,7 +21,7 @@ pub(crate) fn parse_size(text: &str) -> Option<u64> {
     let scale = 10_u128.pow(fraction.len() as u32);
     let scaled = u128::from(digits(whole)?) * scale + u128::from(digits(fraction)?);
     let bytes = u64::try_from(scaled.checked_mul(u128::from(unit))? / scale).ok()?;
-    // 0 often means "no limit", which a tiny size must not turn into.
+    // Reject a non-zero size that rounds down to 0 bytes, because 0 often means "no limit".
     (bytes > 0 || scaled == 0).then_some(bytes)
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
 }
 
 fn time_unit_ms(unit: &str) -> Option<u64> {
-    // A capital M means months to some programs and minutes to others.
+    // Reject a capital M, which means months to some programs and minutes to others.
     if unit == "M" {
         return None;
     }

@@ -25,8 +25,8 @@ impl KeyTemplate {
                 continue;
             }
             let (column, after) = rest.strip_prefix('{').and_then(|rest| rest.split_once('}')).ok_or_else(hint)?;
-            // Reject column numbers. A number could match a cell in a file without a header, whose first row would then
-            // be lost.
+            // Reject column numbers such as `{1}`. In a file without a header, the number could equal a cell of the
+            // first row. That row would then be taken for the header and not imported.
             if column.trim().bytes().all(|byte| byte.is_ascii_digit()) {
                 return Err(
                     "give a column's name, such as 'user:{id}', not its number; a CSV file needs a header row".into()

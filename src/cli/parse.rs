@@ -14,7 +14,8 @@ const SECONDS_PER_DAY: u64 = 86_400;
 
 /// Parses the process's arguments, starting with the program name. Flags without a command are passed to `dev`.
 pub(crate) fn parse(arguments: &[OsString]) -> Result<Cli, clap::Error> {
-    // clap's errors quote the offending argument, so parse again with URL passwords masked to get the message.
+    // clap's errors quote the offending argument, which may be a URL with a password. So on an error, parse again with
+    // the passwords masked, and report that second error.
     read_or_dev(arguments).map_err(|error| {
         let masked: Vec<_> = arguments.iter().map(mask_login).collect();
         read_or_dev(&masked).err().unwrap_or(error)

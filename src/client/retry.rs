@@ -16,14 +16,15 @@ const PAUSE: Duration = Duration::from_millis(500);
 const ATTEMPTS_MIN: u32 = 3;
 /// The longest `Retry-After` that is obeyed. A rate limit's window lasts only a minute.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(61);
-/// How long one call waits for a rate limit that other clients keep exhausting.
+/// The longest time that one call keeps retrying while it is rate-limited, as when other clients use up the same limit.
 const RATE_LIMIT_WAIT_MAX: Duration = Duration::from_secs(600);
 
-/// A client that retries for as long as its timeout.
+/// A REST client that retries a failed call until the client's timeout has passed.
 #[derive(Debug)]
 pub(crate) struct Retrying {
     pub(crate) client: Client,
-    /// Until the router has responded once, a connection failure means a wrong URL rather than a restart.
+    /// Whether the router has ever responded. Until it has, a connection failure is not retried, because the URL is
+    /// probably wrong.
     was_reached: Cell<bool>,
 }
 
@@ -34,7 +35,7 @@ pub(crate) enum AttemptError {
     Permanent(Failure),
     /// The cluster or the connection may recover.
     Transient(Failure),
-    /// A rate limit asks for this pause.
+    /// The call was rate-limited, and may be retried after this pause.
     RateLimited(Failure, Duration),
     /// The backend that the call names is not configured.
     Unconfigured(Failure),

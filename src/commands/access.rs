@@ -83,7 +83,7 @@ fn changes(changes: &[Change]) -> String {
     changes.iter().map(change).collect::<Vec<_>>().join(", ")
 }
 
-/// Prints a new API key to standard output, and the warning that its secret is shown only once to standard error.
+/// Prints a new API key to standard output. The warning that its secret is shown only once goes to standard error.
 fn show_key(response: &ApiResponse, client: &Client) -> Result<(), Failure> {
     client.show(response, || {
         print_note(&response.message());

@@ -85,7 +85,8 @@ pub(super) async fn doctor(arguments: &DoctorArgs, client: &Client, global: &Glo
     let file = global.env_file.as_deref().or_else(|| Some(Path::new(ENV_FILE)).filter(|file| file.is_file()));
     if let Some(file) = file {
         let mut changes = settings_file::check(file, ranges, global).await;
-        // A node that was started with this file has reported the same.
+        // Drop the problems that a running node or router has already reported, as it does if it was started with this
+        // file.
         changes.retain(|change| !places.iter().any(|result| result.changes.contains(change)));
         places.push(CheckResult { name: format!("settings in {}", file.display()), changes, ..CheckResult::default() });
     }
@@ -167,8 +168,8 @@ async fn fetch_health(http: &reqwest::Client, url: &str) -> Result<(Health, f64)
     Ok((health, ahead))
 }
 
-/// Returns the smallest clock skew that is consistent with the `Date` header, which has whole seconds and was delayed
-/// in transit.
+/// Returns the seconds by which the server's clock is ahead, according to its `Date` header. The header has only whole
+/// seconds and was delayed in transit, so the result is the smallest skew that could explain it.
 fn ahead(response: &Response, begin: OffsetDateTime) -> Option<f64> {
     let there = OffsetDateTime::parse(response.headers().get(DATE)?.to_str().ok()?, &Rfc2822).ok()?;
     let behind = (begin - there).as_seconds_f64() - 1.0;
@@ -182,7 +183,8 @@ impl CheckResult {
             Err(why) => return Self { name, changes: vec![why], ..Self::default() },
         };
         let knows_cluster = health.checks.iter().all(|check| check.ok || check.name != "view");
-        // Without a cluster the other checks fail too, and would only hide the cause.
+        // If the process has no cluster state, report only that failure. Its other checks fail as a consequence, and
+        // would hide the cause.
         let failed = health.checks.into_iter().filter(|check| !check.ok && (knows_cluster || check.name == "view"));
         let failed = failed.map(|check| format!("{}: {}", check.name, check.detail));
         let clock = (ahead.abs() > CLOCK_SKEW_SECONDS_MAX).then(|| {

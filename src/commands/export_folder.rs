@@ -18,7 +18,8 @@ use crate::{
 
 /// The length of the timestamp in a file name, such as `20270131T235959Z`.
 const TIMESTAMP_BYTES: usize = 16;
-/// How many seconds ahead of the clock to look for existing files, so that a new file's name sorts after theirs.
+/// How many seconds into the future the timestamps of existing files are searched for. A new file gets a later
+/// timestamp than any that is found, so that it sorts as the newest.
 const SECONDS_AHEAD_MAX: u64 = 60;
 
 #[derive(Debug)]
@@ -68,9 +69,9 @@ impl ExportFolder {
 
     /// Deletes all but the newest `count` files, and the partial files of failed exports.
     ///
-    /// The file that was just `written` always stays. So does the newest file that holds items, because a cache that
-    /// has lost its items produces empty files. `has_items` returns `None` for a file that it cannot read, which then
-    /// stays until a newer one holds items.
+    /// The file that was just `written` is always kept. So is the newest file that holds items, because otherwise the
+    /// empty exports of a cache that has lost its items would replace all good ones. `has_items` returns `None` for an
+    /// unreadable file, which is kept until a newer file holds items.
     pub(super) fn keep(
         &self,
         count: Option<u32>,

@@ -60,7 +60,7 @@ pub(super) async fn import(arguments: &ImportArgs, client: &Client, namespace: O
             (upload(arguments, client, (items, first), NDJSON).await?, conversion.finish())
         }
     };
-    // A closed standard output must not hide a failure.
+    // A print error, such as a closed pipe, is returned last, so that it cannot hide a failed import.
     let printed = client.show(&response, || Ok(summary(&response)));
     response.warn_if_incomplete();
     match converted.map_err(|failure| failure.about("only the rows before this one were imported"))? {
@@ -120,8 +120,9 @@ fn check(response: &ApiResponse, file: &FilePath) -> Result<(), Failure> {
     }
 }
 
-/// Returns the closing line of an export from the first release, whose items lack `exported_at`. It is sent ahead of
-/// the items to give the router the export time, so that items which have expired since are not revived.
+/// Returns the last line of the export file if Ringhold's first release wrote it. In such a file only that line has
+/// `exported_at`. The caller sends it before the items, so that the router can skip the items that have expired since
+/// the export.
 fn closing_line(file: &FilePath, first: &[u8]) -> Option<String> {
     let begin = String::from_utf8_lossy(first.split(|byte| *byte == b'\n').next()?);
     let item = serde_json::from_str::<Fields<'_>>(&begin).ok()?;

@@ -22,7 +22,8 @@ pub(super) struct PartialFile {
 }
 
 impl PartialFile {
-    /// Creates the temporary file for `path`. The leftover of a killed command is replaced, but not the file of a running one.
+    /// Creates the temporary file for `path`. Replaces a file that a killed command has left behind, but fails if a
+    /// running command is still writing it.
     pub(super) fn create(path: &Path, mode: u32) -> io::Result<Self> {
         let partial = temporary_name(path);
         let busy = || io::Error::other("another command is writing it");
@@ -43,7 +44,7 @@ impl PartialFile {
         fs::rename(temporary_name(&self.path), &self.path)?;
         self.deletes_on_drop = false;
         let folder = self.path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        // A folder that may be written but not read cannot be opened, and so cannot be synced.
+        // Sync the folder too, unless it cannot be opened because it is writable but not readable.
         File::open(folder.unwrap_or(Path::new("."))).map_or(Ok(()), |folder| folder.sync_all())
     }
 

@@ -19,7 +19,8 @@ pub(super) async fn until_signal<T>(work: impl Future<Output = T>) -> Result<Opt
     }
 }
 
-/// Runs the cleanup after a first signal. Only SIGINT and SIGTERM end it, because a closing terminal repeats SIGHUP.
+/// Runs cleanup `work` after a first signal, or drops it and returns `None` on SIGINT or SIGTERM. SIGHUP is ignored,
+/// because a closing terminal sends it repeatedly.
 pub(super) async fn until_second_signal<T>(work: impl Future<Output = T>) -> Result<Option<T>, Failure> {
     let mut signals = Signals::install().context("signals cannot be handled")?;
     tokio::select! {
@@ -28,7 +29,8 @@ pub(super) async fn until_second_signal<T>(work: impl Future<Output = T>) -> Res
     }
 }
 
-/// Runs `work` after `first` and then at the interval `every`, until a signal arrives. A failure is reported and retried sooner.
+/// Runs `work` after the delay `first` and then at the interval `every`, until a signal arrives. A failed run is
+/// reported, and retried within [`RETRY_AFTER`].
 pub(super) async fn repeat(
     first: Duration,
     every: Duration,

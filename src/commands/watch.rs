@@ -14,7 +14,7 @@ use crate::{
     terminal::print_note,
 };
 
-/// The silence after which the client reconnects, because it has missed three heartbeats.
+/// How long the event stream may be silent before the client reconnects. It amounts to three missed heartbeats.
 const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// An upper bound on the size of one event in bytes, given that a key has at most 4,096.
 const LINE_BYTES_MAX: usize = 64 * 1024;

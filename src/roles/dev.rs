@@ -128,7 +128,7 @@ fn build_nodes(settings: &Settings) -> anyhow::Result<Vec<(SocketAddr, Node)>> {
         let mut options = parts::node_options(&node, location);
         // One worker each, because the nodes share the machine's cores with each other and with the router.
         options.workers = 1;
-        // All nodes have the same settings, so only the first one warns about ignored ones.
+        // All nodes have the same settings, so only the first node warns about settings that have no effect.
         if number > 0 {
             options.ignored_settings = Arc::new(|_, _| Vec::new());
         }

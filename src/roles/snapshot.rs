@@ -59,8 +59,9 @@ impl Snapshot {
         Self { folder: folder.to_owned(), router, has_encryption_key }
     }
 
-    /// Consumes the snapshot, if there is one: loads it if `is_wanted`, and otherwise sets it aside. Returns false if `cancel`
-    /// interrupted the loading. The snapshot then stays, and the caller must neither serve nor save. The same holds after an error.
+    /// Consumes the snapshot, if there is one: loads it if `is_wanted`, and otherwise renames it. Returns false if
+    /// `cancel` interrupted the loading. After that, or after an error, the snapshot is still in place, and the caller
+    /// must neither serve clients nor save a new snapshot.
     pub(super) fn consume(
         &self,
         is_wanted: bool,
@@ -139,8 +140,8 @@ impl Snapshot {
     /// nodes would never become ready.
     async fn wait_for(&self, nodes: &[Handle]) -> Result<(), Failure> {
         let is_encrypted = |node: &Handle| node.state().configs.values().any(|record| record.config.encryption_enabled);
-        // A node that knows a leader may still be replaying older configurations, so the condition must persist for a
-        // while.
+        // Fail only after the key has been missing for a while. A node that is still replaying the Raft log may briefly
+        // show an old configuration in which encryption was on.
         let mut keyless_since = None;
         let start = Instant::now();
         while !nodes.iter().all(Handle::is_ready) {
@@ -207,8 +208,8 @@ impl Snapshot {
     }
 }
 
-/// Returns the backends that are not down. Waiting for the others during shutdown could get the process killed by its
-/// service manager.
+/// Returns the backends that are not down. It does not wait for a backend to recover, because the service manager may
+/// kill a process whose shutdown takes too long.
 async fn backends_that_respond(api: &Retrying) -> Result<Vec<Backend>, Failure> {
     let mut backends = Vec::new();
     for &backend in Backend::ALL {

@@ -40,8 +40,8 @@ pub(crate) const REDIS_PORT: u16 = 6_379;
 const NOT_FOR_DEV: [&str; 3] = ["RINGHOLD_SEEDS", "RINGHOLD_JOIN", "RINGHOLD_INTERNAL_CERT_FILE"];
 const REACHABLE: &str = "a host:port that other nodes and routers can connect to, which 0.0.0.0 and [::] are not";
 
-/// Parses and validates every variable regardless of the role, so that an error shows up before the role that needs the
-/// variable is started.
+/// Parses and validates all variables, including those of other roles. For example, starting a node also reports an
+/// invalid router setting.
 pub(crate) fn build(given: &Given) -> Result<Settings, SettingErrors> {
     let (mut reader, machine) = (Reader::new(given), Machine::here());
     let mut warnings = given.warnings.clone();

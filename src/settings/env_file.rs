@@ -80,8 +80,8 @@ fn assignment(line: &str) -> (&str, Option<&str>) {
     (name, rest.trim_start().strip_prefix('=').filter(|_| !name.is_empty()))
 }
 
-/// Returns the length of the variable name at the start of `text`. The characters in `also` are allowed after its first
-/// one.
+/// Returns the length of the variable name at the start of `text`. `also` lists extra characters that the name may
+/// contain, except at its start.
 fn name_length(text: &str, also: &str) -> usize {
     let is_part = |letter: char| letter.is_ascii_alphanumeric() || letter == '_' || also.contains(letter);
     let length = text.find(|letter: char| !is_part(letter)).unwrap_or(text.len());
@@ -155,7 +155,8 @@ impl<F: Fn(&str) -> Option<String>> Reader<'_, F> {
             }
         }
         self.skip(1);
-        // If a closing quote was forgotten, the opening quote of a later line must not be taken for it.
+        // A quote on a later line closes the value only if whitespace or the end of the file follows. Otherwise it
+        // probably opens another value, and the closing quote was forgotten.
         let is_on_line = self.rest.len() >= line_end;
         if is_on_line || self.rest.chars().next().is_none_or(char::is_whitespace) { Ok(()) } else { Err(CLOSING_QUOTE) }
     }

@@ -144,7 +144,8 @@ mod tests {
     fn equal_values_in_another_spelling_and_settings_that_were_not_given_are_no_difference() {
         let same = [("CACHE_MAX_MEMORY", "100mb"), ("CACHE_STRATEGY", "LRU"), ("CACHE_COMPRESSION_ENABLED", "off")];
         assert_eq!(warnings(&same), [""; 0]);
-        // This also lowers the default TTL of a new cluster, but the user did not set that, so there is no warning.
+        // `CACHE_MAX_TTL` also lowers a new cluster's default TTL. The user did not set the default TTL itself, so
+        // there is no warning about it.
         assert_eq!(warnings(&[("CACHE_MAX_TTL", "60")]), [""; 0]);
     }
 

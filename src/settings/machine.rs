@@ -101,8 +101,8 @@ fn memory_limit(groups_of_process: &str, root: &Path) -> Option<u64> {
             some if some.split(',').any(|one| one == "memory") => (root.join("memory"), "memory.limit_in_bytes"),
             _ => return None,
         };
-        // A container often sees its own cgroup as the root while the path is the host's, so only the root's file may
-        // exist.
+        // Try the cgroup and all its ancestors. In a container the path is often the host's and does not exist, and the
+        // container's limit is in the root folder.
         let read = |group: &Path| fs::read_to_string(folder.join(group).join(file)).ok()?.trim().parse::<u64>().ok();
         Path::new(path.trim_start_matches('/')).ancestors().filter_map(read).min()
     });

@@ -43,7 +43,8 @@ const TRACE_PREFIXES: &[&str] = &[
 /// The prefixes within `OTEL_EXPORTER_OTLP_` that configure logs, metrics or profiles instead of traces.
 const OTHER_SIGNAL_PREFIXES: &[&str] =
     &["OTEL_EXPORTER_OTLP_LOGS_", "OTEL_EXPORTER_OTLP_METRICS_", "OTEL_EXPORTER_OTLP_PROFILES_"];
-/// Unsupported variables with the values that match Ringhold's behaviour anyway, and so cause no warning.
+/// Unsupported variables, each with the value that describes what Ringhold does anyway. Setting one to that value
+/// causes no warning.
 const DONE_ANYWAY: &[(&str, &str)] = &[
     ("OTEL_EXPORTER_OTLP_COMPRESSION", "none"),
     ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json"),

@@ -133,8 +133,8 @@ pub(crate) struct InternalTls {
 
 #[derive(Clone, Debug)]
 pub(crate) struct RouterSettings {
-    /// `RINGHOLD_SEEDS` or `RINGHOLD_JOIN`, if it is set while `RINGHOLD_NODES` is not. The user has probably confused
-    /// them.
+    /// The name `RINGHOLD_SEEDS` or `RINGHOLD_JOIN`, if that variable is set and `RINGHOLD_NODES` is not. The user has
+    /// probably meant to set `RINGHOLD_NODES`.
     pub(crate) mistaken_for_nodes: Option<&'static str>,
     /// The host name or IP address on which the router listens.
     pub(crate) host: String,
@@ -180,7 +180,7 @@ pub(crate) struct TraceSettings {
 pub(crate) struct Sampler {
     /// Whether a span with a parent follows the parent's sampling decision.
     pub(crate) follows_parent: bool,
-    /// The fraction of the remaining traces to keep, from 0 to 1.
+    /// The fraction of traces to keep, from 0 to 1. It applies to spans that do not follow a parent's decision.
     pub(crate) share: f64,
 }
 

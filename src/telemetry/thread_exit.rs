@@ -22,8 +22,9 @@ impl Drop for NotesExit {
     }
 }
 
-/// Returns the formatter's writer, and registers the exit marker. The formatter calls this after it has created its
-/// buffer. Thread-locals are destroyed in reverse order, so the marker fires while that buffer still exists.
+/// Returns the log formatter's writer, and initialises `NOTES_EXIT`, whose destructor sets `IS_EXITING`. The formatter
+/// calls this after it has created its thread-local buffer. Thread-locals are destroyed in reverse order, so
+/// `IS_EXITING` is set before that buffer is destroyed.
 pub(super) fn stderr() -> io::Stderr {
     NOTES_EXIT.with(|_| ());
     io::stderr()

@@ -20,7 +20,7 @@ use crate::{
 const ROUNDS: u64 = 5;
 /// The number of keys that the readers use. They never expire.
 const READ: usize = 50_000;
-/// The number of slots that the engine examines in one maintenance step, and while it holds a lock once.
+/// The number of slots that the engine examines per maintenance step, and per acquisition of a shard's lock.
 const LOOKS_PER_STEP: f64 = 4_096.0;
 const LOOKS_PER_HOLD: f64 = 160.0;
 /// The number of reads in the baseline, which runs without background work.

@@ -4,7 +4,7 @@ use crate::caches::Key;
 
 /// The number of distinct keys.
 pub const KEYS: usize = 1_000_000;
-/// The minimum size of a value in bytes. Each key adds up to seven more.
+/// The minimum size of a value in bytes. Depending on its key, a value is up to seven bytes longer.
 const VALUE_BYTES: usize = 96;
 /// The exponent of the Zipf distribution.
 const SKEW: f64 = 0.99;

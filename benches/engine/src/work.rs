@@ -65,8 +65,8 @@ impl Work {
         }
     }
 
-    /// Returns whether this workload is selected by `row` and runs with this many threads. Only the hot-key workload
-    /// runs with more threads than cores.
+    /// Returns whether this workload's title starts with `row`, and it runs with this many threads. Only the hot-key
+    /// workload runs with more than two threads.
     fn is_for(self, threads: usize, row: &str) -> bool {
         self.title().starts_with(row) && (threads <= 2 || self == Self::HotKey)
     }

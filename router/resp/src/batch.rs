@@ -1,12 +1,12 @@
 //! Groups pipelined data commands into batches, which are sent to the nodes together.
 //!
 //! Commands that are a single operation on one key share one frame per node, and the dispatcher keeps their order for
-//! each key. A few *compound* commands, such as `MGET` or `RENAME`, run concurrently with them, provided that they
-//! share no key with any other command of the batch.
+//! each key. *Compound* commands, such as `MGET` or `RENAME`, need their own round trips. A few of them may run
+//! concurrently with the rest of a batch, provided that they share no key with any other command in it.
 //!
-//! A script may use keys that it does not declare. The primary then declines the script, and the router runs it after
-//! the batch. So only commands on its declared key may follow a script in a batch, because the primary declines those
-//! along with the script.
+//! If a script uses a key that it has not declared, the primary declines it, and the router runs it after the batch.
+//! The primary also declines the later commands on the script's declared key, which keeps them in order. So only
+//! commands on that key may follow a script in a batch.
 
 use std::{borrow::Cow, collections::HashMap};
 
@@ -29,10 +29,10 @@ use crate::{
 const COMMANDS_MAX: usize = 1_000;
 /// The maximum total size of a batch's arguments and scripts, in bytes. A single command may exceed it.
 const BYTES_MAX: usize = 8 * 1024 * 1024;
-/// The maximum number of compound commands in a batch.
+/// The maximum number of compound commands in a batch: those that need their own round trips, such as `MGET`.
 const COMPOUNDS_MAX: usize = 16;
-/// The maximum reply size of a compound command in a batch, in bytes. A command that exceeds it has written nothing,
-/// and is retried alone.
+/// The maximum reply size in bytes of a compound command (one with its own round trips) in a batch. A command that
+/// exceeds it has written nothing, and is retried alone.
 const COMPOUND_REPLY_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 /// One command of a batch.
@@ -125,13 +125,13 @@ impl<'r> BatchCommand<'r> {
     }
 }
 
-/// Returns the longest prefix of `requests` that can run as one batch. It is empty if that would be a single compound
-/// command.
+/// Returns the longest prefix of `requests` that can run as one batch. Returns no commands if the batch would consist
+/// only of one compound command, such as `MGET`.
 pub(super) fn plan<'r>(cx: &Context<'_>, requests: &'r [Request]) -> Vec<BatchCommand<'r>> {
     let mut parts: Vec<BatchCommand<'r>> = Vec::with_capacity(requests.len().min(COMMANDS_MAX));
     let (mut bytes, mut compounds, mut strongest, mut runs_programs) = (0, 0, Use::Read, None);
-    // Maps each key's hash to its strongest use. Built lazily, because most batches are all reads or all writes and
-    // never need it.
+    // Maps each key's hash to its strongest use in the batch so far (read < write < compound). Built lazily, because
+    // most batches are all reads or all writes and never need it.
     let mut uses: Option<HashMap<u64, Use>> = None;
     let mut has_script = false;
     for request in requests.iter().take(COMMANDS_MAX) {
@@ -179,8 +179,8 @@ fn note_uses(uses: &mut HashMap<u64, Use>, part: &BatchCommand<'_>) {
     }
 }
 
-/// Runs a batch and appends its replies, up to the first compound command or command that must be retried. Returns the
-/// states of that command and all later ones.
+/// Runs a batch. Appends the replies in order, and stops appending at the first command that is compound (has its own
+/// round trips) or must be retried. Returns the reply or retry state of that command and of all later ones.
 pub(super) async fn run(
     cx: &Context<'_>,
     parts: &[BatchCommand<'_>],
@@ -198,7 +198,8 @@ pub(super) async fn run(
     let mut on_outcome = |at: usize, outcome: Outcome<'_>| {
         let part = &parts[at];
         let again = match (&part.route, &outcome) {
-            // The command was not executed, and an earlier command may be about to create the namespace.
+            // An earlier command found no namespace and may create it when it is retried. This command was not executed
+            // either, so retry it afterwards.
             _ if is_namespace_missing && !matches!(outcome, Outcome::Failed(_)) => Some(Backlog::RetryInBatch),
             (Route::Direct(..), Outcome::Failed(failure)) if failure.is_declined() && at > 0 => {
                 Some(Backlog::RetryInBatch)

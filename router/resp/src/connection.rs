@@ -31,12 +31,13 @@ const OUT_BYTES: usize = 256 * 1024;
 /// The maximum number of requests, and of request bytes, that are parsed ahead of their execution.
 const REQUESTS_MAX: usize = 1_000;
 const REQUESTS_BYTES: usize = 8 * 1024 * 1024;
-/// The factor by which the inbox grows for a large argument.
+/// The largest factor by which the inbox (the receive buffer) grows at once for a large argument.
 const INBOX_GROWTH: usize = 64;
 /// The initial capacity of the list of parsed requests, which fits most pipelines.
 const REQUESTS_EXPECTED: usize = 16;
-/// The longest pause of an authenticated client in the middle of a request, as a multiple of the head timeout. Bulk
-/// loaders send blocks of bytes, not whole commands, and wait for their source in between.
+/// The longest pause of an authenticated client in the middle of a request, as a multiple of the timeout for a
+/// request's head. It is long because bulk loaders send arbitrary blocks of bytes, and may wait for their data source
+/// in the middle of a command.
 const PAUSE_HEAD_TIMEOUTS: u32 = 9;
 
 impl Front for Redis {
@@ -85,8 +86,8 @@ impl<S: Stream> Connection<'_, S> {
             if self.send().await? {
                 continue;
             }
-            // A connection that must close does so right after its replies, when the client is least likely to have
-            // sent another request.
+            // If the router wants to close this connection, do so right after sending replies, when the client is least
+            // likely to have sent another request.
             let is_left = self.io.activity.is_leaving() && self.is_between_requests();
             if self.session.is_closing || self.is_closed || is_left {
                 return Ok(());
@@ -182,7 +183,8 @@ impl<S: Stream> Connection<'_, S> {
         }
     }
 
-    /// Appends the pending invalidations. They follow the replies of all reads that they may affect.
+    /// Appends the pending `CLIENT TRACKING` invalidations. They are sent after the replies to earlier reads, so that
+    /// the client cannot cache a value after its invalidation.
     fn append_invalidations(&mut self) {
         let session = &self.session;
         if session.invalidations.has_pending() && !session.is_closing {
@@ -218,7 +220,8 @@ impl<S: Stream> Connection<'_, S> {
 
     /// Waits for more input, or for messages to push to the client. Returns false if the connection must close.
     ///
-    /// A partial request must arrive at the same minimum rate as a REST body, apart from one long pause.
+    /// Once a request has begun, the rest must arrive at the minimum rate that applies to REST bodies. One long pause
+    /// is allowed.
     async fn fill(&mut self) -> io::Result<bool> {
         let (now, head_timeout) = (Instant::now(), self.front.shared.options.patience.head);
         let mut pause_max = head_timeout;
@@ -230,7 +233,7 @@ impl<S: Stream> Connection<'_, S> {
             if !self.bounds().is_unauthenticated {
                 pause_max *= PAUSE_HEAD_TIMEOUTS;
             }
-            // The socket times out one head timeout after the instant that is passed here.
+            // The socket adds `head_timeout` to the instant that is passed here, so subtract it from the allowed pause.
             self.io.activity.enter(Phase::Head((since + earned).min(now) + (pause_max - head_timeout)));
         }
         // The inbox grows with the bytes received, not with the announced length. It grows in large steps, because each

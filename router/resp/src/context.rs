@@ -86,8 +86,8 @@ impl Context<'_> {
     }
 }
 
-/// Converts a binary Redis key into the cache's text form. The length limit is higher than that of REST, because
-/// frameworks build long keys and each byte that is not text is escaped to three.
+/// Converts a binary Redis key into the cache's text form. The length limit is higher than in REST, because frameworks
+/// build long keys and because escaping turns each non-text byte into three bytes.
 pub(super) fn cache_key(key: &[u8]) -> Result<Cow<'_, str>, Error> {
     // Fast path for printable ASCII, which covers nearly all keys. The fold has no early exit, so that it can be
     // vectorised.

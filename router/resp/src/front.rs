@@ -42,8 +42,8 @@ pub struct Common {
     pub(super) memory_peaks: Mutex<BTreeMap<NamespaceId, u64>>,
 }
 
-/// The longest time that `PING` waits for a leader. It outlasts an election, which must not fail clients' health
-/// checks.
+/// The longest time that `PING` waits for a Raft leader. It is longer than an election, so that an election does not
+/// fail clients' health checks.
 const LEADER_WAIT: Duration = Duration::from_secs(3);
 /// The interval at which `PING` checks for a leader while it waits.
 const LEADER_POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -73,7 +73,8 @@ pub(super) async fn run<'r>(
         if cx.session.tracking.is_some() {
             commands::find(&first.args[0]).into_iter().for_each(|known| end_caching_flag(cx.session, known));
         }
-        // A command that has just switched `NOLOOP` on changes how the following ones are run.
+        // Return to the connection if it must wait for a blocking command. Also return if the last command may have
+        // been `CLIENT TRACKING … NOLOOP`, because the connection must then start recording its own writes.
         if cx.session.blocked.is_some() || (parts.is_empty() && cx.session.tracking.is_some()) {
             break;
         }
@@ -118,8 +119,8 @@ pub(super) async fn one(cx: &mut Context<'_>, request: &Request, is_paid: bool, 
                 queue.is_broken = true;
             }
             commands::end_refused(cx.session, request);
-            // These words begin an HTTP request, which a malicious web page can make a browser send. Close the
-            // connection, as Redis does.
+            // These words occur in an HTTP request, which a malicious web page can make a browser send to this port.
+            // Close the connection, as Redis does.
             cx.session.is_closing = matches!(&request.args[0].to_ascii_lowercase()[..], b"post" | b"host:");
             // As over REST, a rejected request counts against the rate limit too.
             charge(cx, request, is_paid).await.and(Err(error))

@@ -143,7 +143,8 @@ impl Parser {
             let gone = self.bytes_to_discard.min(inbox.len() - self.at);
             self.bytes_to_discard -= gone;
             let rest = inbox.len() - gone;
-            // Close the gap by moving the shorter side, because a long pipeline may follow.
+            // Remove the discarded bytes by moving the data before them or the data after them, whichever is shorter. A
+            // long pipeline may follow, which would be slow to move.
             if self.at < rest - self.at {
                 inbox.copy_within(..self.at, gone);
                 inbox.advance(gone);
@@ -226,8 +227,8 @@ fn inline_command(inbox: &mut BytesMut) -> Result<Option<Args>, Error> {
     words(line).map(Some).ok_or_else(|| protocol("unbalanced quotes in request"))
 }
 
-/// Splits an inline command into words. Quoted words may contain spaces, and double-quoted ones also escape sequences.
-/// Returns `None` if the quotes are unbalanced.
+/// Splits an inline command into words. Quoted words may contain spaces, and double-quoted words may also contain
+/// escape sequences. Returns `None` if the quotes are unbalanced.
 fn words(mut line: &[u8]) -> Option<Args> {
     let mut words = Args::new();
     loop {

@@ -51,7 +51,7 @@ pub(super) struct Session {
     pub(super) peer: SocketAddr,
     /// The client's identity and permissions.
     pub(super) caller: Caller,
-    /// The states of the next requests, if they have already been part of a batch.
+    /// The reply or retry state of each upcoming request that has already been sent in a batch, in request order.
     pub(super) backlog: VecDeque<Backlog>,
     /// The blocking command that the connection must wait for next, if any.
     pub(super) blocked: Option<Box<Blocked>>,
@@ -136,7 +136,8 @@ impl Session {
         })?;
         let is_same = caller.payer() == self.caller.payer();
         if let Some(tracking) = &mut self.tracking {
-            // If tracking ended silently, the client would keep serving stale values from its cache.
+            // Reject the login instead of silently ending tracking, which would leave the client serving stale values
+            // from its cache.
             if !is_same || !tracking.is_allowed_for(&caller) {
                 return Err(Error::of("ERR turn CLIENT TRACKING off before logging in with another credential"));
             }

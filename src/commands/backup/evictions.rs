@@ -21,8 +21,9 @@ pub(super) struct Evictions(Vec<Baseline>);
 struct Baseline {
     space: Space,
     counter: u64,
-    /// The number of items that the space should hold at the end. It caps the count where the eviction counter may
-    /// include values that only left memory, as those of write-through and write-behind items do.
+    /// The number of items that the space should hold after the restore. If set, at most the shortfall from this number
+    /// is reported as evicted. The eviction counter alone would be too high for write-through and write-behind items,
+    /// which stay in their backend when they are evicted from memory.
     expected: Option<u64>,
 }
 

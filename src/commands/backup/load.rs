@@ -24,7 +24,7 @@ const ERRORS_MAX: usize = 10;
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct Counts {
     pub(crate) restored_count: u64,
-    /// The items whose keys already existed, with the conflict rule `skip`.
+    /// The number of items that `--on-conflict skip` left out because their keys already existed.
     pub(super) skipped_count: u64,
     pub(crate) expired_count: u64,
     pub(super) failed_count: u64,
@@ -56,8 +56,9 @@ pub(super) async fn load(
     Ok(counts)
 }
 
-/// Wraps a block in two copies of an export's closing line. The first provides the time for items that lack
-/// `exported_at`. Without the second, the router would treat the block as a truncated file.
+/// Turns a block of items into an import body, by adding an export's closing (summary) line before and after it. The
+/// leading line gives the export time for items that lack `exported_at`. The trailing line tells the router that the
+/// body is not truncated.
 fn as_export(lines: &[u8], header: &Header) -> Vec<u8> {
     let items = lines.iter().filter(|byte| **byte == b'\n').count();
     let closing = json!({"total_items": items, "coverage": {}, "complete": true, "exported_at": header.created_at});

@@ -57,7 +57,7 @@ pub(super) async fn backup(arguments: &BackupArgs, client: &Client, namespace: O
     let add = async || {
         let file = folder.unused_file(OffsetDateTime::now_utc());
         let saved = write(&file).await?;
-        // A closed standard output must not stop the retention.
+        // A print error, such as a closed pipe, is returned last, so that old backups are still deleted.
         let printed = print_saved(&saved, client.output);
         folder.keep(*keep, &file, |other| if other == file { Some(saved.items > 0) } else { has_items(other) })?;
         printed
@@ -65,8 +65,8 @@ pub(super) async fn backup(arguments: &BackupArgs, client: &Client, namespace: O
     let interrupted = || Err(Failure::failed("interrupted; no backup was written"));
     match every {
         Some(every) if path.is_dir() => {
-            // Wait until the next backup is due. After a full restart the cache is empty, and an immediate backup would
-            // push out a good one.
+            // Wait until the next backup is due. After a full restart the cache is empty, and an immediate, empty
+            // backup would make `--keep` delete a good one.
             let first = folder.age_of_newest().map_or(Duration::ZERO, |age| every.saturating_sub(age));
             if !first.is_zero() {
                 print_note(&format!("the next backup is due in {}", units::span(first.as_secs())));
@@ -96,8 +96,8 @@ pub(super) async fn restore(
     let rules = Rules { on_conflict, allows_eviction: allow_eviction, skips_missing_backends: skip_missing_backends };
     let prepared = Restore::prepare(&api, &file, rules).await;
     let mut restore = prepared.map_err(|failure| failure.about("nothing was changed"))?;
-    // Print the plan before the first change, so that even an interrupted restore has listed the API keys that it
-    // revives.
+    // Print the plan before the first change, so that the user sees which API keys come back even if the restore is
+    // interrupted.
     ignore_broken_pipe(print_plan(&restore, &file, dry_run, client.output))?;
 
     let counts = if dry_run { None } else { Some(run(&mut restore).await?) };

@@ -31,7 +31,8 @@ pub(crate) struct Rules {
     /// How to handle existing keys. With `None`, the restore fails if the cluster holds any items.
     pub(crate) on_conflict: Option<Conflict>,
     pub(crate) allows_eviction: bool,
-    /// Whether to restore the rest if a backend that has items in the backup is not configured or does not respond.
+    /// Whether to skip the items of a backend that is not configured or does not respond, instead of failing the
+    /// restore.
     pub(crate) skips_missing_backends: bool,
 }
 
@@ -96,8 +97,8 @@ impl<'a> Restore<'a> {
                 demand.largest_value, target.max_value_size
             ));
         }
-        // The cluster was empty, so any key that exists later was written during the restore and is newer than the
-        // backup's.
+        // Without a conflict rule the cluster was empty at the start. Any key found later was written during the
+        // restore and is newer than the backup, so skip it.
         let conflict = rules.on_conflict.unwrap_or(Conflict::Skip);
         Ok(Self { api, reader, header, contents, target, plan, conflict, leaves_out_items })
     }
@@ -125,7 +126,7 @@ impl<'a> Restore<'a> {
         Ok(counts)
     }
 
-    /// Sets the quotas after [`Restore::run`] was cancelled.
+    /// Runs the final configuration steps, which set the quotas, after [`Restore::run`] was cancelled.
     pub(crate) async fn abandon(&self) -> Result<(), Failure> {
         apply_steps(self.api, &self.plan.after).await
     }

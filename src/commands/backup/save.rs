@@ -27,8 +27,8 @@ const BLOCK_BYTES: usize = 2 << 20;
 const BLOCK_ITEMS: u64 = 2_000;
 /// The maximum length of an export line, in bytes. The JSON of the largest item is shorter.
 const LINE_BYTES_MAX: usize = 500 << 20;
-/// The maximum number of times that the retry timeout of one space's export is reset because the export made progress
-/// before it failed.
+/// The maximum number of times that the retry timeout restarts during the export of one space. It restarts whenever a
+/// failed attempt had made progress.
 const FRESH_STARTS_MAX: u32 = 20;
 
 /// The result of a backup.
@@ -86,8 +86,8 @@ async fn save_space(api: &Retrying, writer: &mut Writer, space: &Space, bar: &Pr
             Ok(items) => return Ok(items),
             Err(attempt_error) => attempt_error,
         };
-        // An export can outlast the retry timeout. If this attempt wrote a block, the cluster had recovered, so the
-        // timeout starts anew.
+        // A healthy export can take longer than the retry timeout. If this attempt wrote a block, the cluster had
+        // recovered from any earlier failure, so restart the retry timeout.
         if bar.position() > position && fresh_starts < FRESH_STARTS_MAX {
             (retries, fresh_starts) = (api.retries(), fresh_starts + 1);
         }

@@ -26,8 +26,8 @@ pub(super) async fn state(api: &Retrying) -> Result<ClusterState, Failure> {
     Ok(ClusterState::from_saved(&saved).map_err(anyhow::Error::new)?)
 }
 
-/// Fails if any range was reset between two states, or if they belong to different clusters. Listings cannot detect
-/// such a loss, because a range that was reset is reported as complete.
+/// Fails if a range was reset, and so lost its items, between two cluster states, or if the states belong to different
+/// clusters. An export cannot detect this loss itself, because it reports a reset range as complete.
 pub(super) fn check_no_loss(before: &ClusterState, after: &ClusterState) -> Result<(), Failure> {
     let reset = before.ranges.iter().zip(&after.ranges).filter(|(then, now)| then.resets != now.resets).count();
     match reset {
@@ -44,8 +44,8 @@ pub(super) fn check_no_loss(before: &ClusterState, after: &ClusterState) -> Resu
 pub(super) async fn inventory(api: &Retrying, state: &ClusterState, wanted: &[Backend]) -> Result<Inventory, Failure> {
     let mut inventory = Inventory { backends: wanted.to_vec(), spaces: Vec::new() };
     for namespace in state.namespaces.values().map(|namespace| &namespace.name) {
-        // The statistics provide the memory sizes but not the item counts, because they omit rows that a running index
-        // rebuild has not found yet.
+        // Take only the memory sizes from the statistics, and count the items separately. While a backend's index is
+        // being rebuilt, the statistics omit the rows that have not been found yet.
         let usage = api.call(Method::GET, namespace, &Path::new("/api/cache/analytics/backends"), None).await?;
         let usage = usage.list("backends")?;
         for &backend in wanted {

@@ -44,7 +44,8 @@ pub(super) async fn inspect(api: &Retrying, importance: impl Fn(Backend) -> Impo
     if state.level < FeatureLevel::V3 {
         return Err(Failure::failed("a backup can be restored only once all nodes and this router are upgraded"));
     }
-    // This waits for all ranges, so that a backend is not blamed for a cluster that is still starting.
+    // Count the items in memory first, which waits until all ranges are served. Otherwise a backend would appear to be
+    // down while the cluster is still starting.
     source::count(api, &Space::of_default(Backend::Memory)).await?;
     let (mut counted, mut down) = (Vec::new(), Vec::new());
     for &backend in Backend::ALL {

@@ -49,7 +49,8 @@ fn restore_or_clean_up(arguments: &RestoreArgs, state: ClusterState) -> Result<B
     let was_empty = fs::read_dir(data)
         .map_or_else(|error| error.kind() == ErrorKind::NotFound, |mut entries| entries.next().is_none());
     let restored = ringhold_raft::restore(data, arguments.store, state);
-    // After these errors, the files belong to a node that has started on the folder meanwhile.
+    // These errors mean that a node has started in the folder meanwhile. The files are then that node's, and must not
+    // be deleted.
     let is_taken =
         matches!(restored, Err(RecoveryError::NotEmpty(_) | RecoveryError::Identity(IdentityError::Locked(_))));
     if was_empty && restored.is_err() && !is_taken {

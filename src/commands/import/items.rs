@@ -14,7 +14,8 @@ use crate::cli::KeyTemplate;
 /// The maximum number of keys remembered to detect rows that would overwrite each other.
 const KEYS_REMEMBERED: usize = 1_000_000;
 
-/// The output of a conversion. Each item is on the line of its row, so the router's errors name the lines of the file.
+/// The writer of the converted items. It puts each item on the same line number as its row has in the input file, so
+/// that the line numbers in the router's errors match that file.
 pub(super) struct Items<'a> {
     pub(super) template: &'a KeyTemplate,
     ttl: Option<u64>,

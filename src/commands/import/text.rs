@@ -15,7 +15,7 @@ const ROW_BYTES_MAX: usize = 64 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Position {
     line: Cell<u64>,
-    /// The number of bytes read of the current row, and the line on which it began.
+    /// The number of bytes read so far in the current row, and the line on which that row began.
     row_bytes: Cell<usize>,
     row_line: Cell<u64>,
 }

@@ -66,7 +66,7 @@ impl Capacity {
     /// Adds the limits from the preview of one batch in `namespace`.
     pub(super) fn add(&mut self, namespace: &str, limits: Vec<Limit>) {
         for mut limit in limits {
-            // All namespaces share a node's limits.
+            // A limit of the whole node applies to all namespaces together, so add up their needs under one name.
             limit.namespace = if limit.scope == "node" { DEFAULT_NAMESPACE } else { namespace }.to_owned();
             let setting = [&limit.scope, &limit.namespace, &limit.backend, &limit.name].map(String::clone);
             let nodes = self.0.entry(setting).or_default();

@@ -46,7 +46,8 @@ pub(super) async fn find(
     }
     let listed: BTreeSet<u32> = keyspace.0.keys().filter_map(|name| name.strip_prefix("db")?.parse().ok()).collect();
     let mut found = Vec::from_iter(inspect(server, keyspace, 0).await?);
-    // Some proxies accept any number and stay in the same database.
+    // Some proxies accept `SELECT` with any number but stay in the same database. Detect them with a number that cannot
+    // exist.
     let ignores_select = server.try_call(cmd("SELECT").arg(i32::MAX)).await?.is_ok();
     let mut tries_unlisted = !ignores_select;
     for number in (1..DATABASES_MAX).chain(listed.range(DATABASES_MAX..).copied()) {
@@ -113,7 +114,7 @@ pub(super) struct Census {
     /// The number of keys without a TTL. Keys with one are excluded, because Redis still counts them for a while after
     /// they expire.
     pub(super) lasting_keys: u64,
-    /// Counters that change with every write, so that two censuses are equal only if the server was idle between them.
+    /// The server's write counters. If they are equal in two readings, nothing was written in between.
     writes: [Option<u64>; 3],
 }
 

@@ -10,7 +10,8 @@ use crate::{
     terminal::print_note,
 };
 
-/// The doubts of one run. A doubt does not stop the copy, but fails the command unless `--accept` names its kind.
+/// The doubts of one migration: reasons why it may have missed keys. A doubt does not stop the copy, but fails the
+/// command unless `--accept` names its kind.
 #[derive(Debug)]
 pub(super) struct Doubts {
     accepted: Vec<Doubt>,
@@ -22,7 +23,8 @@ impl Doubts {
         Self { accepted: accepted.to_vec(), found: BTreeSet::new() }
     }
 
-    /// Records a doubt. It is printed at once, so that the user can interrupt a long copy.
+    /// Records a reason why keys may have been missed. It is printed at once, so that the user can interrupt a long
+    /// copy.
     pub(super) fn add(&mut self, kind: Doubt, reason: impl Into<String>) {
         let reason = reason.into();
         if self.found.insert((kind, reason.clone())) {
@@ -38,7 +40,7 @@ impl Doubts {
         self.found.iter().map(|(_, reason)| reason)
     }
 
-    /// Fails if there is a doubt that the user has not accepted.
+    /// Fails if keys may have been missed for a reason that the user has not allowed with `--accept`.
     pub(super) fn check(&self) -> Result<(), Failure> {
         let open: Vec<_> = self.found.iter().filter(|(kind, _)| !self.accepted.contains(kind)).collect();
         if open.is_empty() {

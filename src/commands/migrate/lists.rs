@@ -20,8 +20,8 @@ use crate::failure::Failure;
 
 /// The number of attempts to read a list before it is reported as changing.
 const ATTEMPTS_MAX: u32 = 3;
-/// The maximum memory use at the source, and the maximum number of elements, of a changing list that is retried with a
-/// single `LRANGE`. That command blocks the source for some tens of milliseconds.
+/// The size limits (bytes at the source, and elements) up to which a list that changed while it was paged is read again
+/// with a single `LRANGE`. At these limits, that command blocks the source for some tens of milliseconds.
 const AT_ONCE_BYTES_MAX: u64 = 8 << 20;
 const AT_ONCE_ELEMENTS_MAX: u64 = 250_000;
 
@@ -70,7 +70,7 @@ async fn read_twice(
     Ok(second.and_then(|second| if first == second { Ok(()) } else { Err(Problem::ListChanged) }))
 }
 
-/// A summary of the elements that one pass has read.
+/// The number and the digest of the elements found in one read through a list.
 #[derive(PartialEq, Eq)]
 struct Reading {
     elements: u64,

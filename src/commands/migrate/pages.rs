@@ -10,8 +10,8 @@ pub(super) const PAGE_MEMBERS: u64 = 1_000;
 const CAUTIOUS_MEMBERS: u64 = 16;
 /// The maximum overhead of a list element in Redis, in bytes.
 const ELEMENT_OVERHEAD: u64 = 11;
-/// A list is read in small pages while its unread bytes exceed the prediction from the last page by more than this,
-/// because large elements may follow.
+/// The number of bytes by which the unread part of a list may exceed the size predicted from the last page. Beyond
+/// that, large elements may follow, so the list is read in small pages.
 const UNEXPLAINED_BYTES_MAX: u64 = 8 << 20;
 
 /// The size of a structure.
@@ -40,8 +40,9 @@ fn members_that_fit(bytes: u64, members: u64) -> u64 {
 
 /// Adapts the page size for one structure to the members read so far.
 ///
-/// A scan returns members in the order of their hashes, so each page predicts the next. A list can have all its large
-/// elements in one place. They show up as bytes of `MEMORY USAGE` that the elements so far do not account for.
+/// Hashes and sets are scanned in hash order, so one page is a fair sample of the next. A list, however, can have all
+/// its large elements in one place. They are expected when `MEMORY USAGE` is much higher than the elements read so far
+/// suggest.
 #[derive(Debug)]
 pub(super) struct Pager {
     is_list: bool,

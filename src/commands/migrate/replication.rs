@@ -74,11 +74,12 @@ fn interruption(before: &Info, now: &Info) -> Option<&'static str> {
     }
 }
 
-/// Returns whether a replica has done a full synchronisation between two replies to `INFO replication`.
+/// Returns whether a Redis replica has done a full synchronisation between two replies to `INFO replication`.
 ///
-/// A replica does not count these, but each one starts a new backlog, whose first byte otherwise moves only when the
-/// backlog is full. A new replication id also indicates one, unless the previous id has become `master_replid2`, as
-/// after a partial synchronisation with a new primary.
+/// A replica has no counter for this, so two signs are used:
+/// - The backlog's first offset has moved although the backlog is not full, so a new backlog was started.
+/// - The replication id has changed, and the old id is not in `master_replid2`, where a partial synchronisation with a
+///   new primary would have put it.
 fn has_resynchronised(before: &Info, now: &Info) -> bool {
     let has_changed = |field| before.get(field) != now.get(field);
     let size = before.number("repl_backlog_size").min(now.number("repl_backlog_size"));

@@ -9,7 +9,8 @@ use crate::{commands::backup::counted, failure::Failure};
 
 /// The number of example keys shown for each problem.
 const EXAMPLES_MAX: usize = 3;
-/// The number of changing lists shown. It is higher, because the user has to find the writers of each.
+/// The number of keys shown for lists that kept changing while they were read. It is higher than [`EXAMPLES_MAX`],
+/// because the user has to find the clients that write to each of these lists.
 const CHANGING_LISTS_NAMED_MAX: usize = 1_000;
 /// The length in bytes to which keys are truncated in the report.
 const KEY_BYTES_SHOWN: usize = 80;
@@ -26,7 +27,7 @@ struct Group {
 pub(super) struct Report {
     is_dry_run: bool,
     pub(super) copied: u64,
-    /// The keys that already existed, with the conflict rule `skip`.
+    /// The number of keys that `--on-conflict skip` left out because they already existed.
     pub(super) skipped: u64,
     /// The keys that expired or were deleted at the source during the copy.
     pub(super) expired: u64,

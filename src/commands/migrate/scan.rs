@@ -37,7 +37,7 @@ pub(super) struct Batch {
     begun: Option<Instant>,
 }
 
-/// The reading half of a migration.
+/// The part of a migration that reads keys from the source and sends them on in batches.
 pub(super) struct Scanner<'a> {
     pub(super) source: &'a Source,
     pub(super) pattern: Option<&'a str>,

@@ -39,7 +39,7 @@ impl Slots {
                 return None;
             };
             let [host, Value::Int(port), rest @ ..] = &primary[..] else { return None };
-            // A node without an announced host has the same host as the node that was asked.
+            // If a node announces no host, use the host of the server that sent this reply.
             let host = text(host).filter(|host| !host.is_empty()).unwrap_or_else(|| server.address.host.clone());
             let slot = |number: &i64| u16::try_from(*number).ok().filter(|number| *number < SLOTS);
             let primary = Address { host, port: u16::try_from(*port).ok()? };
@@ -100,8 +100,9 @@ impl Slots {
     }
 }
 
-/// Finds a moving slot without `CLUSTER NODES`: its primary redirects every command on a key that it does not hold. `MEMORY USAGE` is the
-/// probe because it does not count as a cache miss. Returns `None` if the server refuses the probes.
+/// Returns whether any of `slots` is moving, without using `CLUSTER NODES`. The primary of a moving slot redirects
+/// commands on keys that it does not hold, so each slot is probed with a made-up key. The probe is `MEMORY USAGE`,
+/// which does not count as a cache miss. Returns `None` if the server refuses the probes.
 async fn redirects_any(primary: &mut Connection, slots: &[u16]) -> Result<Option<bool>, Failure> {
     let mut keys = HashMap::new();
     for number in 0_u32.. {

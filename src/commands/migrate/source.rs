@@ -191,7 +191,8 @@ impl Connection {
     }
 }
 
-/// Explains a failed connection. `opened_with_tls` is `None` once the server has replied on it.
+/// Turns a connection error into a message for the user. `opened_with_tls` says whether a new connection uses TLS, and
+/// is `None` if the server has already replied on the connection.
 fn explain(error: &RedisError, address: &Address, opened_with_tls: Option<bool>) -> Failure {
     // Omit the server's own message, because some servers repeat the arguments of AUTH in it.
     if error.kind() == ErrorKind::AuthenticationFailed {

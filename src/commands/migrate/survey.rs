@@ -15,8 +15,8 @@ use super::{
 };
 use crate::{cli::Doubt, failure::Failure};
 
-/// The administrative commands that operators, replicas, cluster clients and `migrate` itself send. They are not
-/// reported as missing, because applications do not need them.
+/// The administrative commands that operators, replicas, cluster clients and `migrate` itself send. The report of
+/// commands that Ringhold lacks omits them, because applications do not need them.
 const HOUSEKEEPING: &str = "acl asking bgrewriteaof bgsave cluster config debug failover hpttl lastsave latency memory module \
     monitor psync readonly readwrite replconf replicaof restore-asking save shutdown slaveof slowlog sync";
 /// Subcommands that Ringhold accepts only with the argument that selects the default behaviour, such as `CLIENT REPLY

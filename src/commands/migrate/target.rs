@@ -22,7 +22,7 @@ use crate::{
 
 /// The number of databases that the Redis port has.
 const DATABASES: u32 = 16;
-/// A body without items: the closing line of an export.
+/// An import body without items. It consists only of the summary line that ends an export.
 const NO_ITEMS: &[u8] = b"{\"total_items\":0,\"coverage\":{}}\n";
 
 /// The response of an import.

@@ -9,7 +9,7 @@ const SCAN_KEYS: u32 = 500;
 /// With a low rate limit, each second's keys are read in this many steps.
 const STEPS_PER_SECOND: u32 = 10;
 
-/// Limits the keys per second. Time that was spent waiting for something else is not made up for with a burst.
+/// Limits the number of keys read per second. Unused time is not saved up, so a delay is never followed by a burst.
 #[derive(Debug)]
 pub(super) struct Throttle {
     rate: Option<NonZeroU32>,

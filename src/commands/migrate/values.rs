@@ -238,8 +238,9 @@ impl Values {
 }
 
 /// Returns the `MEMORY USAGE` command for a structure. By default Redis samples only five members, which may be much
-/// smaller than the rest. With this many samples the result is exact for every structure that can be read whole. A list
-/// is always measured exactly, which is cheap because Redis visits only its blocks.
+/// smaller than the rest. Sampling [`PAGE_MEMBERS`] members makes the result exact for every structure that fits into
+/// one page. Lists are always measured in full, which is cheap because Redis visits only their blocks, not their
+/// elements.
 fn memory_usage(name: &[u8], kind: Kind) -> Cmd {
     let samples = if kind == Kind::Sequence { 0 } else { PAGE_MEMBERS };
     cmd("MEMORY").arg("USAGE").arg(name).arg("SAMPLES").arg(samples).take()

@@ -20,7 +20,8 @@ const FIXED: [&str; 11] = [
     "RINGHOLD_NODES",
 ];
 
-/// Returns the variables that the top-level mapping `block` passes on under their own name, with those of the mappings that it merges.
+/// Returns the variables that the Compose file's mapping `x-{block}` passes to containers under their own name.
+/// Includes the variables of the mappings that are merged into it.
 fn passed_on(block: &str) -> Vec<&'static str> {
     let lines = FILE.lines().skip_while(|line| *line != format!("x-{block}: &{block}")).skip(1);
     let entries = lines.take_while(|line| line.starts_with(' ')).filter_map(|line| line.trim().split_once(": "));

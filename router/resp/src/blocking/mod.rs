@@ -50,18 +50,18 @@ pub(crate) struct Blocked {
     keys: Vec<Awaited>,
     /// The instant at which the command times out, or `None` if it waits forever.
     end: Option<Instant>,
-    /// The key of the lock that the command also polls; see [`lock_signal`].
+    /// The key of the python-redis-lock lock that this `BLPOP` waits for and also polls; see [`lock_signal`].
     lock: Option<String>,
-    /// Whether the first attempt was skipped, because other clients were already waiting for one of the keys.
+    /// Whether the initial attempt to pop was skipped, because other clients were already waiting for one of the keys.
     is_untried: bool,
 }
 
-/// The event that ends one round of waiting.
+/// The event that wakes a blocked command.
 enum Event {
     KeyExists,
     LockFreed,
     TimedOut,
-    /// The router is stopping, or needs the connection's slot.
+    /// The router is closing the connection, because it is stopping or has reached its connection limit.
     Leaving,
     Lapsed(Failure),
     ClientGone,
@@ -181,9 +181,11 @@ impl Blocked {
                     Err(failure) => return Err(failure),
                 },
                 Event::LockFreed => lock_signal::signal(&self.request.args[1], reply),
-                // A null reply would make the client give up on the lock before its timeout.
+                // Tell a python-redis-lock client to try the lock again. It would take a null reply for a timeout, and
+                // give up too early.
                 Event::Leaving if self.lock.is_some() => lock_signal::signal(&self.request.args[1], reply),
-                // Make one last attempt, so that a short timeout does not hide elements that were there all along.
+                // The command was queued behind other clients and has never tried to pop. Try once before timing out,
+                // because the key may have elements.
                 Event::TimedOut if is_untried && self.attempt(cx, reply).await? => {}
                 Event::TimedOut | Event::Leaving => reply.null_array(),
                 Event::Lapsed(failure) => return Err(failure),

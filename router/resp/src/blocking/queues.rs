@@ -57,8 +57,9 @@ impl Queues {
         keys.iter().any(|key| by_key.contains_key(key))
     }
 
-    /// Appends a client to the queues of distinct keys. Returns a future for each key, which completes when the client is at the head of that
-    /// queue. The client stays there until it drops the future's output.
+    /// Appends a client to the queue of each key in `keys`, which must be distinct. Returns a future for each key,
+    /// which yields a guard when the client reaches the head of that queue. The client stays at the head until it drops
+    /// the guard.
     pub(super) fn join<'a>(
         &'a self,
         keys: &'a [Awaited],
@@ -68,7 +69,7 @@ impl Queues {
             let queue = by_key.entry(key.clone()).or_default();
             queue.length += 1;
             let mut turn = Box::pin(tokio::task::unconstrained(queue.head.clone().lock_owned()));
-            // Poll the lock once now, because that fixes the client's position in the queue.
+            // Poll the mutex's lock future once now, because the first poll fixes the client's position in the queue.
             let granted = (&mut turn).now_or_never();
             async move {
                 match granted {

@@ -11,11 +11,12 @@ use ringhold_router_core::cache::Caller;
 
 use crate::pubsub::Hub;
 
-/// A subscriber's view of the changed namespace: the namespace that its channels belong to, and the database number
-/// that appears in channel names. Both depend on its credential.
+/// The names under which a subscriber receives a namespace's notifications: the namespace of its pub/sub channels, and
+/// the database number in channel names such as `__keyspace@0__`. Both depend on the subscriber's credential.
 pub(super) type Viewpoint = (String, usize);
 
-/// The subscribers by viewpoint and connection id.
+/// The subscribers to one namespace's keyspace notifications, by [`Viewpoint`] (channel namespace and database number)
+/// and then by connection id.
 #[derive(Debug, Default)]
 pub(super) struct Audiences(BTreeMap<Viewpoint, BTreeMap<u64, Caller>>);
 

@@ -40,7 +40,7 @@ pub(super) struct State {
     hub: Arc<Hub>,
     pub tracked: Mutex<Tracked>,
     pub audiences: Mutex<Audiences>,
-    /// Starts the listener even though keyspace notifications are off.
+    /// Notified to start the listener even while keyspace notifications are off, as `CLIENT TRACKING` requires.
     wanted: Notify,
     is_ready: watch::Sender<bool>,
 }
@@ -101,7 +101,8 @@ impl State {
         let (mut backend, mut was_ready) = (self.view.load().default_backend(), false);
         loop {
             let changed = self.view.newer_than(self.view.load().index());
-            // If the default backend has changed, the same keys now refer to other items.
+            // If the default backend has changed, every key now refers to an item in another backend, so clients must
+            // drop their caches.
             let former = std::mem::replace(&mut backend, self.view.load().default_backend());
             if former != backend {
                 self.tracked.lock().invalidate_all();

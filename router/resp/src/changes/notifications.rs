@@ -13,8 +13,8 @@ use crate::context::Context;
 /// The prefixes of the two kinds of notification channels. The database number follows them.
 const CHANNEL_PREFIXES: [&[u8]; 2] = [b"__keyspace@", b"__keyevent@"];
 
-/// The databases whose notifications a connection may receive. The connection stays in their audiences until its last
-/// subscription ends.
+/// The databases whose keyspace notifications a connection may receive. The connection stays registered with their
+/// change feed listeners until its last subscription ends.
 #[derive(Debug)]
 pub(crate) struct Notifications {
     id: u64,
@@ -26,7 +26,8 @@ impl Notifications {
         Self { id, listeners: BTreeMap::new() }
     }
 
-    /// Joins the audiences of the databases that the topics may match, and waits until their change feeds have started.
+    /// Registers the connection for the keyspace notifications of each database that the topics (channels or patterns)
+    /// may match. Waits until the change feeds of those databases have started.
     ///
     /// # Errors
     /// Notifications are on, but the change feed has not started by the deadline.

@@ -116,11 +116,11 @@ impl Tracked {
         }
     }
 
-    /// Sends an invalidation to every connection that tracks the key. Except in broadcast mode, each gets the next one
-    /// only after it has read the key again.
+    /// Sends an invalidation to every connection that tracks the key. Except in broadcast mode, those connections then
+    /// stop tracking the key until they read it again.
     ///
-    /// With `NOLOOP` the writer keeps tracking the key, because it may have read the key again before the event
-    /// arrived.
+    /// With `NOLOOP`, the connection that made the change gets no invalidation and keeps tracking the key, because it
+    /// may have read the key again before the change event arrived.
     pub(super) fn invalidate(&mut self, key: &str, origin: Option<OpId>) {
         if !self.broadcast.is_empty() {
             let (bytes, mut shared) = (key_bytes(key), None);

@@ -13,7 +13,8 @@ use ringhold_rpc::Deadline;
 use super::{InvalidationQueue, Listeners, Mode, TrackingOptions, listener::Listener, tracked::Tracker};
 use crate::{commands::Known, context::Context};
 
-/// How long the first read in another database waits for that database's change feed.
+/// How long a tracking connection's first read in a newly selected database waits for that database's change feed to
+/// start.
 const START_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
@@ -85,7 +86,8 @@ impl Tracking {
         for key in keys.filter(|key| mode != Mode::Broadcast || self.tracker.has_prefix_of(key)) {
             let key = key_text(key);
             if !state.is_ready() {
-                // The key's next change might go unnoticed, so the client must not cache it.
+                // The change feed is not running, so the key's next change might be missed. Invalidate the key at once,
+                // so that the client does not cache it.
                 self.tracker.recipient().into_iter().for_each(|to| to.invalidate(&Arc::from(&*key)));
             } else if mode != Mode::Broadcast {
                 state.tracked.lock().track(self.id, &key);
@@ -93,8 +95,8 @@ impl Tracking {
         }
     }
 
-    /// Invalidates the written keys for the writing connection together with its reply, as Redis does. The change event
-    /// would arrive a moment later.
+    /// Queues invalidations for the keys that this connection writes, so that it receives them together with the
+    /// write's reply, as in Redis. Through the change feed they would arrive a moment later.
     fn note_writes<'k>(&self, namespace: &str, keys: impl Iterator<Item = &'k Bytes>) {
         if let Some(listener) = self.listeners.get(namespace).filter(|_| self.options().own_writes.is_none()) {
             let mut tracked = listener.state.tracked.lock();

@@ -28,8 +28,8 @@ pub(super) async fn run(
                 .filter_map(|name| Pattern::parse(&String::from_utf8_lossy(name).to_lowercase()).ok())
                 .collect();
             if patterns.iter().any(|pattern| pattern.matches(NOTIFY)) {
-                // The flags may just have been set through another router. If the nodes cannot be reached, the last
-                // known value is good enough.
+                // `notify-keyspace-events` may just have been set through another router, so fetch the newest cluster
+                // state. If the nodes cannot be reached, the last known value is good enough.
                 let _ = cx.cache.catch_up(Deadline::after(CATCH_UP_WAIT).earlier(cx.deadline)).await;
             }
             let mut all = settings(cx);

@@ -34,12 +34,13 @@ pub(crate) fn check(session: &Session, namespace: &str, spec: &CommandSpec, args
     let caller = &session.caller;
     let permission = match caller.grant() {
         Some(_) => permission(spec, args),
-        // A caller without a grant may do everything or nothing, so any permission gives the same result.
+        // A caller has no grant if authentication is off (everything is allowed) or if it has not logged in (nothing
+        // is). Any permission gives the same result then.
         None => READ,
     };
     caller.check(permission, Some(namespace))?;
     for key in spec.keys.of(args) {
-        // Escaping turns n bytes into at most 3n + 1, so shorter keys need no length check.
+        // Escaping turns n bytes into at most 3n + 1, so a key shorter than a third of the limit needs no length check.
         if caller.is_bound_to_keys() || 3 * key.len() >= KEY_BYTES_LIMIT {
             caller.check_key(&cache_key(key)?)?;
         }

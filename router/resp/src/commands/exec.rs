@@ -36,15 +36,15 @@ struct Queued<'q> {
 }
 
 impl Queued<'_> {
-    /// Returns whether the earlier data commands must be committed before this command runs, and the later ones must
-    /// wait for it.
+    /// Returns whether this command splits the queued commands into two transactions: the earlier ones commit before it
+    /// runs, and the later ones start after it.
     fn is_barrier(&self, isolates_scripts: bool) -> bool {
         let is_about_keys =
             matches!(self.known.handler, Handler::Router(Family::Keyspace | Family::Loads | Family::Scripts, _));
         (is_about_keys && !self.is_isolated(isolates_scripts)) || matches!(self.known.name, "auth" | "hello" | "memory")
     }
 
-    /// Returns whether the command runs inside the transaction of its section.
+    /// Returns whether the command runs inside a transaction with its neighbours in the queue, instead of on its own.
     fn is_isolated(&self, isolates_scripts: bool) -> bool {
         self.known.spec().is_some() || (isolates_scripts && scripts::is_eval(self.known.name))
     }
@@ -97,8 +97,8 @@ pub(super) async fn exec(
             .await
         {
             Ok(Ending::Committed) => None,
-            // A script that scans the keyspace cannot be isolated. Retry the section, with every script as a barrier
-            // from here on.
+            // A script that scans the keyspace cannot run inside a transaction. Retry these commands, and from now on
+            // run every script on its own, between transactions.
             Ok(Ending::Walks) => {
                 isolates_scripts = false;
                 continue;
@@ -109,7 +109,8 @@ pub(super) async fn exec(
                 return Ok(());
             }
             Err(error) if is_first => return Err(error),
-            // Earlier sections have been applied, so only the commands of this one fail.
+            // Earlier parts of the queue have already been committed, so `EXEC` as a whole cannot fail. Only the
+            // commands of this part get the error.
             Err(error) => Some(error),
         };
         let mut replies = &replies.out[..];
@@ -133,7 +134,8 @@ pub(super) async fn exec(
         cx.begin_step();
         (rest, is_first) = (&rest[length..], false);
     }
-    // If the transaction itself turned tracking on, its reads were not tracked, so the client must drop them.
+    // If a queued command turned `CLIENT TRACKING` on, the transaction's reads were not tracked. Tell the client to
+    // drop its cache.
     cx.session.tracking.iter().filter(|_| !was_tracking).for_each(|tracking| tracking.invalidate_all());
     Ok(())
 }
@@ -153,7 +155,8 @@ async fn track(cx: &mut Context<'_>, queued: &[Queued<'_>]) {
     }
 }
 
-/// Runs the data commands of a section as one transaction, and its scripts with them if they are isolated.
+/// Runs the data commands of a section (a part of the `MULTI` queue) as one transaction. Includes the section's scripts
+/// if `isolates_scripts` is set.
 async fn transact(
     cx: &mut Context<'_>,
     (section, isolates_scripts): (&[Queued<'_>], bool),
@@ -182,7 +185,7 @@ async fn transact(
     Ok(if is_committed { Ending::Committed } else { Ending::WatchLost })
 }
 
-/// Checks the data commands and scripts of a section, and looks up the scripts' source.
+/// Checks the data commands and scripts of a section (a part of the `MULTI` queue), and looks up the scripts' source.
 async fn items<'q>(cx: &Context<'_>, section: &[Queued<'q>]) -> Result<Vec<Item<'q>>, Error> {
     let (mut items, mut database) = (Vec::new(), cx.session.database());
     for queued @ Queued { known, request } in section {
@@ -210,7 +213,7 @@ fn demands(session: &Session, queued: &[Queued<'_>]) -> BTreeMap<String, Demand>
     for one in queued {
         database = one.database_after(session, database);
         let keys = one.known.keys().of(&one.request.args[1..]).count();
-        // Scripts and some other writes need not name a key.
+        // Scripts and some other writes may name no key, and still count as one operation.
         if let Some(namespace) = session.namespace_of(database).filter(|_| keys > 0 || one.known.is_write()) {
             let demand = demands.entry(namespace).or_default();
             demand.commands += 1;

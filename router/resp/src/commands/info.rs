@@ -1,7 +1,8 @@
 //! `INFO`: reports the statistics of the whole cluster under Redis' field names.
 //!
 //! Nodes that do not respond are missing from the sums. A caller sees statistics only for the namespaces in which it
-//! may call `DBSIZE`. If it may not in the selected database, they are omitted.
+//! may call `DBSIZE`. If it may not call `DBSIZE` in the selected database, it sees no statistics of stored data at
+//! all.
 
 use std::{collections::BTreeMap, fmt::Write, sync::LazyLock, time::Duration};
 
@@ -31,9 +32,9 @@ static SYSTEM_MEMORY: LazyLock<u64> = LazyLock::new(|| {
     kib.unwrap_or(0_u64) * 1024
 });
 
-/// The spelling by which Symfony's `RedisTagAwareAdapter` is recognised: it sends `INFO Memory`, and refuses to store
-/// anything under an `allkeys` policy. It needs its tag sets, which have no TTL, to be evicted after the items, and
-/// Ringhold does that. So the reply to this one request reports a `volatile` policy.
+/// The section name, capitalised, that identifies Symfony's `RedisTagAwareAdapter`. That adapter sends `INFO Memory`,
+/// and refuses to store anything under an `allkeys` policy, because its tag sets must not be evicted before their
+/// items. Ringhold does evict them after the items, so the reply to exactly this request reports a `volatile` policy.
 const SYMFONY_SECTION: &str = "Memory";
 
 /// The sections that need statistics from the nodes.

@@ -71,8 +71,8 @@ pub(super) fn check(cx: &Context<'_>, request: &Request) -> Result<&'static Know
         )));
     }
     match known.handler {
-        // The exception applies only outside a transaction, because inside one `BLPOP` does not wait and would pop from
-        // the list.
+        // python-redis-lock's `BLPOP` needs no access to its list if it only polls the lock. Inside a transaction it
+        // would really pop from the list, so the usual key check applies there.
         Handler::Data(spec)
             if cx.session.queue.is_none() && only_polls_lock(&cx.session.caller, spec.name, &request.args[1..]) =>
         {

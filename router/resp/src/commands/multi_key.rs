@@ -126,8 +126,8 @@ pub(super) async fn each<'k>(
     Ok(())
 }
 
-/// Rewords an error for a partly applied command. It drops the error code, because clients retry some codes
-/// automatically, which is safe only if nothing was applied.
+/// Rewords an error for a partly applied command, and removes its error code. Clients retry automatically on some
+/// codes, and a retry is safe only if nothing was applied.
 fn partly(error: &Error) -> Error {
     let text = error.text();
     let (_, why) = text.split_once(' ').unwrap_or(("", text));

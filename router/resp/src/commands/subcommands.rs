@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use ringhold_commands::{Error, Reply};
 
-/// The usage of a subcommand, whose first word is its name, and its arity including the container's name. A negative arity is a minimum.
+/// A subcommand's usage text and arity. The text starts with the subcommand's name. The arity counts the parent command
+/// too, and is a minimum if it is negative.
 type Subcommand = (&'static str, i16);
 
 const HELP: Subcommand = ("HELP", 2);

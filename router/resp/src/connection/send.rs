@@ -25,9 +25,11 @@ use super::{Connection, OUT_BYTES, REQUESTS_MAX};
 const INBOX_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// The lower inbox limit for an unauthenticated client, in bytes.
 const UNAUTHENTICATED_INBOX_BYTES_MAX: usize = 1024 * 1024;
-/// A client that has sent this many more bytes is still writing its pipeline, and has not stalled.
+/// The number of request bytes after which the write-stall timeout restarts. A client that keeps sending is still
+/// writing its pipeline, and has not stalled even though it reads no replies.
 const PROGRESS_BYTES: usize = 512 * 1024;
-/// A client with a full inbox must read within this fraction of the write-stall timeout.
+/// The divisor that shortens the write-stall timeout while the inbox (the receive buffer) is full. The client must read
+/// replies within that shorter time.
 const FULL_INBOX_STALL_DIVISOR: u32 = 6;
 /// How long the remaining requests of a rejected pipeline may take to arrive.
 const LAST_REQUESTS_WAIT: Duration = Duration::from_secs(1);
@@ -55,7 +57,8 @@ impl<S: Stream> Connection<'_, S> {
         if self.bounds().is_unauthenticated { UNAUTHENTICATED_INBOX_BYTES_MAX } else { INBOX_BYTES_MAX }
     }
 
-    /// Writes the replies from the offset `sent` on, and advances it. Returns false if it was reading ahead and the inbox is full.
+    /// Writes the replies from the offset `sent` on, and advances `sent`. With `reads_ahead`, it also receives requests
+    /// while the socket is not writable, and returns false if they fill the inbox.
     async fn write_from(&mut self, sent: &mut usize, reads_ahead: bool) -> io::Result<bool> {
         let inbox_max = self.inbox_bytes_max();
         let (io, is_closed, out) = (&mut self.io, &mut self.is_closed, &self.reply.out);

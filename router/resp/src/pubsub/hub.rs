@@ -21,8 +21,8 @@ use super::outbox::{Backlog, Delivery, Outbox, Published};
 
 /// The maximum memory for the subscriptions of one namespace on one worker, in bytes as estimated by [`cost`].
 const SUBSCRIPTION_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// The maximum total [`weight`] of one namespace's patterns on one worker. It bounds how long a publish blocks the
-/// worker and the node's pub/sub lock, which all namespaces share.
+/// The maximum total matching cost ([`weight`]) of one namespace's patterns on one worker. It bounds how long a publish
+/// occupies the worker, and how long it holds the node's pub/sub lock. All namespaces share both.
 const PATTERN_WEIGHT_MAX: usize = 1_024;
 /// The maximum size of the undelivered messages of one namespace on one worker, in bytes. Beyond that, the slowest
 /// subscribers are disconnected.
@@ -257,8 +257,8 @@ fn compiled(topic: &Topic) -> Option<Pattern> {
 fn weight(topic: &Topic) -> usize {
     let Some(text) = &topic.pattern else { return 0 };
     let prefix = prefix_of(&topic.name);
-    // All non-text bytes match each other in a pattern, so any number of prefixes with such bytes can match one
-    // channel.
+    // Pattern matching treats all non-UTF-8 bytes as equal, so any number of prefixes that contain them can match one
+    // channel. Such prefixes therefore count as full patterns.
     let is_looked_up = matches!(&topic.name[prefix.len()..], b"" | b"*") && std::str::from_utf8(prefix).is_ok();
     if is_looked_up { 0 } else { text.len().div_ceil(64) }
 }

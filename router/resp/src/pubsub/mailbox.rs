@@ -11,17 +11,18 @@ use crate::front::Redis;
 
 /// The timeout for opening a mailbox or changing its subscriptions.
 const CHANGE_WAIT: Duration = Duration::from_secs(2);
-/// The size in bytes at which subscription changes are split into another call, so that no call times out however many
-/// change.
+/// The maximum size in bytes of the subscription changes in one call. More changes are split into several calls, so
+/// that none of them times out.
 const CHANGE_BYTES_MAX: usize = 128 * 1024;
 /// How long a node keeps a long poll open when it has no messages.
 const LISTEN_WAIT: Duration = Duration::from_millis(500);
-/// How long the old and the new mailbox both collect messages during a move. It matches the timeout of one publish
-/// attempt.
+/// How long the old and the new mailbox both collect messages when the mailbox moves to another node. It matches the
+/// timeout of one publish attempt.
 const OVERLAP: Duration = Duration::from_millis(500);
 /// The maximum number of calls to drain a mailbox, which is enough for everything that a node buffers for it.
 const DRAIN_CALLS_MAX: usize = 16;
-/// The timeout for closing the old mailbox after a move. It is short because that node is stopping anyway.
+/// The timeout for closing the old mailbox after moving to another node. It is short because the old node is stopping
+/// anyway.
 const CLOSE_WAIT: Duration = Duration::from_millis(200);
 /// The initial and the maximum backoff between attempts to open a mailbox.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(500));
@@ -37,7 +38,7 @@ impl Redis {
             let mailbox = match self.cache.open_feed(Deadline::after(CHANGE_WAIT)).await {
                 Ok(mailbox) => mailbox,
                 Err(failure) => {
-                    // Retry indefinitely, because each `SUBSCRIBE` has its own deadline.
+                    // Retry without a limit. No client hangs meanwhile, because each `SUBSCRIBE` has its own deadline.
                     tracing::debug!(?failure, "no feed of messages can be opened");
                     tokio::time::sleep(backoff.pause()).await;
                     continue;
@@ -54,8 +55,8 @@ impl Redis {
         }
     }
 
-    /// Delivers messages until no subscribers are left. Moves the mailbox to another node whenever its node is about to
-    /// stop.
+    /// Delivers messages until no subscribers are left. If the mailbox's node is about to stop, moves the mailbox to
+    /// another node.
     async fn follow(&self, mut mailbox: Feed) -> Result<(), Failure> {
         let (mut recent, mut next) = (Recent::default(), 0);
         loop {
@@ -76,7 +77,7 @@ impl Redis {
                 successor = self.open_successor() => successor,
             };
             if let Some(successor) = successor {
-                // Deliver the messages that only the old mailbox has first, to keep their order.
+                // Drain the old mailbox before reading the new one, so that messages stay in order.
                 self.drain(&mailbox, (&mut next, &mut recent)).await?;
                 let _ = self.cache.close_feed(&mailbox, Deadline::after(CLOSE_WAIT)).await;
                 recent.finish_move();

@@ -4,10 +4,10 @@ use std::collections::{BTreeSet, VecDeque};
 
 use ringhold_router_core::cache::MessageId;
 
-/// The number of ids that are kept between moves. It exceeds the number of publishes that can be in flight when a move
-/// begins.
+/// The number of message ids that are kept while the mailbox is not moving to another node. It exceeds the number of
+/// publishes that can be in flight when a move begins.
 const USUAL_MAX: usize = 1_024;
-/// The maximum number of ids that are kept during a move.
+/// The maximum number of message ids that are kept while the mailbox moves to another node.
 const MOVING_MAX: usize = 1 << 18;
 
 #[derive(Debug, Default)]

@@ -128,7 +128,8 @@ impl Reader {
     fn block(&mut self) -> anyhow::Result<(u8, Vec<u8>)> {
         let head = self.bytes(HEAD_BYTES)?;
         let number = |at: usize| u32::from_le_bytes([head[at], head[at + 1], head[at + 2], head[at + 3]]);
-        // The length has its own check, because the payload is allocated before the checksum can be verified.
+        // Check the length against its inverted copy now, because the payload must be allocated before the checksum can
+        // be verified.
         if number(1) != !number(5) || number(1) as usize > PAYLOAD_BYTES_MAX {
             return Err(self.damaged("the length of a block is wrong"));
         }
