@@ -8,6 +8,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
+use ringhold_harness::{client::Api, cluster::Cluster, wait};
 use ringhold_model::config::Backend;
 use ringhold_node::backend::{RowKey, Settings};
 use serde_json::{Value, json};
@@ -15,7 +16,6 @@ use serde_json::{Value, json};
 use crate::{
     changes::change_items,
     cluster::{all_there, batches, conditions, item, listings, removals, set, start, survives},
-    harness::{client::Api, cluster::Cluster, wait},
     outages::{ANSWER_MAX, degraded, healthy},
     restarts::{kill_all, killed_under_load, outlive, restart_all},
     servers::Server,

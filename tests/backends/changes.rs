@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use ringhold_harness::{client::Api, direct::Direct, wait};
 use ringhold_model::{
     RouterId, Version,
     config::Backend,
@@ -14,7 +15,6 @@ use serde_json::{Value, json};
 
 use crate::{
     cluster::{item, set, start_patient},
-    harness::{client::Api, direct::Direct, wait},
     servers::Server,
 };
 

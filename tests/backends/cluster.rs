@@ -2,18 +2,15 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+    wait,
+};
 use ringhold_node::backend::{DatabaseSettings, Settings};
 use serde_json::{Value, json};
 
-use crate::{
-    changes::change_items,
-    harness::{
-        client::Api,
-        cluster::{Cluster, Options},
-        wait,
-    },
-    servers::Server,
-};
+use crate::{changes::change_items, servers::Server};
 
 /// Starts a cluster with the given backend settings.
 pub async fn start(nodes: usize, backends: Settings) -> Cluster {

@@ -7,11 +7,11 @@ use std::{
 };
 
 use futures_util::future::join_all;
+use ringhold_harness::{client::Api, wait};
 use serde_json::json;
 
 use crate::{
     cluster::{item, set, start},
-    harness::{client::Api, wait},
     outages::{ANSWER_MAX, degraded, healthy},
     servers::Server,
 };

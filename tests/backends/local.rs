@@ -7,16 +7,16 @@ use std::{
     time::Duration,
 };
 
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    wait,
+};
 use ringhold_node::backend::{DatabaseSettings, Driver, Settings, file::Files};
 use serde_json::json;
 
 use crate::{
     cluster::{all_there, item, set, start, survives, write},
     conformance::{key, row, stamp},
-    harness::{
-        cluster::{Cluster, Options},
-        wait,
-    },
     outages::{degraded, healthy},
 };
 

@@ -3,11 +3,11 @@
 use std::{collections::BTreeSet, fs, process::Command};
 
 use futures_util::future::join_all;
+use ringhold_harness::wait;
 use ringhold_node::backend::{Driver, Error, Put, Row, redis::Redis};
 
 use crate::{
     conformance::{Lists, conforms, key, row, stamp},
-    harness::wait,
     servers::{Server, database_at, redis_at},
 };
 

@@ -1,12 +1,8 @@
 //! Tests the external backends against real servers that the tests start: each driver alone, and through whole
 //! clusters.
 
-#![expect(unreachable_pub, reason = "the harness is shared by several crates of tests")]
+#![expect(unreachable_pub, reason = "a test binary exports nothing, so `pub` only shares helpers between its modules")]
 #![expect(clippy::unwrap_used, reason = "it is a test that ends where a driver fails")]
-
-#[path = "../harness/mod.rs"]
-#[expect(dead_code, reason = "the harness serves several suites")]
-mod harness;
 
 mod behind;
 mod changes;

@@ -1,13 +1,13 @@
 //! Tests several memcached servers, one of which fails.
 
 use futures_util::future::join_all;
+use ringhold_harness::{client::Api, wait};
 use ringhold_model::config::Backend;
 use ringhold_node::backend::Settings;
 use serde_json::json;
 
 use crate::{
     cluster::{set, start},
-    harness::{client::Api, wait},
     outages::degraded,
     servers::Server,
     tiers::through,

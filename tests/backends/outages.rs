@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use ringhold_harness::{client::Api, wait};
 use ringhold_node::backend::{DatabaseSettings, Settings};
 use serde_json::{Value, json};
 
 use crate::{
     cluster::{item, set, start},
-    harness::{client::Api, wait},
     servers::{Server, redis_at},
 };
 
@@ -106,15 +106,15 @@ async fn hangs(server: &Server, backend: &str) {
 
 #[tokio::test]
 async fn a_server_that_is_away_at_the_start_keeps_nobody_from_starting() {
-    let nobody = crate::harness::process::free_address();
+    let nobody = ringhold_harness::process::free_address();
     let database = DatabaseSettings::Server(format!("postgres://me:s3cret@{nobody}/cache"));
     let backends = Settings {
         memcached: vec![nobody.to_string()],
         database: Some(database),
         ..redis_at(&format!("redis://{nobody}"))
     };
-    let nodes = crate::harness::cluster::Options { nodes: 1, backends, ..Default::default() };
-    let cluster = crate::harness::cluster::Cluster::build(nodes);
+    let nodes = ringhold_harness::cluster::Options { nodes: 1, backends, ..Default::default() };
+    let cluster = ringhold_harness::cluster::Cluster::build(nodes);
     let api = cluster.api();
     wait::until("the router to serve", async || (api.get("/readyz").await.status == 200).then_some(())).await;
     for backend in ["redis", "memcached", "database"] {

@@ -1,6 +1,11 @@
 //! Reads while the nodes rebuild their index from a shared backend, after a restart of all of them.
 
 use futures_util::future::join_all;
+use ringhold_harness::{
+    cluster::Cluster,
+    direct::{self, Direct, Read},
+    wait,
+};
 use ringhold_model::{
     config::Backend,
     ids::RouterId,
@@ -10,11 +15,6 @@ use serde_json::json;
 
 use crate::{
     cluster::{item, set, start},
-    harness::{
-        cluster::Cluster,
-        direct::{self, Direct, Read},
-        wait,
-    },
     outages::healthy,
     restarts::{in_tiers, kill_all},
     servers::Server,

@@ -4,13 +4,13 @@ use std::{fs, time::Duration};
 
 use futures_util::future::join_all;
 use rcgen::{CertifiedKey, generate_simple_self_signed};
+use ringhold_harness::{process::free_address, wait};
 use ringhold_node::backend::{Driver, Error, Put, RedisSettings, redis::Redis};
 use serde_json::json;
 
 use crate::{
     cluster::{set, start},
     conformance::{Lists, conforms, key, row, stamp},
-    harness::{process::free_address, wait},
     losses::walks_on_after_a_restart,
     outages::degraded,
     servers::{Server, redis_at},

@@ -3,13 +3,13 @@
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures_util::future::join_all;
+use ringhold_harness::{client::Api, cluster::Cluster, wait};
 use ringhold_model::config::Backend;
 use ringhold_node::backend::{DatabaseSettings, Settings};
 use serde_json::{Value, json};
 
 use crate::{
     cluster::{all_there, item, set, start},
-    harness::{client::Api, cluster::Cluster, wait},
     outages::healthy,
     servers::Server,
     tiers::{configure, through},

@@ -2,6 +2,10 @@
 
 use std::{fs, path::Path};
 
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+};
 use ringhold_node::{
     backend::{Format, Settings},
     seal::Keys,
@@ -10,10 +14,6 @@ use serde_json::json;
 
 use crate::{
     cluster::{item, set},
-    harness::{
-        client::Api,
-        cluster::{Cluster, Options},
-    },
     servers::Server,
 };
 

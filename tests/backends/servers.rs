@@ -10,13 +10,12 @@ use std::{
     time::{Duration, Instant},
 };
 
+use ringhold_harness::{process::free_address, wait};
 use ringhold_node::backend::{
     DatabaseSettings, Driver, RedisSettings, Settings, database::Database, memcached::Memcached, redis::Redis,
 };
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
-
-use crate::harness::{process::free_address, wait};
 
 /// A server process, either running or killed. It can be restarted with the same address and folder.
 #[derive(Debug)]

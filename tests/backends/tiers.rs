@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ringhold_harness::{client::Api, wait};
 use ringhold_model::config::Backend;
 use ringhold_node::backend::{DatabaseSettings, Settings};
 use serde_json::{Value, json};
@@ -9,7 +10,6 @@ use serde_json::{Value, json};
 use crate::{
     changes::change_items,
     cluster::{all_there, batches, conditions, item, listings, removals, set, start, start_patient, survives},
-    harness::{client::Api, wait},
     outages::{ANSWER_MAX, degraded_at, healthy},
     servers::Server,
 };

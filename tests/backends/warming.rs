@@ -1,13 +1,11 @@
 //! Tests warming, which copies the items of one backend into another.
 
 use reqwest::Method;
+use ringhold_harness::client::{Answer, Api};
 use ringhold_node::backend::Settings;
 use serde_json::{Value, json};
 
-use crate::{
-    cluster::{item, set, start},
-    harness::client::{Answer, Api},
-};
+use crate::cluster::{item, set, start};
 
 async fn warm(api: &Api, query: &str) -> Answer {
     api.send(api.request(Method::POST, &format!("/api/cache/warm/file?{query}"))).await

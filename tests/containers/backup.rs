@@ -1,12 +1,9 @@
 //! Tests the backup service of `docker-compose.cluster.yml`, following the runbook.
 
+use ringhold_harness::{status, wait};
 use serde_json::json;
 
-use crate::{
-    compose::Project,
-    harness::{status, wait},
-    seen,
-};
+use crate::{compose::Project, seen};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a container engine: cargo test-slow --test containers -- --include-ignored"]

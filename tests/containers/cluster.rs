@@ -3,6 +3,12 @@
 use std::net::{IpAddr, SocketAddr};
 
 use reqwest::Method;
+use ringhold_harness::{
+    client::Api,
+    direct::{Direct, placement},
+    oracle::{load::Load, options::Options},
+    status, wait,
+};
 use serde_json::json;
 use testcontainers::{
     ContainerAsync, GenericImage, ImageExt,
@@ -16,12 +22,6 @@ use testcontainers::{
 
 use crate::{
     engine::{self, Engine, IMAGE},
-    harness::{
-        client::Api,
-        direct::{Direct, placement},
-        oracle::{load::Load, options::Options},
-        status, wait,
-    },
     seen,
 };
 

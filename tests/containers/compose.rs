@@ -5,10 +5,9 @@ use std::{
     process::Command,
 };
 
-use crate::{
-    engine::{self, BALANCER, Engine},
-    harness::{client::Api, direct::Direct, wait},
-};
+use ringhold_harness::{client::Api, direct::Direct, wait};
+
+use crate::engine::{self, BALANCER, Engine};
 
 /// A Compose project. Dropping it removes its containers and volumes.
 pub(crate) struct Project {

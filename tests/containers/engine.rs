@@ -137,7 +137,7 @@ fn build_images() {
     for file in ["deploy/data/README", "deploy/THIRD-PARTY-NOTICES", "LICENSE"] {
         std::fs::copy(repository().join(file), context.path().join(file)).expect("the file is in the repository");
     }
-    std::fs::copy(env!("CARGO_BIN_EXE_ringhold"), binary).expect("the binary is there");
+    std::fs::copy(ringhold_harness::process::binary(), binary).expect("the binary is there");
     let dockerfile = repository().join("deploy/Dockerfile");
     let (dockerfile, context) = (dockerfile.to_string_lossy(), context.path().to_string_lossy());
     let base = format!("BASE={BASE}");

@@ -2,19 +2,17 @@
 
 use std::time::Duration;
 
+use ringhold_harness::{
+    oracle::{
+        figures::Class,
+        load::Load,
+        options::{Mix, Options},
+    },
+    wait,
+};
 use serde_json::json;
 
-use crate::{
-    cluster::Cluster,
-    harness::{
-        oracle::{
-            figures::Class,
-            load::Load,
-            options::{Mix, Options},
-        },
-        wait,
-    },
-};
+use crate::cluster::Cluster;
 
 /// Returns the load options for the container tests. The load is small, because one machine runs all containers and the
 /// engine.

@@ -12,8 +12,7 @@ use axum::{
     response::IntoResponse,
 };
 use reqwest::Client;
-
-use crate::harness::client;
+use ringhold_harness::client;
 
 /// Starts the proxy and returns its socket's path. The proxy runs until the process exits.
 pub(crate) fn open(engine: PathBuf) -> PathBuf {

@@ -5,10 +5,6 @@
 //! The tests need a container engine, and building the base images needs root on Debian, so they are ignored by
 //! default. They run one at a time.
 
-#[path = "../harness/mod.rs"]
-#[expect(dead_code, unreachable_pub, reason = "the harness serves several suites")]
-mod harness;
-
 mod cluster;
 mod compose;
 mod engine;

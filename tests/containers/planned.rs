@@ -1,10 +1,11 @@
 //! Planned operations on `docker-compose.cluster.yml`, with a load through the balancer: no request fails and no data
 //! is lost.
 
+use ringhold_harness::{direct::placement, oracle::load::Load, status};
+
 use crate::{
     compose::Project,
     faults::{BETWEEN, options},
-    harness::{direct::placement, oracle::load::Load, status},
     seen,
 };
 

@@ -1,11 +1,11 @@
 //! Simulates a power failure, in which all containers stop at once.
 
+use ringhold_harness::{oracle::options::Options, status};
 use serde_json::json;
 
 use crate::{
     cluster::Cluster,
     faults::{BETWEEN, options},
-    harness::{oracle::options::Options, status},
     seen,
 };
 

@@ -3,10 +3,10 @@
 use std::net::SocketAddr;
 
 use ::redis::{AsyncConnectionConfig, Client, aio::MultiplexedConnection, cmd};
+use ringhold_harness::{events::Events, status, wait::PATIENCE};
 
 use crate::{
     compose::{Project, free_port},
-    harness::{events::Events, status, wait::PATIENCE},
     seen,
 };
 

@@ -1,8 +1,7 @@
 //! Helpers that inspect a cluster of containers through `GET /api/cluster`.
 
+use ringhold_harness::{client::Api, status::cluster, wait};
 use serde_json::Value;
-
-use crate::harness::{client::Api, status::cluster, wait};
 
 /// Waits until the body of `GET /api/cluster` satisfies `is_so`.
 pub(crate) async fn wait_until(api: &Api, reason: &str, is_so: impl Fn(&Value) -> bool) {

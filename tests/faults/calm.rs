@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use crate::{
-    ground::{Ground, Plan, options, while_nothing_happens},
-    harness::linear::clients::Clients,
-};
+use ringhold_harness::linear::clients::Clients;
+
+use crate::ground::{Ground, Plan, options, while_nothing_happens};
 
 #[tokio::test]
 async fn without_faults_no_request_fails_and_every_key_is_read_back() {

@@ -1,8 +1,7 @@
 //! Tests of the linearizability checker itself, including a comparison with a brute-force search.
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
-
-use crate::harness::linear::judge::{Input, OPERATIONS_MAX, Operation, Output, Verdict, check, check_within};
+use ringhold_harness::linear::judge::{Input, OPERATIONS_MAX, Operation, Output, Verdict, check, check_within};
 
 fn op(input: Input, output: Output, begin: u64, end: u64) -> Operation {
     Operation { input, output: Some(output), begin, end }

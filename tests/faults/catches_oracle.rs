@@ -1,8 +1,7 @@
 //! Tests of the oracle itself: it detects planted violations, and reports none for correct histories.
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
-
-use crate::harness::oracle::{
+use ringhold_harness::oracle::{
     claims::{Attempt, Claims},
     counters::Counters,
     registers::{Kind, Registers, Seen, kind_of},

@@ -5,18 +5,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    net::{TcpListener, TcpStream},
-    time::timeout,
-};
-
-use crate::harness::{
+use ringhold_harness::{
     process::free_address,
     proxy::{
         Network,
         rule::{Party, Rule},
     },
+};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, TcpStream},
+    time::timeout,
 };
 
 /// How long a test listens to confirm that no data arrives.

@@ -6,6 +6,7 @@ use std::{
 };
 
 use redis::{RedisResult, Value};
+use ringhold_harness::{direct::route, wait};
 use ringhold_model::{
     RouterId, Version,
     cluster::ClusterState,
@@ -15,10 +16,7 @@ use ringhold_model::{
 };
 use tokio::task::JoinSet;
 
-use crate::{
-    ground::{Ground, Plan, connect_redis},
-    harness::{direct::route, wait},
-};
+use crate::ground::{Ground, Plan, connect_redis};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 1, copies: 2, proxies: false };
 

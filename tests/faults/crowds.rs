@@ -7,13 +7,11 @@ use std::{
 };
 
 use futures_util::future::join_all;
+use ringhold_harness::{direct, http, wait};
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use crate::{
-    ground::{Ground, Plan},
-    harness::{direct, http, wait},
-};
+use crate::ground::{Ground, Plan};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
 const CALLERS: usize = 2_000;

@@ -2,12 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use ringhold_harness::disk::Disk;
 use serde_json::json;
 
-use crate::{
-    ground::{Ground, Plan, options, while_nothing_happens},
-    harness::disk::Disk,
-};
+use crate::ground::{Ground, Plan, options, while_nothing_happens};
 
 /// Starts a cluster whose disks can be made to fail.
 async fn start(copies: u8) -> (Ground, Vec<Disk>) {

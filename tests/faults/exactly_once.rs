@@ -3,17 +3,15 @@
 
 use std::time::Duration;
 
+use ringhold_harness::{
+    linear::clients::Clients,
+    oracle::options::{Mix, Options},
+    proxy::rule::{Party, Rule},
+    wait,
+};
 use serde_json::json;
 
-use crate::{
-    ground::{Ground, Plan, options, sized, while_nothing_happens},
-    harness::{
-        linear::clients::Clients,
-        oracle::options::{Mix, Options},
-        proxy::rule::{Party, Rule},
-        wait,
-    },
-};
+use crate::ground::{Ground, Plan, options, sized, while_nothing_happens};
 
 const PLAN: Plan = Plan { nodes: 4, routers: 2, copies: 2, proxies: true };
 

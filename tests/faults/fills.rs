@@ -3,20 +3,18 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use reqwest::Method;
+use ringhold_harness::{
+    oracle::{
+        figures::Class,
+        load::Load,
+        options::{Mix, Options},
+    },
+    proxy::rule::{Party, Rule},
+    wait,
+};
 use serde_json::{Value, json};
 
-use crate::{
-    ground::{Ground, Plan, options, sized, while_nothing_happens},
-    harness::{
-        oracle::{
-            figures::Class,
-            load::Load,
-            options::{Mix, Options},
-        },
-        proxy::rule::{Party, Rule},
-        wait,
-    },
-};
+use crate::ground::{Ground, Plan, options, sized, while_nothing_happens};
 
 const PLAN: Plan = Plan { nodes: 5, routers: 2, copies: 2, proxies: false };
 /// A fill rate, in bytes per second and node, that is low enough for a test to act in the middle of a fill.

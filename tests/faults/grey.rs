@@ -10,22 +10,20 @@ mod slow;
 
 use std::time::{Duration, Instant};
 
+use ringhold_harness::{
+    client::Api,
+    disk::Disk,
+    oracle::{
+        figures::Class,
+        load::Load,
+        options::{Mix, Options},
+        report::Report,
+    },
+    proxy::rule::{Party, Rule},
+};
 use serde_json::Value;
 
-use crate::{
-    ground::{Ground, Plan, is_long, options, sized},
-    harness::{
-        client::Api,
-        disk::Disk,
-        oracle::{
-            figures::Class,
-            load::Load,
-            options::{Mix, Options},
-            report::Report,
-        },
-        proxy::rule::{Party, Rule},
-    },
-};
+use crate::ground::{Ground, Plan, is_long, options, sized};
 
 pub(crate) const PLAN: Plan = Plan { nodes: 5, routers: 2, copies: 2, proxies: true };
 

@@ -7,20 +7,19 @@ use std::{
 };
 
 use redis::{AsyncConnectionConfig, aio::MultiplexedConnection};
-use ringhold_model::{
-    NodeId,
-    cluster::{ClusterState, NodeState, RangeRecord},
-};
-use serde_json::{Value, json};
-use tokio::sync::{Mutex, MutexGuard};
-
-use crate::harness::{
+use ringhold_harness::{
     direct::{self, Direct, Read},
     fleet::{Fleet, Router},
     oracle::{load::Load, options::Options, report::LONG},
     status::{self, is_full},
     wait,
 };
+use ringhold_model::{
+    NodeId,
+    cluster::{ClusterState, NodeState, RangeRecord},
+};
+use serde_json::{Value, json};
+use tokio::sync::{Mutex, MutexGuard};
 
 /// The lock that makes the tests run one at a time.
 static MACHINE: Mutex<()> = Mutex::const_new(());

@@ -3,14 +3,12 @@
 use std::time::Duration;
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
-
-use crate::{
-    ground::{Ground, Plan, options, sized, while_nothing_happens, writes_back_max},
-    harness::{
-        linear::clients::Clients,
-        oracle::{figures::Class, load::Load},
-    },
+use ringhold_harness::{
+    linear::clients::Clients,
+    oracle::{figures::Class, load::Load, options::Options},
 };
+
+use crate::ground::{Ground, Plan, options, sized, while_nothing_happens, writes_back_max};
 
 /// The first victim is the leader, the second is the follower with the most primaries, and the rest are random.
 #[tokio::test]
@@ -98,10 +96,8 @@ async fn the_kill_of_a_router_is_not_noticed_through_the_other_one() {
     let mut ground = Ground::start(Plan { nodes: 3, routers: 2, copies: 2, proxies: false }).await;
     let routers = ground.routers();
     // Both routers get a load, so that the killed router has operations in flight.
-    let mut other = ground.load_through(&routers[1..], crate::ground::options()).await;
-    let mut dying = ground
-        .load_through(&routers[..1], crate::harness::oracle::options::Options { prefix: "dying-", ..options() })
-        .await;
+    let mut other = ground.load_through(&routers[1..], options()).await;
+    let mut dying = ground.load_through(&routers[..1], Options { prefix: "dying-", ..options() }).await;
     other.start();
     dying.start();
     dying.requests_of(while_nothing_happens()).await;

@@ -4,10 +4,6 @@
 //! The tests run one at a time ([`ground`]), so that their timings are meaningful. `RINGHOLD_LONG=1` selects the long
 //! version, with larger loads and longer faults.
 
-#[path = "../harness/mod.rs"]
-#[expect(dead_code, unreachable_pub, reason = "the harness serves several suites")]
-mod harness;
-
 mod ground;
 
 mod calm;

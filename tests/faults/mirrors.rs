@@ -15,19 +15,17 @@ use std::{
 use futures_util::StreamExt;
 use parking_lot::Mutex;
 use reqwest::Method;
+use ringhold_harness::{
+    client::Api,
+    events::Events,
+    proxy::rule::{Party, Rule},
+    wait,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::{
-    ground::{Ground, Plan, connect_redis, sized},
-    harness::{
-        client::Api,
-        events::Events,
-        proxy::rule::{Party, Rule},
-        wait,
-    },
-};
+use crate::ground::{Ground, Plan, connect_redis, sized};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: true };
 

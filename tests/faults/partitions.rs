@@ -6,15 +6,14 @@ use std::{
     time::{Duration, Instant},
 };
 
-use crate::{
-    ground::{Ground, Plan, options, sized, while_nothing_happens},
-    harness::{
-        linear::clients::Clients,
-        oracle::{figures::Class, probe::Probed},
-        proxy::rule::{Party, Rule},
-        wait,
-    },
+use ringhold_harness::{
+    linear::clients::Clients,
+    oracle::{figures::Class, probe::Probed},
+    proxy::rule::{Party, Rule},
+    wait,
 };
+
+use crate::ground::{Ground, Plan, options, sized, while_nothing_happens};
 
 const PLAN: Plan = Plan { nodes: 5, routers: 2, copies: 2, proxies: true };
 /// The time within which the minority must stop serving: one lease duration, doubled for busy machines.

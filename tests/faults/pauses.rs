@@ -4,19 +4,17 @@
 use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
+use ringhold_harness::{
+    client::Api,
+    direct,
+    oracle::{figures::Class, options::Options, probe::Probed},
+    proxy::rule::{Party, Rule},
+    wait,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::{
-    ground::{Ground, Plan, is_long, options, sized, while_nothing_happens},
-    harness::{
-        client::Api,
-        direct,
-        oracle::{figures::Class, options::Options, probe::Probed},
-        proxy::rule::{Party, Rule},
-        wait,
-    },
-};
+use crate::ground::{Ground, Plan, is_long, options, sized, while_nothing_happens};
 
 /// How often each key is read directly from the resumed node.
 const PASSES: usize = 20;

@@ -1,15 +1,13 @@
 //! The recipes of `docs/recipes.md`, each against two routers.
 
 use futures_util::future::join_all;
+use ringhold_harness::{
+    client::{Answer, Api},
+    wait,
+};
 use serde_json::json;
 
-use crate::{
-    ground::{Ground, Plan},
-    harness::{
-        client::{Answer, Api},
-        wait,
-    },
-};
+use crate::ground::{Ground, Plan};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
 

@@ -2,12 +2,10 @@
 //! step.
 
 use reqwest::Method;
+use ringhold_harness::wait;
 use serde_json::json;
 
-use crate::{
-    ground::{Ground, Plan, options, while_nothing_happens},
-    harness::wait,
-};
+use crate::ground::{Ground, Plan, options, while_nothing_happens};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
 

@@ -2,12 +2,10 @@
 
 use std::{cell::Cell, collections::BTreeMap};
 
+use ringhold_harness::{client::Api, wait};
 use serde_json::{Value, json};
 
-use crate::{
-    ground::{Ground, Plan, options, while_nothing_happens},
-    harness::{client::Api, wait},
-};
+use crate::ground::{Ground, Plan, options, while_nothing_happens};
 
 const PLAN: Plan = Plan { nodes: 4, routers: 2, copies: 2, proxies: false };
 /// The number of keys that never change, in addition to the load's keys.

@@ -12,16 +12,14 @@ use std::{
 
 use parking_lot::Mutex;
 use redis::{RedisResult, aio::MultiplexedConnection};
+use ringhold_harness::{
+    proxy::rule::{Party, Rule},
+    wait,
+};
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use crate::{
-    ground::{Ground, Plan, connect_redis, sized},
-    harness::{
-        proxy::rule::{Party, Rule},
-        wait,
-    },
-};
+use crate::ground::{Ground, Plan, connect_redis, sized};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: true };
 /// The number of locks and of counters. With so many, every node owns some.

@@ -16,17 +16,15 @@ use std::{
 
 use parking_lot::Mutex;
 use redis::{Pipeline, RedisResult, aio::ConnectionLike};
+use ringhold_harness::{
+    proxy::rule::{Party, Rule},
+    wait,
+};
 use rustix::process::Signal;
 use serde_json::json;
 use tokio::task::JoinSet;
 
-use crate::{
-    ground::{Ground, Plan, connect_redis, sized, writes_back_max},
-    harness::{
-        proxy::rule::{Party, Rule},
-        wait,
-    },
-};
+use crate::ground::{Ground, Plan, connect_redis, sized, writes_back_max};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: true };
 /// The number of keys in each group. With so many, every node owns some.

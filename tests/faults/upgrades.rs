@@ -7,18 +7,16 @@ mod transfers;
 
 use std::{path::PathBuf, process::Command, time::Duration};
 
+use ringhold_harness::{
+    fleet::Router,
+    oracle::{load::Load, options::Options},
+    process::binary,
+    status, wait,
+};
 use ringhold_model::FeatureLevel;
 
 use self::redis_load::RedisLoad;
-use crate::{
-    ground::{Ground, Plan, options, sized, while_nothing_happens},
-    harness::{
-        fleet::Router,
-        oracle::{load::Load, options::Options},
-        process::PRESENT,
-        status, wait,
-    },
-};
+use crate::ground::{Ground, Plan, options, sized, while_nothing_happens};
 
 const PLAN: Plan = Plan { nodes: 3, routers: 2, copies: 2, proxies: false };
 
@@ -47,7 +45,7 @@ async fn upgrade(commit: &str, level: FeatureLevel) {
     let old = release(commit);
     let mut ground = Ground::start_prepared(PLAN, &["--cache-max-items", "0"], |fleet| fleet.binary = old).await;
     let mut load = ground.load(Options { rate: sized(150, 1_000), registers: sized(2_000, 50_000), ..options() }).await;
-    ground.fleet.binary = PRESENT.into();
+    ground.fleet.binary = binary().into();
     load.start();
     // Releases below feature level 2 have no Redis port.
     let routers = ground.fleet.routers().iter().map(Router::redis);

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use crate::harness::process::PRESENT;
+use ringhold_harness::process::binary;
 
 /// A memory cgroup. Dropping it removes it, so its processes must have exited by then.
 pub(crate) struct Cgroup {
@@ -43,7 +43,7 @@ impl Cgroup {
     /// Writes a wrapper script to `folder` that joins the cgroup and then executes `ringhold`. Returns its path.
     pub(crate) fn program(&self, folder: &Path) -> PathBuf {
         let (program, group) = (folder.join("confined"), self.folder.join("cgroup.procs"));
-        let script = format!("#!/bin/sh\necho $$ >{} && exec {PRESENT} \"$@\"\n", group.display());
+        let script = format!("#!/bin/sh\necho $$ >{} && exec {} \"$@\"\n", group.display(), binary());
         fs::write(&program, script).expect("the file can be written");
         fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).expect("the file is ours");
         program

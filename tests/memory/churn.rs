@@ -1,16 +1,14 @@
 //! A workload that keeps a node at its memory limit while the sizes of the values change.
 
 use futures_util::future::join_all;
+use ringhold_harness::{
+    client::Api,
+    fleet::Fleet,
+    process::{Process, binary},
+};
 use serde_json::{Value, json};
 
-use crate::{
-    cgroup::Cgroup,
-    harness::{
-        client::Api,
-        fleet::Fleet,
-        process::{PRESENT, Process},
-    },
-};
+use crate::cgroup::Cgroup;
 
 const MIB: u64 = 1 << 20;
 /// The environment variable that overrides the number of cores that a process detects.
@@ -56,7 +54,7 @@ impl Churn {
         let flags = ["--cache-max-memory", &limit, "--cache-max-items", "0", "--cache-strategy", strategy];
         let mut fleet = fleet.with_flags(&flags);
         fleet.start_nodes(&[0]);
-        fleet.binary = PRESENT.into();
+        fleet.binary = binary().into();
         fleet.start_router().await;
         fleet.wait_healthy().await;
         let writers = vec![Writer::new(fleet.api(), 1)];

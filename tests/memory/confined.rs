@@ -1,9 +1,10 @@
 //! A node in a memory cgroup must stay below the cgroup's limit.
 
+use ringhold_harness::oracle::report::LONG;
+
 use crate::{
     cgroup::Cgroup,
     churn::{Churn, mib},
-    harness::oracle::report::LONG,
 };
 
 const MIB: u64 = 1 << 20;

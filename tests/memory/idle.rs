@@ -1,9 +1,8 @@
 //! The memory usage of idle processes.
 
-use crate::{
-    churn::{CORES, mib, resident},
-    harness::fleet::Fleet,
-};
+use ringhold_harness::fleet::Fleet;
+
+use crate::churn::{CORES, mib, resident};
 
 const MIB: u64 = 1 << 20;
 

@@ -4,10 +4,6 @@
 //! The tests are small by default. `RINGHOLD_LONG=1` fills 1 GiB and takes the median of five runs; use it with
 //! `--release`.
 
-#[path = "../harness/mod.rs"]
-#[expect(dead_code, unreachable_pub, reason = "the harness serves several suites")]
-mod harness;
-
 mod cgroup;
 mod churn;
 mod confined;

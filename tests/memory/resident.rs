@@ -1,11 +1,9 @@
 //! A node's resident memory stays close to the usage that it reports.
 
+use ringhold_harness::{oracle::report::LONG, wait::until};
 use serde_json::json;
 
-use crate::{
-    churn::{Churn, mib},
-    harness::{oracle::report::LONG, wait::until},
-};
+use crate::churn::{Churn, mib};
 
 const MIB: u64 = 1 << 20;
 /// A node's fixed overhead beyond its reported usage: code, threads, buffers and partly used pages. Debug builds leave

@@ -3,13 +3,11 @@
 
 use std::{fs, path::Path};
 
+use ringhold_harness::{client::Api, process::command};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::{
-    dev::Dev,
-    harness::{client::Api, process::command},
-};
+use crate::dev::Dev;
 
 /// The bootstrap API key. Like the constants below, it is a unique text that the test can search for.
 const FIRST_KEY: &str = "canary-of-the-first-key";

@@ -8,13 +8,11 @@ use std::{
     time::Instant,
 };
 
+use ringhold_harness::{client::Api, fleet::Fleet, wait};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::{client::Api, fleet::Fleet, wait},
-    outside::{Killed, memcached},
-};
+use crate::outside::{Killed, memcached};
 
 /// Returns the number of items that are waiting to be flushed when nodes are killed.
 fn many() -> usize {

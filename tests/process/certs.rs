@@ -8,11 +8,10 @@ use std::{
     process::Output,
 };
 
+use ringhold_harness::process::command;
 use ringhold_rpc::tls::{Files, Tls};
 use tempfile::TempDir;
 use x509_parser::{extensions::GeneralName, pem::parse_x509_pem};
-
-use crate::harness::process::command;
 
 fn certs(folder: &Path, line: &str) -> Output {
     let arguments: Vec<&str> = ["certs"].into_iter().chain(line.split(' ')).collect();

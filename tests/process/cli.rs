@@ -10,10 +10,11 @@ use std::{
     process::{Output, Stdio},
 };
 
+use ringhold_harness::process::command;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{dev::Dev, harness::process::command};
+use crate::dev::Dev;
 
 /// Runs commands against one router.
 struct Cli<'a> {

@@ -2,7 +2,9 @@
 
 use std::process::Command;
 
-use crate::{harness::fleet::Fleet, outside::memcached};
+use ringhold_harness::fleet::Fleet;
+
+use crate::outside::memcached;
 
 const KEY: &str = "the-first-key-of-the-console";
 

@@ -9,15 +9,11 @@ use std::{
 };
 
 use reqwest::Method;
+use ringhold_harness::{client::Api, fleet::Fleet, wait};
 use rustix::process::Signal;
 use serde_json::json;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
-
-use crate::{
-    fleet::Fleet,
-    harness::{client::Api, wait},
-};
 
 /// The time within which a new leader must be elected. The documented bound is 3 seconds, but test machines can be slow
 /// and busy.

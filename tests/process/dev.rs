@@ -1,8 +1,7 @@
 //! A fixture that runs `ringhold dev`, which is a whole cluster in one process.
 
+use ringhold_harness::{client::Api, process::Process, status::wait_healthy, wait};
 use tempfile::TempDir;
-
-use crate::harness::{client::Api, process::Process, status::wait_healthy, wait};
 
 /// A development cluster on free ports.
 #[derive(Debug)]

@@ -9,18 +9,16 @@ use std::{
 };
 
 use reqwest::Method;
+use ringhold_harness::{
+    client::{Answer, Api},
+    fleet::Fleet,
+    wait,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{
-    dev::Dev,
-    fleet::Fleet,
-    harness::{
-        client::{Answer, Api},
-        wait,
-    },
-};
+use crate::dev::Dev;
 
 /// A setting, a non-default value for it, and the expected observations with the default and with that value.
 struct Flip {

@@ -1,8 +1,7 @@
 //! Forming a cluster, joining one, and the cases in which no cluster may form.
 
+use ringhold_harness::{fleet::Fleet, wait};
 use serde_json::json;
-
-use crate::{fleet::Fleet, harness::wait};
 
 #[tokio::test]
 async fn nodes_and_router_form_a_cluster_in_whatever_order_they_start() {

@@ -10,13 +10,9 @@ use std::{
 };
 
 use futures_util::future::{join, join_all};
+use ringhold_harness::{client::Api, fleet::Fleet, process::Process};
 use serde_json::json;
 use tokio::time::timeout;
-
-use crate::{
-    fleet::Fleet,
-    harness::{client::Api, process::Process},
-};
 
 /// The number of concurrent listings.
 const CALLERS: usize = 50;

@@ -2,12 +2,6 @@
 //!
 //! Each process is killed by its pid when its handle is dropped. All folders are temporary, and no port is fixed.
 
-#[path = "../harness/mod.rs"]
-#[expect(dead_code, unreachable_pub, reason = "the harness serves several suites")]
-mod harness;
-
-use harness::fleet;
-
 mod access;
 mod behind;
 mod certs;

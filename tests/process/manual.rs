@@ -8,12 +8,10 @@ use std::{
 };
 
 use reqwest::Method;
+use ringhold_harness::{process::binary, wait};
 use serde_json::json;
 
-use crate::{
-    dev::Dev,
-    harness::{process::PRESENT, wait},
-};
+use crate::dev::Dev;
 
 #[tokio::test]
 async fn the_calls_that_the_manual_shows_are_answered() {
@@ -42,7 +40,7 @@ async fn the_commands_of_the_readme_work_and_print_what_it_shows() {
     let redis = redis.split_whitespace().next().unwrap_or_default().replace("localhost", "127.0.0.1");
     let release = dev.folder.path().join("target/release");
     fs::create_dir_all(&release).expect("the folder can be created");
-    std::os::unix::fs::symlink(PRESENT, release.join("ringhold")).expect("the link can be created");
+    std::os::unix::fs::symlink(binary(), release.join("ringhold")).expect("the link can be created");
     let run = |script: &str| {
         let script =
             script.replace("localhost:8000", &dev.url).replace("redis-cli", &format!("redis-cli -u redis://{redis}"));

@@ -9,6 +9,12 @@ use std::{
     thread,
 };
 
+use ringhold_harness::{
+    client::Api,
+    fleet::Fleet,
+    process::command,
+    wait::{self, PATIENCE},
+};
 use ringhold_model::{
     ClusterId, FeatureLevel, NodeId,
     cluster::{Command, Proposal, RequestId},
@@ -20,15 +26,6 @@ use ringhold_rpc::{
 };
 use serde_json::json;
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
-
-use crate::{
-    fleet::Fleet,
-    harness::{
-        client::Api,
-        process::command,
-        wait::{self, PATIENCE},
-    },
-};
 
 pub(crate) type Environment = Vec<(&'static str, String)>;
 
@@ -56,7 +53,7 @@ async fn add_router(fleet: &mut Fleet, environment: &Environment) -> Api {
     let borrowed: Vec<_> = environment.iter().map(|(name, value)| (*name, value.as_str())).collect();
     let number = fleet.add_router(&[], &borrowed).await;
     let api = fleet.api_of(number);
-    crate::harness::status::wait_healthy(&api).await;
+    ringhold_harness::status::wait_healthy(&api).await;
     api
 }
 
@@ -111,7 +108,7 @@ async fn certificates_are_renewed_under_load_and_no_request_fails() {
         command(fleet.folder(), &asked).output().expect("the binary starts").status.success().then_some(())
     })
     .await;
-    let nobody = format!("http://{}", crate::harness::process::free_address());
+    let nobody = format!("http://{}", ringhold_harness::process::free_address());
     let told =
         command(fleet.folder(), &["health", &nobody, &fleet.routers()[0].url]).output().expect("the binary starts");
     assert!(String::from_utf8_lossy(&told.stderr).contains("this is the health of"), "{told:?}");

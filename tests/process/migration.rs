@@ -1,6 +1,6 @@
 //! Migration from Redis at full size. `tests/suite/migrate` runs the same steps with fewer keys.
 
-use crate::harness::migration::migrate_back_up_and_restore;
+use ringhold_harness::migration::migrate_back_up_and_restore;
 
 #[tokio::test]
 #[ignore = "needs redis-server and a few minutes: cargo test-slow --test process -- --ignored migration"]

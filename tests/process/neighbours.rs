@@ -10,6 +10,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
+use ringhold_harness::http::{Connection, bare, json as with_json};
 use serde_json::json;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -17,10 +18,7 @@ use tokio::{
     task::JoinSet,
 };
 
-use crate::{
-    dev::Dev,
-    harness::http::{Connection, bare, json as with_json},
-};
+use crate::dev::Dev;
 
 /// The number of slow connections that are open at once.
 const CROWD: usize = 5_000;

@@ -2,7 +2,7 @@
 
 use std::process::{Child, Command};
 
-use crate::harness::process::free_address;
+use ringhold_harness::process::free_address;
 
 /// A process that is killed when it is dropped.
 pub(crate) struct Killed(pub(crate) Child);

@@ -3,13 +3,10 @@
 use std::{fs, net::SocketAddr, process::Command};
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use ringhold_harness::{client::Api, process::free_address, wait};
 use serde_json::{Value, json};
 
-use crate::{
-    dev::Dev,
-    harness::{client::Api, process::free_address, wait},
-    outside::Killed,
-};
+use crate::{dev::Dev, outside::Killed};
 
 const MANUAL: &str = include_str!("../../docs/deploy.md");
 

@@ -2,9 +2,8 @@
 
 use std::{fs, os::unix::fs::PermissionsExt};
 
+use ringhold_harness::{fleet::Fleet, process::command};
 use serde_json::{Value, json};
-
-use crate::{fleet::Fleet, harness::process::command};
 
 /// Runs a command in the fleet's folder and asserts its exit code. Returns its standard output and standard error.
 fn run(fleet: &Fleet, code: i32, arguments: &[&str]) -> (String, String) {

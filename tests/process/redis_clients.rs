@@ -8,10 +8,9 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use crate::{
-    harness::{fleet::Fleet, process::free_address, wait},
-    outside::Killed,
-};
+use ringhold_harness::{fleet::Fleet, process::free_address, wait};
+
+use crate::outside::Killed;
 
 /// How long the clients run while nodes are killed, in seconds.
 const SECONDS: &str = "20";

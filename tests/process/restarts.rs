@@ -1,8 +1,7 @@
 //! Checks which state survives when nodes stop and restart.
 
+use ringhold_harness::{fleet::Fleet, wait};
 use serde_json::json;
-
-use crate::{fleet::Fleet, harness::wait};
 
 #[tokio::test]
 async fn a_killed_node_returns_under_its_id_with_the_configuration_and_is_filled_again() {

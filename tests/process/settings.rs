@@ -6,14 +6,11 @@ use std::{
     process::{Command, Output},
 };
 
+use ringhold_harness::{client::Api, fleet::Fleet, process::command, wait};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{
-    dev::Dev,
-    fleet::Fleet,
-    harness::{client::Api, process::command, wait},
-};
+use crate::dev::Dev;
 
 fn run(command: &mut Command) -> Output {
     command.output().expect("the binary starts")

@@ -6,18 +6,16 @@ use std::{
     path::Path,
 };
 
+use ringhold_harness::{
+    fleet::{Fleet, errors_in},
+    process::{Process, binary, free_address},
+    wait,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{
-    dev::Dev,
-    fleet::{Fleet, errors_in},
-    harness::{
-        process::{PRESENT, Process, free_address},
-        wait,
-    },
-};
+use crate::dev::Dev;
 
 #[tokio::test]
 async fn a_request_whose_body_comes_slowly_is_answered_while_the_process_drains() {
@@ -84,7 +82,7 @@ async fn sighup_stops_every_role_cleanly_unless_it_was_ignored_at_the_start() {
     for (number, role) in roles.iter().enumerate() {
         for disposition in ["default", "ignore"] {
             let (name, line) = (format!("{number}-{disposition}"), format!("--{disposition}-signal=HUP"));
-            let arguments: Vec<_> = [&line, PRESENT].into_iter().chain(role.split(' ')).collect();
+            let arguments: Vec<_> = [&line, binary()].into_iter().chain(role.split(' ')).collect();
             let environment = [("RUST_LOG", "ringhold=debug")];
             let mut process =
                 Process::start_of(Path::new("/usr/bin/env"), &name, folder.path(), &arguments, &environment);

@@ -1,8 +1,7 @@
 //! A node logs an error when it stops with replicas that no other node can take.
 
+use ringhold_harness::fleet::Fleet;
 use serde_json::json;
-
-use crate::fleet::Fleet;
 
 const CLAIM: &str = "all ranges were handed over";
 

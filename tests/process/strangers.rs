@@ -7,9 +7,8 @@ use std::{
 };
 
 use rand::{RngCore, SeedableRng, rngs::StdRng};
+use ringhold_harness::fleet::Fleet;
 use serde_json::json;
-
-use crate::fleet::Fleet;
 
 #[tokio::test]
 async fn strange_bytes_on_the_internal_port_do_no_harm() {

@@ -4,14 +4,13 @@ use std::{fs, path::Path};
 
 use rcgen::{CertifiedKey, generate_simple_self_signed};
 use reqwest::{Certificate, Client, Identity};
-use tempfile::TempDir;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-
-use crate::harness::{
+use ringhold_harness::{
     client::Api,
     process::{Process, command},
     wait,
 };
+use tempfile::TempDir;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// A self-signed certificate and its key, in PEM format.
 struct Identified {

@@ -8,13 +8,11 @@ use std::{
 };
 
 use reqwest::Method;
+use ringhold_harness::{fleet::Fleet, wait};
 use ringhold_model::FeatureLevel;
 use serde_json::{Value, json};
 
-use crate::{
-    harness::{fleet::Fleet, wait},
-    outside::memcached,
-};
+use crate::outside::memcached;
 
 const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
 const CLIENT: &str = "b7ad6b7169203331";

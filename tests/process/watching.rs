@@ -9,6 +9,7 @@ use std::{
     process::{Command, Stdio},
 };
 
+use ringhold_harness::{client::Api, fleet::Fleet, process::free_address, wait};
 use serde_json::{Value, json};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -16,7 +17,6 @@ use tokio::{
 };
 
 use crate::{
-    harness::{client::Api, fleet::Fleet, process::free_address, wait},
     members::{certs, set, shows},
     outside::{Killed, memcached},
 };

@@ -25,12 +25,6 @@ mod fleet;
 mod history;
 mod hosts;
 mod invariants;
-#[path = "../harness/linear"]
-#[expect(dead_code, unreachable_pub, reason = "it serves several suites")]
-mod linear {
-    pub mod judge;
-    pub mod kinds;
-}
 mod logs;
 mod machines;
 mod mirror;

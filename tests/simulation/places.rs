@@ -5,16 +5,13 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use parking_lot::Mutex;
 use rand::{Rng as _, rngs::StdRng};
+use ringhold_harness::linear::{
+    judge::{Input, OPERATIONS_MAX, Operation},
+    kinds::{Answer, Place},
+};
 use ringhold_router::simulated::Client as Router;
 
-use crate::{
-    chance::now_ms,
-    client::Work,
-    linear::{
-        judge::{Input, OPERATIONS_MAX, Operation},
-        kinds::{Answer, Place},
-    },
-};
+use crate::{chance::now_ms, client::Work};
 
 /// A place and the history of its operations.
 type Asked = (Place, Vec<Operation>);

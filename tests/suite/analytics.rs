@@ -1,15 +1,13 @@
 //! Tests the analytics endpoints, which report how the cache is used and what it holds.
 
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+    wait,
+};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::{
-        client::Api,
-        cluster::{Cluster, Options},
-        wait,
-    },
-    shared,
-};
+use crate::shared;
 
 async fn analytics(api: &Api, topic: &str) -> Value {
     let answer = api.get(&format!("/api/cache/analytics/{topic}")).await;

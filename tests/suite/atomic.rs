@@ -2,12 +2,10 @@
 
 use futures_util::future::join_all;
 use reqwest::Method;
+use ringhold_harness::client::{Answer, Api};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::client::{Answer, Api},
-    shared,
-};
+use crate::shared;
 
 async fn incr(api: &Api, key: &str, body: Value) -> Answer {
     api.post(&format!("/api/cache/incr/{key}"), &body).await

@@ -1,9 +1,9 @@
 //! Tests the batch endpoints `set-batch`, `get-batch` and `warm`.
 
+use ringhold_harness::client::{Api, faults_in};
 use serde_json::{Value, json};
 
 use crate::{
-    harness::client::{Api, faults_in},
     shared,
     shown::{shown, shown_but},
 };

@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
+use ringhold_harness::cluster::{Cluster, Options};
 use ringhold_model::config::CacheConfig;
 use serde_json::{Value, json};
 
-use crate::{
-    harness::cluster::{Cluster, Options},
-    raw::Raw,
-};
+use crate::raw::Raw;
 
 /// Starts a cluster with 60 MB of items, which is more than socket buffers and export pages hold.
 async fn large() -> Cluster {

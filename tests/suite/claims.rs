@@ -11,14 +11,12 @@ use std::{
 
 use futures_util::future::join_all;
 use reqwest::Method;
+use ringhold_harness::{client::Api, cluster::Cluster, http, wait};
 use serde_json::{Value, json};
 use tokio_util::task::TaskTracker;
 
 use super::access;
-use crate::{
-    harness::{client::Api, cluster::Cluster, http, wait},
-    shared,
-};
+use crate::shared;
 
 async fn get(api: &Api, key: &str, query: &str) -> Value {
     api.get(&format!("/api/cache/get/{key}?{query}")).await.ok()

@@ -2,15 +2,13 @@
 
 use futures_util::future::join_all;
 use reqwest::Method;
+use ringhold_harness::{
+    client::{Answer, Api},
+    wait,
+};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::{
-        client::{Answer, Api},
-        wait,
-    },
-    shared,
-};
+use crate::shared;
 
 /// Sends a request with the given headers, and with a JSON body unless `body` is null.
 async fn call(api: &Api, method: Method, path: &str, headers: &[(&str, &str)], body: Value) -> Answer {

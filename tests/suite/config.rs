@@ -1,12 +1,9 @@
 //! Tests the replicated cache configuration.
 
+use ringhold_harness::{client::Api, cluster::Cluster, wait};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::{client::Api, cluster::Cluster, wait},
-    shared,
-    shown::shown,
-};
+use crate::{shared, shown::shown};
 
 async fn config(api: &Api) -> Value {
     api.get("/api/cache/config").await.ok()["config"].clone()

@@ -3,17 +3,15 @@
 
 use std::time::Duration;
 
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+    wait,
+};
 use ringhold_model::cluster::SettingsPatch;
 use serde_json::{Value, json};
 
-use crate::{
-    harness::{
-        client::Api,
-        cluster::{Cluster, Options},
-        wait,
-    },
-    shown::shown,
-};
+use crate::shown::shown;
 
 const KEYS: usize = 300;
 

@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 
 use reqwest::Method;
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+    events::{Event, Events},
+    process::Process,
+    wait,
+};
 use ringhold_model::{FeatureLevel, config::CacheConfig};
 use serde_json::json;
 
 use crate::{
     access::{admin, guarded, made},
-    harness::{
-        client::Api,
-        cluster::{Cluster, Options},
-        events::{Event, Events},
-        process::Process,
-        wait,
-    },
     shared,
 };
 

@@ -1,14 +1,14 @@
 //! Tests exports, and importing them again.
 
+use ringhold_harness::{
+    client::{Answer, Api},
+    cluster::{Cluster, Options},
+    wait,
+};
 use ringhold_model::config::CacheConfig;
 use serde_json::{Value, json};
 
 use crate::{
-    harness::{
-        client::{Answer, Api},
-        cluster::{Cluster, Options},
-        wait,
-    },
     shared,
     shown::{is_time, shown_but},
 };

@@ -1,13 +1,13 @@
 //! Health, readiness and metrics, of the router and of the nodes.
 
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+    wait,
+};
 use serde_json::{Value, json};
 
 use crate::{
-    harness::{
-        client::Api,
-        cluster::{Cluster, Options},
-        wait,
-    },
     shared,
     shown::{is_time, shown, shown_but},
 };

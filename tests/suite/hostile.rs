@@ -1,12 +1,10 @@
 //! Invalid input gets a 4xx response, and never causes a 5xx, a hang or a lost item.
 
 use reqwest::Method;
+use ringhold_harness::client::{Answer, Api};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::client::{Answer, Api},
-    shared,
-};
+use crate::shared;
 
 /// Routes with a JSON body.
 const WITH_BODY: &[&str] = &[

@@ -4,10 +4,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use ring::hmac;
+use ringhold_harness::cluster::{Cluster, Options};
 use ringhold_router::{Authentication, Secret};
 use serde_json::{Value, json};
-
-use crate::harness::cluster::{Cluster, Options};
 
 const SECRET: &str = "signs the tokens of several services of one house";
 

@@ -1,10 +1,10 @@
 //! HTTP behaviour that is common to all endpoints: routing, methods, content types, request ids and CORS.
 
 use reqwest::Method;
+use ringhold_harness::client::{Answer, Api};
 use serde_json::json;
 
 use crate::{
-    harness::client::{Answer, Api},
     raw::{Raw, exchange, status},
     shared,
     shown::shown,

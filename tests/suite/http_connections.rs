@@ -4,14 +4,12 @@
 use std::{thread, time::Instant};
 
 use futures_util::future::join_all;
-
-use crate::{
-    harness::{
-        cluster::{Cluster, Options},
-        wait,
-    },
-    raw::{Raw, exchange, status},
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    wait,
 };
+
+use crate::raw::{Raw, exchange, status};
 
 const KEPT: &str = "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n";
 

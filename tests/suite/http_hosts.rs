@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
+use ringhold_harness::cluster::{Cluster, Options};
 use serde_json::json;
 
 use crate::{
-    harness::cluster::{Cluster, Options},
     raw::{exchange, status},
     shared,
 };

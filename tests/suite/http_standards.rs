@@ -1,6 +1,7 @@
 //! Details of RFC 9110, 9111, 9112 and 9211 that must hold on the fast path and through hyper alike.
 
 use reqwest::Method;
+use ringhold_harness::wait::PATIENCE;
 use serde_json::json;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -9,7 +10,6 @@ use tokio::{
 };
 
 use crate::{
-    harness::wait::PATIENCE,
     raw::{Raw, status},
     shared,
 };

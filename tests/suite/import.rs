@@ -1,15 +1,13 @@
 //! Tests imports, mostly with invalid or interrupted input.
 
 use reqwest::{Body, Method};
+use ringhold_harness::{
+    client::{Answer, Api},
+    wait,
+};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::{
-        client::{Answer, Api},
-        wait,
-    },
-    shared,
-};
+use crate::shared;
 
 async fn import(api: &Api, body: impl Into<Body>) -> Answer {
     api.post_raw("/api/cache/import", body).await

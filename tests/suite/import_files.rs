@@ -2,15 +2,14 @@
 
 use std::{fs, io::Write, process::Stdio};
 
-use serde_json::json;
-use tempfile::TempDir;
-
-use crate::harness::{
+use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
     process::command,
     redis_server::{RedisServer, call, connect},
 };
+use serde_json::json;
+use tempfile::TempDir;
 
 struct Importer {
     api: Api,

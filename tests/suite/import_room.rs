@@ -1,15 +1,13 @@
 //! Imports that must not evict, and previews of imports.
 
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+};
 use ringhold_model::{FeatureLevel, config::CacheConfig};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::{
-        client::Api,
-        cluster::{Cluster, Options},
-    },
-    shared,
-};
+use crate::shared;
 
 fn strings(count: usize, bytes: usize) -> String {
     (0..count).map(|n| format!("{}\n", json!({"key": format!("k{n}"), "value": "v".repeat(bytes)}))).collect()

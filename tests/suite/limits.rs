@@ -40,7 +40,7 @@ async fn an_expired_item_makes_room_before_any_other_goes() {
         api.set(&format!("k{n}"), json!(n)).await;
     }
     api.post("/api/cache/set", &json!({"key": "short", "value": 1, "ttl": 1})).await.ok();
-    crate::harness::wait::until("the end of the short item", async || {
+    ringhold_harness::wait::until("the end of the short item", async || {
         (!keys(&api).await.contains(&"short".to_owned())).then_some(())
     })
     .await;

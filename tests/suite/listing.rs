@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ringhold_harness::client::Api;
 use serde_json::{Value, json};
 
 use crate::{
-    harness::client::Api,
     shared,
     shown::{shown, shown_but},
 };

@@ -3,15 +3,15 @@
 
 use std::{collections::BTreeSet, time::Instant};
 
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+    wait,
+};
 use ringhold_model::FeatureLevel;
 use serde_json::{Value, json};
 
 use crate::{
-    harness::{
-        client::Api,
-        cluster::{Cluster, Options},
-        wait,
-    },
     shared,
     small::{keys, with_files},
 };

@@ -1,11 +1,7 @@
 //! The main integration suite. It runs nodes and routers inside the test process and drives them through REST, the
 //! Redis protocol and the command line.
 
-#![expect(unreachable_pub, reason = "the harness is shared by several crates of tests")]
-
-#[path = "../harness/mod.rs"]
-#[expect(dead_code, reason = "the harness serves several suites")]
-mod harness;
+#![expect(unreachable_pub, reason = "a test binary exports nothing, so `pub` only shares helpers between its modules")]
 
 mod raw;
 mod shared;

@@ -2,6 +2,10 @@
 //! rejecting a change.
 
 use futures_util::future::join_all;
+use ringhold_harness::{
+    client::{Answer, Api},
+    cluster::{Cluster, Options},
+};
 use ringhold_model::{
     FeatureLevel,
     config::{CacheConfig, Strategy},
@@ -10,10 +14,6 @@ use serde_json::{Value, json};
 
 use crate::{
     access::{admin, guarded, made},
-    harness::{
-        client::{Answer, Api},
-        cluster::{Cluster, Options},
-    },
     redis::client::Client,
     shared,
     small::with_files,
@@ -131,7 +131,7 @@ async fn pages_cover_a_structure_once_and_in_order() {
 
 #[tokio::test]
 async fn a_page_may_be_larger_than_the_reply_of_a_program() {
-    let router = |router: &mut ringhold_router::Options| router.request_timeout = crate::harness::wait::PATIENCE;
+    let router = |router: &mut ringhold_router::Options| router.request_timeout = ringhold_harness::wait::PATIENCE;
     let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
     let (api, value) = (cluster.api(), "x".repeat(1_000_000));
     assert_eq!(change(&api, "l", "list", vec![push(&value); 6].into()).await.ok()["size"], 6);

@@ -2,13 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
-
-use crate::harness::{
+use ringhold_harness::{
     client::Api,
     cluster::{Cluster, TestNode},
     wait,
 };
+use serde_json::{Value, json};
 
 async fn fill(api: &Api, count: usize) {
     let items: Vec<Value> = (0..count).map(|n| json!({"key": format!("k{n}"), "value": n})).collect();

@@ -2,11 +2,11 @@
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use ringhold_harness::client::Api;
 use ringhold_model::key::key_text;
 use serde_json::{Value, json};
 
 use crate::{
-    harness::client::Api,
     raw::{exchange, status},
     shared,
 };

@@ -2,12 +2,10 @@
 //! ignored.
 
 use reqwest::Method;
+use ringhold_harness::client::{Answer, Api};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::client::{Answer, Api},
-    shared,
-};
+use crate::shared;
 
 /// Returns a client for a new namespace with two `user:` items and one `order:` item.
 async fn filled() -> Api {

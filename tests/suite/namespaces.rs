@@ -1,9 +1,10 @@
 //! Namespaces are isolated from each other.
 
 use reqwest::Method;
+use ringhold_harness::client::Api;
 use serde_json::{Value, json};
 
-use crate::{harness::client::Api, shared, shown::shown};
+use crate::{shared, shown::shown};
 
 async fn listed(name: &str) -> Option<Value> {
     let answer = shared::calm().api().get("/api/namespaces").await;

@@ -1,16 +1,14 @@
 //! The operator's endpoints: planning and applying changes, draining and removing nodes, settings, and `safe-to-stop`.
 
 use reqwest::Method;
+use ringhold_harness::{
+    client::{Answer, Api},
+    cluster::Cluster,
+    wait,
+};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::{
-        client::{Answer, Api},
-        cluster::Cluster,
-        wait,
-    },
-    shared,
-};
+use crate::shared;
 
 const RANGES: u64 = 64;
 

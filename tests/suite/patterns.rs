@@ -1,8 +1,9 @@
 //! Tests `fnmatch` patterns in every endpoint that accepts one.
 
+use ringhold_harness::client::Api;
 use serde_json::{Value, json};
 
-use crate::{harness::client::Api, shared};
+use crate::shared;
 
 const KEYS: &[&str] = &[
     "user:1",

@@ -1,13 +1,10 @@
 //! Tests `set`, `get` and `delete` on single keys.
 
 use futures_util::future::join_all;
+use ringhold_harness::cluster::{Cluster, Options};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::cluster::{Cluster, Options},
-    shared,
-    shown::shown,
-};
+use crate::{shared, shown::shown};
 
 #[tokio::test]
 async fn a_cluster_of_one_node_serves() {

@@ -1,8 +1,7 @@
 //! The size of a response is limited, however small the request is.
 
+use ringhold_harness::cluster::{Cluster, Options};
 use serde_json::json;
-
-use crate::harness::cluster::{Cluster, Options};
 
 #[tokio::test]
 async fn a_batch_of_large_values_is_answered_up_to_the_bound_of_a_reply_and_says_so() {

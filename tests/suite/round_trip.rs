@@ -3,12 +3,11 @@
 use std::time::Duration;
 
 use ::redis::{AsyncConnectionConfig, Client, Cmd, Value as Reply, aio::MultiplexedConnection, cmd};
-use serde_json::json;
-
-use crate::harness::{
+use ringhold_harness::{
     cluster::{Cluster, Options},
     wait::PATIENCE,
 };
+use serde_json::json;
 
 const MIB: usize = 1 << 20;
 

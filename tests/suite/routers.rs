@@ -2,10 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use ringhold_harness::{client::Api, cluster::Cluster};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
-
-use crate::harness::{client::Api, cluster::Cluster};
 
 /// The number of concurrent writers, across both routers.
 const WRITERS: usize = 4;

@@ -2,19 +2,17 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+    wait,
+};
 use ringhold_model::cluster::{Command, NodeState, Rejection};
 use ringhold_node::seal::{Keys, Settings};
 use ringhold_rpc::Deadline;
 use serde_json::{Value, json};
 
-use crate::{
-    harness::{
-        client::Api,
-        cluster::{Cluster, Options},
-        wait,
-    },
-    shared,
-};
+use crate::shared;
 
 fn keys(text: &str) -> Settings {
     let hex = |byte: &str| byte.repeat(32);

@@ -10,7 +10,7 @@ use std::{
     thread,
 };
 
-use crate::harness::{
+use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
     wait::PATIENCE,

@@ -6,10 +6,10 @@ use std::{
 };
 
 use futures_util::future::join_all;
+use ringhold_harness::cluster::{Cluster, Options};
 use ringhold_router::ClientTimeouts;
 
 use crate::{
-    harness::cluster::{Cluster, Options},
     raw::{Raw, exchange, status},
     shared::{self, Shared},
 };

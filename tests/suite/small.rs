@@ -1,12 +1,11 @@
 //! Fixtures for single-node clusters with low limits.
 
-use ringhold_model::config::{Backend, CacheConfig};
-use ringhold_node::backend::Settings;
-
-use crate::harness::{
+use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
 };
+use ringhold_model::config::{Backend, CacheConfig};
+use ringhold_node::backend::Settings;
 
 /// Starts a single node that holds at most `max_items` items.
 pub(crate) async fn small(max_items: u64) -> (Cluster, Api) {

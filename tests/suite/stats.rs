@@ -1,16 +1,13 @@
 //! Tests the statistics, and that the nodes' figures are merged exactly.
 
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+    wait,
+};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::{
-        client::Api,
-        cluster::{Cluster, Options},
-        wait,
-    },
-    shared,
-    shown::shown_but,
-};
+use crate::{shared, shown::shown_but};
 
 async fn stats(api: &Api) -> Value {
     api.get("/api/cache/stats").await.ok()

@@ -1,11 +1,9 @@
 //! Eviction strategies, set for the cache or for single items, and changed while the cache is full.
 
+use ringhold_harness::client::Api;
 use serde_json::{Value, json};
 
-use crate::{
-    harness::client::Api,
-    small::{keys, small},
-};
+use crate::small::{keys, small};
 
 async fn configure(api: &Api, strategy: &str) {
     api.patch("/api/cache/config", &json!({"strategy": strategy})).await.ok();

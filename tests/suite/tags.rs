@@ -1,12 +1,9 @@
 //! Invalidation by tags.
 
+use ringhold_harness::client::{Answer, Api};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::client::{Answer, Api},
-    shared,
-    small::keys,
-};
+use crate::{shared, small::keys};
 
 async fn set_tagged(api: &Api, key: &str, tags: &[&str]) {
     api.post("/api/cache/set", &json!({"key": key, "value": 1, "metadata": {"tags": tags}})).await.ok();

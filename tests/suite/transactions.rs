@@ -1,5 +1,9 @@
 //! Tests `POST /api/cache/transaction`: its results, its conditions, and every reason for rejecting a transaction.
 
+use ringhold_harness::{
+    client::{Answer, Api},
+    cluster::{Cluster, Options},
+};
 use ringhold_model::{
     FeatureLevel,
     config::{CacheConfig, Strategy},
@@ -8,10 +12,6 @@ use serde_json::{Value, json};
 
 use crate::{
     access::{admin, guarded, made},
-    harness::{
-        client::{Answer, Api},
-        cluster::{Cluster, Options},
-    },
     shared,
     small::with_files,
 };
@@ -118,7 +118,7 @@ async fn invalid_operations_are_listed_by_index() {
 async fn a_transaction_that_cannot_be_isolated_is_refused_with_the_reason() {
     let router = |router: &mut ringhold_router::Options| {
         router.limits.batch_items = 2_000;
-        router.request_timeout = crate::harness::wait::PATIENCE;
+        router.request_timeout = ringhold_harness::wait::PATIENCE;
     };
     let cluster = Cluster::start_with(Options { router, ..with_files() }).await;
     let config = CacheConfig { strategy: Strategy::WriteThrough, ..CacheConfig::default() };

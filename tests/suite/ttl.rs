@@ -1,12 +1,10 @@
 //! Tests TTLs and expiry.
 
+use ringhold_harness::{client::Api, wait};
 use serde_json::{Value, json};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
-use crate::{
-    harness::{client::Api, wait},
-    shared,
-};
+use crate::shared;
 
 async fn set_with_ttl(api: &Api, key: &str, ttl: Value) -> Value {
     api.post("/api/cache/set", &json!({"key": key, "value": 1, "ttl": ttl})).await.ok()["ttl"].clone()

@@ -1,8 +1,9 @@
 //! Values are returned as they were stored.
 
+use ringhold_harness::client::Api;
 use serde_json::{Value, json};
 
-use crate::{harness::client::Api, shared};
+use crate::shared;
 
 /// Stores the JSON text `value` and returns the text that a read returns.
 async fn round_trip(api: &Api, value: &str) -> String {

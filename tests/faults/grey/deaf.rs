@@ -1,7 +1,8 @@
 //! One-way links: a node can send but not receive, or receive but not send.
 
+use ringhold_harness::proxy::rule::{Party, Rule};
+
 use super::{Grey, INTERRUPTED, PLAN, lasting};
-use crate::harness::proxy::rule::{Party, Rule};
 
 #[tokio::test]
 async fn a_link_that_carries_one_direction_holds_up_little() {

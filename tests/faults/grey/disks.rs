@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
+use ringhold_harness::disk::Disk;
 use serde_json::json;
 
 use super::{Grey, INTERRUPTED, LOOK_EVERY, PLAN, bound};
-use crate::{
-    ground::{Ground, Plan, options},
-    harness::disk::Disk,
-};
+use crate::ground::{Ground, Plan, options};
 
 /// The duration of a disk's stall.
 const STALLED: Duration = Duration::from_secs(10);

@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use rand::{Rng, SeedableRng, rngs::StdRng};
+use ringhold_harness::proxy::rule::{Party, Rule};
 
 use super::{Grey, INTERRUPTED, PLAN};
-use crate::{
-    ground::sized,
-    harness::proxy::rule::{Party, Rule},
-};
+use crate::ground::sized;
 
 #[tokio::test]
 async fn links_that_come_and_go_lose_nothing_and_hold_up_little() {

@@ -2,13 +2,11 @@
 
 use std::time::Duration;
 
+use ringhold_harness::{oracle::figures::Class, proxy::rule::Party};
 use serde_json::{Value, json};
 
 use super::{Grey, INTERRUPTED, PLAN, Promise, bound, lasting, late};
-use crate::{
-    ground::sized,
-    harness::{oracle::figures::Class, proxy::rule::Party},
-};
+use crate::ground::sized;
 
 /// The bounds for a distant follower. They allow two round trips for a write at a distant primary, and one more for
 /// messages in flight when the delay begins.

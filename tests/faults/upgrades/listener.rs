@@ -4,8 +4,7 @@ use std::{collections::BTreeMap, net::SocketAddr};
 
 use futures_util::StreamExt as _;
 use redis::aio::{MultiplexedConnection, PubSubStream};
-
-use crate::harness::wait::PATIENCE;
+use ringhold_harness::wait::PATIENCE;
 
 const NEWS: &str = "news";
 const SETS: &str = "__keyevent@2__:set";

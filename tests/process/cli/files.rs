@@ -2,10 +2,10 @@
 
 use std::fs;
 
+use ringhold_harness::{client::Api, process::Process, wait};
 use serde_json::json;
 
 use super::{Cli, succeeded};
-use crate::harness::{client::Api, process::Process, wait};
 
 pub(super) async fn whole_caches(cli: &Cli<'_>, api: &Api) {
     for (file, format) in [("all.ndjson", "ndjson"), ("all.json", "json")] {

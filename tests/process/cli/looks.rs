@@ -7,10 +7,10 @@ use std::{
     thread,
 };
 
+use ringhold_harness::{process::command, wait};
 use serde_json::Value;
 
 use super::{Cli, succeeded};
-use crate::harness::{process::command, wait};
 
 pub(super) async fn doctor(cli: &Cli<'_>) {
     wait::until("a cluster with nothing to change", async || cli.run(&["doctor"]).status.success().then_some(())).await;

@@ -1,7 +1,8 @@
 //! Each structure member, lock and counter that the Redis clients use is linearizable.
 
+use ringhold_harness::linear::judge::{Verdict, check as judge};
+
 use super::writes::{Story, range_of_name};
-use crate::linear::judge::{Verdict, check as judge};
 
 pub(super) fn check(story: &Story<'_>) -> Vec<String> {
     let (world, mut found) = (story.world, Vec::new());

@@ -1,13 +1,13 @@
 //! The life cycle of API keys: creation, rotation and revocation.
 
-use serde_json::{Value, json};
-
-use super::{FIRST_KEY, admin, guarded, made};
-use crate::harness::{
+use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
     wait,
 };
+use serde_json::{Value, json};
+
+use super::{FIRST_KEY, admin, guarded, made};
 
 /// Returns the status of a read with this API key.
 async fn status(router: &Api, key: &str) -> u16 {

@@ -1,10 +1,10 @@
 //! Calls every route of the OpenAPI document with every kind of credential.
 
 use reqwest::Method;
+use ringhold_harness::client::Api;
 use serde_json::{Value, json};
 
 use super::{admin, guarded, made};
-use crate::harness::client::Api;
 
 /// The permission that each route requires, written out again so that a mistake in the router's table shows.
 ///

@@ -4,13 +4,12 @@ mod keys;
 mod matrix;
 mod tokens;
 
-use ringhold_router::{Authentication, Secret};
-use serde_json::{Value, json};
-
-use crate::harness::{
+use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
 };
+use ringhold_router::{Authentication, Secret};
+use serde_json::{Value, json};
 
 /// The bootstrap API key, which the router gets from its settings.
 pub const FIRST_KEY: &str = "the-first-key-of-the-tests";

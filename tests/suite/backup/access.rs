@@ -1,12 +1,10 @@
 //! API keys in a backup.
 
+use ringhold_harness::cluster::Cluster;
 use serde_json::json;
 
 use super::{Shell, assert_says, one_node};
-use crate::{
-    access::{FIRST_KEY, admin, guarded, made},
-    harness::cluster::Cluster,
-};
+use crate::access::{FIRST_KEY, admin, guarded, made};
 
 #[tokio::test]
 async fn api_keys_come_back_by_name_and_the_clusters_own_stay_valid() {

@@ -2,10 +2,10 @@
 
 use std::fs;
 
+use ringhold_harness::{cluster::Cluster, wait};
 use serde_json::json;
 
 use super::{Shell, assert_says, finish, one_node, with_files};
-use crate::harness::{cluster::Cluster, wait};
 
 #[tokio::test]
 async fn a_folder_keeps_the_newest_backups_and_restores_the_newest() {

@@ -2,11 +2,11 @@
 
 use std::fs;
 
+use ringhold_harness::cluster::{Cluster, Options};
 use ringhold_node::seal::Keys;
 use serde_json::json;
 
 use super::{Shell, assert_says, one_node};
-use crate::harness::cluster::{Cluster, Options};
 
 const VALUE: &str = "a-confidential-value";
 

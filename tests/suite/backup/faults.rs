@@ -2,6 +2,11 @@
 
 use std::fs;
 
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+    wait,
+};
 use ringhold_model::cluster::SettingsPatch;
 use rustix::process::Signal;
 use serde_json::json;
@@ -10,11 +15,6 @@ use super::{
     Shell, assert_filled, assert_says, fill, finish,
     gate::{Gate, Hold, Then},
     one_node, set_quota,
-};
-use crate::harness::{
-    client::Api,
-    cluster::{Cluster, Options},
-    wait,
 };
 
 /// The number of items, which is more than fit in one block of a backup.

@@ -7,8 +7,9 @@ use std::{
     process::Command,
 };
 
+use ringhold_harness::{cluster::Cluster, process::binary};
+
 use super::{Shell, assert_says, fill, one_node};
-use crate::harness::{cluster::Cluster, process::PRESENT};
 
 /// Returns the contents of every file below a folder.
 fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
@@ -42,7 +43,7 @@ async fn a_command_that_cannot_write_its_file_leaves_every_file_as_it_was() {
         // With a file size limit and SIGXFSZ ignored, writes fail as on a full disk. A private key still fits, but a
         // certificate does not.
         let mut command = Command::new("sh");
-        command.args(["-c", &format!("trap '' XFSZ; exec prlimit --fsize=300 \"$0\" {line}"), PRESENT]);
+        command.args(["-c", &format!("trap '' XFSZ; exec prlimit --fsize=300 \"$0\" {line}"), binary()]);
         let output = command.current_dir(shell.folder.path()).env("RINGHOLD_URL", api.base()).output().unwrap();
         let said = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(1), "{line}: {said}");

@@ -10,14 +10,13 @@ use axum::{
     extract::Request,
     response::Response,
 };
-use serde_json::{Map, Value};
-use tokio::{net::TcpListener, task::JoinSet};
-use tokio_util::sync::CancellationToken;
-
-use crate::harness::{
+use ringhold_harness::{
     client::{Api, builder},
     wait::PATIENCE,
 };
+use serde_json::{Map, Value};
+use tokio::{net::TcpListener, task::JoinSet};
+use tokio_util::sync::CancellationToken;
 
 /// A rule that selects the requests to hold, and says how they are released.
 #[derive(Clone, Copy)]

@@ -13,12 +13,11 @@ mod whole;
 
 use std::path::PathBuf;
 
+use ringhold_harness::{client::Api, cluster::Options, process::Process, wait};
 use ringhold_model::config::Backend;
 use ringhold_node::backend::Settings;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-
-use crate::harness::{client::Api, cluster::Options, process::Process, wait};
 
 /// An operator's shell: a working folder and an API key.
 pub(crate) struct Shell {

@@ -2,16 +2,16 @@
 
 use std::{fs, net::TcpStream, path::Path};
 
+use ringhold_harness::{
+    client::Api,
+    process::{Process, binary, free_address},
+    redis_server::RedisServer,
+    wait,
+};
 use rustix::process::Signal;
 use serde_json::json;
 
 use super::{Shell, assert_says, finish};
-use crate::harness::{
-    client::Api,
-    process::{PRESENT, Process, free_address},
-    redis_server::RedisServer,
-    wait,
-};
 
 /// The flags for a small cluster with authentication on.
 const DEV: &str = "--nodes 1 --ranges 16 --port 0 --node-port 0 --redis-port off --data data --cache-auth-enabled";
@@ -136,7 +136,7 @@ async fn the_items_are_saved_when_the_terminal_closes() {
         Path::new("/bin/sh"),
         "dev",
         shell.folder.path(),
-        &["-c", &script, PRESENT],
+        &["-c", &script, binary()],
         &[("CACHE_API_KEY", KEY)],
     );
     wait::until("the port", async || TcpStream::connect(address).ok()).await;

@@ -2,15 +2,13 @@
 
 use std::fs;
 
+use ringhold_harness::cluster::{Cluster, Options};
 use ringhold_model::config::CacheConfig;
 use ringhold_node::backend::{RedisSettings, Settings};
 use serde_json::json;
 
 use super::{Shell, assert_filled, assert_says, fill, one_node, set_quota, with_files};
-use crate::{
-    harness::cluster::{Cluster, Options},
-    redis::differential::servers::Redis,
-};
+use crate::redis::differential::servers::Redis;
 
 /// Runs a restore that must exit with `code` and leave the cluster unchanged. Returns its output.
 async fn changes_nothing(shell: &Shell, target: &Cluster, line: &str, code: i32) -> String {

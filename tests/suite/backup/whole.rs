@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeMap, fs, os::unix::fs::PermissionsExt};
 
+use ringhold_harness::{client::Api, cluster::Cluster, wait};
 use ringhold_model::cluster::{ClusterState, SettingsPatch};
 use serde_json::{Value, json};
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
 
 use super::{Shell, assert_filled, assert_says, fill, set_quota, with_files};
-use crate::harness::{client::Api, cluster::Cluster, wait};
 
 /// Returns a cluster's configuration, keyed by namespace name because ids differ between clusters.
 fn configuration(state: &ClusterState) -> BTreeMap<&str, String> {

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use ringhold_harness::{client::Api, cluster::Cluster, wait};
 use ringhold_model::{
     ClusterId, NodeId,
     cluster::SettingsPatch,
@@ -12,10 +13,7 @@ use ringhold_rpc::{CallError, Callers, CallersOptions, Deadline, TcpConnector};
 use serde_json::{Value, json};
 
 use super::{KEYS, copy_items, fill, read, read_all, settle};
-use crate::{
-    harness::{client::Api, cluster::Cluster, wait},
-    shared,
-};
+use crate::shared;
 
 #[tokio::test]
 async fn a_write_is_held_by_two_nodes_of_three_and_the_figures_tell() {

@@ -1,10 +1,10 @@
 //! Tests filling the replicas of nodes that join or restart.
 
+use ringhold_harness::{client::Api, cluster::Cluster, wait};
 use ringhold_model::cluster::RangeRecord;
 use serde_json::{Value, json};
 
 use super::{KEYS, copy_items, fill, filling_at, key, read, read_all, settle, wait_ready};
-use crate::harness::{client::Api, cluster::Cluster, wait};
 
 #[tokio::test]
 async fn a_node_that_joins_is_filled_and_takes_its_share() {

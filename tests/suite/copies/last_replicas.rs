@@ -1,14 +1,14 @@
 //! A node that stops copies its last replicas to any node that stays, whatever else is down or stopping.
 
 use futures_util::future::join_all;
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    wait,
+};
 use ringhold_model::cluster::{Command, SettingsPatch};
 use ringhold_rpc::Deadline;
 
 use super::{KEYS, fill, holds, read_all, settle};
-use crate::harness::{
-    cluster::{Cluster, Options},
-    wait,
-};
 
 #[tokio::test]
 async fn a_leader_that_stops_while_another_node_is_down_loses_nothing() {

@@ -1,13 +1,13 @@
 //! Nodes that crash without handing their ranges over.
 
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    wait,
+};
 use ringhold_model::cluster::SettingsPatch;
 use serde_json::{Value, json};
 
 use super::{KEYS, copy_items, fill, holds, key, read, read_all, settle};
-use crate::harness::{
-    cluster::{Cluster, Options},
-    wait,
-};
 
 fn rehome_soon() -> Options {
     Options { settings: SettingsPatch { rehome_after_s: Some(1), ..SettingsPatch::default() }, ..Options::default() }

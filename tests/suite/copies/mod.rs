@@ -9,13 +9,12 @@ mod traffic;
 
 use std::sync::Arc;
 
+use ringhold_harness::{client::Api, cluster::Cluster, wait};
 use ringhold_model::{
     NodeId,
     cluster::{ClusterState, SettingsPatch},
 };
 use serde_json::{Value, json};
-
-use crate::harness::{client::Api, cluster::Cluster, wait};
 
 const KEYS: usize = 400;
 

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use ringhold_model::cluster::RangeRecord;
-
-use super::{KEYS, fill, filling_at, holds, read, read_all, settle, traffic::Traffic, wait_ready};
-use crate::harness::{
+use ringhold_harness::{
     cluster::{Cluster, Options},
     wait,
 };
+use ringhold_model::cluster::RangeRecord;
+
+use super::{KEYS, fill, filling_at, holds, read, read_all, settle, traffic::Traffic, wait_ready};
 
 #[tokio::test]
 async fn a_node_that_is_stopped_hands_over_and_no_request_fails() {

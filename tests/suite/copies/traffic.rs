@@ -5,10 +5,9 @@ use std::sync::{
     atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
 };
 
+use ringhold_harness::{client::Api, wait};
 use serde_json::json;
 use tokio::task::JoinSet;
-
-use crate::harness::{client::Api, wait};
 
 /// Clients that continuously write and read their own keys, and record every failure.
 pub(super) struct Traffic {

@@ -1,10 +1,9 @@
 //! Every kind of item survives a backup and a restore.
 
+use ringhold_harness::cluster::{Cluster, Options};
+
 use super::stock::{Clients, Stock};
-use crate::{
-    backup::Shell,
-    harness::cluster::{Cluster, Options},
-};
+use crate::backup::Shell;
 
 #[tokio::test]
 async fn every_kind_is_restored_into_a_larger_cluster() {

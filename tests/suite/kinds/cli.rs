@@ -5,16 +5,14 @@ use std::{
     process::{Command, Output},
 };
 
+use ringhold_harness::{
+    client::Api,
+    process::{binary, command},
+};
 use serde_json::{Value, json};
 
 use super::stock::{Clients, STALE, Stock};
-use crate::{
-    harness::{
-        client::Api,
-        process::{PRESENT, command},
-    },
-    shared,
-};
+use crate::shared;
 
 fn run(api: &Api, arguments: &[&str]) -> Output {
     command(&std::env::temp_dir(), arguments).env("RINGHOLD_URL", api.base()).output().expect("the binary starts")
@@ -30,7 +28,7 @@ fn printed(api: &Api, arguments: &[&str]) -> String {
 /// Returns everything that a command writes to a pseudo-terminal, without the carriage returns that the terminal adds.
 fn on_terminal(api: &Api, arguments: &[&str]) -> String {
     let mut python = Command::new("python3");
-    python.args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])", PRESENT]).args(arguments);
+    python.args(["-c", "import pty, sys; pty.spawn(sys.argv[1:])", binary()]).args(arguments);
     let output = python.env("RINGHOLD_URL", api.base()).output().expect("python3 is installed");
     String::from_utf8(output.stdout).expect("UTF-8").replace("\r\n", "\n")
 }

@@ -1,7 +1,8 @@
 //! Replicas, and replicas that were filled after a crash, hold every kind of item.
 
+use ringhold_harness::wait;
+
 use super::stock::Stock;
-use crate::harness::wait;
 
 #[tokio::test]
 async fn every_kind_survives_the_crash_of_each_node_in_turn() {

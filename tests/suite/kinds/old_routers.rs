@@ -1,5 +1,9 @@
 //! Routers of older releases cannot decode the kind of a list, so nodes show it to them as a JSON array.
 
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    direct::{Direct, route},
+};
 use ringhold_model::{
     FeatureLevel, RouterId,
     config::Backend,
@@ -10,11 +14,6 @@ use ringhold_model::{
     },
 };
 use serde_json::json;
-
-use crate::harness::{
-    cluster::{Cluster, Options},
-    direct::{Direct, route},
-};
 
 const LIST: &[u8] = br#"["b","a"]"#;
 

@@ -1,12 +1,12 @@
 //! Each protocol reads, changes and deletes the items of the other one.
 
+use ringhold_harness::wait;
 use serde_json::json;
 
 use super::{
     samples::Form,
     stock::{Clients, STALE, Stock},
 };
-use crate::harness::wait;
 
 #[tokio::test]
 async fn every_kind_is_read_touched_copied_and_deleted_through_both_protocols() {

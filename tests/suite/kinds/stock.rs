@@ -4,16 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ::redis::{AsyncConnectionConfig, Client, FromRedisValue, RedisResult, aio::MultiplexedConnection, cmd};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+    wait::{self, PATIENCE},
+};
 use ringhold_model::{config::Backend, key::key_text};
 use ringhold_node::backend::Settings;
 use serde_json::{Value, json};
 
 use super::samples::{Form, SAMPLES, Sample};
-use crate::harness::{
-    client::Api,
-    cluster::{Cluster, Options},
-    wait::{self, PATIENCE},
-};
 
 /// TTL of every item, in seconds.
 const TTL_S: u64 = 5_000;

@@ -3,16 +3,16 @@
 use std::future::ready;
 
 use redis::Connection;
+use ringhold_harness::{
+    process::free_address,
+    redis_server::{RedisServer, call, connect},
+    wait,
+};
 use serde_json::{Value, json};
 
 use super::{
     fill, migrate, one_node, port,
     relay::{self, bulk},
-};
-use crate::harness::{
-    process::free_address,
-    redis_server::{RedisServer, call, connect},
-    wait,
 };
 
 /// Returns the manual's command that creates an ACL user for migration, with the password `password`.

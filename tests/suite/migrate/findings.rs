@@ -1,16 +1,14 @@
 //! Keys that cannot be copied, and a cache that is too small.
 
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    redis_server::{RedisServer, call, connect},
+};
 use ringhold_model::config::CacheConfig;
 use serde_json::{Value, json};
 
 use super::{fill, migrate, one_node, port};
-use crate::{
-    backup::Shell,
-    harness::{
-        cluster::{Cluster, Options},
-        redis_server::{RedisServer, call, connect},
-    },
-};
+use crate::backup::Shell;
 
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]

@@ -12,18 +12,16 @@ use std::{
 };
 
 use redis::Connection;
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    migration::{assert_same, migrate_back_up_and_restore},
+    process::{Process, command},
+    redis_server::{RedisServer, call, connect},
+    wait,
+};
 use serde_json::json;
 
-use crate::{
-    access::{admin, guarded, made},
-    harness::{
-        cluster::{Cluster, Options},
-        migration::{assert_same, migrate_back_up_and_restore},
-        process::{Process, command},
-        redis_server::{RedisServer, call, connect},
-        wait,
-    },
-};
+use crate::access::{admin, guarded, made};
 
 async fn one_node() -> Cluster {
     Cluster::start_with(Options { nodes: 1, ..Options::default() }).await

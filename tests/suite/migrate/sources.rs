@@ -3,14 +3,14 @@
 use std::{fs, future::ready};
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
-
-use super::{fill, migrate, migrate_with, one_node, port};
-use crate::harness::{
+use ringhold_harness::{
     migration::assert_same,
     process::free_address,
     redis_server::{RedisServer, call, connect},
     wait,
 };
+
+use super::{fill, migrate, migrate_with, one_node, port};
 
 #[tokio::test]
 #[cfg_attr(not(has_redis), ignore = "redis-server is not installed")]

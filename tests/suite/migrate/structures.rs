@@ -6,9 +6,9 @@ use std::sync::{
 };
 
 use redis::{Connection, cmd};
+use ringhold_harness::redis_server::{RedisServer, call, connect};
 
 use super::{migrate, one_node, port, relay};
-use crate::harness::redis_server::{RedisServer, call, connect};
 
 fn push(redis: &mut Connection, key: &str, elements: impl Iterator<Item = String>) {
     cmd("RPUSH").arg(key).arg(elements.collect::<Vec<_>>()).exec(redis).expect("Redis stores them");

@@ -1,12 +1,12 @@
 //! The versions and the capacity that a cluster reports.
 
-use serde_json::{Value, json};
-
-use super::run;
-use crate::harness::{
+use ringhold_harness::{
     client::Api,
     cluster::{Cluster, Options},
 };
+use serde_json::{Value, json};
+
+use super::run;
 
 #[tokio::test]
 async fn the_build_is_shown_wherever_a_version_is() {

@@ -3,11 +3,7 @@
 use std::{fs, io, path::Path, process::Stdio};
 
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
-use serde_json::json;
-use tempfile::TempDir;
-
-use super::run;
-use crate::harness::{
+use ringhold_harness::{
     client::Api,
     cluster::Cluster,
     fleet::Fleet,
@@ -15,6 +11,10 @@ use crate::harness::{
     status::wait_healthy,
     wait,
 };
+use serde_json::json;
+use tempfile::TempDir;
+
+use super::run;
 
 #[tokio::test]
 async fn a_seed_that_is_missing_or_has_another_list_is_named() {

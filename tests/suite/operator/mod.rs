@@ -6,7 +6,7 @@ mod settings;
 
 use std::path::Path;
 
-use crate::harness::process::command;
+use ringhold_harness::process::command;
 
 /// The result of a command.
 #[derive(Debug)]

@@ -2,10 +2,10 @@
 
 use std::{fs, path::Path};
 
+use ringhold_harness::{client::Api, fleet::Fleet, process::Process, status::wait_healthy, wait};
 use tempfile::TempDir;
 
 use super::run;
-use crate::harness::{client::Api, fleet::Fleet, process::Process, status::wait_healthy, wait};
 
 const DEV: [&str; 7] = ["dev", "--port", "0", "--node-port", "0", "--redis-port", "off"];
 

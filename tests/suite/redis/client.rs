@@ -2,6 +2,10 @@
 
 use std::net::SocketAddr;
 
+use ringhold_harness::{
+    cluster::Cluster,
+    wait::{self, PATIENCE},
+};
 use serde_json::Value;
 use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader},
@@ -9,10 +13,7 @@ use tokio::{
     time::timeout,
 };
 
-use crate::{
-    access::{FIRST_KEY, admin, made},
-    harness::{cluster::Cluster, wait, wait::PATIENCE},
-};
+use crate::access::{FIRST_KEY, admin, made};
 
 /// The text that stands in for a reply when the connection was closed.
 pub const CLOSED: &str = "closed";

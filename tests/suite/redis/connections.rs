@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use ::redis::{Value, cmd};
+use ringhold_harness::cluster::{Cluster, Options};
 use ringhold_router::ClientTimeouts;
 
 use super::{client::Client, connection};
 use crate::{
-    harness::cluster::{Cluster, Options},
     raw::{Raw, exchange},
     shared,
 };
@@ -106,7 +106,7 @@ async fn the_router_sends_tcp_keepalives() {
     let mut client = Client::connect(address).await;
     client.call("PING").await;
     let ends = [address.port(), client.port()].map(|port| format!(":{port:04X}"));
-    crate::harness::wait::until("the keepalive timer on the router's socket", async || {
+    ringhold_harness::wait::until("the keepalive timer on the router's socket", async || {
         let sockets = std::fs::read_to_string("/proc/net/tcp").expect("Linux lists its sockets");
         let mut rows = sockets.lines().map(|row| row.split_whitespace().collect::<Vec<_>>());
         let row = rows.find(|row| row[1].ends_with(&ends[0]) && row[2].ends_with(&ends[1]))?;

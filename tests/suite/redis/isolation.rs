@@ -6,9 +6,10 @@ use std::{
 };
 
 use futures_util::future::{join, join_all};
+use ringhold_harness::wait::PATIENCE;
 
 use super::client::Client;
-use crate::{access::guarded, harness::wait::PATIENCE, shared};
+use crate::{access::guarded, shared};
 
 /// A timestamp in 2055, in milliseconds since 1970.
 const END_MS: &str = "2700000000123";

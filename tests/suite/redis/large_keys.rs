@@ -1,9 +1,9 @@
 //! Keys that grow to most of a node's memory in a full cache.
 
+use ringhold_harness::cluster::{Cluster, Options};
 use ringhold_model::config::CacheConfig;
 
 use super::client::Client;
-use crate::harness::cluster::{Cluster, Options};
 
 const STEPS: usize = 16;
 

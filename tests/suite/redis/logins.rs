@@ -1,13 +1,11 @@
 //! API keys and tokens as Redis passwords.
 
 use ::redis::{RedisError, aio::MultiplexedConnection, cmd};
+use ringhold_harness::wait;
 use serde_json::json;
 
 use super::connected;
-use crate::{
-    access::{FIRST_KEY, admin, guarded, made},
-    harness::wait,
-};
+use crate::access::{FIRST_KEY, admin, guarded, made};
 
 async fn code(redis: &mut MultiplexedConnection, command: &[&str]) -> String {
     let mut asked = cmd(command[0]);

@@ -2,13 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use ringhold_harness::cluster::{Cluster, Options};
 use ringhold_router::ClientTimeouts;
 
 use super::client::{CLOSED, Client};
-use crate::{
-    harness::cluster::{Cluster, Options},
-    raw::Raw,
-};
+use crate::raw::Raw;
 
 const PAGE_BYTES: usize = 250_000;
 

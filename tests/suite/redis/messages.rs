@@ -1,12 +1,10 @@
 //! Tests pub/sub.
 
 use ::redis::{Value, cmd};
+use ringhold_harness::{cluster::Cluster, wait};
 
 use super::connected;
-use crate::{
-    harness::{cluster::Cluster, wait},
-    raw::Raw,
-};
+use crate::raw::Raw;
 
 /// Reads `lines` lines from a subscriber's connection, and returns them without the RESP length headers.
 async fn heard(raw: &mut Raw, lines: usize) -> Vec<String> {

@@ -29,8 +29,9 @@ mod transactions;
 use std::net::SocketAddr;
 
 use ::redis::{AsyncConnectionConfig, Client, aio::MultiplexedConnection};
+use ringhold_harness::wait::PATIENCE;
 
-use crate::{harness::wait::PATIENCE, shared};
+use crate::shared;
 
 /// Connects to a database of the shared cluster, through its first router. Tests that use the same database must use
 /// different keys.

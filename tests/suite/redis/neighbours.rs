@@ -1,13 +1,11 @@
 //! One tenant cannot use up the pub/sub buffers or the connection slots of the others.
 
 use futures_util::future::join_all;
+use ringhold_harness::cluster::{Cluster, Options};
 use serde_json::{Value, json};
 
 use super::client::{CLOSED, Client};
-use crate::{
-    access::{admin, guarded, made, require_credentials},
-    harness::cluster::{Cluster, Options},
-};
+use crate::access::{admin, guarded, made, require_credentials};
 
 fn tenant(namespace: &str) -> Value {
     json!({"scopes": ["read", "write"], "namespaces": [namespace]})
@@ -17,7 +15,7 @@ fn tenant(namespace: &str) -> Value {
 async fn a_burst_in_one_namespace_disconnects_no_subscriber_of_another() {
     let router = |router: &mut ringhold_router::Options| {
         require_credentials(router);
-        (router.workers, router.request_timeout) = (1, crate::harness::wait::PATIENCE);
+        (router.workers, router.request_timeout) = (1, ringhold_harness::wait::PATIENCE);
     };
     let cluster = Cluster::start_with(Options { nodes: 1, router, ..Options::default() }).await;
     Client::admin(&cluster).await;
@@ -99,7 +97,7 @@ async fn a_tenant_may_use_every_connection_slot_until_others_need_their_share() 
         assert_eq!(client.call("SET k v").await, "OK");
         held.push(client);
     }
-    let rest = crate::harness::client::Api::new(cluster.api().base());
+    let rest = ringhold_harness::client::Api::new(cluster.api().base());
     assert_eq!(rest.get("/livez").await.status, 200);
     assert_eq!(rest.with_key(&keys[2]).in_namespace("calm").value("k").await, Some("v".into()));
 }

@@ -2,17 +2,15 @@
 
 use std::net::SocketAddr;
 
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    redis_server::RedisServer,
+    wait,
+};
 use serde_json::json;
 
 use super::client::{CLOSED, Client};
-use crate::{
-    access::guarded,
-    harness::{
-        cluster::{Cluster, Options},
-        redis_server::RedisServer,
-        wait,
-    },
-};
+use crate::access::guarded;
 
 /// Writes that must cause the same notifications for each key as in Redis. Each line is run separately.
 const WRITES: &str = "\

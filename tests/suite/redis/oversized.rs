@@ -1,13 +1,11 @@
 //! A transaction that can never fit is rejected with a permanent error, and evicts nothing.
 
+use ringhold_harness::cluster::{Cluster, Options};
 use ringhold_model::config::CacheConfig;
 use serde_json::{Value, json};
 
 use super::client::Client;
-use crate::{
-    harness::cluster::{Cluster, Options},
-    transactions::transact,
-};
+use crate::transactions::transact;
 
 const MEMORY: u64 = 2 << 20;
 const VALUE_BYTES: usize = 100_000;

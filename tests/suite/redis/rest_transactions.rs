@@ -1,15 +1,15 @@
 //! REST transactions are isolated from each other and from `MULTI`, also when their clients disconnect.
 
 use futures_util::future::{join, join_all};
+use ringhold_harness::{
+    client::Api,
+    cluster::{Cluster, Options},
+    wait,
+};
 use serde_json::{Value, json};
 
 use super::client::Client;
 use crate::{
-    harness::{
-        client::Api,
-        cluster::{Cluster, Options},
-        wait,
-    },
     raw::Raw,
     shared,
     transactions::{results, transact},

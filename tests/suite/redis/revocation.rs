@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    wait,
+};
 use serde_json::json;
 
 use super::client::{CLOSED, Client};
 use crate::{
     access::{admin, guarded, made, require_credentials, token_for},
-    harness::{
-        cluster::{Cluster, Options},
-        wait,
-    },
     raw::{Raw, status},
 };
 

@@ -2,12 +2,12 @@
 
 use std::sync::LazyLock;
 
+use ringhold_harness::cluster::{Cluster, Options};
 use serde_json::json;
 
 use super::client::{CLOSED, Client};
 use crate::{
     access::{admin, guarded, made},
-    harness::cluster::{Cluster, Options},
     shared::Shared,
     small::with_files,
 };

@@ -1,10 +1,11 @@
 //! The audit log records who changed what, and survives the loss of the node that accepted the change.
 
 use reqwest::Method;
+use ringhold_harness::cluster::Cluster;
 use serde_json::{Value, json};
 
 use super::from_address;
-use crate::{harness::cluster::Cluster, shared};
+use crate::shared;
 
 fn entries(log: &Value) -> &[Value] {
     log["entries"].as_array().expect("entries")
@@ -57,7 +58,7 @@ async fn the_log_outlives_the_leader() {
     cluster.api().patch("/api/cache/config", &json!({"max_items": 7})).await.ok();
     let leader = cluster.leader().await;
     cluster.nodes[leader].kill();
-    let log = crate::harness::wait::until("the log from another node", async || {
+    let log = ringhold_harness::wait::until("the log from another node", async || {
         let answer = cluster.api().get("/api/audit").await;
         (answer.status == 200).then(|| answer.json())
     });

@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
-use serde_json::json;
-
-use super::from_address;
-use crate::harness::{
+use ringhold_harness::{
     client::{Answer, Api},
     cluster::{Cluster, Options},
     wait,
 };
+use serde_json::json;
+
+use super::from_address;
 
 const LIMIT: usize = 1_000;
 

@@ -7,7 +7,7 @@ mod reservations;
 
 use std::net::IpAddr;
 
-use crate::harness::client::Api;
+use ringhold_harness::client::Api;
 
 /// Returns a client for the router at `base` that connects from `127.0.0.<last>`, so that it counts as a separate
 /// caller.

@@ -4,12 +4,10 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use reqwest::Method;
+use ringhold_harness::client::{Answer, Api};
 use serde_json::{Value, json};
 
-use crate::{
-    harness::client::{Answer, Api},
-    shared,
-};
+use crate::shared;
 
 async fn allow(name: &str, quota: &Value) -> Answer {
     let api = shared::calm().api();

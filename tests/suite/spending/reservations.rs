@@ -1,13 +1,12 @@
 //! Tests reservations through the API: the quota endpoint, eviction in a real cluster, and the health warnings.
 
 use reqwest::Method;
-use ringhold_model::config::CacheConfig;
-use serde_json::{Value, json};
-
-use crate::harness::{
+use ringhold_harness::{
     client::{Answer, Api},
     cluster::{Cluster, Options},
 };
+use ringhold_model::config::CacheConfig;
+use serde_json::{Value, json};
 
 async fn cluster(max_items: u64, max_memory: u64) -> Cluster {
     let config = CacheConfig { max_items, max_memory, ..CacheConfig::default() };

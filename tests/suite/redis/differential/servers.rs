@@ -7,6 +7,11 @@ use std::{
     process::{Child, Command as Process, Stdio},
 };
 
+use ringhold_harness::{
+    cluster::{Cluster, Options},
+    process::free_address,
+    wait,
+};
 use ringhold_model::{
     FeatureLevel,
     config::{Backend, Strategy},
@@ -17,11 +22,6 @@ use super::{
     grammar::GRAMMAR,
     notation::{Command, Step},
     value::Connection,
-};
-use crate::harness::{
-    cluster::{Cluster, Options},
-    process::free_address,
-    wait,
 };
 
 /// A Redis server on loopback, which ends when this is dropped.

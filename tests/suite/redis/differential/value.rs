@@ -9,8 +9,9 @@ use std::{
     net::{SocketAddr, TcpStream},
 };
 
+use ringhold_harness::wait::PATIENCE;
+
 use super::notation::{Command, quoted};
-use crate::harness::wait::PATIENCE;
 
 /// One reply in RESP2 or RESP3.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

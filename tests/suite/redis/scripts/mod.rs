@@ -3,13 +3,11 @@
 mod earlier_clients;
 mod sandbox;
 
+use ringhold_harness::cluster::{Cluster, Options};
 use tokio::task::JoinSet;
 
 use super::client::Client;
-use crate::{
-    access::{FIRST_KEY, guarded},
-    harness::cluster::{Cluster, Options},
-};
+use crate::access::{FIRST_KEY, guarded};
 
 /// Starts a cluster with authentication at the newest feature level, and returns it with an admin client.
 async fn start() -> (Cluster, Client) {

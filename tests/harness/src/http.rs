@@ -31,7 +31,9 @@ pub struct Connection {
 /// The status and body of an HTTP response.
 #[derive(Debug)]
 pub struct Reply {
+    /// The HTTP status code.
     pub status: u16,
+    /// The response's body.
     pub body: Vec<u8>,
 }
 
@@ -43,6 +45,7 @@ impl Reply {
 }
 
 impl Connection {
+    /// Connects to a router's REST port.
     pub async fn open(address: SocketAddr) -> io::Result<Self> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;

@@ -19,10 +19,12 @@ pub enum Class {
     Fresh,
     /// A read that only the primary may serve.
     Strict,
+    /// A set, a delete or an increment.
     Write,
 }
 
 impl Class {
+    /// All classes, in the order in which they index the statistics.
     pub const ALL: [Self; 3] = [Self::Fresh, Self::Strict, Self::Write];
 }
 
@@ -47,7 +49,9 @@ pub struct Figures {
     begun: Option<Instant>,
     /// When the load was stopped; gaps do not grow afterwards.
     stopped: Option<Instant>,
+    /// The number of completed requests, by class.
     pub requests: [u64; 3],
+    /// The number of failed requests, by class and kind of failure.
     pub failed: BTreeMap<(Class, Failure), u64>,
     /// Descriptions of the first failures of each kind.
     pub samples: Vec<String>,
@@ -75,6 +79,7 @@ impl Gap {
 }
 
 impl Figures {
+    /// Creates empty statistics for a cluster with this many ranges.
     pub fn new(ranges: usize) -> Self {
         Self {
             begun: None,
@@ -89,6 +94,7 @@ impl Figures {
         }
     }
 
+    /// Records the start of a request.
     pub fn begin(&mut self, class: Class, range: usize, now: Instant) {
         self.gaps[range][class as usize].since.get_or_insert(now);
     }
@@ -158,6 +164,7 @@ impl Figures {
         self.latencies[class as usize].percentile(share)
     }
 
+    /// Returns the time from the load's first start until now, or until it was stopped.
     pub fn elapsed(&self) -> Duration {
         self.begun.map_or(Duration::ZERO, |begun| self.now() - begun)
     }

@@ -21,11 +21,15 @@ pub const LONG: &str = "RINGHOLD_LONG";
 /// A snapshot of a load's statistics and violations.
 #[derive(Clone, Debug)]
 pub struct Report {
+    /// How long the load has run.
     pub elapsed: Duration,
+    /// The number of completed requests, by class.
     pub requests: [u64; 3],
+    /// The number of failed requests, by class and kind of failure.
     pub failed: BTreeMap<(Class, Failure), u64>,
     /// Descriptions of the first failures of each kind.
     pub samples: Vec<String>,
+    /// The number of requests that were skipped because too many were already in flight.
     pub held_back: u64,
     /// The total time for which the load's thread was due to run but was not scheduled.
     pub starved: Duration,
@@ -33,7 +37,9 @@ pub struct Report {
     pub unknown: u64,
     /// The total number of keys.
     pub keys: usize,
+    /// The number of violations of each kind.
     pub wrong: BTreeMap<Wrong, u64>,
+    /// The first violations, with their details.
     pub violations: Vec<Violation>,
     /// The p50 and p99 latency of successful requests, by class.
     pub latencies: [(Duration, Duration); 3],

@@ -14,7 +14,7 @@ use super::{
 
 /// The number of keys per pipeline.
 const CHUNK: usize = 500;
-/// How far a copied expiry time may be off on a busy machine. The TTLs that [`fill`] sets differ by much more.
+/// How far a copied expiry time may be off on a busy machine. The TTLs that `fill` sets differ by much more.
 const EXPIRY_TOLERANCE_MS: i64 = 20_000;
 /// The number of members of a large structure, enough to need several scan pages.
 const LARGE: usize = 2_500;

@@ -32,7 +32,9 @@ pub enum Kind {
 /// A key, or a member of a structure, that is checked as one register.
 #[derive(Clone, Debug)]
 pub struct Place {
+    /// How the integer is stored.
     pub kind: Kind,
+    /// The Redis key.
     pub key: String,
     /// The member's name, or empty for locks and counters. Several places can share one structure.
     pub member: &'static str,
@@ -41,6 +43,7 @@ pub struct Place {
 /// The outcome of an operation, as far as its client can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
+    /// The operation completed with this result.
     Known(Output),
     /// The operation certainly had no effect.
     NotApplied,

@@ -5,8 +5,11 @@ use std::fmt;
 /// A response that a correct cluster cannot have given.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
+    /// The kind of violation.
     pub wrong: Wrong,
+    /// The key on which it happened.
     pub key: String,
+    /// The expected and the actual result, in words.
     pub detail: String,
 }
 
@@ -33,6 +36,7 @@ pub enum Wrong {
 }
 
 impl Violation {
+    /// Creates a violation. The checks leave `key` empty, and their caller fills it in.
     pub fn new(wrong: Wrong, key: impl Into<String>, detail: impl Into<String>) -> Self {
         Self { wrong, key: key.into(), detail: detail.into() }
     }

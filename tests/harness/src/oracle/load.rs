@@ -23,7 +23,7 @@ use super::{
     report::Report,
     worker::{Op, Pool, perform},
 };
-use crate::harness::wait;
+use crate::wait;
 
 /// The interval at which the load's thread sends the requests that have become due.
 const TICK: Duration = Duration::from_millis(2);

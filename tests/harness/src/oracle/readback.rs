@@ -9,7 +9,7 @@ use super::{
     violation::Outcome,
     worker::{Pool, integer_in},
 };
-use crate::harness::{
+use crate::{
     http::{bare, json},
     wait,
 };

@@ -29,8 +29,11 @@ pub fn builder() -> ClientBuilder {
 /// An HTTP response whose body has been read completely.
 #[derive(Debug)]
 pub struct Answer {
+    /// The HTTP status code.
     pub status: u16,
+    /// The response's headers.
     pub headers: HeaderMap,
+    /// The response's body.
     pub text: String,
 }
 
@@ -147,18 +150,22 @@ impl Api {
         Ok(Answer { status, headers, text: response.text().await? })
     }
 
+    /// Sends a GET request.
     pub async fn get(&self, path: &str) -> Answer {
         self.send(self.request(Method::GET, path)).await
     }
 
+    /// Sends a DELETE request.
     pub async fn delete(&self, path: &str) -> Answer {
         self.send(self.request(Method::DELETE, path)).await
     }
 
+    /// Sends a POST request with a JSON body.
     pub async fn post(&self, path: &str, body: &Value) -> Answer {
         self.send(self.request(Method::POST, path).json(body)).await
     }
 
+    /// Sends a PATCH request with a JSON body.
     pub async fn patch(&self, path: &str, body: &Value) -> Answer {
         self.send(self.request(Method::PATCH, path).json(body)).await
     }

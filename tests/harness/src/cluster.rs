@@ -31,9 +31,13 @@ use super::{
 /// The options for building a [`Cluster`].
 #[derive(Clone, Debug)]
 pub struct Options {
+    /// The number of nodes that form the cluster.
     pub nodes: usize,
+    /// The base-2 logarithm of the number of ranges.
     pub range_bits: u8,
+    /// The cache configuration that the cluster is formed with.
     pub config: CacheConfig,
+    /// The storage engine of the Raft log.
     pub store: StoreKind,
     /// The highest feature level that the cluster may reach.
     pub level: FeatureLevel,
@@ -68,6 +72,7 @@ impl Default for Options {
 pub struct Cluster {
     options: Options,
     folder: TempDir,
+    /// The nodes, including stopped ones, in the order in which they were added.
     pub nodes: Vec<TestNode>,
     router: Running,
     router_address: SocketAddr,
@@ -81,7 +86,9 @@ pub struct Cluster {
 #[derive(Debug)]
 pub struct TestNode {
     folder: PathBuf,
+    /// The address of the node's RPC port.
     pub rpc: SocketAddr,
+    /// The address of the node's health port.
     pub health: SocketAddr,
     /// The folder of the node's `file` backend.
     files: Option<PathBuf>,

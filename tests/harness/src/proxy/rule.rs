@@ -16,6 +16,7 @@ pub enum Party {
 /// The treatment of the traffic from one party to another.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Rule {
+    /// Data is forwarded immediately.
     #[default]
     Pass,
     /// Data is held back and delivered when the rule ends, as TCP does after a partition. Connections stay open, and
@@ -25,6 +26,11 @@ pub enum Rule {
     Lose,
     /// Connections are reset immediately.
     Reset,
-    /// Data is delayed by `by`, plus a random time of up to `jitter`.
-    Delay { by: Duration, jitter: Duration },
+    /// Data is delayed, but stays in order.
+    Delay {
+        /// The minimum delay.
+        by: Duration,
+        /// The maximum of an additional random delay.
+        jitter: Duration,
+    },
 }

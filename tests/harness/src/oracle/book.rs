@@ -17,15 +17,22 @@ const DETAILS_MAX: usize = 20;
 /// The oracle's state. It is kept under a single lock, so that all checks see the operations in the same order.
 #[derive(Debug)]
 pub struct Book {
+    /// The state of the keys with one writer at a time.
     pub registers: Registers,
+    /// The state of the keys that are incremented.
     pub counters: Counters,
+    /// The state of the keys that clients race to create.
     pub claims: Claims,
+    /// The load's statistics.
     pub figures: Figures,
+    /// The first violations, with their details.
     pub violations: Vec<Violation>,
+    /// The number of violations of each kind.
     pub wrong: BTreeMap<Wrong, u64>,
 }
 
 impl Book {
+    /// Creates the state for a load that has not written any key yet.
     pub fn new(options: &Options, placement: Placement) -> Self {
         Self {
             registers: Registers::new(options.registers).evicting(options.evicts),
@@ -54,14 +61,17 @@ impl Book {
 pub struct Names(pub &'static str);
 
 impl Names {
+    /// Returns the key of a register.
     pub fn register(self, key: u32) -> String {
         format!("{}r-{key}", self.0)
     }
 
+    /// Returns the key of a counter.
     pub fn counter(self, key: usize) -> String {
         format!("{}c-{key}", self.0)
     }
 
+    /// Returns the name of a contested key.
     pub fn claim(self, key: u32) -> String {
         format!("{}a-{key}", self.0)
     }

@@ -58,6 +58,7 @@ impl Shared {
 }
 
 impl Network {
+    /// Starts the proxies' thread, without any proxy yet.
     pub fn start() -> Self {
         let stop = CancellationToken::new();
         let stopped = stop.clone();

@@ -47,13 +47,16 @@ pub enum Attempt {
     Won,
     /// The key already existed.
     Conflict,
+    /// The write certainly had no effect.
     NotApplied,
+    /// The write may or may not have taken effect.
     Unknown,
 }
 
 /// A read of a contested key that is in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct ClaimTicket {
+    /// The number of the key.
     pub key: u32,
     /// Whether the key was known to have a value when the read began.
     is_taken: bool,
@@ -99,6 +102,7 @@ impl Claims {
         Ok(())
     }
 
+    /// Records the start of a read.
     pub fn begin_read(&self, key: u32) -> ClaimTicket {
         ClaimTicket { key, is_taken: self.claims.get(&key).is_some_and(|claim| claim.holder().is_some()) }
     }

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use super::{
     client::{Answer, Api},
-    process::{PRESENT, Process, free_address},
+    process::{Process, binary, free_address},
     proxy::{Network, rule::Party},
     status, wait,
 };
@@ -17,6 +17,7 @@ use super::{
 /// Nodes and routers that each run as a process and keep their data in a temporary folder.
 #[derive(Debug)]
 pub struct Fleet {
+    /// The nodes, including stopped ones, in the order in which they were added.
     pub members: Vec<Member>,
     /// The binary that new processes are started from. Changing it does not affect running processes.
     pub binary: PathBuf,
@@ -34,24 +35,30 @@ pub struct Fleet {
 /// A node of a [`Fleet`], either running or stopped. A stopped node can be restarted.
 #[derive(Debug)]
 pub struct Member {
+    /// The node's name, which is also the name of its log file.
     pub name: String,
     /// The RPC address that the node advertises to other processes.
     pub rpc: SocketAddr,
     /// The address that the node listens on. It differs from `rpc` only behind a proxy.
     pub listen: SocketAddr,
+    /// The address of the node's health port.
     pub health: SocketAddr,
     /// The flag and value that tell the node how to find the cluster: `--seeds …` or `--join …`.
     pub formation: [String; 2],
+    /// The node's data folder.
     pub data: PathBuf,
     /// The environment variables for the node's next start.
     pub environment: Vec<(String, String)>,
+    /// The node's process, or `None` while the node is stopped.
     pub process: Option<Process>,
 }
 
 /// A router process and its REST URL.
 #[derive(Debug)]
 pub struct Router {
+    /// The router's process.
     pub process: Process,
+    /// The base URL of the router's REST API.
     pub url: String,
 }
 
@@ -104,11 +111,10 @@ impl Fleet {
                 process: None,
             }
         });
-        let binary = PRESENT.into();
         Self {
             members: members.collect(),
             folder,
-            binary,
+            binary: binary().into(),
             flags: Vec::new(),
             routers: Vec::new(),
             routers_started: 0,

@@ -14,7 +14,7 @@ use super::{
     registers::{Kind, Seen, WriteTicket},
     violation::{Outcome, Violation, Wrong},
 };
-use crate::harness::http::{Connection, Reply, bare, json};
+use crate::http::{Connection, Reply, bare, json};
 
 /// An operation of a load.
 #[derive(Clone, Copy, Debug)]

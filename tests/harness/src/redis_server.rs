@@ -12,7 +12,9 @@ use super::{process::free_address, wait};
 
 /// A `redis-server` process, which is killed when this value is dropped.
 pub struct RedisServer {
+    /// The address that the server listens on.
     pub address: SocketAddr,
+    /// The server's working folder.
     pub folder: TempDir,
     child: Child,
 }

@@ -1,12 +1,16 @@
 //! Child processes of the `ringhold` binary. Each is killed by its pid when its [`Process`] is dropped.
 
 use std::{
+    env,
     ffi::OsStr,
     fs::File,
     net::SocketAddr,
     path::{Path, PathBuf},
     process::{Child, Command, ExitStatus, Stdio},
-    sync::atomic::{AtomicU16, Ordering},
+    sync::{
+        LazyLock,
+        atomic::{AtomicU16, Ordering},
+    },
     time::Instant,
 };
 
@@ -15,8 +19,19 @@ use tokio::net::TcpSocket;
 
 use super::wait::PATIENCE;
 
-/// The path of the `ringhold` binary that was built with these tests.
-pub const PRESENT: &str = env!("CARGO_BIN_EXE_ringhold");
+/// Returns the path of the `ringhold` binary that was built with the running tests.
+///
+/// Cargo passes it in the environment. A test binary that is run directly, for example in a debugger, finds it above
+/// its own `deps` folder.
+pub fn binary() -> &'static str {
+    static PATH: LazyLock<String> = LazyLock::new(|| {
+        env::var("CARGO_BIN_EXE_ringhold").unwrap_or_else(|_| {
+            let test = env::current_exe().expect("a test knows its program");
+            test.parent().expect("a test is in a folder").with_file_name("ringhold").display().to_string()
+        })
+    });
+    &PATH
+}
 
 /// A running `ringhold` process.
 #[derive(Debug)]
@@ -42,7 +57,7 @@ impl Process {
         arguments: &[impl AsRef<OsStr>],
         environment: &[(&str, &str)],
     ) -> Self {
-        Self::start_of(Path::new(PRESENT), name, folder, arguments, environment)
+        Self::start_of(Path::new(binary()), name, folder, arguments, environment)
     }
 
     /// Like [`Self::start_with`], but runs the given binary, such as an earlier release.
@@ -143,7 +158,7 @@ impl Drop for Process {
 /// Returns a command that runs `ringhold` with `arguments` in `folder`, with an empty environment and no standard
 /// input.
 pub fn command(folder: &Path, arguments: &[impl AsRef<OsStr>]) -> Command {
-    command_of(Path::new(PRESENT), folder, arguments)
+    command_of(Path::new(binary()), folder, arguments)
 }
 
 fn command_of(binary: &Path, folder: &Path, arguments: &[impl AsRef<OsStr>]) -> Command {

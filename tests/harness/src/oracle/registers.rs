@@ -11,7 +11,9 @@ const DELETE_EVERY: u32 = 5;
 /// The kind of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
+    /// Stores a value that contains the write's number.
     Set,
+    /// Deletes the key.
     Delete,
 }
 
@@ -85,8 +87,11 @@ impl Trouble {
 /// A write that is in flight.
 #[derive(Clone, Copy, Debug)]
 pub struct WriteTicket {
+    /// The number of the register.
     pub key: u32,
+    /// The write's number within its register.
     pub n: u32,
+    /// Whether the write is a set or a delete.
     pub kind: Kind,
     began: u64,
 }
@@ -94,6 +99,7 @@ pub struct WriteTicket {
 /// A read that is in flight, with the register's state at the time it began.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadTicket {
+    /// The number of the register.
     pub key: u32,
     began: u64,
     then: Register,
@@ -122,7 +128,8 @@ impl Registers {
         self
     }
 
-    pub fn len(&self) -> usize {
+    /// Returns the number of registers.
+    pub(super) fn len(&self) -> usize {
         self.keys.len()
     }
 
@@ -138,6 +145,7 @@ impl Registers {
         Some(WriteTicket { key, n: register.issued, kind: kind_of(register.issued), began: self.now })
     }
 
+    /// Records the outcome of a write.
     pub fn end_write(&mut self, write: WriteTicket, outcome: Outcome) {
         self.now += 1;
         let now = self.now;
@@ -160,6 +168,7 @@ impl Registers {
         }
     }
 
+    /// Records the start of a read.
     pub fn begin_read(&mut self, key: u32) -> ReadTicket {
         self.now += 1;
         ReadTicket { key, began: self.now, then: self.keys[key as usize] }

@@ -6,7 +6,7 @@ use ringhold_model::{cluster::ClusterState, wire::Fault};
 use ringhold_rpc::CallError;
 
 use super::{book::number_in, load::Load, registers::Seen};
-use crate::harness::direct::{Direct, Read};
+use crate::direct::{Direct, Read};
 
 /// The outcome of a direct read.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -24,6 +24,7 @@ struct Counter {
 /// An increment or read that is in flight, with the lowest value that it may return.
 #[derive(Clone, Copy, Debug)]
 pub struct CountTicket {
+    /// The number of the counter.
     pub counter: usize,
     least: i64,
 }
@@ -34,10 +35,12 @@ impl Counters {
         Self(vec![Counter::default(); counters])
     }
 
-    pub fn len(&self) -> usize {
+    /// Returns the number of counters.
+    pub(super) fn len(&self) -> usize {
         self.0.len()
     }
 
+    /// Records the start of an increment.
     pub fn begin_increment(&mut self, counter: usize) -> CountTicket {
         let CountTicket { least, .. } = self.begin_read(counter);
         self.0[counter].begun += 1;
@@ -63,6 +66,7 @@ impl Counters {
         Err(Violation::new(Wrong::CountedTwice, "", format!("the sum {sum} was given out twice")))
     }
 
+    /// Records the start of a read.
     pub fn begin_read(&self, counter: usize) -> CountTicket {
         let Counter { acked, floor, .. } = self.0[counter];
         CountTicket { counter, least: acked.max(floor) }

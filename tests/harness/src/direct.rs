@@ -34,12 +34,14 @@ pub struct Direct {
 pub enum Read {
     /// The value, as JSON text.
     Hit(String),
+    /// The key does not exist.
     Miss,
     /// The node refused to serve the key.
     Refused(Fault),
 }
 
 impl Direct {
+    /// Creates a client for the node at `address`, at the current feature level.
     pub fn to(address: SocketAddr) -> Self {
         Self::at_level(address, FeatureLevel::CURRENT)
     }

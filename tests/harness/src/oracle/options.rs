@@ -26,6 +26,7 @@ pub struct Options {
     pub mix: Mix,
     /// The timeout of each request.
     pub patience: Duration,
+    /// The seed of the random choice of operations.
     pub seed: u64,
     /// Whether the cache is expected to evict items. If so, any miss is valid, but hits are still checked.
     pub evicts: bool,
@@ -65,16 +66,21 @@ impl Default for Options {
 /// The mapping from keys to ranges.
 #[derive(Clone, Copy, Debug)]
 pub struct Placement {
+    /// The cluster's seed for hashing keys.
     pub hash_seed: u64,
+    /// The namespace of the keys.
     pub namespace: NamespaceId,
+    /// The base-2 logarithm of the number of ranges.
     pub range_bits: u8,
 }
 
 impl Placement {
+    /// Returns the number of ranges.
     pub fn ranges(&self) -> usize {
         1 << self.range_bits
     }
 
+    /// Returns the range that a key belongs to.
     pub fn range_of(&self, key: &str) -> usize {
         range_of(key_hash(self.hash_seed, self.namespace, key), self.range_bits).0.into()
     }

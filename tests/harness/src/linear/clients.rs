@@ -25,7 +25,7 @@ use super::{
     judge::{Input, OPERATIONS_MAX, Operation, Output, Verdict, check},
     kinds::{Answer, Place},
 };
-use crate::harness::{
+use crate::{
     fleet::Router,
     http::{Connection, Reply, bare, json},
     oracle::book::member,

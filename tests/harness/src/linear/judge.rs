@@ -18,18 +18,25 @@ const WORDS: usize = OPERATIONS_MAX.div_ceil(64);
 /// The operation that a client requested. A key holds either an integer or no value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Input {
+    /// Reads the value.
     Get,
+    /// Stores a value unconditionally.
     Set(i64),
+    /// Stores a value only if the key is missing.
     SetIfAbsent(i64),
+    /// Deletes the key unconditionally.
     Delete,
     /// Deletes the key only if it holds this value.
     DeleteIf(i64),
+    /// Adds one to the value. A missing key counts as zero.
     Increment,
     /// Reads the value, or acquires a claim if the key is missing.
     Claim,
     /// Stores a value if the claim with this token is still valid.
     Load {
+        /// The token of the client's claim.
         token: i64,
+        /// The value to store.
         value: i64,
     },
 }
@@ -52,19 +59,23 @@ pub enum Output {
 /// One operation of one client.
 #[derive(Clone, Copy, Debug)]
 pub struct Operation {
+    /// The operation that the client requested.
     pub input: Input,
     /// The result, or `None` if the outcome is unknown: the operation may have taken effect at any time after it began,
     /// or never.
     pub output: Option<Output>,
     /// The logical time at which the operation began. All clients share one logical clock.
     pub begin: u64,
+    /// The logical time at which the operation ended, or `u64::MAX` if its outcome is unknown.
     pub end: u64,
 }
 
 /// The result of checking a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
+    /// Some order of the operations explains every result.
     Linearizable,
+    /// No order of the operations explains every result.
     Violated,
     /// The search gave up, which tests treat as a failure.
     Undecided,

@@ -9,12 +9,16 @@ use super::{client::Api, wait::PATIENCE};
 /// One server-sent event.
 #[derive(Clone, Debug)]
 pub struct Event {
+    /// The event's type, such as `set` or `heartbeat`.
     pub name: String,
+    /// The id after which a stream can be resumed.
     pub id: String,
+    /// The event's JSON payload.
     pub data: Value,
 }
 
 impl Event {
+    /// Returns the key that the event is about, or an empty string if it has none.
     pub fn key(&self) -> &str {
         self.data["key"].as_str().unwrap_or_default()
     }
@@ -25,6 +29,7 @@ impl Event {
     }
 }
 
+/// An open event stream.
 pub struct Events {
     response: Response,
     pending: Vec<u8>,
