@@ -10,7 +10,10 @@ use super::{
 };
 
 /// The boxed future that a driver call returns.
-pub type Reply<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
+pub type CallFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
+
+/// An alias of [`CallFuture`].
+pub type Reply<'a, T> = CallFuture<'a, T>;
 
 /// The result of writing one row of a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,29 +64,29 @@ pub trait Driver: fmt::Debug + Send + Sync {
     }
 
     /// Reads the bodies of rows. A row that is missing, expired or damaged yields `None`.
-    fn get<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Option<Bytes>>>;
+    fn get<'a>(&'a self, keys: &'a [RowKey]) -> CallFuture<'a, Vec<Option<Bytes>>>;
 
     /// Reads rows like [`get`](Self::get), but returns one result per key, so that one failed server does not fail the
     /// other keys.
-    fn get_each<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Result<Option<Bytes>, Error>>> {
+    fn get_each<'a>(&'a self, keys: &'a [RowKey]) -> CallFuture<'a, Vec<Result<Option<Bytes>, Error>>> {
         Box::pin(async move { Ok(self.get(keys).await?.into_iter().map(Ok).collect()) })
     }
 
     /// Stores each row unless its key has a newer one, and returns one result per row. The keys must be distinct.
-    fn put<'a>(&'a self, rows: &'a [Row]) -> Reply<'a, Vec<Put>>;
+    fn put<'a>(&'a self, rows: &'a [Row]) -> CallFuture<'a, Vec<Put>>;
 
     /// Deletes each row unless it is newer than the given stamp. Returns, for each row, whether it was deleted.
-    fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> Reply<'a, Vec<Result<bool, Error>>>;
+    fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>>;
 
     /// Returns a page of about `rows_max` rows of a namespace. A row that exists throughout a scan is returned at least
     /// once.
     ///
     /// # Errors
     /// [`Error::Unlistable`] if the server cannot list its keys.
-    fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> Reply<'a, ScanPage>;
+    fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> CallFuture<'a, ScanPage>;
 
     /// Checks that the backend works.
-    fn check(&self) -> Reply<'_, ()>;
+    fn check(&self) -> CallFuture<'_, ()>;
 
     /// Describes a partial outage, in which some of the backend's servers are down while others work.
     fn trouble(&self) -> Option<String> {

@@ -30,7 +30,7 @@ use ringhold_rpc::Lock;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
 use super::{
-    driver::{Driver, Put, Reply, ScanPage},
+    driver::{CallFuture, Driver, Put, ScanPage},
     error::Error,
     row::{Row, RowKey, Stamp},
 };
@@ -44,7 +44,7 @@ const FOLDERS: u32 = 256;
 const LOCKS: usize = 64;
 const DAMAGED: &str = "damaged";
 /// The OS errors that mean that the disk or file system has lost a file: EIO, EISDIR and EUCLEAN.
-const LOST: [i32; 3] = [5, 21, 117];
+const LOST_FILE_ERRORS: [i32; 3] = [5, 21, 117];
 
 /// The driver that stores rows as files under one folder.
 #[derive(Clone, Debug)]
@@ -65,7 +65,7 @@ struct Inner {
     folders: [AtomicBool; FOLDERS as usize],
 }
 
-struct Found {
+struct StoredRow {
     namespace: String,
     key: String,
     expires_at_ms: u64,
@@ -95,7 +95,7 @@ impl Files {
     fn run<'a, T: Send + 'static>(
         &self,
         work: impl FnOnce(&Inner) -> Result<T, Error> + Send + 'static,
-    ) -> Reply<'a, T> {
+    ) -> CallFuture<'a, T> {
         let inner = self.0.clone();
         Box::pin(async move {
             let done = tokio::task::spawn_blocking(move || work(&inner)).await;
@@ -109,29 +109,29 @@ impl Driver for Files {
         false
     }
 
-    fn get<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Option<Bytes>>> {
+    fn get<'a>(&'a self, keys: &'a [RowKey]) -> CallFuture<'a, Vec<Option<Bytes>>> {
         let keys = keys.to_vec();
         self.run(move |files| keys.iter().map(|key| files.get(key)).collect())
     }
 
-    fn put<'a>(&'a self, rows: &'a [Row]) -> Reply<'a, Vec<Put>> {
+    fn put<'a>(&'a self, rows: &'a [Row]) -> CallFuture<'a, Vec<Put>> {
         let rows = rows.to_vec();
         self.run(move |files| Ok(rows.iter().map(|row| files.put(row).unwrap_or_else(Put::Refused)).collect()))
     }
 
-    fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> Reply<'a, Vec<Result<bool, Error>>> {
+    fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
         let rows = rows.to_vec();
         self.run(move |files| Ok(files.delete_all(&rows)))
     }
 
-    fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, _: usize) -> Reply<'a, ScanPage> {
+    fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, _: usize) -> CallFuture<'a, ScanPage> {
         let (namespace, folder) = (namespace.to_owned(), after.and_then(|after| after.parse().ok()).unwrap_or(0));
         self.run(move |files| files.page(&namespace, folder))
     }
 
-    fn check(&self) -> Reply<'_, ()> {
+    fn check(&self) -> CallFuture<'_, ()> {
         self.run(|files| {
-            let path = files.beside("check");
+            let path = files.scratch_path("check");
             let written = File::create(&path).and_then(|mut file| file.write_all(MAGIC));
             // Remove the file even if the write failed after creating it.
             let removed = fs::remove_file(&path);
@@ -148,7 +148,7 @@ impl Driver for Files {
 impl Inner {
     fn get(&self, key: &RowKey) -> Result<Option<Bytes>, Error> {
         let found = self.read(&self.path(key))?;
-        let is_there = |found: &Found| {
+        let is_there = |found: &StoredRow| {
             *found.namespace == *key.namespace
                 && *found.key == *key.key
                 && (found.expires_at_ms == 0 || found.expires_at_ms > wall_ms())
@@ -228,7 +228,7 @@ impl Inner {
     }
 
     /// Returns a unique path for a temporary or quarantined file.
-    fn beside(&self, what: &str) -> PathBuf {
+    fn scratch_path(&self, what: &str) -> PathBuf {
         let number = self.next.fetch_add(1, Relaxed);
         self.root.join(DAMAGED).join(format!("{what}-{}-{number}", std::process::id()))
     }
@@ -242,7 +242,7 @@ impl Inner {
             sync(&self.root)?;
             is_there.inspect(|is_there| is_there.store(true, Relaxed));
         }
-        let temporary = self.beside("new");
+        let temporary = self.scratch_path("new");
         let mut file = File::create(&temporary)?;
         let written = file.write_all(bytes).and_then(|()| file.sync_all()).and_then(|()| fs::rename(&temporary, path));
         if written.is_err() {
@@ -254,7 +254,7 @@ impl Inner {
     }
 
     /// Reads the row in a file. A damaged file is quarantined and treated as missing.
-    fn read(&self, path: &Path) -> Result<Option<Found>, Error> {
+    fn read(&self, path: &Path) -> Result<Option<StoredRow>, Error> {
         let mut bytes = Vec::new();
         let why = match File::open(path).and_then(|mut file| file.read_to_end(&mut bytes)) {
             Ok(_) => match decode(bytes) {
@@ -262,11 +262,13 @@ impl Inner {
                 None => "it is not what was written".to_owned(),
             },
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) if error.raw_os_error().is_some_and(|code| LOST.contains(&code)) => error.to_string(),
+            Err(error) if error.raw_os_error().is_some_and(|code| LOST_FILE_ERRORS.contains(&code)) => {
+                error.to_string()
+            }
             Err(error) => return Err(refused(error)),
         };
         self.damaged.fetch_add(1, Relaxed);
-        let aside = self.beside(&path.file_name().unwrap_or_default().to_string_lossy());
+        let aside = self.scratch_path(&path.file_name().unwrap_or_default().to_string_lossy());
         tracing::error!(file = %path.display(), aside = %aside.display(), why, "a damaged row was set aside");
         match fs::rename(path, aside) {
             Ok(()) => Ok(None),
@@ -290,7 +292,7 @@ fn encode(row: &Row) -> Vec<u8> {
 }
 
 /// Decodes a row file. Returns `None` if it is corrupt.
-fn decode(bytes: Vec<u8>) -> Option<Found> {
+fn decode(bytes: Vec<u8>) -> Option<StoredRow> {
     let rest = bytes.strip_prefix(MAGIC)?.strip_prefix(&FORMAT.to_be_bytes())?;
     let (checksum, rest) = rest.split_first_chunk::<8>()?;
     if xxh3_64(rest) != u64::from_be_bytes(*checksum) {
@@ -304,7 +306,7 @@ fn decode(bytes: Vec<u8>) -> Option<Found> {
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).ok();
     let (expires_at_ms, namespace, key) = (u64::from_be_bytes(*expires), text(namespace)?, text(key)?);
     let from = bytes.len() - body.len();
-    Some(Found { namespace, key, expires_at_ms, body: Bytes::from(bytes).slice(from..) })
+    Some(StoredRow { namespace, key, expires_at_ms, body: Bytes::from(bytes).slice(from..) })
 }
 
 fn remove(path: &Path) -> Result<bool, Error> {

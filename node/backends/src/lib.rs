@@ -1,7 +1,8 @@
 //! Drivers for the backends that store values outside a node's memory: Redis, memcached, SQL databases and files.
 //!
-//! A [`Driver`] stores [`Row`]s. Each row carries a [`Stamp`], and no driver lets an older row replace a newer one, because a former primary
-//! may still have a call in flight. The drivers know nothing of the engine or the cluster; the node's `tiering` module decides what to store.
+//! A [`Driver`] stores [`Row`]s. Each row carries a [`Stamp`], and no driver lets an older row replace a newer one,
+//! because a former primary may still have a call in flight. The drivers know nothing of the engine or the cluster; the
+//! node's `tiering` module decides what to store.
 //!
 //! Reading order: `row` → `driver` → `error` → `version` → `settings` → the drivers → `breaker` → `packed`.
 
@@ -18,7 +19,7 @@ mod settings;
 mod version;
 
 pub use self::{
-    driver::{Driver, Put, Reply, ScanPage},
+    driver::{CallFuture, Driver, Put, Reply, ScanPage},
     error::Error,
     row::{Envelope, Home, Maker, Row, RowKey, Stamp, WriteKind},
     settings::{BEHIND_MAX, DatabaseSettings, RedisSettings, Settings},

@@ -21,7 +21,7 @@ pub const STAMP_DIGITS: usize = 48;
 /// Length of a row's prefix and stamp together, in bytes.
 pub const HEAD_BYTES: usize = 8 + STAMP_DIGITS;
 /// The bytes that follow the stamp in a tombstone.
-const REMOVED: &[u8] = b"\",\"removed\":true}";
+const TOMBSTONE_END: &[u8] = b"\",\"removed\":true}";
 
 /// The namespace and key that identify a row.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -154,16 +154,24 @@ impl Stamp {
 
 impl Row {
     /// Creates a tombstone, which keeps older rows of the key from being stored until `ttl` has passed.
-    pub fn removal(key: RowKey, stamp: Stamp, ttl: Duration) -> Self {
-        let body = [HEAD, stamp.to_text().as_bytes(), REMOVED].concat();
+    pub fn tombstone(key: RowKey, stamp: Stamp, ttl: Duration) -> Self {
+        let body = [HEAD, stamp.to_text().as_bytes(), TOMBSTONE_END].concat();
         Self { key, stamp, ttl_ms: Some(ttl.as_millis() as u64), body: body.into() }
+    }
+
+    /// An alias of [`tombstone`](Self::tombstone).
+    pub fn removal(key: RowKey, stamp: Stamp, ttl: Duration) -> Self {
+        Self::tombstone(key, stamp, ttl)
     }
 }
 
 /// Returns whether a row's body is a tombstone.
-pub fn is_removal(body: &[u8]) -> bool {
-    body.get(HEAD_BYTES..) == Some(REMOVED)
+pub fn is_tombstone(body: &[u8]) -> bool {
+    body.get(HEAD_BYTES..) == Some(TOMBSTONE_END)
 }
+
+/// An alias of [`is_tombstone`].
+pub use self::is_tombstone as is_removal;
 
 impl<'a> Envelope<'a> {
     /// Serializes the envelope into a row body.
@@ -274,8 +282,8 @@ mod tests {
         assert_eq!((read.value.get(), read.strategy, &*read.tags[0]), ("[1, 2]", Some(Strategy::Lfu), "t"));
         assert_eq!(Stamp::of(b"{\"ver\":\"1\"}"), None);
         let key = RowKey { namespace: "default".into(), key: "k".into() };
-        let removal = Row::removal(key, stamp, Duration::from_secs(1)).body;
-        assert_eq!((Stamp::of(&removal), is_removal(&removal), is_removal(&body)), (Some(stamp), true, false));
+        let removal = Row::tombstone(key, stamp, Duration::from_secs(1)).body;
+        assert_eq!((Stamp::of(&removal), is_tombstone(&removal), is_tombstone(&body)), (Some(stamp), true, false));
         assert!(serde_json::from_slice::<Envelope<'_>>(&removal).is_err(), "nobody takes it for an item");
     }
 }

@@ -4,14 +4,14 @@
 use super::error::Error;
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Oldest {
+pub(super) struct MinVersion {
     pub(super) server: &'static str,
     pub(super) version: [u32; 3],
     /// The setting that holds the server's address, for the error message.
     pub(super) setting: &'static str,
 }
 
-impl Oldest {
+impl MinVersion {
     /// Checks the version that a server reports. Any suffix is ignored, and a version without numbers is accepted.
     ///
     /// # Errors
@@ -43,7 +43,7 @@ mod tests {
 
     #[test]
     fn an_old_server_is_refused_with_what_to_do() {
-        let oldest = Oldest { server: "memcached", version: [1, 6, 13], setting: "MEMCACHED_URL" };
+        let oldest = MinVersion { server: "memcached", version: [1, 6, 13], setting: "MEMCACHED_URL" };
         for found in ["1.6.13", "1.6.18_2_gabc", "1.7", "2", "10.11.6-MariaDB-0+deb12u1", "unknown", ""] {
             assert_eq!(oldest.check(found), Ok(()), "{found}");
         }

@@ -20,7 +20,7 @@ use tokio::{
 
 use super::{
     dialect::Dialect,
-    refusal::{failed, text, was_broken_off},
+    refusal::{failed, is_conflict, text},
     schema,
     statement::Statement,
 };
@@ -28,13 +28,13 @@ use crate::error::Error;
 
 pub(super) const CONNECTIONS_MAX: usize = 8;
 /// Timeout for opening or pinging a connection.
-const CONNECT_MAX: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection that has been idle for longer than this is pinged before use.
-const TRUSTED_FOR: Duration = Duration::from_secs(1);
+const PING_AFTER: Duration = Duration::from_secs(1);
 /// A connection that has been idle for longer than this is closed.
 const IDLE_MAX: Duration = Duration::from_secs(60);
 /// Maximum number of retries of a statement after a deadlock or serialization failure.
-const REPEATS_MAX: u32 = 5;
+const RETRIES_MAX: u32 = 5;
 
 pub(super) struct Connections {
     pub(super) dialect: Dialect,
@@ -108,7 +108,7 @@ impl Connections {
         };
         let _free = self.free.acquire().await.map_err(|_| closed())?;
         let mut connection = self.connect().await?;
-        let mut repeats = 0;
+        let mut retries = 0;
         loop {
             let statement = statement();
             let (bytes, max) = (statement.bytes(), self.known_bytes_max());
@@ -122,14 +122,14 @@ impl Connections {
                     self.keep(connection);
                     return Ok(rows);
                 }
-                Err(error) if repeats < REPEATS_MAX && was_broken_off(&error) => repeats += 1,
+                Err(error) if retries < RETRIES_MAX && is_conflict(&error) => retries += 1,
                 Err(error) => {
                     let error = failed(error, self.dialect);
                     if matches!(error, Error::Unfit(_)) {
                         self.keep(connection);
                     } else {
                         // Close the idle connections too, because their server may be down or no longer accept writes.
-                        self.forget();
+                        self.close_idle();
                     }
                     return Err(error);
                 }
@@ -150,19 +150,19 @@ impl Connections {
         loop {
             let idle = self.idle.lock().pop();
             let Some((mut connection, since)) = idle else { break };
-            if since.elapsed() < TRUSTED_FOR || matches!(timeout(CONNECT_MAX, connection.ping()).await, Ok(Ok(()))) {
+            if since.elapsed() < PING_AFTER || matches!(timeout(CONNECT_TIMEOUT, connection.ping()).await, Ok(Ok(()))) {
                 return Ok(connection);
             }
-            self.forget();
+            self.close_idle();
         }
         let connect = async {
             let mut connection = AnyConnection::connect_with(&self.options).await?;
             self.bytes_max.store(schema::begin(&mut connection, self.dialect).await?, Relaxed);
             Ok(connection)
         };
-        match timeout(CONNECT_MAX, connect).await {
+        match timeout(CONNECT_TIMEOUT, connect).await {
             Ok(connected) => connected.map_err(down),
-            Err(_) => Err(Error::Down(format!("no connection within {} ms", CONNECT_MAX.as_millis()))),
+            Err(_) => Err(Error::Down(format!("no connection within {} ms", CONNECT_TIMEOUT.as_millis()))),
         }
     }
 
@@ -172,7 +172,7 @@ impl Connections {
         idle.push((connection, Instant::now()));
     }
 
-    fn forget(&self) {
+    fn close_idle(&self) {
         self.idle.lock().clear();
     }
 }

@@ -1,6 +1,6 @@
 //! The differences between the supported SQL databases.
 
-use crate::{error::Error, version::Oldest};
+use crate::{error::Error, version::MinVersion};
 
 /// An SQL dialect. The queries are in `statement`, and the table definitions in `schema`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,7 +34,7 @@ impl Dialect {
             // The first version with fractional seconds.
             Self::MySql => ("MySQL", [5, 6, 4]),
         };
-        Oldest { server: oldest.0, version: oldest.1, setting: "DATABASE_URL" }.check(version)
+        MinVersion { server: oldest.0, version: oldest.1, setting: "DATABASE_URL" }.check(version)
     }
 
     /// Returns the SQL expression for the database's current time in milliseconds. Rows expire by that clock, so the

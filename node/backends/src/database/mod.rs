@@ -31,7 +31,7 @@ use self::{
     writes::{ROWS_MAX, Writes},
 };
 use super::{
-    driver::{Driver, Put, Reply, ScanPage},
+    driver::{CallFuture, Driver, Put, ScanPage},
     error::Error,
     file::make_folder,
     row::{Row, RowKey, Stamp},
@@ -136,7 +136,7 @@ impl Driver for Database {
         self.connections.dialect != Dialect::Sqlite
     }
 
-    fn get<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Option<Bytes>>> {
+    fn get<'a>(&'a self, keys: &'a [RowKey]) -> CallFuture<'a, Vec<Option<Bytes>>> {
         Box::pin(async move {
             self.connections.bytes_max().await?;
             let mut bodies = Vec::with_capacity(keys.len());
@@ -147,11 +147,11 @@ impl Driver for Database {
         })
     }
 
-    fn put<'a>(&'a self, rows: &'a [Row]) -> Reply<'a, Vec<Put>> {
+    fn put<'a>(&'a self, rows: &'a [Row]) -> CallFuture<'a, Vec<Put>> {
         Box::pin(self.writes.put(rows))
     }
 
-    fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> Reply<'a, Vec<Result<bool, Error>>> {
+    fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
         Box::pin(async move {
             self.connections.bytes_max().await?;
             let mut gone = Vec::with_capacity(rows.len());
@@ -170,11 +170,11 @@ impl Driver for Database {
         })
     }
 
-    fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> Reply<'a, ScanPage> {
+    fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> CallFuture<'a, ScanPage> {
         Box::pin(self.page(namespace, after, rows_max))
     }
 
-    fn check(&self) -> Reply<'_, ()> {
+    fn check(&self) -> CallFuture<'_, ()> {
         Box::pin(async move {
             self.connections.bytes_max().await?;
             self.connections.run(Access::Read, || Statement::get(self.connections.dialect, &[[0; 32]])).await.map(drop)

@@ -19,7 +19,7 @@ use super::{
     statement::{Id, Statement, id},
 };
 use crate::{
-    driver::{Put, Reply},
+    driver::{CallFuture, Put},
     error::Error,
     row::Row,
 };
@@ -32,14 +32,14 @@ const ROW_BYTES: u64 = 512;
 
 pub(super) struct Writes {
     connections: Arc<Connections>,
-    waiting: Mutex<VecDeque<Waiting>>,
+    waiting: Mutex<VecDeque<QueuedPut>>,
     /// Limits concurrent statements to the number of writers that the database allows.
-    turns: Semaphore,
+    writers: Semaphore,
     tasks: TaskTracker,
 }
 
 /// A queued put: its rows, and the channel for its results.
-struct Waiting {
+struct QueuedPut {
     rows: Vec<Row>,
     caller: oneshot::Sender<Result<Vec<Put>, Error>>,
 }
@@ -49,24 +49,24 @@ type Caller = (oneshot::Sender<Result<Vec<Put>, Error>>, Range<usize>);
 
 impl Writes {
     pub(super) fn new(connections: Arc<Connections>) -> Self {
-        let turns = Semaphore::new(connections.dialect.writers_max());
-        Self { connections, waiting: Mutex::default(), turns, tasks: TaskTracker::new() }
+        let writers = Semaphore::new(connections.dialect.writers_max());
+        Self { connections, waiting: Mutex::default(), writers, tasks: TaskTracker::new() }
     }
 
     /// Queues rows and waits for their results. If the caller cancels before its batch starts, the rows are not
     /// written.
     pub(super) async fn put(self: &Arc<Self>, rows: &[Row]) -> Result<Vec<Put>, Error> {
         let (caller, outcome) = oneshot::channel();
-        self.waiting.lock().push_back(Waiting { rows: rows.to_vec(), caller });
+        self.waiting.lock().push_back(QueuedPut { rows: rows.to_vec(), caller });
         // The batch runs in its own task, so that one caller's cancellation does not affect the rows of others. Every
         // put spawns a task and every task takes at least one queued put, so none is left behind.
         let writes = self.clone();
-        self.tasks.spawn(async move { writes.turn().await });
+        self.tasks.spawn(async move { writes.write_next_batch().await });
         outcome.await.unwrap_or_else(|_| Err(Error::Silent("the node ended meanwhile".into())))
     }
 
-    async fn turn(&self) {
-        let Ok(_turn) = self.turns.acquire().await else { return };
+    async fn write_next_batch(&self) {
+        let Ok(_permit) = self.writers.acquire().await else { return };
         let (mut rows, mut callers) = (Vec::new(), Vec::new());
         for call in self.next() {
             callers.push((call.caller, rows.len()..rows.len() + call.rows.len()));
@@ -92,16 +92,16 @@ impl Writes {
 
     /// Writes a batch. Returns `None` if all callers cancel first, which also closes the connection in case it hangs.
     async fn put_for(&self, callers: &mut [Caller], rows: &[Row]) -> Option<Result<Vec<Put>, Error>> {
-        let given_up = join_all(callers.iter_mut().map(|(caller, _)| caller.closed()));
+        let cancelled = join_all(callers.iter_mut().map(|(caller, _)| caller.closed()));
         tokio::select! {
             puts = self.put_all(rows) => Some(puts),
-            _ = given_up => None,
+            _ = cancelled => None,
         }
     }
 
     /// Takes the queued puts for the next batch, in order and without duplicate keys. A put that exceeds the limits
     /// forms a batch of its own.
-    fn next(&self) -> Vec<Waiting> {
+    fn next(&self) -> Vec<QueuedPut> {
         // The limit is zero until the first connection is open, so the first put runs alone.
         let bytes_max = self.connections.known_bytes_max().min(BYTES_MAX);
         let (mut calls, mut ids, mut bytes) = (Vec::new(), HashSet::<Id>::new(), 0);
@@ -143,7 +143,7 @@ impl Writes {
 
     /// Writes rows in one statement. If a row makes it fail, retries in ever smaller groups until each offending row is
     /// isolated.
-    fn put_some<'a>(&'a self, rows: &'a [Row]) -> Reply<'a, Vec<Put>> {
+    fn put_some<'a>(&'a self, rows: &'a [Row]) -> CallFuture<'a, Vec<Put>> {
         Box::pin(async move {
             match self.put_together(rows).await {
                 Err(error @ (Error::Unfit(_) | Error::TooLarge { .. })) if rows.len() == 1 => {
@@ -167,9 +167,9 @@ impl Writes {
         let mut named: Vec<(Id, &Row)> = rows.iter().map(|row| (id(&row.key), row)).collect();
         // Locking rows in a consistent order avoids deadlocks between statements.
         named.sort_unstable_by_key(|(id, _)| *id);
-        let told = connections.run(Access::Write, || Statement::put(dialect, &named)).await?;
+        let returned = connections.run(Access::Write, || Statement::put(dialect, &named)).await?;
         let kept: HashSet<Id> = if dialect.has_returning() {
-            told.iter().map(id_in).collect::<Result<_, _>>()?
+            returned.iter().map(id_in).collect::<Result<_, _>>()?
         } else {
             let ids: Vec<Id> = named.iter().map(|(id, _)| *id).collect();
             let there = connections.run(Access::Read, || Statement::stamps(dialect, &ids)).await?;
@@ -228,18 +228,19 @@ mod tests {
         let writes = database(&folder).await.writes;
         let wait = |key: &str, seq| {
             let (caller, outcome) = oneshot::channel();
-            writes.waiting.lock().push_back(Waiting { rows: vec![row(key, seq)], caller });
+            writes.waiting.lock().push_back(QueuedPut { rows: vec![row(key, seq)], caller });
             outcome
         };
         let waiting = [wait("a", 1), wait("b", 2), wait("a", 3), wait("c", 4)];
         drop(wait("d", 5));
-        let keys = |calls: Vec<Waiting>| calls.iter().map(|call| call.rows[0].key.key.to_string()).collect::<String>();
+        let keys =
+            |calls: Vec<QueuedPut>| calls.iter().map(|call| call.rows[0].key.key.to_string()).collect::<String>();
         assert_eq!([keys(writes.next()), keys(writes.next()), keys(writes.next())], ["ab", "ac", ""]);
         drop(waiting);
     }
 
     #[tokio::test]
-    async fn who_is_refused_is_refused_alone() {
+    async fn a_rejected_row_does_not_fail_the_other_callers_of_its_batch() {
         let folder = tempfile::tempdir().unwrap();
         let database = database(&folder).await;
         let url = format!("sqlite://{}", folder.path().join("rows.db").display());

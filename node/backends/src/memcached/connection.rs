@@ -16,10 +16,10 @@ use tokio::{
     sync::OwnedSemaphorePermit,
 };
 
-use crate::{error::Error, version::Oldest};
+use crate::{error::Error, version::MinVersion};
 
 /// The oldest version whose meta commands behave as this driver expects.
-const OLDEST: Oldest = Oldest { server: "memcached", version: [1, 6, 13], setting: "MEMCACHED_URL" };
+const MIN_VERSION: MinVersion = MinVersion { server: "memcached", version: [1, 6, 13], setting: "MEMCACHED_URL" };
 /// Maximum length of a response line, in bytes.
 const LINE_BYTES_MAX: u64 = 4_096;
 /// Maximum size of a value in a response, in bytes. It is above the largest value that Ringhold stores.
@@ -35,12 +35,12 @@ pub(super) struct Connection {
     /// The server's item size limit, in bytes.
     pub(super) item_max: u64,
     /// The pool's permit, which is held while the connection is in use.
-    pub(super) turn: Option<OwnedSemaphorePermit>,
+    pub(super) permit: Option<OwnedSemaphorePermit>,
     _count: Arc<()>,
 }
 
 #[derive(Debug, ThisError)]
-pub(super) enum NotMade {
+pub(super) enum ConnectError {
     /// The server has reached its connection limit.
     #[error("it has too many open connections; it allows more with `-c`")]
     TooMany,
@@ -51,7 +51,7 @@ pub(super) enum NotMade {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Answer {
+pub(super) enum Response {
     Done,
     Value {
         value: Bytes,
@@ -68,13 +68,13 @@ pub(super) enum Answer {
 
 impl Connection {
     /// Opens a connection. It holds `count` until it closes, so that the pool can count its open connections.
-    pub(super) async fn make(address: &str, count: Arc<()>) -> Result<Self, NotMade> {
+    pub(super) async fn open(address: &str, count: Arc<()>) -> Result<Self, ConnectError> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         let (reader, mut writer) = stream.into_split();
         let mut reader = BufReader::new(reader);
-        let item_max = begin(&mut reader, &mut writer).await?;
-        Ok(Self { reader, writer, buffer: Vec::new(), item_max, turn: None, _count: count })
+        let item_max = handshake(&mut reader, &mut writer).await?;
+        Ok(Self { reader, writer, buffer: Vec::new(), item_max, permit: None, _count: count })
     }
 
     /// Queues a command for the next exchange.
@@ -92,31 +92,31 @@ impl Connection {
 
     /// Sends the queued commands and reads `count` responses. It writes and reads concurrently, because full socket
     /// buffers could otherwise cause a deadlock.
-    pub(super) async fn exchange(&mut self, count: usize) -> Result<Vec<Answer>, Error> {
+    pub(super) async fn exchange(&mut self, count: usize) -> Result<Vec<Response>, Error> {
         let buffer = std::mem::take(&mut self.buffer);
         let Self { reader, writer, .. } = self;
         let receive = async {
-            let mut answers = Vec::with_capacity(count);
+            let mut responses = Vec::with_capacity(count);
             for _ in 0..count {
-                answers.push(answer(reader).await?);
+                responses.push(read_response(reader).await?);
             }
-            Ok(answers)
+            Ok(responses)
         };
-        let (sent, answers) = tokio::join!(writer.write_all(&buffer), receive);
-        sent.and(answers).map_err(silent)
+        let (sent, responses) = tokio::join!(writer.write_all(&buffer), receive);
+        sent.and(responses).map_err(silent)
     }
 }
 
 /// Checks the server's version and returns its item size limit. Every connection does this, because a restarted server
 /// may have other settings.
-async fn begin(reader: &mut BufReader<OwnedReadHalf>, writer: &mut OwnedWriteHalf) -> Result<u64, NotMade> {
+async fn handshake(reader: &mut BufReader<OwnedReadHalf>, writer: &mut OwnedWriteHalf) -> Result<u64, ConnectError> {
     let sent = writer.write_all(b"version\r\nstats settings\r\n").await;
     let version = line(reader).await?;
     if version.contains("Too many open connections") {
-        return Err(NotMade::TooMany);
+        return Err(ConnectError::TooMany);
     }
     sent?;
-    OLDEST.check(version.trim_start_matches("VERSION ")).map_err(NotMade::TooOld)?;
+    MIN_VERSION.check(version.trim_start_matches("VERSION ")).map_err(ConnectError::TooOld)?;
     let mut item_max = 1 << 20;
     loop {
         let line = line(reader).await?;
@@ -129,30 +129,30 @@ async fn begin(reader: &mut BufReader<OwnedReadHalf>, writer: &mut OwnedWriteHal
     }
 }
 
-async fn answer(reader: &mut BufReader<OwnedReadHalf>) -> io::Result<Answer> {
+async fn read_response(reader: &mut BufReader<OwnedReadHalf>) -> io::Result<Response> {
     let line = line(reader).await?;
     let mut words = line.split(' ');
-    let answer = match words.next().unwrap_or_default() {
-        "HD" | "MN" => Answer::Done,
-        "EN" | "NF" => Answer::Missing,
-        "NS" => Answer::NotStored,
-        "EX" => Answer::Changed,
+    let response = match words.next().unwrap_or_default() {
+        "HD" | "MN" => Response::Done,
+        "EN" | "NF" => Response::Missing,
+        "NS" => Response::NotStored,
+        "EX" => Response::Changed,
         "VA" => {
             let size = words.next().and_then(|size| size.parse().ok()).filter(|size| *size <= VALUE_BYTES_MAX);
-            let size: usize = size.ok_or_else(|| strange(&line))?;
+            let size: usize = size.ok_or_else(|| protocol_error(&line))?;
             let flags: Vec<&str> = words.collect();
             let flag = |name: char| flags.iter().find_map(|flag| flag.strip_prefix(name)?.parse().ok());
             let (cas, ttl) = (flag('c').unwrap_or(0), flag('t'));
             let mut value = vec![0; size + 2];
             reader.read_exact(&mut value).await?;
             value.truncate(size);
-            Answer::Value { value: value.into(), cas, ttl }
+            Response::Value { value: value.into(), cas, ttl }
         }
-        "SERVER_ERROR" => Answer::Refused(line.clone()),
+        "SERVER_ERROR" => Response::Refused(line.clone()),
         // The stream may be out of sync, with the server reading value bytes as commands, so fail the connection.
-        _ => return Err(strange(&line)),
+        _ => return Err(protocol_error(&line)),
     };
-    Ok(answer)
+    Ok(response)
 }
 
 async fn line(reader: &mut BufReader<OwnedReadHalf>) -> io::Result<String> {
@@ -161,11 +161,11 @@ async fn line(reader: &mut BufReader<OwnedReadHalf>) -> io::Result<String> {
     match line.strip_suffix("\r\n") {
         Some(text) => Ok(text.to_owned()),
         None if count == 0 => Err(io::ErrorKind::UnexpectedEof.into()),
-        None => Err(strange(&line)),
+        None => Err(protocol_error(&line)),
     }
 }
 
-fn strange(line: &str) -> io::Error {
+fn protocol_error(line: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("it said {line:?}"))
 }
 

@@ -18,9 +18,9 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use xxhash_rust::xxh3::{xxh3_64_with_seed, xxh3_128};
 
-use self::{connection::Answer, server::Server};
+use self::{connection::Response, server::Server};
 use super::{
-    driver::{Driver, Put, Reply, ScanPage, each},
+    driver::{CallFuture, Driver, Put, ScanPage, each},
     error::Error,
     row::{Row, RowKey, Stamp},
 };
@@ -61,15 +61,15 @@ impl Memcached {
         let count = items.len();
         let mut parts: BTreeMap<usize, (Vec<usize>, Vec<_>)> = BTreeMap::new();
         for (at, (name, item)) in items.into_iter().enumerate() {
-            let (places, items) = parts.entry(self.server_of(&name)).or_default();
-            places.push(at);
+            let (indexes, items) = parts.entry(self.server_of(&name)).or_default();
+            indexes.push(at);
             items.push((name, item));
         }
-        let (places, work): (Vec<_>, Vec<_>) =
-            parts.into_iter().map(|(server, (places, items))| (places, work(server, items))).unzip();
+        let (indexes, work): (Vec<_>, Vec<_>) =
+            parts.into_iter().map(|(server, (indexes, items))| (indexes, work(server, items))).unzip();
         let mut results: Vec<Option<R>> = (0..count).map(|_| None).collect();
-        for (places, part) in places.into_iter().zip(join_all(work).await) {
-            for (at, result) in places.into_iter().zip(part) {
+        for (indexes, part) in indexes.into_iter().zip(join_all(work).await) {
+            for (at, result) in indexes.into_iter().zip(part) {
                 results[at] = Some(result);
             }
         }
@@ -91,7 +91,7 @@ impl Memcached {
             if open.is_empty() {
                 break;
             }
-            if let Err(error) = server.ask(change_once(server, &items, &open, &mut results)).await {
+            if let Err(error) = server.call(change_once(server, &items, &open, &mut results)).await {
                 open.iter().for_each(|at| results[*at] = Some(Err(error.clone())));
             }
         }
@@ -109,7 +109,7 @@ async fn change_once(
     results: &mut [Option<Result<Put, Error>>],
 ) -> Result<(), Error> {
     let mut connection = server.connect().await?;
-    let mut asked = Vec::new();
+    let mut sent = Vec::new();
     for &at in open {
         let (name, change) = &items[at];
         if let Change::Put(row) = change {
@@ -120,26 +120,28 @@ async fn change_once(
             }
         }
         connection.command(&format!("mg {name} v c t"));
-        asked.push(at);
+        sent.push(at);
     }
     let mut changed = Vec::new();
-    for (&at, answer) in asked.iter().zip(connection.exchange(asked.len()).await?) {
+    for (&at, response) in sent.iter().zip(connection.exchange(sent.len()).await?) {
         let (name, change) = &items[at];
         let (stamp, ttl_ms) = match change {
             Change::Put(row) => (row.stamp, row.ttl_ms),
             Change::Delete(stamp) => (*stamp, None),
         };
-        let (guard, former) = match answer {
-            Answer::Value { value, cas, ttl } if Stamp::of(&value).is_none_or(|there| !stamp.is_older_than(there)) => {
+        let (guard, former) = match response {
+            Response::Value { value, cas, ttl }
+                if Stamp::of(&value).is_none_or(|there| !stamp.is_older_than(there)) =>
+            {
                 (format!("C{cas}"), Some((value, ttl)))
             }
-            Answer::Missing if matches!(change, Change::Put(_)) => ("ME".to_owned(), None),
-            Answer::Value { .. } | Answer::Missing => {
+            Response::Missing if matches!(change, Change::Put(_)) => ("ME".to_owned(), None),
+            Response::Value { .. } | Response::Missing => {
                 results[at] = Some(Ok(Put::Outdated));
                 continue;
             }
-            answer => {
-                results[at] = settled(answer);
+            response => {
+                results[at] = result_of(response);
                 continue;
             }
         };
@@ -150,9 +152,9 @@ async fn change_once(
         changed.push((at, former));
     }
     let mut lost = Vec::new();
-    for ((at, former), answer) in changed.iter().zip(connection.exchange(changed.len()).await?) {
-        let is_refused = matches!(answer, Answer::Refused(_));
-        results[*at] = settled(answer);
+    for ((at, former), response) in changed.iter().zip(connection.exchange(changed.len()).await?) {
+        let is_refused = matches!(response, Response::Refused(_));
+        results[*at] = result_of(response);
         if let Some((value, ttl)) = former.as_ref().filter(|_| is_refused) {
             // When memcached has no room for a new value, it drops the old one too. Put the old one back into the freed
             // space.
@@ -160,8 +162,8 @@ async fn change_once(
             lost.push(*at);
         }
     }
-    for (&at, answer) in lost.iter().zip(connection.exchange(lost.len()).await?) {
-        if !matches!(answer, Answer::Done | Answer::NotStored) {
+    for (&at, response) in lost.iter().zip(connection.exchange(lost.len()).await?) {
+        if !matches!(response, Response::Done | Response::NotStored) {
             results[at] = Some(Err(Error::Silent("it has no room, and the item that was there is gone".into())));
         }
     }
@@ -170,25 +172,25 @@ async fn change_once(
 }
 
 /// Converts the response to a change into its result. Returns `None` if the change must be retried.
-fn settled(answer: Answer) -> Option<Result<Put, Error>> {
-    match answer {
-        Answer::Done => Some(Ok(Put::Stored)),
-        Answer::NotStored | Answer::Changed | Answer::Missing => None,
-        Answer::Value { .. } => Some(Err(Error::Silent("it answered another question".into()))),
-        Answer::Refused(text) => Some(Err(Error::Refused(text))),
+fn result_of(response: Response) -> Option<Result<Put, Error>> {
+    match response {
+        Response::Done => Some(Ok(Put::Stored)),
+        Response::NotStored | Response::Changed | Response::Missing => None,
+        Response::Value { .. } => Some(Err(Error::Silent("it answered another question".into()))),
+        Response::Refused(text) => Some(Err(Error::Refused(text))),
     }
 }
 
 impl Driver for Memcached {
-    fn get<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Option<Bytes>>> {
+    fn get<'a>(&'a self, keys: &'a [RowKey]) -> CallFuture<'a, Vec<Option<Bytes>>> {
         Box::pin(async move { self.get_each(keys).await?.into_iter().collect() })
     }
 
-    fn get_each<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Result<Option<Bytes>, Error>>> {
+    fn get_each<'a>(&'a self, keys: &'a [RowKey]) -> CallFuture<'a, Vec<Result<Option<Bytes>, Error>>> {
         Box::pin(async move {
             let items = keys.iter().map(|key| (name(key), ())).collect();
             let read = |server: usize, items: Vec<(String, ())>| async move {
-                match self.0[server].ask(read(&self.0[server], &items)).await {
+                match self.0[server].call(read(&self.0[server], &items)).await {
                     Ok(bodies) => bodies.into_iter().map(Ok).collect(),
                     Err(error) => items.iter().map(|_| Err(error.clone())).collect(),
                 }
@@ -197,14 +199,14 @@ impl Driver for Memcached {
         })
     }
 
-    fn put<'a>(&'a self, rows: &'a [Row]) -> Reply<'a, Vec<Put>> {
+    fn put<'a>(&'a self, rows: &'a [Row]) -> CallFuture<'a, Vec<Put>> {
         Box::pin(async move {
             let items = rows.iter().map(|row| (name(&row.key), Change::Put(row))).collect();
             Put::each(self.by_server(items, |server, items| self.change(server, items)).await)
         })
     }
 
-    fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> Reply<'a, Vec<Result<bool, Error>>> {
+    fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
         Box::pin(async move {
             let items = rows.iter().map(|(key, stamp)| (name(key), Change::Delete(*stamp))).collect();
             let results = self.by_server(items, |server, items| self.change(server, items)).await;
@@ -212,11 +214,11 @@ impl Driver for Memcached {
         })
     }
 
-    fn scan<'a>(&'a self, _: &'a str, _: Option<&'a str>, _: usize) -> Reply<'a, ScanPage> {
+    fn scan<'a>(&'a self, _: &'a str, _: Option<&'a str>, _: usize) -> CallFuture<'a, ScanPage> {
         Box::pin(async { Err(Error::Unlistable) })
     }
 
-    fn check(&self) -> Reply<'_, ()> {
+    fn check(&self) -> CallFuture<'_, ()> {
         Box::pin(async move {
             let check = async |server: &Server| {
                 let mut connection = server.connect().await?;
@@ -225,7 +227,7 @@ impl Driver for Memcached {
                 server.keep(connection);
                 Ok(())
             };
-            each(join_all(self.0.iter().map(|server| server.ask(check(server)))).await).map(drop)
+            each(join_all(self.0.iter().map(|server| server.call(check(server)))).await).map(drop)
         })
     }
 
@@ -238,14 +240,14 @@ impl Driver for Memcached {
 async fn read(server: &Server, items: &[(String, ())]) -> Result<Vec<Option<Bytes>>, Error> {
     let mut connection = server.connect().await?;
     items.iter().for_each(|(name, ())| connection.command(&format!("mg {name} v")));
-    let answers = connection.exchange(items.len()).await?;
+    let responses = connection.exchange(items.len()).await?;
     server.keep(connection);
-    let body = |answer| match answer {
-        Answer::Value { value, .. } => Ok(Some(value)),
-        Answer::Refused(text) => Err(Error::Refused(text)),
+    let body = |response| match response {
+        Response::Value { value, .. } => Ok(Some(value)),
+        Response::Refused(text) => Err(Error::Refused(text)),
         _ => Ok(None),
     };
-    answers.into_iter().map(body).collect()
+    responses.into_iter().map(body).collect()
 }
 
 /// Returns a row's memcached key. It contains the item's key where memcached allows that, so that operators can find

@@ -12,21 +12,21 @@ use parking_lot::Mutex;
 use tokio::{sync::Semaphore, time::timeout};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::connection::{Connection, NotMade};
+use super::connection::{ConnectError, Connection};
 use crate::{breaker::Breaker, error::Error};
 
 /// Maximum number of connections from a node to one server.
 const CONNECTIONS_MAX: usize = 16;
 /// Timeout for obtaining a connection, including the wait for a busy one.
-const CONNECT_MAX: Duration = Duration::from_secs(1);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout of a call to one server. It is shorter than the timeout of the whole backend call, so that the other
 /// servers' results are still returned.
-const ANSWER_MAX: Duration = Duration::from_millis(1_500);
+const CALL_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// A connection that has been idle for longer than this is pinged before use, because the server or a middlebox may
 /// have closed it.
-const TRUSTED_FOR: Duration = Duration::from_secs(1);
+const PING_AFTER: Duration = Duration::from_secs(1);
 /// Timeout of that ping.
-const PING_MAX: Duration = Duration::from_millis(300);
+const PING_TIMEOUT: Duration = Duration::from_millis(300);
 /// A connection that has been idle for longer than this is closed, which frees it for other nodes.
 const IDLE_MAX: Duration = Duration::from_secs(10);
 
@@ -44,7 +44,7 @@ pub(super) struct Server {
 #[derive(Debug)]
 struct Pool {
     /// One permit for each connection that may be in use or being opened.
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
     /// The idle connections, most recently used last. That one is reused first.
     idle: Mutex<Vec<(Connection, Instant)>>,
     /// The number of permits that are withheld because the server allows no more connections. It is only a counter, so
@@ -56,9 +56,9 @@ struct Pool {
 
 impl Server {
     pub(super) fn new(address: &str) -> Self {
-        let turns = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let (idle, withheld, count) = Default::default();
-        let pool = Arc::new(Pool { turns, idle, withheld, count });
+        let pool = Arc::new(Pool { permits, idle, withheld, count });
         Self { address: address.into(), seed: xxh3_64(address.as_bytes()), pool, health: Arc::default() }
     }
 
@@ -67,7 +67,7 @@ impl Server {
     }
 
     /// Runs a call with a timeout and records its result, unless the circuit breaker is open.
-    pub(super) async fn ask<T>(&self, question: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    pub(super) async fn call<T>(&self, request: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
         {
             let (breaker, trouble) = &mut *self.health.lock();
             if breaker.admit(Instant::now()).is_err() {
@@ -75,10 +75,10 @@ impl Server {
             }
         }
         let silent = |reason| Err(Error::Silent(format!("{}: {reason}", self.address)));
-        let outcome = match timeout(ANSWER_MAX, question).await {
+        let outcome = match timeout(CALL_TIMEOUT, request).await {
             Ok(Err(Error::Silent(reason))) => silent(reason),
             Ok(outcome) => outcome,
-            Err(_) => silent(format!("no answer within {} ms", ANSWER_MAX.as_millis())),
+            Err(_) => silent(format!("no answer within {} ms", CALL_TIMEOUT.as_millis())),
         };
         let (breaker, trouble) = &mut *self.health.lock();
         *trouble = outcome.as_ref().err().filter(|error| error.is_outage()).map(ToString::to_string);
@@ -98,28 +98,29 @@ impl Server {
         let down = |reason: String| Error::Down(format!("{}: {reason}", self.address));
         let connect = async {
             loop {
-                let turn = self.pool.turns.clone().acquire_owned().await.map_err(|error| down(error.to_string()))?;
-                let made = match self.idle().await {
+                let permit =
+                    self.pool.permits.clone().acquire_owned().await.map_err(|error| down(error.to_string()))?;
+                let opened = match self.idle().await {
                     Some(connection) => Ok(connection),
-                    None => Connection::make(&self.address, self.pool.count.clone()).await,
+                    None => Connection::open(&self.address, self.pool.count.clone()).await,
                 };
-                match made {
+                match opened {
                     Ok(mut connection) => {
-                        connection.turn = Some(turn);
+                        connection.permit = Some(permit);
                         return Ok(connection);
                     }
                     // The server allows fewer connections than the pool does. Shrink the pool and wait for one of the
                     // existing connections.
-                    Err(NotMade::TooMany) if Arc::strong_count(&self.pool.count) > 1 => {
+                    Err(ConnectError::TooMany) if Arc::strong_count(&self.pool.count) > 1 => {
                         self.pool.withheld.fetch_add(1, Relaxed);
-                        turn.forget();
+                        permit.forget();
                     }
                     Err(error) => return Err(down(error.to_string())),
                 }
             }
         };
-        let connected = timeout(CONNECT_MAX, connect).await;
-        connected.unwrap_or_else(|_| Err(down(format!("no connection within {} ms", CONNECT_MAX.as_millis()))))
+        let connected = timeout(CONNECT_TIMEOUT, connect).await;
+        connected.unwrap_or_else(|_| Err(down(format!("no connection within {} ms", CONNECT_TIMEOUT.as_millis()))))
     }
 
     /// Takes a working idle connection from the pool, if there is one.
@@ -127,11 +128,11 @@ impl Server {
         loop {
             let (mut connection, since) = self.pool.idle.lock().pop()?;
             let idle_for = since.elapsed();
-            if idle_for < TRUSTED_FOR {
+            if idle_for < PING_AFTER {
                 return Some(connection);
             }
             connection.command("mn");
-            if matches!(timeout(PING_MAX, connection.exchange(1)).await, Ok(Ok(_))) {
+            if matches!(timeout(PING_TIMEOUT, connection.exchange(1)).await, Ok(Ok(_))) {
                 return Some(connection);
             }
             // The remaining connections have been idle even longer, so close them too.
@@ -141,8 +142,8 @@ impl Server {
 
     /// Returns a connection to the pool. All its responses must have been read.
     pub(super) fn keep(&self, mut connection: Connection) {
-        let turn = connection.turn.take();
-        let are_some_over = {
+        let permit = connection.permit.take();
+        let has_closed_any = {
             let mut idle = self.pool.idle.lock();
             let before = idle.len();
             idle.retain(|(_, since)| since.elapsed() < IDLE_MAX);
@@ -150,17 +151,17 @@ impl Server {
             idle.push((connection, Instant::now()));
             after < before
         };
-        if are_some_over {
+        if has_closed_any {
             self.pool.allow_all();
         }
-        drop(turn);
+        drop(permit);
     }
 }
 
 impl Pool {
     /// Releases the withheld permits, so that the pool may grow to its full size again.
     fn allow_all(&self) {
-        self.turns.add_permits(self.withheld.swap(0, Relaxed));
+        self.permits.add_permits(self.withheld.swap(0, Relaxed));
     }
 }
 
@@ -171,14 +172,14 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_old_server_is_not_used_and_it_is_said_what_to_do() {
+    async fn an_old_server_is_rejected_with_advice() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = Server::new(&listener.local_addr().unwrap().to_string());
-        let answer = async {
+        let response = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             stream.write_all(b"VERSION 1.6.12\r\n").await.unwrap();
         };
-        let (connected, ()) = tokio::join!(server.ask(async { server.connect().await.map(drop) }), answer);
+        let (connected, ()) = tokio::join!(server.call(async { server.connect().await.map(drop) }), response);
         let Err(Error::Down(text)) = connected else { panic!("{connected:?}") };
         for part in ["1.6.12", "1.6.13", "MEMCACHED_URL", "update"] {
             assert!(text.contains(part), "{text}");

@@ -20,21 +20,21 @@ use tokio::{sync::Mutex, time::timeout};
 
 use super::{
     failed,
-    script::told_by,
+    script::unwrap_script_error,
     servers::Servers,
-    walk::{self, Names, Search},
+    walk::{self, KeyPage, Search},
 };
-use crate::{error::Error, version::Oldest};
+use crate::{error::Error, version::MinVersion};
 
 /// Timeout for connecting, including the discovery of the servers.
-pub(super) const CONNECT_MAX: Duration = Duration::from_millis(1_500);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Minimum age at which a connection is replaced because of an abandoned call. Other calls may still succeed, on a
 /// cluster through other servers.
-const KEPT_MIN: Duration = Duration::from_secs(3);
+const REPLACE_AGE_MIN: Duration = Duration::from_secs(3);
 /// The minimum Redis version, as documented in `docs/backends.md`.
-const OLDEST: Oldest = Oldest { server: "Redis", version: [4, 0, 0], setting: "REDIS_URL" };
+const MIN_VERSION: MinVersion = MinVersion { server: "Redis", version: [4, 0, 0], setting: "REDIS_URL" };
 /// Timeout of a health check on the servers of a Redis Cluster.
-const PING_MAX: Duration = Duration::from_secs(1);
+const PING_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct Link {
@@ -52,12 +52,12 @@ pub(super) struct Link {
 enum State {
     #[default]
     New,
-    Connected(Made),
+    Connected(Established),
     Failed(Error, Instant),
 }
 
 #[derive(Clone)]
-struct Made {
+struct Established {
     connection: Connection,
     /// A unique id of the server process, normally its `run_id`. It is not used for a cluster, which has several
     /// processes.
@@ -65,7 +65,7 @@ struct Made {
     at: Instant,
     /// Set when the connection must be replaced. Relaxed ordering is enough, because a caller that misses it gets an
     /// error of its own.
-    is_over: Arc<AtomicBool>,
+    is_stale: Arc<AtomicBool>,
 }
 
 /// A connection to one server or to a cluster. Clones are cheap and share the underlying sockets.
@@ -119,9 +119,9 @@ impl Link {
         let first = (MultipleNodeRoutingInfo::AllMasters, Some(ResponsePolicy::OneSucceeded));
         let info = redis::cmd("CLUSTER").arg("INFO").take();
         let info = anyone.route_command(info, RoutingInfo::MultiNode(first));
-        let asked = join(timeout(PING_MAX, everyone.req_packed_command(&ping)), timeout(PING_MAX, info));
+        let asked = join(timeout(PING_TIMEOUT, everyone.req_packed_command(&ping)), timeout(PING_TIMEOUT, info));
         let (pinged, info) = asked.await;
-        let silent = || Error::Silent(format!("no answer within {} ms", PING_MAX.as_millis()));
+        let silent = || Error::Silent(format!("no answer within {} ms", PING_TIMEOUT.as_millis()));
         let pinged = pinged.map_or_else(|_| Err(silent()), |reply| reply.map_err(failed));
         // If the user may not run `CLUSTER INFO`, one failed server counts as an outage of the whole cluster.
         let info = info.ok().and_then(Result::ok).and_then(|info| String::from_redis_value(info).ok());
@@ -147,59 +147,59 @@ impl Link {
     }
 
     /// Returns one page of the matching keys. `after` is the cursor from the previous page.
-    pub(super) async fn scan(&self, after: Option<&str>, search: Search<'_>) -> Result<Names, Error> {
-        let made = self.connection().await?;
-        if let Connection::Cluster(connection) = &made.connection {
-            return made.answer(walk::walk(connection, after, search)).await;
+    pub(super) async fn scan(&self, after: Option<&str>, search: Search<'_>) -> Result<KeyPage, Error> {
+        let established = self.connection().await?;
+        if let Connection::Cluster(connection) = &established.connection {
+            return established.guarded(walk::walk(connection, after, search)).await;
         }
-        let reply = made.all(vec![search.from(walk::place_in(&made.process, after))]).await?.pop();
+        let reply = established.all(vec![search.from(walk::cursor_for(&established.process, after))]).await?.pop();
         let reply = reply.ok_or_else(|| Error::Silent("it left out a reply".into()))?;
-        reply.and_then(|reply| walk::found_in(&made.process, reply)).map_err(failed)
+        reply.and_then(|reply| walk::parse_page(&established.process, reply)).map_err(failed)
     }
 
     /// Returns the current connection, or opens a new one. Callers that waited during a failed attempt share its error.
-    async fn connection(&self) -> Result<Made, Error> {
+    async fn connection(&self) -> Result<Established, Error> {
         let asked_at = Instant::now();
         let mut state = self.state.lock().await;
         match &*state {
-            State::Connected(made) if !made.is_over.load(Relaxed) => return Ok(made.clone()),
+            State::Connected(established) if !established.is_stale.load(Relaxed) => return Ok(established.clone()),
             State::Failed(error, at) if *at > asked_at => return Err(error.clone()),
             _ => {}
         }
-        let connected = match tokio::time::timeout(CONNECT_MAX, self.servers.connect()).await {
+        let connected = match tokio::time::timeout(CONNECT_TIMEOUT, self.servers.connect()).await {
             Ok(connected) => connected.map_err(|error| Error::Down(error.to_string())),
-            Err(_) => Err(Error::Down(format!("no connection within {} ms", CONNECT_MAX.as_millis()))),
+            Err(_) => Err(Error::Down(format!("no connection within {} ms", CONNECT_TIMEOUT.as_millis()))),
         };
         let at = Instant::now();
-        let made = connected.and_then(|(connection, info)| {
-            OLDEST.check(info_of(&info, "redis_version").unwrap_or_default())?;
+        let established = connected.and_then(|(connection, info)| {
+            MIN_VERSION.check(info_of(&info, "redis_version").unwrap_or_default())?;
             // Without a `run_id`, assume that each connection reaches a different process.
             let nameless = || format!("connection-{}", self.connections.fetch_add(1, Relaxed));
             let process = info_of(&info, "run_id").map_or_else(nameless, str::to_owned).into();
-            Ok(Made { connection, process, at, is_over: Arc::default() })
+            Ok(Established { connection, process, at, is_stale: Arc::default() })
         });
-        *state = match &made {
-            Ok(made) => State::Connected(made.clone()),
+        *state = match &established {
+            Ok(established) => State::Connected(established.clone()),
             Err(error) => State::Failed(error.clone(), at),
         };
-        made
+        established
     }
 }
 
-impl Made {
+impl Established {
     async fn all(&self, commands: Vec<Cmd>) -> Result<Vec<RedisResult<Value>>, Error> {
         let replies = match self.connection.clone() {
             Connection::Cluster(connection) => {
                 let ask = |command: Cmd| {
                     let mut connection = connection.clone();
-                    async move { connection.req_packed_command(&command).await.map_err(told_by) }
+                    async move { connection.req_packed_command(&command).await.map_err(unwrap_script_error) }
                 };
-                let replies = self.answer(join_all(commands.into_iter().map(ask))).await;
+                let replies = self.guarded(join_all(commands.into_iter().map(ask))).await;
                 // The servers' host names are discovered only on connecting, so reconnect to learn the new one.
-                if self.at.elapsed() >= KEPT_MIN
-                    && replies.iter().flat_map(|reply| reply.as_ref().err()).any(is_unnamed)
+                if self.at.elapsed() >= REPLACE_AGE_MIN
+                    && replies.iter().flat_map(|reply| reply.as_ref().err()).any(is_certificate_error)
                 {
-                    self.is_over.store(true, Relaxed);
+                    self.is_stale.store(true, Relaxed);
                 }
                 return Ok(replies);
             }
@@ -209,40 +209,40 @@ impl Made {
                 for command in commands {
                     pipeline.add_command(command);
                 }
-                self.answer(connection.send_packed_commands(&pipeline, 0, count)).await
+                self.guarded(connection.send_packed_commands(&pipeline, 0, count)).await
             }
         };
         let reply = |value: Value| match value {
-            Value::ServerError(error) => Err(told_by(error.into())),
+            Value::ServerError(error) => Err(unwrap_script_error(error.into())),
             value => Ok(value),
         };
         let replies = replies.map(|replies| replies.into_iter().map(reply).collect::<Vec<_>>());
-        let is_over = match &replies {
+        let is_stale = match &replies {
             Ok(replies) => replies.iter().any(|reply| reply.as_ref().is_err_and(is_replica)),
             Err(_) => true,
         };
-        if is_over {
-            self.is_over.store(true, Relaxed);
+        if is_stale {
+            self.is_stale.store(true, Relaxed);
         }
         replies.map_err(failed)
     }
 
-    async fn answer<T>(&self, answer: impl Future<Output = T>) -> T {
-        let mut call = GivenUp(Some(self));
-        let answer = answer.await;
+    async fn guarded<T>(&self, future: impl Future<Output = T>) -> T {
+        let mut call = AbandonGuard(Some(self));
+        let output = future.await;
         call.0 = None;
-        answer
+        output
     }
 }
 
 /// A guard that retires the connection if its call is cancelled, because the server may have died silently and been
 /// replaced. Setting it to `None` disarms it.
-struct GivenUp<'a>(Option<&'a Made>);
+struct AbandonGuard<'a>(Option<&'a Established>);
 
-impl Drop for GivenUp<'_> {
+impl Drop for AbandonGuard<'_> {
     fn drop(&mut self) {
-        if let Some(made) = self.0.filter(|made| made.at.elapsed() >= KEPT_MIN) {
-            made.is_over.store(true, Relaxed);
+        if let Some(established) = self.0.filter(|established| established.at.elapsed() >= REPLACE_AGE_MIN) {
+            established.is_stale.store(true, Relaxed);
         }
     }
 }
@@ -254,7 +254,7 @@ fn is_replica(error: &RedisError) -> bool {
 
 /// Returns whether a TLS certificate was rejected, as happens when a server that joined the cluster later is reached by
 /// its IP address.
-fn is_unnamed(error: &RedisError) -> bool {
+fn is_certificate_error(error: &RedisError) -> bool {
     error.is_io_error() && error.to_string().contains("certificate")
 }
 

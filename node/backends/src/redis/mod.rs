@@ -23,7 +23,7 @@ use self::{
     walk::Search,
 };
 use super::{
-    driver::{Driver, Put, Reply, ScanPage, each},
+    driver::{CallFuture, Driver, Put, ScanPage, each},
     error::Error,
     row::{HEAD_BYTES, Row, RowKey, Stamp},
     settings::RedisSettings,
@@ -72,16 +72,16 @@ impl Redis {
 }
 
 impl Driver for Redis {
-    fn get<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Option<Bytes>>> {
+    fn get<'a>(&'a self, keys: &'a [RowKey]) -> CallFuture<'a, Vec<Option<Bytes>>> {
         Box::pin(async move { self.get_each(keys).await?.into_iter().collect() })
     }
 
-    fn get_each<'a>(&'a self, keys: &'a [RowKey]) -> Reply<'a, Vec<Result<Option<Bytes>, Error>>> {
+    fn get_each<'a>(&'a self, keys: &'a [RowKey]) -> CallFuture<'a, Vec<Result<Option<Bytes>, Error>>> {
         let get = |key: &RowKey| redis::cmd("GET").arg(name(key)).take();
         Box::pin(async move { each(self.all(keys.iter().map(get).collect()).await?) })
     }
 
-    fn put<'a>(&'a self, rows: &'a [Row]) -> Reply<'a, Vec<Put>> {
+    fn put<'a>(&'a self, rows: &'a [Row]) -> CallFuture<'a, Vec<Put>> {
         let put = |row: &Row| {
             // The script reads zero as "no TTL", so a real TTL is at least 1 ms.
             let ttl_ms = row.ttl_ms.map_or(0, |ttl| ttl.max(1));
@@ -94,18 +94,18 @@ impl Driver for Redis {
         })
     }
 
-    fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> Reply<'a, Vec<Result<bool, Error>>> {
+    fn delete<'a>(&'a self, rows: &'a [(RowKey, Stamp)]) -> CallFuture<'a, Vec<Result<bool, Error>>> {
         let delete = |(key, stamp): &(RowKey, Stamp)| {
             redis::cmd("EVAL").arg(DELETE).arg(1).arg(name(key)).arg(stamp.to_text()).take()
         };
         Box::pin(async move { each(self.all(rows.iter().map(delete).collect()).await?) })
     }
 
-    fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> Reply<'a, ScanPage> {
+    fn scan<'a>(&'a self, namespace: &'a str, after: Option<&'a str>, rows_max: usize) -> CallFuture<'a, ScanPage> {
         Box::pin(self.page(namespace, after, rows_max))
     }
 
-    fn check(&self) -> Reply<'_, ()> {
+    fn check(&self) -> CallFuture<'_, ()> {
         Box::pin(self.0.check())
     }
 

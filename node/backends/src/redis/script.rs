@@ -38,7 +38,7 @@ pub(super) const DELETE: &str = unless_newer!("ARGV[1]", "return redis.call('DEL
 /// Extracts the error of the command that failed inside a script. Redis up to 6.2 wraps it in another error: `ERR Error
 /// running script (call to f_…): @user_script:3: @user_script: 3: -READONLY You can't write against a read only
 /// replica.`
-pub(super) fn told_by(error: RedisError) -> RedisError {
+pub(super) fn unwrap_script_error(error: RedisError) -> RedisError {
     let text = error.detail().filter(|text| text.starts_with("Error running script"));
     let Some((_, own)) = text.and_then(|text| text.split_once(": -")) else { return error };
     match parse_redis_value(format!("-{own}\r\n").as_bytes()) {
@@ -60,7 +60,7 @@ mod tests {
             let errors = ["", wrapped].map(|around| {
                 let before = if around.is_empty() { "" } else { "-" };
                 match parse_redis_value(format!("-{around}{before}{text}\r\n").as_bytes()) {
-                    Ok(Value::ServerError(error)) => told_by(error.into()),
+                    Ok(Value::ServerError(error)) => unwrap_script_error(error.into()),
                     other => panic!("{other:?}"),
                 }
             });

@@ -13,7 +13,7 @@ use ringhold_rpc::tls::PemFile;
 use tokio::{sync::Mutex, time::timeout};
 
 use super::{
-    link::{CONNECT_MAX, Connection, info_of},
+    link::{CONNECT_TIMEOUT, Connection, info_of},
     names::names,
 };
 use crate::settings::RedisSettings;
@@ -21,15 +21,15 @@ use crate::settings::RedisSettings;
 /// Maximum number of retries of a command after a slot migration or failover. Further ones are left to the next call.
 const REDIRECTIONS_MAX: u32 = 4;
 /// Timeout for connecting to one server of a cluster. A server that has died silently costs this wait twice.
-const MEMBER_CONNECT_MAX: Duration = Duration::from_millis(500);
+const MEMBER_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 /// Response timeout on a cluster. Callers time out earlier, so this only cleans up abandoned requests.
-const RESPONSE_MAX: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) enum Servers {
     /// A single server, or the seeds of a cluster.
     Named(Vec<ConnectionInfo>, Option<TlsCertificates>),
     /// Sentinels, which are asked for the current primary.
-    Watched(Box<Mutex<SentinelClient>>),
+    Sentinel(Box<Mutex<SentinelClient>>),
 }
 
 impl std::fmt::Debug for Servers {
@@ -49,8 +49,11 @@ impl Servers {
         let certificates = settings.ca_file.as_ref().map(authorities).transpose()?;
         let parts = UrlParts::of(&settings.url);
         let servers = parts.servers().and_then(|servers| match parts.service {
-            Some(service) => watched(&servers, service, settings, certificates),
-            None => Ok(Self::Named(servers.into_iter().map(|server| filled(server, settings)).collect(), certificates)),
+            Some(service) => with_sentinels(&servers, service, settings, certificates),
+            None => Ok(Self::Named(
+                servers.into_iter().map(|server| with_defaults(server, settings)).collect(),
+                certificates,
+            )),
         });
         servers.map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))
     }
@@ -59,10 +62,11 @@ impl Servers {
     /// may not run `INFO`.
     pub(super) async fn connect(&self) -> RedisResult<(Connection, String)> {
         // No response timeout is set, because every caller has its own deadline.
-        let config = AsyncConnectionConfig::new().set_connection_timeout(Some(CONNECT_MAX)).set_response_timeout(None);
+        let config =
+            AsyncConnectionConfig::new().set_connection_timeout(Some(CONNECT_TIMEOUT)).set_response_timeout(None);
         let (servers, certificates) = match self {
             Self::Named(servers, certificates) => (servers, certificates),
-            Self::Watched(sentinels) => {
+            Self::Sentinel(sentinels) => {
                 let primary = sentinels.lock().await.async_get_client().await?;
                 let mut connection = primary.get_multiplexed_async_connection_with_config(&config).await?;
                 let info = redis::cmd("INFO").query_async(&mut connection).await.unwrap_or_default();
@@ -86,15 +90,15 @@ impl Servers {
             }
         }
         let mut cluster = ClusterClient::builder(servers.iter().cloned())
-            .connection_timeout(MEMBER_CONNECT_MAX)
-            .response_timeout(RESPONSE_MAX)
+            .connection_timeout(MEMBER_CONNECT_TIMEOUT)
+            .response_timeout(RESPONSE_TIMEOUT)
             .retries(REDIRECTIONS_MAX);
         if let Some(certificates) = certificates {
             cluster = cluster.certs(certificates.clone());
         }
         for server in servers.iter().filter(|server| matches!(server.addr(), ConnectionAddr::TcpTls { .. })) {
             // Every server knows the whole cluster, so the first reachable one is enough.
-            let Ok(Ok(mut connection)) = timeout(MEMBER_CONNECT_MAX, connect(server)).await else { continue };
+            let Ok(Ok(mut connection)) = timeout(MEMBER_CONNECT_TIMEOUT, connect(server)).await else { continue };
             cluster = cluster.node_address_map(names(&mut connection, servers).await?);
             break;
         }
@@ -144,7 +148,7 @@ impl<'a> UrlParts<'a> {
 }
 
 /// Fills in the database and password from the settings where the URL has none.
-fn filled(server: ConnectionInfo, settings: &RedisSettings) -> ConnectionInfo {
+fn with_defaults(server: ConnectionInfo, settings: &RedisSettings) -> ConnectionInfo {
     let mut redis = server.redis_settings().clone();
     if redis.db() == 0 {
         redis = redis.set_db(settings.db);
@@ -157,7 +161,7 @@ fn filled(server: ConnectionInfo, settings: &RedisSettings) -> ConnectionInfo {
 
 /// Builds the sentinel client. The URL's credentials are sent to the sentinels, and also to the servers unless
 /// `REDIS_PASSWORD` overrides the password.
-fn watched(
+fn with_sentinels(
     sentinels: &[ConnectionInfo],
     service: &str,
     settings: &RedisSettings,
@@ -185,7 +189,7 @@ fn watched(
             .set_client_to_sentinel_certificates(certificates.clone())
             .set_client_to_redis_certificates(certificates);
     }
-    Ok(Servers::Watched(Box::new(Mutex::new(client.build()?))))
+    Ok(Servers::Sentinel(Box::new(Mutex::new(client.build()?))))
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use crate::error::Error;
 const SLOTS: u32 = 16_384;
 
 /// A page of keys, and the cursor for the next page.
-pub(super) type Names = (Vec<Vec<u8>>, Option<String>);
+pub(super) type KeyPage = (Vec<Vec<u8>>, Option<String>);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Search<'a> {
@@ -29,21 +29,21 @@ pub(super) struct Search<'a> {
 
 impl Search<'_> {
     /// Builds the `SCAN` command for a cursor. `0` starts a new scan.
-    pub(super) fn from(&self, place: &str) -> Cmd {
-        redis::cmd("SCAN").arg(place).arg("MATCH").arg(self.pattern).arg("COUNT").arg(self.count).take()
+    pub(super) fn from(&self, cursor: &str) -> Cmd {
+        redis::cmd("SCAN").arg(cursor).arg("MATCH").arg(self.pattern).arg("COUNT").arg(self.count).take()
     }
 }
 
 /// Returns the `SCAN` cursor to continue with, or `0` if `after` was issued by another process.
-pub(super) fn place_in<'a>(process: &str, after: Option<&'a str>) -> &'a str {
+pub(super) fn cursor_for<'a>(process: &str, after: Option<&'a str>) -> &'a str {
     let after = after.and_then(|after| after.split_once(' '));
-    after.filter(|(begun_in, _)| *begun_in == process).map_or("0", |(_, place)| place)
+    after.filter(|(begun_in, _)| *begun_in == process).map_or("0", |(_, cursor)| cursor)
 }
 
 /// Parses a `SCAN` reply, and tags its cursor with the process that issued it.
-pub(super) fn found_in(process: &str, reply: Value) -> RedisResult<Names> {
-    let (place, names): (String, Vec<Vec<u8>>) = FromRedisValue::from_redis_value(reply)?;
-    Ok((names, (place != "0").then(|| format!("{process} {place}"))))
+pub(super) fn parse_page(process: &str, reply: Value) -> RedisResult<KeyPage> {
+    let (cursor, names): (String, Vec<Vec<u8>>) = FromRedisValue::from_redis_value(reply)?;
+    Ok((names, (cursor != "0").then(|| format!("{process} {cursor}"))))
 }
 
 /// Scans one page on all primaries of a cluster. The cursor has the form `<round> <layout> <host:port=cursor>,…`. While
@@ -52,24 +52,24 @@ pub(super) async fn walk(
     connection: &ClusterConnection,
     after: Option<&str>,
     search: Search<'_>,
-) -> Result<Names, Error> {
+) -> Result<KeyPage, Error> {
     let mut parts = after.unwrap_or_default().splitn(3, ' ');
     let mut is_second = parts.next() == Some("2");
-    let (before, places) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    let (before, cursors) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
     let (mut names, mut open) = (Vec::new(), Vec::new());
     let layout = Layout::of(connection).await?;
     let is_same = layout.text == before;
-    let replies = match is_same && !places.is_empty() {
-        true => look_on(connection, places, search).await,
-        false => everywhere(connection, search.from("0")).await,
+    let replies = match is_same && !cursors.is_empty() {
+        true => continue_scan(connection, cursors, search).await,
+        false => on_all_primaries(connection, search.from("0")).await,
     };
     is_second &= is_same;
     for (address, reply) in replies.map_err(failed)? {
         let reply = FromRedisValue::from_redis_value(reply);
-        let (place, found): (String, Vec<Vec<u8>>) = reply.map_err(|error| failed(error.into()))?;
+        let (cursor, found): (String, Vec<Vec<u8>>) = reply.map_err(|error| failed(error.into()))?;
         names.extend(found);
-        if place != "0" {
-            open.push(format!("{address}={place}"));
+        if cursor != "0" {
+            open.push(format!("{address}={cursor}"));
         }
     }
     // Check the layout again, because a server may have been replaced just before it replied.
@@ -83,24 +83,24 @@ pub(super) async fn walk(
     Ok((names, next))
 }
 
-async fn look_on(
+async fn continue_scan(
     connection: &ClusterConnection,
-    places: &str,
+    cursors: &str,
     search: Search<'_>,
 ) -> RedisResult<Vec<(String, Value)>> {
     let mut replies = Vec::new();
-    for (address, place) in places.split(',').filter_map(|place| place.rsplit_once('=')) {
+    for (address, cursor) in cursors.split(',').filter_map(|cursor| cursor.rsplit_once('=')) {
         let Some((host, port)) = address.rsplit_once(':') else { continue };
         let server = SingleNodeRoutingInfo::ByAddress { host: host.into(), port: port.parse().unwrap_or(0) };
         let mut connection = connection.clone();
-        let reply = connection.route_command(search.from(place), RoutingInfo::SingleNode(server)).await?;
+        let reply = connection.route_command(search.from(cursor), RoutingInfo::SingleNode(server)).await?;
         replies.push((address.into(), reply));
     }
     Ok(replies)
 }
 
 /// Sends a command to every primary, and returns each reply with the server's address.
-async fn everywhere(connection: &ClusterConnection, command: Cmd) -> RedisResult<Vec<(String, Value)>> {
+async fn on_all_primaries(connection: &ClusterConnection, command: Cmd) -> RedisResult<Vec<(String, Value)>> {
     let all = RoutingInfo::MultiNode((MultipleNodeRoutingInfo::AllMasters, None));
     let Value::Map(servers) = connection.clone().route_command(command, all).await? else { return Ok(Vec::new()) };
     servers.into_iter().map(|(address, reply)| Ok((FromRedisValue::from_redis_value(address)?, reply))).collect()
@@ -122,7 +122,7 @@ impl Layout {
     async fn of(connection: &ClusterConnection) -> Result<Self, Error> {
         let info = redis::cmd("INFO").arg("server").take();
         let nodes = redis::cmd("CLUSTER").arg("NODES").take();
-        let (info, nodes) = join(everywhere(connection, info), everywhere(connection, nodes)).await;
+        let (info, nodes) = join(on_all_primaries(connection, info), on_all_primaries(connection, nodes)).await;
         Self::from_texts(texts(info, |info| info_of(info, "run_id"))?, texts(nodes, own_slots)?)
     }
 
@@ -173,9 +173,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_place_counts_only_in_the_process_that_gave_it() {
-        assert_eq!(place_in("a1", Some("a1 17")), "17");
-        assert_eq!([place_in("b2", Some("a1 17")), place_in("a1", None)], ["0", "0"]);
+    fn a_cursor_is_valid_only_in_the_process_that_issued_it() {
+        assert_eq!(cursor_for("a1", Some("a1 17")), "17");
+        assert_eq!([cursor_for("b2", Some("a1 17")), cursor_for("a1", None)], ["0", "0"]);
         assert_eq!(
             info_of("# Server\r\nredis_version:7.0.15\r\nrun_id:87ae\r\ntcp_port:1\r\n", "run_id"),
             Some("87ae")
@@ -183,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_is_looked_through_only_where_all_slots_are_served() {
+    fn a_cluster_is_scanned_only_if_all_slots_are_served() {
         let nodes = "07c3 127.0.0.1:30004@31004,host4 slave e7d1 0 1426238317239 4 connected\n\
             e7d1 127.0.0.1:30001@31001,host1 myself,master - 0 0 1 connected 0-5460 5462 [93->-292f]\n";
         assert_eq!(own_slots(nodes), Some("0-5460 5462 [93->-292f]"));
