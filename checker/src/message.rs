@@ -116,12 +116,12 @@ pub struct Request {
     /// The key to write.
     pub key: Key,
     /// The kind of write.
-    pub wish: Wish,
+    pub wish: WriteKind,
 }
 
 /// The kinds of writes that a client can request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Wish {
+pub enum WriteKind {
     /// Sets the key and returns its previous value.
     #[default]
     Set,
@@ -132,6 +132,9 @@ pub enum Wish {
     /// Sets the key only if it has no value.
     Add,
 }
+
+/// An alias of [`WriteKind`].
+pub use self::WriteKind as Wish;
 
 /// A membership change, proposed by the primary or by the member itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -230,10 +233,10 @@ impl fmt::Display for Request {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { op, key, wish } = self;
         match wish {
-            Wish::Set => write!(out, "set key{key} (op {op})"),
-            Wish::Edit => write!(out, "put a member into key{key} (op {op})"),
-            Wish::Delete => write!(out, "delete key{key} (op {op})"),
-            Wish::Add => write!(out, "set key{key} if it has no value (op {op})"),
+            WriteKind::Set => write!(out, "set key{key} (op {op})"),
+            WriteKind::Edit => write!(out, "put a member into key{key} (op {op})"),
+            WriteKind::Delete => write!(out, "delete key{key} (op {op})"),
+            WriteKind::Add => write!(out, "set key{key} if it has no value (op {op})"),
         }
     }
 }

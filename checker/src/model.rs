@@ -2,7 +2,7 @@
 
 use crate::{
     ids::{Key, KeySet, NodeId, NodeSet, OpId},
-    message::Wish,
+    message::WriteKind,
     mutation::Mutation,
 };
 
@@ -59,7 +59,7 @@ pub struct Scenario {
     /// The events that may happen.
     pub budget: Budget,
     /// The kinds of writes that clients request.
-    pub wishes: [Wish; 2],
+    pub wishes: [WriteKind; 2],
     /// The consequence of an expired lease.
     pub lease_end: LeaseEnd,
     /// Whether the scenario is too large for the tests.
@@ -97,7 +97,7 @@ pub struct Model {
     nodes: NodeSet,
     keys: KeySet,
     operations: u8,
-    wishes: [Wish; 2],
+    wishes: [WriteKind; 2],
     lease_end: LeaseEnd,
     sends_again: bool,
     broken: Option<Mutation>,
@@ -145,7 +145,7 @@ impl Model {
     }
 
     /// Returns the kinds of writes that clients request.
-    pub fn wishes(&self) -> [Wish; 2] {
+    pub fn wishes(&self) -> [WriteKind; 2] {
         self.wishes
     }
 

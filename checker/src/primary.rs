@@ -21,7 +21,7 @@ pub enum Phase {
 
 /// The primary's state for the fill of the pending replica (rule C1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Feed {
+pub struct Fill {
     /// The replica that is being filled.
     pub node: NodeId,
     /// The replica's membership.
@@ -68,7 +68,7 @@ pub struct Primary {
     /// The operations that the primary has rejected in this epoch.
     pub refused: OpSet,
     /// The fill in progress, if any.
-    pub feed: Option<Feed>,
+    pub feed: Option<Fill>,
     /// The replica that has been asked to retire (rule C3).
     pub retiring: Option<NodeId>,
 }
@@ -103,9 +103,12 @@ impl Primary {
     }
 }
 
-impl Feed {
+impl Fill {
     /// Creates a fill that begins after position `start`.
     pub fn starting_at(node: NodeId, membership: MembershipId, start: Position) -> Self {
         Self { node, membership, start, filled: 0, in_ack_set: false, is_proposed: false }
     }
 }
+
+/// An alias of [`Fill`].
+pub use self::Fill as Feed;

@@ -86,7 +86,7 @@ struct Role {
 
 impl Role {
     /// Returns the role without its membership id and epoch.
-    fn in_words(&self) -> (bool, bool, bool) {
+    fn without_ids(&self) -> (bool, bool, bool) {
         (self.member.is_some(), self.is_in_sync, self.leads.is_some())
     }
 }
@@ -143,7 +143,7 @@ impl Log {
             let (old, new) = (before.role_of(node), after.role_of(node));
             let changed = match model.breaks(Mutation::TouchedByRoleAlone) {
                 false => old != new,
-                true => old.in_words() != new.in_words(),
+                true => old.without_ids() != new.without_ids(),
             };
             changed || (cleared && !model.breaks(Mutation::LeaseIgnoresBarrier))
         };

@@ -1,7 +1,7 @@
 //! The scenarios that are explored.
 
 use crate::{
-    message::Wish,
+    message::WriteKind,
     model::{Budget, LeaseEnd, Scenario, Size},
 };
 
@@ -26,7 +26,7 @@ const NONE: Budget = Budget {
 };
 
 const fn of(name: &'static str, nodes: u8, copies: u8, keys: u8, budget: Budget) -> Scenario {
-    let (wishes, lease_end) = ([Wish::Set, Wish::Delete], LeaseEnd::TakesMembership);
+    let (wishes, lease_end) = ([WriteKind::Set, WriteKind::Delete], LeaseEnd::TakesMembership);
     Scenario { name, nodes, copies, keys, budget, wishes, lease_end, size: Size::Moderate }
 }
 
@@ -36,12 +36,12 @@ const fn large(name: &'static str, nodes: u8, copies: u8, keys: u8, budget: Budg
 
 /// Makes the scenario's clients use conditional sets, which require that the key has no value.
 const fn adding(scenario: Scenario) -> Scenario {
-    Scenario { wishes: [Wish::Add, Wish::Delete], ..scenario }
+    Scenario { wishes: [WriteKind::Add, WriteKind::Delete], ..scenario }
 }
 
 /// Makes the scenario's clients add members to structures.
 const fn editing(scenario: Scenario) -> Scenario {
-    Scenario { wishes: [Wish::Edit, Wish::Delete], ..scenario }
+    Scenario { wishes: [WriteKind::Edit, WriteKind::Delete], ..scenario }
 }
 
 /// Makes members stay in the range after their lease has expired (rule L9).

@@ -12,7 +12,8 @@ use super::{
 pub enum Violation {
     /// No fault happened, but no serial order of whole transactions explains the replies and the final values.
     NotSerializable,
-    /// No order explains the replies and the final value of one key. This includes a partial commit that is not reported as unknown.
+    /// No order explains the replies and the final value of one key. This includes a partial commit that is not
+    /// reported as unknown.
     NotLinearizable,
     /// A transaction made two effects on one key.
     AppliedTwice,
@@ -50,7 +51,7 @@ impl fmt::Display for Violation {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Reply {
+pub(super) enum Response {
     Done,
     WatchLost,
     Unknown,
@@ -63,7 +64,7 @@ enum Status {
     Running,
     /// A single write whose effect was lost in a failover.
     Retrying,
-    Ended(Reply),
+    Ended(Response),
 }
 
 #[derive(Clone, Copy, Debug, Default, Hash)]
@@ -94,8 +95,8 @@ impl History {
         self.0[client].seen = seen;
     }
 
-    pub(super) fn end(&mut self, client: Client, reply: Reply) {
-        self.0[client].status = Status::Ended(reply);
+    pub(super) fn end(&mut self, client: Client, response: Response) {
+        self.0[client].status = Status::Ended(response);
     }
 
     pub(super) fn seen(&self, client: Client) -> &Values {
@@ -113,7 +114,7 @@ impl History {
     /// Returns one bit for each operation that has ended with a known outcome.
     fn known(&self) -> u8 {
         let is_known =
-            |client: &Client| matches!(self.0[*client].status, Status::Ended(Reply::Done | Reply::WatchLost));
+            |client: &Client| matches!(self.0[*client].status, Status::Ended(Response::Done | Response::WatchLost));
         (0..CLIENTS).filter(is_known).map(|client| 1 << client).sum()
     }
 
@@ -130,7 +131,7 @@ impl History {
         if !self.may_begin(INVALIDATOR) && scenario.invalidation.iter().any(|key| is_from_the_start(last[*key])) {
             return Err(Violation::OutlivedInvalidation);
         }
-        if self.0.iter().any(|operation| operation.status == Status::Ended(Reply::Unknown)) {
+        if self.0.iter().any(|operation| operation.status == Status::Ended(Response::Unknown)) {
             return Err(Violation::UnknownWithoutFault);
         }
         // Invalidations are not isolated from transactions.
@@ -153,17 +154,17 @@ struct Explanation<'a> {
 }
 
 impl Explanation<'_> {
-    /// Returns whether the order can be completed, after the operations in `placed` have led to `values`. An operation with an unknown
-    /// outcome may be placed at any time after its start, or not at all.
+    /// Returns whether the order can be completed, after the operations in `placed` have led to `values`. An operation
+    /// with an unknown outcome may be placed at any time after its start, or not at all.
     fn exists(&self, placed: u8, values: Values) -> bool {
         if self.history.known() & !placed == 0 && self.keys().all(|key| values[key] == self.last[key]) {
             return true;
         }
         self.history.0.iter().enumerate().any(|(client, operation)| {
-            let Status::Ended(reply) = operation.status else { return false };
+            let Status::Ended(response) = operation.status else { return false };
             placed & 1 << client == 0
                 && operation.after & !placed == 0
-                && self.run(client, reply, values).is_some_and(|next| self.exists(placed | 1 << client, next))
+                && self.run(client, response, values).is_some_and(|next| self.exists(placed | 1 << client, next))
         })
     }
 
@@ -172,7 +173,7 @@ impl Explanation<'_> {
     }
 
     /// Runs one operation alone, and returns the new values unless its client would have got another result.
-    fn run(&self, client: Client, reply: Reply, mut values: Values) -> Option<Values> {
+    fn run(&self, client: Client, response: Response, mut values: Values) -> Option<Values> {
         let seen = self.history.seen(client);
         for key in self.keys() {
             match client {
@@ -184,10 +185,10 @@ impl Explanation<'_> {
                 WRITER.. => {}
                 _ => {
                     let program = self.scenario.transactions[client];
-                    if program.watches(key) && program.has_lost_watch(&values) != (reply == Reply::WatchLost) {
+                    if program.watches(key) && program.has_lost_watch(&values) != (response == Response::WatchLost) {
                         return None;
                     }
-                    if program.uses(key) && reply != Reply::WatchLost {
+                    if program.uses(key) && response != Response::WatchLost {
                         if values[key] != seen[key] {
                             return None;
                         }

@@ -3,7 +3,7 @@
 use std::mem;
 
 use super::{
-    history::{Reply, Violation},
+    history::{Response, Violation},
     mutation::Mutation,
     scenario::Program,
     state::{
@@ -48,7 +48,7 @@ impl Owner {
 impl State {
     /// Returns whether the primary serves a read of `key` now. A hold blocks reads only once its transaction begins to
     /// commit, which is the latest time at which it can stage a write.
-    pub(super) fn answers_reads(&self, model: &Model, key: Key) -> bool {
+    pub(super) fn serves_reads(&self, model: &Model, key: Key) -> bool {
         let owner = &self.owners[key];
         let awaits_commit = match model.mutation {
             Some(Mutation::ReadsDoNotWaitForCommit) => false,
@@ -84,8 +84,10 @@ impl State {
             }
         };
         match (body, response.filter(|_| is_awaited)) {
-            (Body::Acquire { id, .. }, Some(response)) => self.answer_acquire(key, id, response),
-            (Body::Commit(commit), Some(response)) => self.answer_commit(key, commit.client, commit.attempt, response),
+            (Body::Acquire { id, .. }, Some(response)) => self.on_acquire_response(key, id, response),
+            (Body::Commit(commit), Some(response)) => {
+                self.on_commit_response(key, commit.client, commit.attempt, response)
+            }
             _ => {}
         }
     }
@@ -139,17 +141,19 @@ impl State {
         let owner = &mut self.owners[key];
         let is_closed = owner.is_closed && !model.has(Mutation::ClosedRangeGrants);
         if owner.hold.is_none() && owner.is_fenced() {
-            return mem::take(&mut owner.queue).into_iter().for_each(|id| self.answer_acquire(key, id, Slot::Lost));
+            return mem::take(&mut owner.queue)
+                .into_iter()
+                .for_each(|id| self.on_acquire_response(key, id, Slot::Lost));
         }
         if owner.hold.is_none() && !owner.queue.is_empty() && !is_closed {
             let id = owner.queue.remove(0);
             owner.grant(model, id, true);
         }
-        let may_answer = owner.tail.is_empty() || model.has(Mutation::GrantBeforeAcknowledgement);
-        if let Some(hold) = owner.hold.as_mut().filter(|hold| hold.is_awaited && may_answer) {
+        let may_respond = owner.tail.is_empty() || model.has(Mutation::GrantBeforeAcknowledgement);
+        if let Some(hold) = owner.hold.as_mut().filter(|hold| hold.is_awaited && may_respond) {
             hold.is_awaited = false;
             let Hold { id, ticket, base, .. } = *hold;
-            self.answer_acquire(key, id, Slot::Held { ticket, value: base });
+            self.on_acquire_response(key, id, Slot::Held { ticket, value: base });
         }
     }
 
@@ -162,7 +166,7 @@ impl State {
             let is_removed =
                 |owner: &Owner| owner.removal == Removal::Done && owner.tail.iter().all(|it| it.client != INVALIDATOR);
             if client != INVALIDATOR || model.scenario.invalidation.iter().all(|key| is_removed(&self.owners[*key])) {
-                self.history.end(client, Reply::Done);
+                self.history.end(client, Response::Done);
             }
             return Ok(());
         }
@@ -176,7 +180,7 @@ impl State {
             return Err(Violation::MovedDataLost);
         }
         if is_awaited {
-            self.answer_commit(key, client, attempt, Slot::Committed { has_written: true });
+            self.on_commit_response(key, client, attempt, Slot::Committed { has_written: true });
         }
         Ok(())
     }
@@ -186,7 +190,7 @@ impl State {
         self.owners[key].is_closed = true;
         if !model.has(Mutation::ClosedRangeMakesWait) {
             for id in mem::take(&mut self.owners[key].queue) {
-                self.answer_acquire(key, id, Slot::Lost);
+                self.on_acquire_response(key, id, Slot::Lost);
             }
         }
     }
@@ -194,7 +198,7 @@ impl State {
     /// Ends the hold without a commit. A router that is still waiting for the grant is told so.
     pub(super) fn end_hold(&mut self, key: Key) {
         if let Some(hold) = self.owners[key].hold.take().filter(|hold| hold.is_awaited) {
-            self.answer_acquire(key, hold.id, Slot::Lost);
+            self.on_acquire_response(key, hold.id, Slot::Lost);
         }
     }
 

@@ -3,7 +3,7 @@
 use std::array;
 
 use super::{
-    history::{Reply, Violation},
+    history::{Response, Violation},
     mutation::Mutation,
     state::{
         ABSENT, AcquireId, Body, Client, Commit, Hold, KEYS, Key, Model, Phase, Request, Router, Slot, State,
@@ -28,7 +28,7 @@ impl State {
         self.history.begin(client);
         let newest = array::from_fn(|key| self.owners[key].committed);
         if model.has(Mutation::WatchCheckedBeforeHolds) && model.scenario.transactions[client].has_lost_watch(&newest) {
-            return self.end(client, Reply::WatchLost);
+            return self.end(client, Response::WatchLost);
         }
         let router = &mut self.routers[client];
         router.phase = Phase::Acquiring;
@@ -36,19 +36,19 @@ impl State {
     }
 
     /// Replies to the client and forgets the transaction.
-    pub(super) fn end(&mut self, client: Client, reply: Reply) {
+    pub(super) fn end(&mut self, client: Client, response: Response) {
         self.routers[client] = Router { phase: Phase::Ended, ..Router::default() };
-        self.history.end(client, reply);
+        self.history.end(client, response);
     }
 
-    pub(super) fn answer_acquire(&mut self, key: Key, id: AcquireId, response: Slot) {
+    pub(super) fn on_acquire_response(&mut self, key: Key, id: AcquireId, response: Slot) {
         let slot = &mut self.routers[id.client].slots[key];
         if matches!(*slot, Slot::Sent(Body::Acquire { id: sent, .. }) if sent == id) {
             *slot = response;
         }
     }
 
-    pub(super) fn answer_commit(&mut self, key: Key, client: Client, attempt: u8, response: Slot) {
+    pub(super) fn on_commit_response(&mut self, key: Key, client: Client, attempt: u8, response: Slot) {
         let slot = &mut self.routers[client].slots[key];
         if matches!(*slot, Slot::Sent(Body::Commit(sent)) if sent.attempt == attempt) {
             *slot = response;
@@ -94,7 +94,7 @@ impl State {
         let seen = slots.map(|slot| if let Slot::Held { value, .. } = slot { value } else { ABSENT });
         if program.has_lost_watch(&seen) && !model.has(Mutation::WatchCheckedBeforeHolds) {
             self.release_from(client, 0);
-            return self.end(client, Reply::WatchLost);
+            return self.end(client, Response::WatchLost);
         }
         self.history.observe(client, seen);
         self.routers[client].phase = Phase::Committing;
@@ -114,7 +114,7 @@ impl State {
             _ => 1 + u8::from(program.moves_from(key)),
         };
         let held = || (0..KEYS).filter(|key| matches!(slots[*key], Slot::Held { .. }));
-        let Some(wave) = held().map(wave_of).min() else { return self.end(client, Reply::Done) };
+        let Some(wave) = held().map(wave_of).min() else { return self.end(client, Response::Done) };
         let has_failed = |key: Key| matches!(slots[key], Slot::Held { ticket: Ticket::Issued(ticket), .. } if ticket <= self.owners[key].failed_tickets);
         if wave == 1 && held().filter(|key| program.writes(*key)).count() > 1 && held().any(has_failed) {
             if !model.has(Mutation::CommitDespiteFailover) {
@@ -133,7 +133,7 @@ impl State {
             self.violation = Some(Violation::SingleWriteUnknown);
         }
         self.release_from(client, 0);
-        self.end(client, if model.has(Mutation::PartialCommitSucceeds) { Reply::Done } else { Reply::Unknown });
+        self.end(client, if model.has(Mutation::PartialCommitSucceeds) { Response::Done } else { Response::Unknown });
     }
 
     fn request_holds(&mut self, model: &Model, client: Client, keys: &[Key], waits: bool) {

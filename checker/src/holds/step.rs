@@ -3,7 +3,7 @@
 use std::{array, fmt};
 
 use super::{
-    history::{Reply, Violation},
+    history::{Response, Violation},
     mutation::Mutation,
     scenario::Fault,
     state::{
@@ -53,7 +53,7 @@ impl System for Model {
             found.push((Step::Wait, Err(Violation::Stuck)));
         }
         if let Some((_, key)) = state.next_read(self)
-            && !state.answers_reads(self, key)
+            && !state.serves_reads(self, key)
             && !self.scenario.transactions.iter().any(|program| program.writes(key))
         {
             found.push((Step::Wait, Err(Violation::IdleKeyBlocked)));
@@ -87,7 +87,7 @@ impl State {
         }
         if let Some((client, key)) = self.next_read(model) {
             let is_moving = self.handover == Handover::Proposed && model.scenario.handover.contains(&key);
-            if is_moving || self.answers_reads(model, key) {
+            if is_moving || self.serves_reads(model, key) {
                 steps.push(Step::Read(client, key));
             }
         }
@@ -201,7 +201,7 @@ impl State {
                 self.history.begin(client);
                 let seen = array::from_fn(|other| if other == key { self.owners[key].committed } else { ABSENT });
                 self.history.observe(client, seen);
-                self.history.end(client, Reply::Done);
+                self.history.end(client, Response::Done);
             }
             Step::Write(key) => {
                 self.history.begin(WRITER);
@@ -229,7 +229,7 @@ impl State {
                 self.owners[key].failed_tickets = self.owners[key].tickets;
                 self.change_primary(model, key, kept)?;
             }
-            Step::KillRouter(client) => self.end(client, Reply::Unknown),
+            Step::KillRouter(client) => self.end(client, Response::Unknown),
             Step::Wait => {}
         }
         Ok(())

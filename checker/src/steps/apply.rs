@@ -91,7 +91,7 @@ fn close(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> 
     node.sweep = node.sweep.filter(|sweep| sweep.to_remove.is_empty());
     if model.breaks(Mutation::FormerPrimaryAnswersAtOnce) {
         let last = state.node(id).last;
-        return commit::answer_up_to(state, id, last);
+        return commit::respond_up_to(state, id, last);
     }
     Ok(())
 }

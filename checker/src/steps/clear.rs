@@ -44,7 +44,7 @@ pub(super) fn steps(all: &mut Successors<'_>) {
         }
         Clear::AtTheBarrier(index) if has_passed(state, model, index) || no_barrier => {
             all.offer(Step::AnswerClear, |state| {
-                answer(state, model);
+                respond(state, model);
                 Ok(())
             });
         }
@@ -70,7 +70,7 @@ fn raise_generation(state: &mut State, copies_silent: bool) {
 }
 
 /// Acknowledges the clear. From now on, no read may return a record of an older generation.
-fn answer(state: &mut State, model: &Model) {
+fn respond(state: &mut State, model: &Model) {
     state.clear = Clear::Idle;
     let generation = state.log.last().generation;
     for key in model.keys() {

@@ -3,7 +3,7 @@
 use super::{Successors, commit, stream};
 use crate::{
     ids::{Epoch, NodeId, OpId},
-    message::{Message, Request, Wish},
+    message::{Message, Request, WriteKind},
     model::Model,
     mutation::Mutation,
     node::{Outcome, Waiter},
@@ -35,10 +35,10 @@ pub(super) fn steps(all: &mut Successors<'_>) {
                 });
             }
         }
-        for request in requests_again(state) {
+        for request in retryable_requests(state) {
             all.offer(Step::Retry { primary, request }, |state| {
                 state.left.retries -= 1;
-                give_up(state, model, request.op);
+                abandon_attempts(state, model, request.op);
                 execute(state, model, primary, request)
             });
         }
@@ -51,12 +51,12 @@ fn refuse_early_steps(all: &mut Successors<'_>) {
     let Successors { state, model, .. } = *all;
     let asks = |node: &NodeId| state.node(*node).lease && state.node(*node).primary.phase == Phase::Asking;
     for primary in model.nodes().filter(asks).filter(|_| model.breaks(Mutation::RefusesWithoutPromises)) {
-        for request in requests_again(state).into_iter().filter(|request| request.wish == Wish::Add) {
+        for request in retryable_requests(state).into_iter().filter(|request| request.wish == WriteKind::Add) {
             let found = state.node(primary).records[request.key.at()].seen_in(state.view(primary).generation);
             if !found.is_empty() && !state.node(primary).operations.has(request.op) {
                 all.offer(Step::Retry { primary, request }, |state| {
                     state.left.retries -= 1;
-                    give_up(state, model, request.op);
+                    abandon_attempts(state, model, request.op);
                     refuse(state, model, primary, request, found)
                 });
             }
@@ -66,7 +66,7 @@ fn refuse_early_steps(all: &mut Successors<'_>) {
 
 /// Returns the requests that routers may retry, whether their response was lost or is only late. A client that has
 /// received a rejection does not retry.
-fn requests_again(state: &State) -> Vec<Request> {
+fn retryable_requests(state: &State) -> Vec<Request> {
     if state.left.retries == 0 {
         return Vec::new();
     }
@@ -75,7 +75,7 @@ fn requests_again(state: &State) -> Vec<Request> {
 
 /// Abandons the earlier attempts of an operation, because a retry may succeed even if an earlier attempt was rejected
 /// (rule S4).
-fn give_up(state: &mut State, model: &Model, op: OpId) {
+fn abandon_attempts(state: &mut State, model: &Model, op: OpId) {
     if !model.breaks(Mutation::EarlierAttemptCounts) {
         state.nodes.iter_mut().for_each(|node| node.waiters.keep(|waiter| waiter.op != op));
     }
@@ -98,11 +98,11 @@ fn begin(state: &mut State, model: &Model, request: Request) {
     }
 }
 
-/// Returns false for a delete of a missing key. That case behaves like a rejected [`Wish::Add`], so it is not explored
-/// separately.
+/// Returns false for a delete of a missing key. That case behaves like a rejected [`WriteKind::Add`], so it is not
+/// explored separately.
 fn finds_what_it_deletes(state: &State, primary: NodeId, request: Request) -> bool {
     let record = state.node(primary).records[request.key.at()];
-    request.wish != Wish::Delete || !record.seen_in(state.view(primary).generation).is_empty()
+    request.wish != WriteKind::Delete || !record.seen_in(state.view(primary).generation).is_empty()
 }
 
 /// Returns whether the node accepts writes: it must be an open primary with a lease (rule L1).
@@ -144,11 +144,11 @@ fn execute(state: &mut State, model: &Model, primary: NodeId, request: Request) 
     let generation = state.view(primary).generation;
     let found = records[request.key.at()].seen_in(generation);
     let change = match request.wish {
-        Wish::Add if !found.is_empty() => return refuse(state, model, primary, request, found),
-        Wish::Delete if found.is_empty() => return refuse(state, model, primary, request, found),
-        Wish::Edit if !found.is_empty() => Change::Edit { base: found.rank.version },
-        Wish::Add | Wish::Set | Wish::Edit => Change::Set,
-        Wish::Delete => Change::Remove,
+        WriteKind::Add if !found.is_empty() => return refuse(state, model, primary, request, found),
+        WriteKind::Delete if found.is_empty() => return refuse(state, model, primary, request, found),
+        WriteKind::Edit if !found.is_empty() => Change::Edit { base: found.rank.version },
+        WriteKind::Add | WriteKind::Set | WriteKind::Edit => Change::Set,
+        WriteKind::Delete => Change::Remove,
     };
     let Request { op, key, .. } = request;
     let effect = Effect { key, change, op, version: stream::next_version(state, primary), generation };
@@ -200,7 +200,7 @@ fn wait_for_known(state: &mut State, model: &Model, primary: NodeId, request: Re
 fn wait(state: &mut State, id: NodeId, waiter: Waiter, not_at_all: bool) -> Result<(), Violation> {
     let node = state.node_mut(id);
     if waiter.position <= node.committed || not_at_all {
-        return commit::answer(state, waiter);
+        return commit::respond(state, waiter);
     }
     if !node.waiters.contains(&waiter) {
         node.waiters.push(waiter);

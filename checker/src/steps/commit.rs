@@ -17,26 +17,26 @@ use crate::{
 pub(super) fn steps(all: &mut Successors<'_>) {
     let Successors { state, model, .. } = *all;
     for primary in model.nodes() {
-        for member in model.nodes().filter(|member| has_news(state, primary, *member)) {
+        for member in model.nodes().filter(|member| lags_behind_commit(state, primary, *member)) {
             all.offer(Step::Tell { primary, member }, |state| {
-                let committed = news(state, primary, member);
+                let committed = commit_position_for(state, primary, member);
                 learn(state, model, member, committed)
             });
         }
     }
 }
 
-fn has_news(state: &State, primary: NodeId, member: NodeId) -> bool {
+fn lags_behind_commit(state: &State, primary: NodeId, member: NodeId) -> bool {
     let (node, role) = (state.node(member), &state.node(primary).primary);
     role.phase != Phase::Closed
         && member != primary
         && state.view(primary).has_member(member)
         && state.follows(member, primary)
-        && node.committed < news(state, primary, member)
+        && node.committed < commit_position_for(state, primary, member)
 }
 
 /// Returns the primary's commit position, capped at the member's last position.
-fn news(state: &State, primary: NodeId, member: NodeId) -> Position {
+fn commit_position_for(state: &State, primary: NodeId, member: NodeId) -> Position {
     state.node(primary).committed.min(state.node(member).last)
 }
 
@@ -47,8 +47,8 @@ pub(super) fn learn(state: &mut State, model: &Model, id: NodeId, committed: Pos
     if committed > node.committed {
         node.trim(committed);
     }
-    answer_up_to(state, id, committed)?;
-    invalidate::answer(state, model, id);
+    respond_up_to(state, id, committed)?;
+    invalidate::respond(state, model, id);
     Ok(())
 }
 
@@ -67,7 +67,7 @@ pub(super) fn advance(state: &mut State, model: &Model, id: NodeId) -> Result<()
         }
     }
     fill::propose_promotion(state, model, id);
-    invalidate::answer(state, model, id);
+    invalidate::respond(state, model, id);
     Ok(())
 }
 
@@ -98,22 +98,22 @@ fn commit_next(state: &mut State, id: NodeId) -> Result<(), Violation> {
         effect.apply(&mut node.primary.shown);
     }
     node.trim(effect.version.position);
-    answer_up_to(state, id, effect.version.position)
+    respond_up_to(state, id, effect.version.position)
 }
 
 /// Responds to all of the node's clients that wait for `position` or an earlier one.
-pub(super) fn answer_up_to(state: &mut State, id: NodeId, position: Position) -> Result<(), Violation> {
+pub(super) fn respond_up_to(state: &mut State, id: NodeId, position: Position) -> Result<(), Violation> {
     let waiters = state.node(id).waiters;
     if waiters.iter().all(|waiter| waiter.position > position) {
         return Ok(());
     }
     let (ready, waiting): (Vec<_>, Vec<_>) = waiters.iter().copied().partition(|waiter| waiter.position <= position);
     state.node_mut(id).waiters = waiting.into_iter().collect::<Waiters>();
-    ready.into_iter().try_for_each(|waiter| answer(state, waiter))
+    ready.into_iter().try_for_each(|waiter| respond(state, waiter))
 }
 
 /// Delivers the response to a client, and checks it against the ghost state.
-pub(super) fn answer(state: &mut State, waiter: Waiter) -> Result<(), Violation> {
+pub(super) fn respond(state: &mut State, waiter: Waiter) -> Result<(), Violation> {
     let Waiter { key, op, observed, outcome, replaced, floor, .. } = waiter;
     let (ghost, rank) = (&mut state.ghost, observed.rank);
     if rank < floor || (rank == floor && outcome == Outcome::Done) {

@@ -36,13 +36,13 @@ fn is_waited_for(state: &State, primary: NodeId, member: NodeId) -> bool {
     }
     match role.phase {
         Phase::Closed => false,
-        Phase::Asking => !role.promised_by.has(member) && (!node.tail.is_empty() || somebody_waits(state)),
+        Phase::Asking => !role.promised_by.has(member) && (!node.tail.is_empty() || needs_open_primary(state)),
         Phase::Streaming | Phase::Open => role.acked_by(member) < node.last,
     }
 }
 
 /// Returns whether anything needs an open primary: a client may still write, or a pending replica must be filled.
-fn somebody_waits(state: &State) -> bool {
+fn needs_open_primary(state: &State) -> bool {
     let left = &state.left;
     left.operations + left.retries + left.invalidations > 0 || state.log.last().pending.is_some()
 }

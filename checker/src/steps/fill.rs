@@ -8,7 +8,7 @@ use crate::{
     model::Model,
     mutation::Mutation,
     node::{Filling, Node},
-    primary::Feed,
+    primary::Fill,
     record::Record,
     state::State,
     step::{Step, Violation},
@@ -48,7 +48,7 @@ pub(super) fn begin(state: &mut State, primary: NodeId) {
     let node = state.node_mut(primary);
     let Some(pending) = view.pending.filter(|_| node.primary.is_open() && node.primary.feed.is_none()) else { return };
     let start = node.last;
-    node.primary.feed = Some(Feed::starting_at(pending, view.membership(pending), start));
+    node.primary.feed = Some(Fill::starting_at(pending, view.membership(pending), start));
     node.primary.acked[pending.at()] = start;
     state.tell(primary, pending, Body::Begin { start });
 }
@@ -71,7 +71,7 @@ pub(super) fn on_begin(state: &mut State, model: &Model, letter: Letter, start: 
 }
 
 /// Sends the primary's current record of `key` as a chunk.
-fn send_chunk(state: &mut State, model: &Model, primary: NodeId, feed: Feed, key: Key) {
+fn send_chunk(state: &mut State, model: &Model, primary: NodeId, feed: Fill, key: Key) {
     let node = state.node(primary);
     let (start, at, record) = (feed.start, node.last, node.records[key.at()]);
     let (is_first, is_last) = (key == Key(0), key.0 + 1 == model.key_set().len());
@@ -83,7 +83,7 @@ fn send_chunk(state: &mut State, model: &Model, primary: NodeId, feed: Feed, key
 
 /// Drops an earlier chunk of the same key from the network. Only one of the two could be applied, and the run in which
 /// the second is never sent covers the other case.
-fn forget_chunk(state: &mut State, feed: Feed, key: Key) {
+fn forget_chunk(state: &mut State, feed: Fill, key: Key) {
     state.network.keep(|message| match message {
         Message::Between(Letter { to, membership, body: Body::Chunk(chunk), .. }) => {
             (*to, *membership, chunk.start, chunk.key) != (feed.node, feed.membership, feed.start, key)
@@ -146,9 +146,9 @@ pub(super) fn on_chunk_ack(state: &mut State, model: &Model, letter: Letter, sta
 }
 
 /// Adds the filled replica to the ack set, which must happen before it is promoted.
-fn add_to_ack_set(state: &mut State, model: &Model, primary: NodeId, feed: Feed) {
+fn add_to_ack_set(state: &mut State, model: &Model, primary: NodeId, feed: Fill) {
     let role = &mut state.node_mut(primary).primary;
-    role.feed = Some(Feed { in_ack_set: true, ..feed });
+    role.feed = Some(Fill { in_ack_set: true, ..feed });
     if !model.breaks(Mutation::PromoteBeforeAckSet) {
         role.ack_set.insert(feed.node);
     }
@@ -165,7 +165,7 @@ pub(super) fn propose_promotion(state: &mut State, model: &Model, primary: NodeI
     if is_behind || is_early {
         return;
     }
-    role.feed = Some(Feed { is_proposed: true, ..feed });
+    role.feed = Some(Fill { is_proposed: true, ..feed });
     let proposal =
         Proposal { verdict: Verdict::Promote, epoch: role.epoch, node: feed.node, membership: feed.membership };
     state.network.send(Message::Proposal(proposal));

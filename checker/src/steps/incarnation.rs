@@ -44,8 +44,8 @@ fn start(state: &mut State, model: &Model, id: NodeId) -> Result<(), Violation> 
     let before = *state.log.last();
     if before.has_member(id) {
         let rest = before.without(id, before.in_sync);
-        let somebody_lives = rest.in_sync.iter().any(|member| state.node(member).lease);
-        if model.breaks(Mutation::RestartForgetsAway) && !somebody_lives {
+        let any_alive = rest.in_sync.iter().any(|member| state.node(member).lease);
+        if model.breaks(Mutation::RestartForgetsAway) && !any_alive {
             let away = rest.in_sync.iter().filter(|member| state.node(*member).up);
             state.ghost.put_out = away.fold(state.ghost.put_out, NodeSet::with);
             state.log.commit(Range { in_sync: NodeSet::default(), primary: None, ..rest });

@@ -48,7 +48,7 @@ fn invalidate_step(all: &mut Successors<'_>, primary: NodeId) {
     }
     all.offer(Step::Invalidate { primary }, |state| {
         begin(state, primary, sweep);
-        answer(state, model, primary);
+        respond(state, model, primary);
         Ok(())
     });
 }
@@ -97,13 +97,13 @@ fn remove(state: &mut State, model: &Model, primary: NodeId, key: Key) -> Result
     if !model.breaks(Mutation::InvalidateIgnoresTail) {
         sweep.until = last;
     }
-    answer(state, model, primary);
+    respond(state, model, primary);
     Ok(())
 }
 
 /// Acknowledges the invalidation once all its removals are committed. From then on, no read may return the listed
 /// versions.
-pub(super) fn answer(state: &mut State, model: &Model, id: NodeId) {
+pub(super) fn respond(state: &mut State, model: &Model, id: NodeId) {
     let node = state.node_mut(id);
     let Some(sweep) = node.sweep else { return };
     let is_committed = node.committed >= sweep.until || model.breaks(Mutation::InvalidateAnswersEarly);

@@ -20,11 +20,11 @@ pub(super) fn steps(all: &mut Successors<'_>) {
                 Ok(())
             });
         }
-        let stands_in = model.keeps_members() && stands_in(state, node);
+        let may_take_over = model.keeps_members() && may_take_over(state, node);
         let may_lead = range.in_sync.has(node) && range.primary != Some(node);
-        if may_lead && (state.left.handovers > 0 || stands_in) {
+        if may_lead && (state.left.handovers > 0 || may_take_over) {
             all.offer(Step::HandOver { to: node }, |state| {
-                state.left.handovers -= u8::from(!stands_in);
+                state.left.handovers -= u8::from(!may_take_over);
                 let mut range = range;
                 range.begin_epoch(Some(node));
                 state.log.commit(range);
@@ -35,7 +35,7 @@ pub(super) fn steps(all: &mut Successors<'_>) {
 }
 
 /// Returns whether `node` has a lease while the primary has none. It may then take over the primary role (rule L9).
-fn stands_in(state: &State, node: NodeId) -> bool {
+fn may_take_over(state: &State, node: NodeId) -> bool {
     let has_lease = |node: NodeId| state.node(node).lease;
     has_lease(node) && !state.log.last().primary.is_some_and(has_lease)
 }

@@ -54,8 +54,8 @@ fn may_be_proposed(state: &State, model: &Model, node: NodeId) -> bool {
     let believed_over =
         !state.node(node).lease || model.breaks(Mutation::DownWithoutLease) || state.leader.forgot_leases;
     let lets_last_go = model.breaks(Mutation::NoOtherHolderNeeded) || model.breaks(Mutation::LeaseEndTakesLastCopy);
-    let somebody_lives = !lease_holders(state, model).without(node).is_empty();
-    state.log.last().has_member(node) && believed_over && (somebody_lives || lets_last_go)
+    let any_alive = !lease_holders(state, model).without(node).is_empty();
+    state.log.last().has_member(node) && believed_over && (any_alive || lets_last_go)
 }
 
 fn lease_holders(state: &State, model: &Model) -> NodeSet {
@@ -89,16 +89,16 @@ fn commit(
         return Ok(());
     }
     let rest = before.in_sync.without(node);
-    let somebody_lives = !before.in_sync.has(node) || !rest.and(living).is_empty();
+    let any_alive = !before.in_sync.has(node) || !rest.and(living).is_empty();
     let is_broken = was_allowed
         || !rest.and(counted).is_empty()
         || model.breaks(Mutation::LeaseEndTakesLastCopy)
         || (model.breaks(Mutation::NoOtherHolderNeeded) && !rest.is_empty());
-    if !somebody_lives && !is_broken {
+    if !any_alive && !is_broken {
         return Ok(());
     }
     let has_all = model.breaks(Mutation::LeaseEndTakesMembership) && exclusion::is_idle(state, model);
-    if (!somebody_lives || has_all) && state.node(node).up {
+    if (!any_alive || has_all) && state.node(node).up {
         state.ghost.put_out.insert(node);
     }
     state.log.commit(before.without(node, counted));

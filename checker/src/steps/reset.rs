@@ -16,8 +16,8 @@ use crate::{
 pub(super) fn steps(all: &mut Successors<'_>) {
     let Successors { state, model, .. } = *all;
     let range = state.log.last();
-    let somebody_lives = range.in_sync.iter().any(|node| state.node(node).lease);
-    let must_wait = somebody_lives && !model.breaks(Mutation::ResetWhileLeased);
+    let any_alive = range.in_sync.iter().any(|node| state.node(node).lease);
+    let must_wait = any_alive && !model.breaks(Mutation::ResetWhileLeased);
     if state.left.resets == 0 || !state.leader.may_propose() || must_wait {
         return;
     }
