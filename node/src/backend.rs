@@ -1,8 +1,8 @@
 //! The settings and drivers of external backends, re-exported for programs that embed a node.
 
 pub use ringhold_backends::{
-    BEHIND_MAX, DatabaseSettings, Driver, Envelope, Error, Home, Maker, Put, RedisSettings, Reply, Row, RowKey,
-    ScanPage, Settings, Stamp, WriteKind, database, driver, error, file, memcached, redis, row,
+    BEHIND_MAX, CallFuture, DatabaseSettings, Driver, Envelope, Error, Home, Maker, Put, RedisSettings, Reply, Row,
+    RowKey, ScanPage, Settings, Stamp, WriteKind, database, driver, error, file, memcached, redis, row,
 };
 
 pub use crate::tiering::Format;

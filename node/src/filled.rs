@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_is_filled_when_it_has_what_a_plan_that_counts_on_it_wants() {
+    fn a_node_is_filled_when_it_has_all_replicas_of_a_plan_that_includes_it() {
         assert!(is_filled(&state(&[1, 2]), ME));
         assert!(!is_filled(&state(&[1]), ME));
         assert!(is_filled(&state(&[1]), NodeId(3)), "nothing is wanted there");

@@ -33,37 +33,37 @@ pub(crate) const END_MAX: Duration = Duration::from_secs(1);
 /// Runs the housekeeping on its own runtime until `cancel`. Blocks the calling thread.
 pub(crate) fn run(node: &Arc<Node>, cancel: &CancellationToken) -> io::Result<()> {
     let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(keep(node, cancel));
+    runtime.block_on(run_tasks(node, cancel));
     runtime.shutdown_timeout(END_MAX);
     Ok(())
 }
 
 /// Runs the housekeeping on the current runtime until `cancel`. Unfinished work, such as a wait for a disk or a
 /// replica, is then dropped, which is as safe as a crash.
-pub(crate) async fn keep(node: &Arc<Node>, cancel: &CancellationToken) {
-    let keeping = async {
+pub(crate) async fn run_tasks(node: &Arc<Node>, cancel: &CancellationToken) {
+    let tasks = async {
         tokio::join!(
-            follow(node),
+            follow_states(node),
             sweep(node),
-            switch(node),
-            proposals::fulfil(node),
+            switch_policies(node),
+            proposals::run(node),
             clean(node),
-            close(node),
+            close_for_handovers(node),
             node.pace.watch()
         )
     };
-    cancel.run_until_cancelled(keeping).await;
+    cancel.run_until_cancelled(tasks).await;
 }
 
 /// Applies each new cluster state to the engine and publishes the applied index.
-async fn follow(node: &Arc<Node>) {
+async fn follow_states(node: &Arc<Node>) {
     let mut states = node.control.watch();
     let mut disks = Disks::new(std::mem::take(&mut *node.leftovers.lock()));
     loop {
         drop(node.apply_gate.lock().await);
         let state = states.borrow_and_update().clone();
         node.pace.note_activity();
-        act(node, &state, &mut disks).await;
+        apply_state(node, &state, &mut disks).await;
         // Retry a failed ledger write on a timer, because a quiet cluster may not produce a new state for a long time.
         let changed = loop {
             if disks.is_written() {
@@ -82,7 +82,7 @@ async fn follow(node: &Arc<Node>) {
 
 /// Applies one cluster state, unless it predates this incarnation's start. The roles in such a state belong to an
 /// earlier process, whose memory is lost.
-async fn act(node: &Node, state: &Arc<ClusterState>, disks: &mut Disks) {
+async fn apply_state(node: &Node, state: &Arc<ClusterState>, disks: &mut Disks) {
     let Some(id) = node.control.node_id() else { return };
     let mine = node.control.incarnation();
     let is_mine = state.nodes.get(&id).is_some_and(|record| mine.is_some() && record.incarnation == mine);
@@ -90,10 +90,10 @@ async fn act(node: &Node, state: &Arc<ClusterState>, disks: &mut Disks) {
         return;
     }
     let engine = node.engine_for(state.range_bits);
-    node.stores.follow(state, id, engine.applied_index());
-    disks.follow((node, engine), state, id).await;
+    node.stores.apply_state(state, id, engine.applied_index());
+    disks.apply_state((node, engine), state, id).await;
     engine.apply_view(state, id, node.clock.now());
-    node.stores.forms.follow(state, engine);
+    node.stores.codec.apply_state(state, engine);
     node.set_applied_index(state.applied);
     if !node.is_filled() && filled::is_filled(state, id) {
         node.set_filled();
@@ -101,14 +101,14 @@ async fn act(node: &Node, state: &Arc<ClusterState>, disks: &mut Disks) {
 }
 
 /// Closes ranges to new holds when the leader is about to hand them over.
-async fn close(node: &Node) {
+async fn close_for_handovers(node: &Node) {
     let close = |ranges: &[_]| node.engine().is_none_or(|engine| engine.close_to_holds(ranges, node.clock.now()));
     node.control.serve_handovers(close).await;
 }
 
 /// Moves records to the eviction lists of a newly configured policy. This can take seconds, so it runs on a blocking
 /// thread.
-async fn switch(node: &Arc<Node>) {
+async fn switch_policies(node: &Arc<Node>) {
     loop {
         node.pace.next(SWEEP_EVERY).await;
         if node.engine().is_some_and(Engine::is_switching) {
@@ -122,7 +122,7 @@ async fn switch(node: &Arc<Node>) {
 
 async fn sweep(node: &Arc<Node>) {
     let mut forget_at = Instant::now();
-    let mut is_told = false;
+    let mut has_warned = false;
     loop {
         node.pace.next(SWEEP_EVERY).await;
         let Some(engine) = node.engine() else { continue };
@@ -139,8 +139,8 @@ async fn sweep(node: &Arc<Node>) {
             // This fails only on a panic, which has already been reported.
             let _ = blocking(node, note).await;
         }
-        if !is_told {
-            is_told = tell_of_room(engine);
+        if !has_warned {
+            has_warned = warn_of_item_limit(engine);
         }
         if forget_at.elapsed() >= FORGET_EVERY {
             forget_at = Instant::now();
@@ -151,7 +151,7 @@ async fn sweep(node: &Arc<Node>) {
 
 /// Logs a warning if the item limit causes evictions although memory is free, and returns whether it did. One warning
 /// is enough, because the condition persists.
-fn tell_of_room(engine: &Engine) -> bool {
+fn warn_of_item_limit(engine: &Engine) -> bool {
     let ((items, bytes), (max_items, max_bytes)) = (engine.held(), engine.limits());
     let room = Room { items, bytes, max_items, max_bytes };
     if room.is_short_of_items() {

@@ -1,7 +1,8 @@
-//! The clean stop of a node (rule C5): its last replicas are copied, its primaries are handed over, and its replicas are retired.
+//! The clean stop of a node (rule C5): its last replicas are copied, its primaries are handed over, and its replicas
+//! are retired.
 //!
-//! The leader does the copying and the handovers, once the node's lease renewals say that it is stopping. The node waits for as long as
-//! that makes progress, and logs an error if it has to exit with data that no other node has.
+//! The leader does the copying and the handovers, once the node's lease renewals say that it is stopping. The node
+//! waits for as long as that makes progress, and logs an error if it has to exit with data that no other node has.
 
 mod burden;
 mod peers;
@@ -20,10 +21,11 @@ use crate::{proposals, rpc::Node, tiering::behind::drain};
 
 /// Timeout of the whole handover.
 const LEAVE_MAX: Duration = Duration::from_secs(60);
-/// The node gives up after this long without progress. That is longer than it takes to elect a leader and to notice a node that is down.
+/// The node gives up after this long without progress. That is longer than it takes to elect a leader and to notice a
+/// node that is down.
 const STALL_MAX: Duration = Duration::from_secs(5);
 /// Poll interval of the handover, in addition to the wake-up at each state change.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Why a handover did not finish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -118,7 +120,7 @@ impl Handover<'_> {
                 return Err(if self.peers.has_leader() { Obstacle::Stalled } else { Obstacle::NoLeader });
             }
             // The sender lives as long as the node's handle, so only the timeout can fail.
-            drop(timeout(LOOK_EVERY, states.changed()).await);
+            drop(timeout(POLL_INTERVAL, states.changed()).await);
         }
     }
 
@@ -128,8 +130,8 @@ impl Handover<'_> {
 
     /// Retires this node's replicas, and returns whether none is left.
     ///
-    /// A node that has just crashed still has a lease, so it may have been made the primary of a range. This node's replica is then the
-    /// last one. It is therefore retired only after its primary has responded.
+    /// A node that has just crashed still has a lease, so it may have been made the primary of a range. This node's
+    /// replica is then the last one. It is therefore retired only after its primary has responded.
     async fn retire(&self, state: &ClusterState) -> bool {
         if !burden::holds_replicas(state, self.me) {
             return true;
@@ -138,7 +140,7 @@ impl Handover<'_> {
             // Until the engine has applied the handovers, it accepts writes as a primary.
             self.node.wait_until_applied(state.applied).await;
             // Wait for in-flight writes first, because the new primary reports their commit only to current members.
-            self.node.writing.none().await;
+            self.node.writing.wait_until_idle().await;
             if self.peers.confirm_primaries(state).await && self.burden(&self.node.control.state()) == Burden::NONE {
                 self.propose_retirement().await;
             }
@@ -159,7 +161,7 @@ impl Handover<'_> {
     /// Stays up while other stopping nodes need this node's vote for their own handovers.
     async fn keep_majority(&mut self) {
         while self.began.elapsed() < LEAVE_MAX && self.peers.need_vote(&self.node.control.state()) {
-            sleep(LOOK_EVERY).await;
+            sleep(POLL_INTERVAL).await;
             self.peers.refresh().await;
         }
     }
@@ -194,9 +196,9 @@ impl Handover<'_> {
 async fn release_listeners(node: &Node) {
     let (Some(engine), Some(me)) = (node.engine(), node.control.node_id()) else { return };
     while node.control.state().primaries_of(me).next().is_none()
-        && (!engine.are_changes_drained() || node.pubsub.has_movable_feeds())
+        && (!engine.are_changes_drained() || node.pubsub.has_movable_mailboxes())
     {
-        sleep(LOOK_EVERY).await;
+        sleep(POLL_INTERVAL).await;
     }
 }
 

@@ -74,7 +74,7 @@ const RANGES: &[Column<ProgressReply>] = &[
     ("ringhold_node_fills", "Replicas that the node is filling now", |progress| progress.fills.len() as u64),
 ];
 
-const COPIED: &[Column<ProgressReply>] = &[
+const REPLICATION_COUNTERS: &[Column<ProgressReply>] = &[
     ("ringhold_node_filled_copies", "Replicas that the node has filled", |progress| progress.filled.ranges),
     ("ringhold_node_filled_records", "Records sent to fill new replicas", |progress| progress.filled.records),
     (
@@ -109,7 +109,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
     let is_current = node.control.incarnation().is_some();
     cluster::register(&mut registry, (&node.control.state(), holders), &status, is_current);
     cluster::register_release(&mut registry, node.release);
-    copies(&mut registry, node);
+    register_replication(&mut registry, node);
     backends::register(&mut registry, node);
     let unreadable = Counter::<u64>::default();
     unreadable.inc_by(node.sealer.unsealable());
@@ -152,7 +152,7 @@ pub(crate) fn render(node: &Node, holders: Option<&BTreeSet<NodeId>>) -> Result<
 }
 
 /// Registers the metrics of the node's lease, replica roles and replication traffic.
-fn copies(registry: &mut Registry, node: &Node) {
+fn register_replication(registry: &mut Registry, node: &Node) {
     let help = "Round-trip time of replication messages";
     registry.register_with_unit("ringhold_node_replication_duration", help, Unit::Seconds, node.replication.clone());
     let Some(progress) = node.progress() else { return };
@@ -163,7 +163,7 @@ fn copies(registry: &mut Registry, node: &Node) {
     for (name, help, read) in RANGES {
         gauge(registry, name, help, read(&progress));
     }
-    for (name, help, read) in COPIED {
+    for (name, help, read) in REPLICATION_COUNTERS {
         let counter = Counter::<u64>::default();
         counter.inc_by(read(&progress));
         registry.register(*name, *help, counter);

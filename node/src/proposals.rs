@@ -13,26 +13,26 @@ use crate::{rpc::Node, tiering::local};
 /// Maximum number of changes in one log entry or lease renewal. It keeps both far below their size limits.
 const CHANGES_MAX: usize = 500;
 /// Timeout of one attempt. A proposal is retried until its outcome is known.
-const PROPOSE_WAIT: Duration = Duration::from_secs(2);
+const PROPOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Pause between attempts.
 const PAUSE: Duration = Duration::from_millis(50);
 /// Poll interval for the engine's membership proposals.
-const LOOK_EVERY: Duration = Duration::from_millis(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Submits the engine's membership proposals and exclusion requests until the future is dropped.
-pub(crate) async fn fulfil(node: &Arc<Node>) {
-    tokio::join!(go_on_with(node), go_on_without(node));
+pub(crate) async fn run(node: &Arc<Node>) {
+    tokio::join!(propose_changes(node), report_exclusions(node));
 }
 
 /// Proposes promotions of filled replicas and removals of retired ones, one batch at a time.
-async fn go_on_with(node: &Arc<Node>) {
-    let mut tick = node.pace.next(LOOK_EVERY);
+async fn propose_changes(node: &Arc<Node>) {
+    let mut tick = node.pace.next(POLL_INTERVAL);
     loop {
         tick.await;
         // The timer starts before the work, so that the next round begins immediately after a long one.
-        tick = node.pace.next(LOOK_EVERY);
+        tick = node.pace.next(POLL_INTERVAL);
         let Some(engine) = node.engine() else { continue };
-        let (promoted, mut removed) = sorted(engine.wishes(CHANGES_MAX));
+        let (promoted, mut removed) = partition(engine.wishes(CHANGES_MAX));
         if node.is_leaving() {
             // A stopping node proposes no removals, because a replica that the plan does not want may be its successor.
             removed.clear();
@@ -49,10 +49,10 @@ async fn go_on_with(node: &Arc<Node>) {
 }
 
 /// Reports to the leader the unresponsive replicas that ranges are waiting for, so that it can exclude them (rule L9).
-async fn go_on_without(node: &Arc<Node>) {
+async fn report_exclusions(node: &Arc<Node>) {
     let mut silences = Silences::new();
     loop {
-        node.pace.next(LOOK_EVERY).await;
+        node.pace.next(POLL_INTERVAL).await;
         if let Some(engine) = node.engine().filter(|_| node.control.state().keeps_members()) {
             let mut members = engine.exclusions(&mut silences);
             members.truncate(CHANGES_MAX);
@@ -77,7 +77,7 @@ pub(crate) async fn remove(node: &Arc<Node>, changes: &[Change]) -> bool {
 async fn propose(node: &Arc<Node>, command: Command) -> bool {
     let proposal = node.control.name(command);
     loop {
-        match node.control.propose_named(proposal.clone(), Deadline::after(PROPOSE_WAIT)).await {
+        match node.control.propose_named(proposal.clone(), Deadline::after(PROPOSE_TIMEOUT)).await {
             Ok((index, _)) => {
                 node.wait_until_applied(index).await;
                 return true;
@@ -86,7 +86,7 @@ async fn propose(node: &Arc<Node>, command: Command) -> bool {
             Err(ProposeError::ShuttingDown) => return false,
             Err(error @ (ProposeError::Rejected(_) | ProposeError::TooLarge { .. })) => {
                 tracing::error!(%error, "a change of replicas was refused; this is a bug");
-                tokio::time::sleep(PROPOSE_WAIT).await;
+                tokio::time::sleep(PROPOSE_TIMEOUT).await;
                 return false;
             }
         }
@@ -94,10 +94,10 @@ async fn propose(node: &Arc<Node>, command: Command) -> bool {
     }
 }
 
-fn sorted(wishes: Vec<MembershipProposal>) -> (Vec<Change>, Vec<Change>) {
+fn partition(proposals: Vec<MembershipProposal>) -> (Vec<Change>, Vec<Change>) {
     let (mut promoted, mut removed) = (Vec::new(), Vec::new());
-    for wish in wishes {
-        match wish {
+    for proposal in proposals {
+        match proposal {
             MembershipProposal::Promote(change) => promoted.push(change),
             MembershipProposal::Removed(change) => removed.push(change),
         }

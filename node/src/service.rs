@@ -18,9 +18,9 @@ use crate::{
     Options,
     health::{self, Warnings},
     housekeeping, leaving,
-    replication::Links,
+    replication::ReplicationTasks,
     rpc::{self, DataService, spawn_workers},
-    tiering::{Forms, Stores, local::LeftoverRows},
+    tiering::{RowCodec, Stores, local::LeftoverRows},
 };
 
 /// Maximum number of accepted data connections that wait for a worker.
@@ -86,7 +86,7 @@ impl Node {
         let sealer = Arc::new(sealer);
         // This locks the data folder, which must come first: by default the backends keep their files in it.
         let control = ringhold_raft::Node::build(raft)?;
-        let stores = Stores::open(&options.backends, Forms::new(options.row_format, sealer.clone()))?;
+        let stores = Stores::open(&options.backends, RowCodec::new(options.row_format, sealer.clone()))?;
         let handle = control.handle();
         let warnings = Warnings { machine: options.machine_warnings, settings: options.ignored_settings };
         let Options { health, workers, grace, metrics, tracking, release, tls, encrypts_health, .. } = options;
@@ -173,7 +173,7 @@ impl Node {
         let limits = ServeLimits { drain_grace: self.grace, ..ServeLimits::default() };
         let mut workers =
             spawn_workers(self.workers, self.connections, (Arc::new(DataService(node.clone())), limits), &cancel)?;
-        let links = Links::spawn(node.clone(), self.tls.clone(), workers.runtimes());
+        let replication = ReplicationTasks::spawn(node.clone(), self.tls.clone(), workers.runtimes());
         let keeper_cancel = CancellationToken::new();
         let keeping = {
             let (node, cancel) = (node.clone(), keeper_cancel.clone());
@@ -188,22 +188,22 @@ impl Node {
             };
             tokio::select! {
                 (served, ()) = async { tokio::join!(serving, draining) } => served?,
-                () = follow(self.tls.as_deref()) => Ok(()),
+                () = reload_certificates(self.tls.as_deref()) => Ok(()),
             }
         });
-        let linked = runtime.block_on(links.stop()).and(workers.end());
+        let replication_stopped = runtime.block_on(replication.stop()).and(workers.end());
         keeper_cancel.cancel();
         let kept = keeping.join().unwrap_or_else(|_| Err(io::Error::other("the housekeeping thread panicked")));
         control.stop()?;
         drained?;
-        linked?;
+        replication_stopped?;
         kept?;
         Ok(())
     }
 }
 
 /// Reloads renewed TLS certificates until the future is dropped.
-async fn follow(tls: Option<&Tls>) {
+async fn reload_certificates(tls: Option<&Tls>) {
     match tls {
         Some(tls) => tls.follow().await,
         None => std::future::pending().await,

@@ -69,7 +69,8 @@ impl Simulated {
         }
     }
 
-    /// Returns the transaction attempt that holds a key with this hash here: its router, and that router's number for it.
+    /// Returns the transaction attempt that holds a key with this hash here: its router, and that router's number for
+    /// it.
     pub fn holder(&self, hash: u64) -> Option<(RouterId, u64)> {
         self.node.engine()?.holder(hash, self.node.clock.now())
     }
@@ -77,8 +78,8 @@ impl Simulated {
     /// Runs replication and housekeeping until `cancel`.
     pub async fn run(&self, connector: Arc<dyn Connector>, cancel: &CancellationToken) {
         let here = [runtime::Handle::current()];
-        let speaking = replication::speak(self.node.clone(), connector, &here, cancel);
-        tokio::join!(housekeeping::keep(&self.node, cancel), speaking);
+        let replicating = replication::replicate(self.node.clone(), connector, &here, cancel);
+        tokio::join!(housekeeping::run_tasks(&self.node, cancel), replicating);
     }
 
     /// Hands over the node's ranges, as in a graceful shutdown.

@@ -12,30 +12,30 @@ use tokio::{
 use tokio_rustls::{TlsAcceptor, server::TlsStream};
 
 /// Timeout of a TLS handshake.
-const GREETING_MAX: Duration = Duration::from_secs(5);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of concurrent handshakes. Further clients wait in the accept queue.
-const GREETINGS_MAX: usize = 64;
+const HANDSHAKES_MAX: usize = 64;
 /// Pause after a failed accept, so that the loop does not spin.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
-type Greeted = (TlsStream<TcpStream>, SocketAddr);
+type Connection = (TlsStream<TcpStream>, SocketAddr);
 
 pub(super) struct Encrypted {
     listener: TcpListener,
     tls: Arc<Tls>,
-    greetings: JoinSet<Option<Greeted>>,
+    handshakes: JoinSet<Option<Connection>>,
 }
 
 impl Encrypted {
     pub(super) fn new(listener: TcpListener, tls: Arc<Tls>) -> Self {
-        Self { listener, tls, greetings: JoinSet::new() }
+        Self { listener, tls, handshakes: JoinSet::new() }
     }
 
-    fn greet(&mut self, stream: TcpStream, from: SocketAddr) {
+    fn start_handshake(&mut self, stream: TcpStream, from: SocketAddr) {
         let acceptor = TlsAcceptor::from(self.tls.without_clients_certificate());
-        self.greetings.spawn(async move {
-            let greeted = timeout(GREETING_MAX, acceptor.accept(stream)).await;
-            Some((greeted.ok()?.ok()?, from))
+        self.handshakes.spawn(async move {
+            let result = timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await;
+            Some((result.ok()?.ok()?, from))
         });
     }
 }
@@ -44,14 +44,14 @@ impl Listener for Encrypted {
     type Io = TlsStream<TcpStream>;
     type Addr = SocketAddr;
 
-    async fn accept(&mut self) -> Greeted {
+    async fn accept(&mut self) -> Connection {
         loop {
             tokio::select! {
-                Some(greeted) = self.greetings.join_next() => if let Ok(Some(greeted)) = greeted {
-                    return greeted;
+                Some(result) = self.handshakes.join_next() => if let Ok(Some(result)) = result {
+                    return result;
                 },
-                accepted = self.listener.accept(), if self.greetings.len() < GREETINGS_MAX => match accepted {
-                    Ok((stream, from)) => self.greet(stream, from),
+                accepted = self.listener.accept(), if self.handshakes.len() < HANDSHAKES_MAX => match accepted {
+                    Ok((stream, from)) => self.start_handshake(stream, from),
                     Err(_) => tokio::time::sleep(ACCEPT_PAUSE).await,
                 },
             }

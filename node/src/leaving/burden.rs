@@ -15,7 +15,7 @@ pub(super) struct Burden {
     /// This node is the primary, and another member can take over.
     primaries: usize,
     /// This node is the primary, and no other member stays.
-    last_copies: usize,
+    last_replicas: usize,
     /// The primary is another stopping node. This node inherits the range if that node exits without handing it over.
     of_stopping: usize,
     /// The primary seems to be down.
@@ -23,14 +23,14 @@ pub(super) struct Burden {
 }
 
 impl Burden {
-    pub(super) const NONE: Self = Self { primaries: 0, last_copies: 0, of_stopping: 0, of_down: 0 };
+    pub(super) const NONE: Self = Self { primaries: 0, last_replicas: 0, of_stopping: 0, of_down: 0 };
 
     pub(super) fn of(state: &ClusterState, me: NodeId, status: impl Fn(NodeId) -> Status) -> Self {
         let mut burden = Self::NONE;
         for (_, record) in replicas(state, me) {
             match record.primary.filter(|primary| *primary != me).map(&status) {
-                None if has_heir(record, me, &status) => burden.primaries += 1,
-                None => burden.last_copies += 1,
+                None if has_successor(record, me, &status) => burden.primaries += 1,
+                None => burden.last_replicas += 1,
                 Some(Status::Staying) => {}
                 Some(Status::Stopping) => burden.of_stopping += 1,
                 Some(Status::WithoutLease | Status::Down) => burden.of_down += 1,
@@ -47,18 +47,18 @@ impl Burden {
 
 impl fmt::Display for Burden {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { primaries, last_copies, of_stopping, of_down } = self;
+        let Self { primaries, last_replicas, of_stopping, of_down } = self;
         let others = of_stopping + of_down;
         write!(
             f,
-            "{primaries} ranges to hand over, {last_copies} to be copied first, {others} whose primary is down or stopping"
+            "{primaries} ranges to hand over, {last_replicas} to be copied first, {others} whose primary is down or stopping"
         )
     }
 }
 
 /// Returns the ranges that this node holds and that have no replica on a node that stays.
 pub(super) fn last_replicas(state: &ClusterState, me: NodeId, status: impl Fn(NodeId) -> Status) -> BTreeSet<RangeId> {
-    replicas(state, me).filter(|(_, record)| !has_heir(record, me, &status)).map(|(range, _)| range).collect()
+    replicas(state, me).filter(|(_, record)| !has_successor(record, me, &status)).map(|(range, _)| range).collect()
 }
 
 pub(super) fn holds_replicas(state: &ClusterState, node: NodeId) -> bool {
@@ -71,7 +71,7 @@ pub(super) fn replicas(state: &ClusterState, node: NodeId) -> impl Iterator<Item
     ranges.filter(move |(_, record)| record.in_sync.iter().any(|member| member.node == node))
 }
 
-fn has_heir(record: &RangeRecord, me: NodeId, status: impl Fn(NodeId) -> Status) -> bool {
+fn has_successor(record: &RangeRecord, me: NodeId, status: impl Fn(NodeId) -> Status) -> bool {
     record.in_sync.iter().any(|member| member.node != me && status(member.node) == Status::Staying)
 }
 
@@ -89,7 +89,7 @@ mod tests {
             _ => Status::Staying,
         };
         // The in-sync members with the primary first, the burden of node 1, and whether it has the last replica.
-        for (in_sync, [primaries, last_copies, of_stopping, of_down], is_last) in [
+        for (in_sync, [primaries, last, of_stopping, of_down], is_last) in [
             (&[1, 2][..], [1, 0, 0, 0], false),
             (&[1, 3, 2], [1, 0, 0, 0], false),
             (&[1], [0, 1, 0, 0], true),
@@ -108,7 +108,7 @@ mod tests {
                 in_sync: in_sync.iter().map(member).collect(),
                 ..RangeRecord::default()
             });
-            let expected = Burden { primaries, last_copies, of_stopping, of_down };
+            let expected = Burden { primaries, last_replicas: last, of_stopping, of_down };
             assert_eq!(Burden::of(&state, NodeId(1), status), expected, "{in_sync:?}");
             assert_eq!(!last_replicas(&state, NodeId(1), status).is_empty(), is_last, "{in_sync:?}");
         }

@@ -18,7 +18,7 @@ use crate::rpc::Node;
 
 /// Timeout of a call to another node. It allows for a distant leader, which must also confirm its leadership with a
 /// majority.
-const CALL_MAX: Duration = Duration::from_secs(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The status of another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,8 @@ pub(super) struct Peers<'a> {
     node: &'a Node,
     me: NodeId,
     callers: Option<Callers>,
-    /// The leader's latest response. It is kept when the leader is gone, since the leader may have been one of the stopping nodes.
+    /// The leader's latest response. It is kept when the leader is gone, since the leader may have been one of the
+    /// stopping nodes.
     leases: BTreeMap<NodeId, NodeLease>,
     has_leader: bool,
 }
@@ -67,7 +68,7 @@ impl<'a> Peers<'a> {
     pub(super) fn status(&self, id: NodeId) -> Status {
         match self.leases.get(&id) {
             _ if id == self.me => Status::Stopping,
-            _ if self.node.reach.is_lost(id) => Status::Down,
+            _ if self.node.reach.is_unreachable(id) => Status::Down,
             Some(lease) if !lease.is_held => Status::WithoutLease,
             Some(lease) if lease.is_stopping => Status::Stopping,
             _ => Status::Staying,
@@ -117,12 +118,12 @@ impl<'a> Peers<'a> {
 
     async fn ask_leader(&self) -> Option<LeasesReply> {
         let caller = self.caller(&self.node.control.state(), self.node.control.status().leader?)?;
-        caller.call_typed(Method::Leases, &(), Deadline::after(CALL_MAX)).await.ok()
+        caller.call_typed(Method::Leases, &(), Deadline::after(CALL_TIMEOUT)).await.ok()
     }
 
     /// Waits until node `id` has applied `state` to its engine, and returns the applied index of that node's view.
     async fn barrier(&self, state: &ClusterState, id: NodeId) -> Option<u64> {
-        let deadline = Deadline::after(CALL_MAX);
+        let deadline = Deadline::after(CALL_TIMEOUT);
         let request = BarrierRequest { index: state.applied, timeout_ms: deadline.timeout_ms() };
         let caller = self.caller(state, id)?;
         let reply: BarrierReply = caller.call_typed(Method::Barrier, &request, deadline).await.ok()?;

@@ -12,29 +12,27 @@ use ringhold_model::wire::BehindQueue;
 
 use crate::{
     rpc::Node,
-    tiering::{StoreFigures, behind},
+    tiering::{StoreStats, behind},
 };
 
 type Label = [(&'static str, &'static str); 1];
 
 /// A metric's name, its help text, and the function that reads its value.
-type Column<T = StoreFigures, N = u64> = (&'static str, &'static str, fn(&T) -> N);
+type Column<T = StoreStats, N = u64> = (&'static str, &'static str, fn(&T) -> N);
 
 const COUNTERS: &[Column] = &[
-    ("ringhold_backend_calls", "Calls to the backend", |figures| figures.calls),
-    ("ringhold_backend_failed_calls", "Calls to the backend that failed", |figures| figures.failed),
-    (
-        "ringhold_backend_spared_calls",
-        "Calls that were not made because the backend did not answer before",
-        |figures| figures.spared,
-    ),
-    ("ringhold_backend_damaged_rows", "Rows that were found damaged and set aside", |figures| figures.damaged),
+    ("ringhold_backend_calls", "Calls to the backend", |stats| stats.calls),
+    ("ringhold_backend_failed_calls", "Calls to the backend that failed", |stats| stats.failed),
+    ("ringhold_backend_spared_calls", "Calls that were not made because the backend did not answer before", |stats| {
+        stats.skipped
+    }),
+    ("ringhold_backend_damaged_rows", "Rows that were found damaged and set aside", |stats| stats.damaged),
 ];
 
 const GAUGES: &[Column] = &[
-    ("ringhold_backend_up", "1 when the backend answered last time", |figures| figures.trouble.is_none().into()),
-    ("ringhold_backend_breaker_open", "1 while the backend is not asked, or by one call that tries", |figures| {
-        (figures.breaker != "closed").into()
+    ("ringhold_backend_up", "1 when the backend answered last time", |stats| stats.trouble.is_none().into()),
+    ("ringhold_backend_breaker_open", "1 while the backend is not asked, or by one call that tries", |stats| {
+        (stats.breaker != "closed").into()
     }),
 ];
 
@@ -56,25 +54,25 @@ const BEHIND_COUNTERS: &[Column<BehindQueue>] = &[
 
 /// The call latency histogram of each backend.
 #[derive(Debug)]
-struct Durations(Vec<(&'static str, StoreFigures)>);
+struct Durations(Vec<(&'static str, StoreStats)>);
 
 pub(super) fn register(registry: &mut Registry, node: &Node) {
-    let figures: Vec<_> = node.stores.all().map(|store| (store.backend().as_str(), store.figures())).collect();
-    if figures.is_empty() {
+    let stats: Vec<_> = node.stores.all().map(|store| (store.backend().as_str(), store.stats())).collect();
+    if stats.is_empty() {
         return;
     }
     let queues = behind::queues(node);
     for (name, help, read) in COUNTERS {
         let family = Family::<Label, Counter>::default();
-        for (backend, figures) in &figures {
-            family.get_or_create(&[("backend", *backend)]).inc_by(read(figures));
+        for (backend, stats) in &stats {
+            family.get_or_create(&[("backend", *backend)]).inc_by(read(stats));
         }
         registry.register(*name, *help, family);
     }
     for (name, help, read) in GAUGES {
         let family = Family::<Label, Gauge>::default();
-        for (backend, figures) in &figures {
-            family.get_or_create(&[("backend", *backend)]).set(read(figures) as i64);
+        for (backend, stats) in &stats {
+            family.get_or_create(&[("backend", *backend)]).set(read(stats) as i64);
         }
         registry.register(*name, *help, family);
     }
@@ -98,17 +96,17 @@ pub(super) fn register(registry: &mut Registry, node: &Node) {
         registry.register(*name, *help, family);
     }
     let help = "Time of a call to the backend";
-    registry.register_with_unit("ringhold_backend_call_duration", help, Unit::Seconds, Durations(figures));
+    registry.register_with_unit("ringhold_backend_call_duration", help, Unit::Seconds, Durations(stats));
 }
 
 impl EncodeMetric for Durations {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> Result<(), fmt::Error> {
-        for (backend, figures) in &self.0 {
+        for (backend, stats) in &self.0 {
             let seconds = |us: u64| if us == u64::MAX { f64::MAX } else { us as f64 / 1e6 };
-            let buckets: Vec<(f64, u64)> = figures.times.iter().map(|&(us, count)| (seconds(us), count)).collect();
-            let count = figures.times.iter().map(|(_, count)| count).sum();
+            let buckets: Vec<(f64, u64)> = stats.times.iter().map(|&(us, count)| (seconds(us), count)).collect();
+            let count = stats.times.iter().map(|(_, count)| count).sum();
             let labels = [("backend", *backend)];
-            let sum = figures.sum_us as f64 / 1e6;
+            let sum = stats.sum_us as f64 / 1e6;
             encoder.encode_family(&labels)?.encode_histogram::<NoLabelSet>(sum, count, &buckets, None)?;
         }
         Ok(())

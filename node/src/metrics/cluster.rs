@@ -18,7 +18,7 @@ use super::gauge;
 use crate::rpc::Node;
 
 /// Timeout of the call to the leader, which must confirm its leadership with a possibly distant majority.
-const LEADER_MAX: Duration = Duration::from_secs(1);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Asks the leader which nodes hold a lease. Returns `None` if it does not respond in time.
 pub(crate) async fn lease_holders(node: &Node) -> Option<BTreeSet<NodeId>> {
@@ -26,9 +26,9 @@ pub(crate) async fn lease_holders(node: &Node) -> Option<BTreeSet<NodeId>> {
     let options = CallersOptions { cluster: state.cluster, from: node.control.node_id() };
     let callers = Callers::new(options, node.connector.get()?.clone());
     let caller = callers.to(&state.nodes.get(&leader)?.addresses.rpc, Channel::Control, Some(leader));
-    let told = caller.call_typed::<_, LeasesReply>(Method::Leases, &(), Deadline::after(LEADER_MAX)).await;
+    let response = caller.call_typed::<_, LeasesReply>(Method::Leases, &(), Deadline::after(LEADER_TIMEOUT)).await;
     callers.close().await;
-    Some(told.ok()?.nodes.into_iter().filter(|lease| lease.is_held).map(|lease| lease.node).collect())
+    Some(response.ok()?.nodes.into_iter().filter(|lease| lease.is_held).map(|lease| lease.node).collect())
 }
 
 /// Registers the Raft and cluster metrics. A member without a lease does not count as a live replica.
@@ -46,17 +46,17 @@ pub(super) fn register(
     gauge(registry, "ringhold_raft_learners", "Members that follow without a vote", status.learners.len() as u64);
     let members = state.nodes.values().filter(|node| node.state != NodeState::Gone).count();
     gauge(registry, "ringhold_cluster_nodes", "Nodes that were not removed, down ones included", members as u64);
-    let copies = Copies::of(state, holders);
+    let replicas = ReplicaCounts::of(state, holders);
     for (name, help, count) in [
         ("ringhold_cluster_ranges", "Ranges of the hash space", state.ranges.len()),
-        ("ringhold_cluster_unassigned_ranges", "Ranges without a primary", copies.unassigned),
+        ("ringhold_cluster_unassigned_ranges", "Ranges without a primary", replicas.unassigned),
         (
             "ringhold_cluster_under_replicated_ranges",
             "Ranges with fewer in-sync replicas than configured",
-            copies.too_few,
+            replicas.too_few,
         ),
-        ("ringhold_cluster_single_copy_ranges", "Ranges with one in-sync replica", copies.single),
-        ("ringhold_cluster_missing_copies", "Planned replicas that are not in sync yet", copies.missing),
+        ("ringhold_cluster_single_copy_ranges", "Ranges with one in-sync replica", replicas.single),
+        ("ringhold_cluster_missing_copies", "Planned replicas that are not in sync yet", replicas.missing),
     ] {
         gauge(registry, name, help, count as u64);
     }
@@ -77,31 +77,31 @@ pub(super) fn register_release(registry: &mut Registry, release: &'static str) {
 
 /// Counts of ranges by the state of their replicas.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Copies {
+struct ReplicaCounts {
     unassigned: usize,
     too_few: usize,
     single: usize,
     missing: usize,
 }
 
-impl Copies {
+impl ReplicaCounts {
     fn of(state: &ClusterState, holders: Option<&BTreeSet<NodeId>>) -> Self {
         // The target is the replication factor, capped at the number of nodes that can hold replicas.
         let able = state.candidates().iter().filter(|node| node.weight > 0).count();
         let wanted = usize::from(state.settings.replication_factor).min(able).max(1);
         let lives = |member: &&Member| holders.is_none_or(|holders| holders.contains(&member.node));
-        let mut copies = Self::default();
+        let mut replicas = Self::default();
         for range in &state.ranges {
             let living = range.in_sync.iter().filter(lives).count();
-            copies.unassigned += usize::from(range.primary.is_none());
-            copies.too_few += usize::from(living < wanted);
-            copies.single += usize::from(living == 1);
+            replicas.unassigned += usize::from(range.primary.is_none());
+            replicas.too_few += usize::from(living < wanted);
+            replicas.single += usize::from(living == 1);
         }
         for (range, owners) in state.ranges.iter().zip(state.plan.iter().flat_map(|plan| &plan.owners)) {
             let is_missing = |owner| range.in_sync.iter().all(|member| member.node != owner);
-            copies.missing += owners.iter().filter(|owner| is_missing(**owner)).count();
+            replicas.missing += owners.iter().filter(|owner| is_missing(**owner)).count();
         }
-        copies
+        replicas
     }
 }
 
@@ -125,31 +125,31 @@ mod tests {
         let mut state = ClusterState::default();
         state.ranges = vec![range(&[1, 2]), range(&[2]), range(&[])];
         // No node can hold replicas here, so the target is the minimum of one.
-        let counted = Copies::of(&state, None);
-        assert_eq!(counted, Copies { unassigned: 1, too_few: 1, single: 1, missing: 0 });
-        let counted = Copies::of(&state, Some(&BTreeSet::from([NodeId(1)])));
+        let counted = ReplicaCounts::of(&state, None);
+        assert_eq!(counted, ReplicaCounts { unassigned: 1, too_few: 1, single: 1, missing: 0 });
+        let counted = ReplicaCounts::of(&state, Some(&BTreeSet::from([NodeId(1)])));
         assert_eq!(
             counted,
-            Copies { unassigned: 1, too_few: 2, single: 1, missing: 0 },
+            ReplicaCounts { unassigned: 1, too_few: 2, single: 1, missing: 0 },
             "2 stays a member, and is away"
         );
         let owners = vec![vec![NodeId(1), NodeId(2)], vec![NodeId(2), NodeId(3)], vec![NodeId(3), NodeId(1)]];
         state.plan = Some(Plan { id: 1, owners, absent: BTreeSet::new() });
-        assert_eq!(Copies::of(&state, None).missing, 3);
+        assert_eq!(ReplicaCounts::of(&state, None).missing, 3);
     }
 
     #[test]
-    fn a_total_is_not_told_before_it_is_as_high_as_it_was() {
+    fn counters_are_omitted_until_the_state_has_caught_up_after_a_restart() {
         let mut state = ClusterState::default();
         state.ranges = vec![RangeRecord { resets: 3, ..RangeRecord::default() }];
-        let told = |is_current| {
+        let response = |is_current| {
             let mut registry = Registry::default();
             register(&mut registry, (&state, None), &NodeStatus::default(), is_current);
             let mut text = String::new();
             encode(&mut text, &registry).unwrap();
             text.lines().find(|line| line.starts_with("ringhold_cluster_range_resets_total")).map(str::to_owned)
         };
-        assert_eq!(told(false), None);
-        assert_eq!(told(true).as_deref(), Some("ringhold_cluster_range_resets_total 3"));
+        assert_eq!(response(false), None);
+        assert_eq!(response(true).as_deref(), Some("ringhold_cluster_range_resets_total 3"));
     }
 }

@@ -22,5 +22,5 @@ mod run;
 mod wakes;
 
 pub(crate) use reach::Reach;
-pub(crate) use run::{Links, speak};
+pub(crate) use run::{ReplicationTasks, replicate};
 pub(crate) use wakes::Wakes;

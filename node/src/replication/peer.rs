@@ -31,9 +31,9 @@ const IN_FLIGHT_BYTES_MAX: usize = 4 << 20;
 /// Minimum interval between separate commit notices to a peer; usually a range's next effect carries the notice. Until
 /// it arrives, the replica does not serve reads of the written keys. The notice for the last write is sent on the next
 /// tick.
-const TELL_EVERY: Duration = Duration::from_millis(10);
+const COMMIT_NOTICE_INTERVAL: Duration = Duration::from_millis(10);
 /// Timeout of a replication request. After it, the request's content is sent again, whether or not it arrived.
-const SILENCE_MAX: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bounds of the exponential backoff after a failure.
 const PAUSE_MIN: Duration = Duration::from_millis(10);
 const PAUSE_MAX: Duration = Duration::from_millis(500);
@@ -55,19 +55,19 @@ pub(super) struct Peer {
     /// The peer's current target. The task ends when the sender is dropped.
     target: watch::Receiver<Target>,
     caller: Caller,
-    flights: FuturesOrdered<Flight>,
+    requests: FuturesOrdered<RequestFuture>,
     /// The total weight of the requests in flight, in bytes.
     in_flight: usize,
     backoff: Backoff,
     failing: Failing,
-    heard_at: Instant,
-    told_at: Instant,
+    responded_at: Instant,
+    commit_notice_at: Instant,
 }
 
 /// A request in flight, which resolves to its result.
-type Flight = Pin<Box<dyn Future<Output = Landed> + Send>>;
+type RequestFuture = Pin<Box<dyn Future<Output = Completed> + Send>>;
 
-struct Landed {
+struct Completed {
     /// The batch that was sent, or `None` for a probe.
     batch: Option<Batch>,
     weight: usize,
@@ -91,12 +91,12 @@ impl Peer {
             wake,
             target,
             caller,
-            flights: FuturesOrdered::new(),
+            requests: FuturesOrdered::new(),
             in_flight: 0,
             backoff: Backoff::new(PAUSE_MIN, PAUSE_MAX),
             failing: Failing::default(),
-            heard_at: Instant::now(),
-            told_at: Instant::now(),
+            responded_at: Instant::now(),
+            commit_notice_at: Instant::now(),
         }
     }
 
@@ -107,14 +107,14 @@ impl Peer {
             tokio::select! {
                 biased;
                 changed = self.target.changed() => match changed {
-                    Ok(()) => self.meet(),
+                    Ok(()) => self.on_new_target(),
                     Err(_) => break,
                 },
-                Some(landed) = self.flights.next(), if !self.flights.is_empty() => self.land(landed).await,
+                Some(completed) = self.requests.next(), if !self.requests.is_empty() => self.on_completed(completed).await,
                 () = self.wake.notified() => {}
             }
         }
-        self.shared.node.reach.find(self.id);
+        self.shared.node.reach.mark_reachable(self.id);
     }
 
     /// Sends pending messages until the window is full.
@@ -126,17 +126,17 @@ impl Peer {
             let limits = GatherLimits {
                 bytes_max: REQUEST_BYTES_MAX,
                 fill_bytes_max: self.shared.may_fill(now),
-                tells: now - self.told_at >= TELL_EVERY,
+                tells: now - self.commit_notice_at >= COMMIT_NOTICE_INTERVAL,
             };
             let Some(mut batch) = engine.gather(self.id, node.clock.now(), limits) else { break };
             if batch.tells {
-                self.told_at = now;
+                self.commit_notice_at = now;
             }
             self.shared.note_filled(batch.fill_bytes);
             let body = mem::take(&mut batch.body);
-            self.fly(Some(batch), &body);
+            self.send_request(Some(batch), &body);
         }
-        if self.flights.is_empty() {
+        if self.requests.is_empty() {
             self.probe(engine);
         }
     }
@@ -144,38 +144,38 @@ impl Peer {
     /// Sends an empty request to an idle peer if its reachability matters: it is marked unreachable, or this node is
     /// stopping.
     fn probe(&mut self, engine: &Engine) {
-        if !self.shared.node.reach.is_lost(self.id) {
-            if !self.shared.asks_all() {
-                return self.failing.over();
+        if !self.shared.node.reach.is_unreachable(self.id) {
+            if !self.shared.probes_idle_peers() {
+                return self.failing.reset();
             }
-            if self.heard_at.elapsed() < PROBE_AFTER {
+            if self.responded_at.elapsed() < PROBE_AFTER {
                 return;
             }
         }
-        if let Ok(question) = encode(&Request { view: engine.applied_index(), messages: Vec::new() }) {
-            self.fly(None, &question);
+        if let Ok(probe) = encode(&Request { view: engine.applied_index(), messages: Vec::new() }) {
+            self.send_request(None, &probe);
         }
     }
 
-    fn fly(&mut self, batch: Option<Batch>, body: &[u8]) {
+    fn send_request(&mut self, batch: Option<Batch>, body: &[u8]) {
         let (weight, sent_at) = (weight_of(body.len()), Instant::now());
         self.in_flight += weight;
         self.shared.node.pace.note_activity();
-        let call = self.caller.start(Method::Replicate, (Deadline::after(SILENCE_MAX), None), |out| {
+        let call = self.caller.start(Method::Replicate, (Deadline::after(REQUEST_TIMEOUT), None), |out| {
             out.extend_from_slice(body);
             Ok(())
         });
-        self.flights.push_back(Box::pin(async move {
+        self.requests.push_back(Box::pin(async move {
             let reply = match call {
                 Ok(call) => call.await,
                 Err(error) => Err(error),
             };
-            Landed { batch, weight, sent_at, reply }
+            Completed { batch, weight, sent_at, reply }
         }));
     }
 
-    async fn land(&mut self, landed: Landed) {
-        let Landed { batch, weight, sent_at, reply } = landed;
+    async fn on_completed(&mut self, completed: Completed) {
+        let Completed { batch, weight, sent_at, reply } = completed;
         self.in_flight -= weight;
         let taken = reply.and_then(|frame| {
             let reply = Reply::read(&frame)?;
@@ -186,38 +186,38 @@ impl Peer {
             Ok(())
         });
         match taken {
-            Ok(()) => self.heard(),
+            Ok(()) => self.on_success(),
             Err(error) => self.failed(sent_at, &error).await,
         }
     }
 
-    fn heard(&mut self) {
-        self.heard_at = Instant::now();
+    fn on_success(&mut self) {
+        self.responded_at = Instant::now();
         self.backoff.reset();
-        self.failing.over();
-        self.shared.node.reach.find(self.id);
+        self.failing.reset();
+        self.shared.node.reach.mark_reachable(self.id);
     }
 
     /// Handles a failed request: treats everything in flight as unsent, and backs off before the retry.
     async fn failed(&mut self, sent_at: Instant, error: &CallError) {
         tracing::debug!(node.id = self.id.0, %error, "a message to a peer failed");
         if self.failing.failed(sent_at, Instant::now()) {
-            self.shared.node.reach.lose(self.id);
+            self.shared.node.reach.mark_unreachable(self.id);
         }
         if matches!(error, CallError::TimedOut) {
             // After a timeout the connection may be half-open, so replace it.
             self.reconnect();
         }
-        self.forget_flights();
+        self.abandon_requests();
         let pause = self.backoff.pause();
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
-            changed = self.target.changed() => if changed.is_ok() { self.meet() },
+            changed = self.target.changed() => if changed.is_ok() { self.on_new_target() },
         }
     }
 
-    fn forget_flights(&mut self) {
-        (self.flights, self.in_flight) = (FuturesOrdered::new(), 0);
+    fn abandon_requests(&mut self) {
+        (self.requests, self.in_flight) = (FuturesOrdered::new(), 0);
         if let Some(engine) = self.shared.node.engine() {
             engine.lost(self.id);
         }
@@ -225,12 +225,12 @@ impl Peer {
 
     /// Reconnects after the peer has restarted or changed its address, and resets the backoff and failure state of its
     /// former incarnation.
-    fn meet(&mut self) {
+    fn on_new_target(&mut self) {
         self.reconnect();
-        self.forget_flights();
+        self.abandon_requests();
         self.backoff.reset();
-        self.failing.over();
-        self.shared.node.reach.find(self.id);
+        self.failing.reset();
+        self.shared.node.reach.mark_reachable(self.id);
     }
 
     fn reconnect(&mut self) {
@@ -245,7 +245,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_window_takes_few_small_requests_and_as_many_full_ones_as_go_on_a_long_way() {
+    fn the_window_admits_few_small_requests_but_many_full_ones() {
         let fits = |bytes: usize| IN_FLIGHT_BYTES_MAX / weight_of(bytes);
         assert_eq!((fits(0), fits(REQUEST_BYTES_MAX - 1)), (WINDOW, WINDOW));
         assert_eq!(fits(REQUEST_BYTES_MAX), 32);

@@ -8,7 +8,7 @@ use ringhold_raft::Handle;
 use tokio::time::Instant;
 
 /// A peer counts as unreachable once all requests to it have failed for this long.
-pub(super) const PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const UNREACHABLE_AFTER: Duration = Duration::from_secs(2);
 
 /// The set of unreachable peers. The peers' tasks update it, and hold its lock only briefly.
 pub(crate) struct Reach {
@@ -28,17 +28,17 @@ impl Reach {
     }
 
     /// Returns whether a peer counts as unreachable.
-    pub(crate) fn is_lost(&self, node: NodeId) -> bool {
+    pub(crate) fn is_unreachable(&self, node: NodeId) -> bool {
         self.lost.lock().contains(&node)
     }
 
-    pub(super) fn lose(&self, node: NodeId) {
+    pub(super) fn mark_unreachable(&self, node: NodeId) {
         if self.change(|lost| lost.insert(node)) {
-            tracing::warn!(node.id = node.0, "the node was not reached for {} s", PATIENCE.as_secs());
+            tracing::warn!(node.id = node.0, "the node was not reached for {} s", UNREACHABLE_AFTER.as_secs());
         }
     }
 
-    pub(super) fn find(&self, node: NodeId) {
+    pub(super) fn mark_reachable(&self, node: NodeId) {
         if self.change(|lost| lost.remove(&node)) {
             tracing::info!(node.id = node.0, "the node is reached again");
         }
@@ -46,11 +46,11 @@ impl Reach {
 
     fn change(&self, change: impl FnOnce(&mut BTreeSet<NodeId>) -> bool) -> bool {
         let mut lost = self.lost.lock();
-        let is_news = change(&mut lost);
-        if is_news {
+        let is_changed = change(&mut lost);
+        if is_changed {
             self.control.set_unreachable(lost.clone());
         }
-        is_news
+        is_changed
     }
 }
 
@@ -62,11 +62,11 @@ impl Failing {
     /// Records that a request sent at `sent_at` has failed. Returns true if the peer now counts as unreachable.
     pub(super) fn failed(&mut self, sent_at: Instant, now: Instant) -> bool {
         let since = *self.0.get_or_insert(sent_at);
-        now.saturating_duration_since(since) >= PATIENCE
+        now.saturating_duration_since(since) >= UNREACHABLE_AFTER
     }
 
     /// Ends the run of failures, because the peer has responded or there is nothing to send to it.
-    pub(super) fn over(&mut self) {
+    pub(super) fn reset(&mut self) {
         self.0 = None;
     }
 }
@@ -76,13 +76,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_peer_is_lost_when_it_failed_for_two_seconds_without_an_answer_between() {
+    fn a_peer_is_unreachable_after_two_seconds_of_consecutive_failures() {
         let start = Instant::now();
         let at = |ms| start + Duration::from_millis(ms);
         let mut failing = Failing::default();
         assert!(!failing.failed(at(0), at(1)));
         assert!(!failing.failed(at(1_500), at(1_999)));
-        failing.over();
+        failing.reset();
         assert!(!failing.failed(at(2_000), at(3_000)));
         assert!(failing.failed(at(3_900), at(4_000)));
         assert!(Failing::default().failed(at(0), at(2_000)), "one call that was silent for so long is enough");

@@ -66,26 +66,26 @@ impl Shared {
     }
 
     /// Returns whether idle peers should be probed too. A stopping node needs to know which of them are reachable.
-    pub(super) fn asks_all(&self) -> bool {
+    pub(super) fn probes_idle_peers(&self) -> bool {
         self.node.is_leaving()
     }
 }
 
 /// The handle of the running replication tasks.
 #[derive(Debug)]
-pub(crate) struct Links {
+pub(crate) struct ReplicationTasks {
     task: JoinHandle<()>,
     cancel: CancellationToken,
 }
 
-impl Links {
+impl ReplicationTasks {
     /// Starts the tasks on the workers' runtimes, so that the writes of a request are sent together and without waking
     /// another thread.
     pub(crate) fn spawn(node: Arc<Node>, tls: Option<Arc<Tls>>, runtimes: Vec<runtime::Handle>) -> Self {
         let cancel = CancellationToken::new();
         let stop = cancel.clone();
         let first = runtimes[0].clone();
-        let task = first.spawn(async move { speak(node, connector(tls), &runtimes, &stop).await });
+        let task = first.spawn(async move { replicate(node, connector(tls), &runtimes, &stop).await });
         Self { task, cancel }
     }
 
@@ -97,7 +97,7 @@ impl Links {
 }
 
 /// Replicates to all peers until `cancel`, spreading their tasks over `runtimes`.
-pub(crate) async fn speak(
+pub(crate) async fn replicate(
     node: Arc<Node>,
     connector: Arc<dyn Connector>,
     runtimes: &[runtime::Handle],
@@ -130,7 +130,7 @@ async fn follow(shared: &Arc<Shared>, runtimes: &[runtime::Handle], cancel: &Can
             let me = node.control.node_id();
             // Only the first call has an effect, because a serving node's cluster and id never change.
             shared.callers.identify(CallersOptions { cluster: state.cluster, from: me });
-            meet_peers(shared, (&state, me), runtimes, &mut peers, &mut tasks);
+            update_peers(shared, (&state, me), runtimes, &mut peers, &mut tasks);
         }
         tokio::select! {
             () = cancel.cancelled() => break,
@@ -142,7 +142,7 @@ async fn follow(shared: &Arc<Shared>, runtimes: &[runtime::Handle], cancel: &Can
     while tasks.join_next().await.is_some() {}
 }
 
-fn meet_peers(
+fn update_peers(
     shared: &Arc<Shared>,
     (state, me): (&ClusterState, Option<NodeId>),
     runtimes: &[runtime::Handle],
@@ -153,7 +153,7 @@ fn meet_peers(
     peers.retain(|id, _| {
         let stays = targets.contains_key(id);
         if !stays {
-            shared.node.wakes.dismiss(*id);
+            shared.node.wakes.unregister(*id);
         }
         stays
     });
@@ -161,14 +161,14 @@ fn meet_peers(
         match peers.get(&id) {
             Some(known) => {
                 known.send_if_modified(|known| {
-                    let is_news = *known != target;
+                    let is_changed = *known != target;
                     *known = target;
-                    is_news
+                    is_changed
                 });
             }
             None => {
                 let (sender, receiver) = watch::channel(target);
-                let wake = shared.node.wakes.enroll(id);
+                let wake = shared.node.wakes.register(id);
                 let runtime = &runtimes[id.0 as usize % runtimes.len()];
                 tasks.spawn_on(Peer::new(id, shared.clone(), wake, receiver).run(), runtime);
                 peers.insert(id, sender);
@@ -195,7 +195,7 @@ async fn tick(shared: &Arc<Shared>, cancel: &CancellationToken) {
         if let Some(engine) = shared.node.engine() {
             engine.nudge();
         }
-        if shared.has_waiting.swap(false, Relaxed) || shared.asks_all() {
+        if shared.has_waiting.swap(false, Relaxed) || shared.probes_idle_peers() {
             shared.node.pace.note_activity();
             shared.node.wakes.wake_all();
         }

@@ -14,29 +14,29 @@ impl Wakes {
     /// Wakes a peer's task without blocking. Does nothing if the peer has no task yet, because a new task checks for
     /// work first.
     pub(crate) fn wake(&self, node: NodeId) {
-        if let Some(bell) = self.0.load().get(&node) {
-            bell.notify_one();
+        if let Some(signal) = self.0.load().get(&node) {
+            signal.notify_one();
         }
     }
 
     /// Wakes the tasks of all peers.
     pub(super) fn wake_all(&self) {
-        self.0.load().values().for_each(|bell| bell.notify_one());
+        self.0.load().values().for_each(|signal| signal.notify_one());
     }
 
     /// Registers a new peer task and returns its wake-up signal.
-    pub(super) fn enroll(&self, node: NodeId) -> Arc<Notify> {
-        let bell = Arc::new(Notify::new());
-        let mut bells = BTreeMap::clone(&self.0.load());
-        bells.insert(node, bell.clone());
-        self.0.store(Arc::new(bells));
-        bell
+    pub(super) fn register(&self, node: NodeId) -> Arc<Notify> {
+        let signal = Arc::new(Notify::new());
+        let mut signals = BTreeMap::clone(&self.0.load());
+        signals.insert(node, signal.clone());
+        self.0.store(Arc::new(signals));
+        signal
     }
 
     /// Unregisters a peer whose task is ending.
-    pub(super) fn dismiss(&self, node: NodeId) {
-        let mut bells = BTreeMap::clone(&self.0.load());
-        bells.remove(&node);
-        self.0.store(Arc::new(bells));
+    pub(super) fn unregister(&self, node: NodeId) {
+        let mut signals = BTreeMap::clone(&self.0.load());
+        signals.remove(&node);
+        self.0.store(Arc::new(signals));
     }
 }

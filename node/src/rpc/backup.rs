@@ -1,4 +1,5 @@
-//! The node's part in backups and restores: wrapping a backup's data key, and finding another cluster's rows in the backends.
+//! The node's part in backups and restores: wrapping a backup's data key, and finding another cluster's rows in the
+//! backends.
 
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::{Call, Deadline, Handled};
 
-use super::{Node, found::write, many::read};
+use super::{Node, many::read, walk_result::write};
 use crate::tiering::{Store, fault_of};
 
 /// Number of rows in one page of a scan.

@@ -6,7 +6,7 @@ use ringhold_model::wire::{BehindReply, BehindRequest, Fault, Letters, decode, e
 use ringhold_rpc::{Call, Handled};
 
 use super::Node;
-use crate::tiering::behind::{drop_refused, queues};
+use crate::tiering::behind::{drop_dead_letters, queues};
 
 /// Maximum number of dead letters in one response.
 const LETTERS_MAX: usize = 10_000;
@@ -17,15 +17,15 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     Handled::later(async move {
         let BehindRequest { namespace, letters } = decode(&body).map_err(|_| Fault::Malformed)?;
         let engine = node.engine().ok_or(Fault::NotFormed)?;
-        let (refused, mut reply) = (&node.stores.behind.refused, BehindReply::default());
+        let (dead_letters, mut reply) = (&node.stores.behind.dead_letters, BehindReply::default());
         match letters {
             Letters::Leave => {}
             Letters::List { max } => {
-                reply.letters = refused.list(engine, namespace, LETTERS_MAX.min(max as usize));
+                reply.letters = dead_letters.list(engine, namespace, LETTERS_MAX.min(max as usize));
             }
-            Letters::Replay { key } => reply.done = refused.replay(engine, namespace, key.as_deref()),
+            Letters::Replay { key } => reply.done = dead_letters.replay(engine, namespace, key.as_deref()),
             Letters::Drop { key } => {
-                reply.done = drop_refused(&node, engine, (namespace, key.as_deref()), deadline).await?;
+                reply.done = drop_dead_letters(&node, engine, (namespace, key.as_deref()), deadline).await?;
             }
         }
         reply.queues = queues(&node);

@@ -34,23 +34,23 @@ impl Bounds {
         Self { longest, until: Deadline::after(until) }
     }
 
-    /// Wraps `look` so that it can run on any thread, and is asked to stop at these bounds or as soon as the returned
+    /// Wraps `walk` so that it can run on any thread, and is asked to stop at these bounds or as soon as the returned
     /// guard is dropped.
-    pub(super) fn hold<T>(self, look: impl FnOnce(Stop<'_>) -> T) -> (impl FnOnce() -> T, DropGuard) {
+    pub(super) fn wrap<T>(self, walk: impl FnOnce(Stop<'_>) -> T) -> (impl FnOnce() -> T, DropGuard) {
         let is_unwanted = CancellationToken::new();
         let wanted = is_unwanted.clone().drop_guard();
-        let look = move || {
+        let walk = move || {
             // The first check decides whether the work begins at all, and a refusal fails the request. The work's own
             // time limit starts only then, so that it can shorten the result but never fail it, even if the thread is
             // preempted.
             let limit = OnceCell::new();
-            look(&|| {
+            walk(&|| {
                 let is_spent = limit.get().copied().is_some_and(Deadline::has_passed);
                 limit.get_or_init(|| Deadline::after(self.longest));
                 is_spent || is_unwanted.is_cancelled() || self.until.has_passed()
             })
         };
-        (look, wanted)
+        (walk, wanted)
     }
 }
 
@@ -67,15 +67,15 @@ mod tests {
     }
 
     /// Polls `stop` until it returns true, and returns the number of polls before that.
-    fn ask_until_told(stop: Stop<'_>) -> u64 {
+    fn poll_until_stopped(stop: Stop<'_>) -> u64 {
         (0..).find(|_| stop()).expect("numbers do not end")
     }
 
     #[test]
-    fn a_look_stops_as_soon_as_nobody_waits_for_it() {
+    fn a_walk_stops_as_soon_as_its_caller_is_gone() {
         for method in [Method::FirstKeys, Method::Count, Method::Remove, Method::Survey, Method::Scan] {
-            let (look, wanted) = bounds(method, 3_600_000).hold(ask_until_told);
-            let looking = thread::spawn(look);
+            let (walk, wanted) = bounds(method, 3_600_000).wrap(poll_until_stopped);
+            let looking = thread::spawn(walk);
             drop(wanted);
             looking.join().expect("it ends");
         }
@@ -84,8 +84,8 @@ mod tests {
     #[test]
     fn a_page_begins_even_if_its_time_limit_passes_at_once() {
         let bounds = Bounds { longest: Duration::ZERO, ..bounds(Method::Scan, 3_600_000) };
-        let (look, _wanted) = bounds.hold(|stop| [stop(), stop()]);
-        assert_eq!(look(), [false, true]);
+        let (walk, _wanted) = bounds.wrap(|stop| [stop(), stop()]);
+        assert_eq!(walk(), [false, true]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -98,11 +98,11 @@ mod tests {
         };
         for method in [Method::Scan, Method::Survey, Method::Remove, Method::Purge] {
             let deadline = Deadline::after(Duration::from_millis(400));
-            let (look, _wanted) = Bounds::of(method, deadline).hold(work);
-            look();
+            let (walk, _wanted) = Bounds::of(method, deadline).wrap(work);
+            walk();
             assert!(!deadline.has_passed(), "{method:?}");
         }
-        let (look, _wanted) = bounds(Method::Count, 0).hold(|stop| (0..1_000).any(|_| stop()));
-        assert!(!look(), "half a count is none: it is for those who wait to say that they do not any more");
+        let (walk, _wanted) = bounds(Method::Count, 0).wrap(|stop| (0..1_000).any(|_| stop()));
+        assert!(!walk(), "half a count is none: it is for those who wait to say that they do not any more");
     }
 }

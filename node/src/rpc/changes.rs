@@ -7,7 +7,7 @@ use ringhold_model::wire::{CHANGES_WAIT_MS, ChangesPage, ChangesRequest, Changes
 use ringhold_rpc::{Call, Deadline, Handled};
 use tokio::time::timeout;
 
-use super::{Node, found::write, many::read};
+use super::{Node, many::read, walk_result::write};
 
 /// Handles `Method::Changes`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {

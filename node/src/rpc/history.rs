@@ -16,11 +16,11 @@ use super::Node;
 
 /// The samples of the last hour, oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct History(Mutex<VecDeque<Look>>);
+pub(crate) struct History(Mutex<VecDeque<Sample>>);
 
 /// A sample of the node's figures.
 #[derive(Debug, Default)]
-struct Look {
+struct Sample {
     /// The minute that this sample ends, in minutes since the Unix epoch.
     minute: u64,
     ranges: u64,
@@ -41,41 +41,42 @@ impl History {
     /// Takes the sample for the minute that has just ended.
     pub(crate) fn note(&self, node: &Node) {
         let ended = minute(node.clock.now()).saturating_sub(1);
-        if let Some(look) = Look::at(node, None, ended) {
-            self.keep(look);
+        if let Some(sample) = Sample::at(node, None, ended) {
+            self.keep(sample);
         }
     }
 
     /// Returns the figures for each minute of the last hour, including the current one. Returns `None` if the node has
     /// not joined a cluster yet.
-    pub(crate) fn tell(&self, node: &Node, asked: &AnalyticsRequest) -> Option<Vec<MinuteEnd>> {
-        let now = Look::at(node, Some(asked.namespace), minute(node.clock.now()))?;
+    pub(crate) fn report(&self, node: &Node, asked: &AnalyticsRequest) -> Option<Vec<MinuteEnd>> {
+        let now = Sample::at(node, Some(asked.namespace), minute(node.clock.now()))?;
         Some(self.until(&now, (asked.namespace, asked.backend)))
     }
 
-    fn keep(&self, look: Look) {
-        let mut looks = self.0.lock();
+    fn keep(&self, sample: Sample) {
+        let mut samples = self.0.lock();
         // Drop expired samples, and also those that lie in the future because the clock was set back.
-        looks.retain(|known| known.minute < look.minute && known.minute + MINUTES_KEPT > look.minute);
-        looks.push_back(look);
+        samples.retain(|known| known.minute < sample.minute && known.minute + MINUTES_KEPT > sample.minute);
+        samples.push_back(sample);
     }
 
-    fn until(&self, now: &Look, space: (NamespaceId, Backend)) -> Vec<MinuteEnd> {
-        let looks = self.0.lock();
-        let known = looks.iter().filter(|look| look.minute < now.minute && look.minute + MINUTES_KEPT >= now.minute);
+    fn until(&self, now: &Sample, space: (NamespaceId, Backend)) -> Vec<MinuteEnd> {
+        let samples = self.0.lock();
+        let known =
+            samples.iter().filter(|sample| sample.minute < now.minute && sample.minute + MINUTES_KEPT >= now.minute);
         let ends = known.clone().skip(1).chain(iter::once(now));
-        let told = known.zip(ends).map(|(before, end)| MinuteEnd {
+        let reported = known.zip(ends).map(|(before, end)| MinuteEnd {
             minute: end.minute,
             ranges: end.ranges,
             items: end.items.iter().find(|(known, _)| *known == space).map_or(0, |(_, items)| *items),
             fullest: end.held,
             times_us: end.times_us.since(&before.times_us),
         });
-        told.collect()
+        reported.collect()
     }
 }
 
-impl Look {
+impl Sample {
     fn at(node: &Node, namespace: Option<NamespaceId>, minute: u64) -> Option<Self> {
         let engine = node.engine()?;
         let counts = engine.counts(namespace, node.clock.now());
@@ -100,38 +101,38 @@ mod tests {
 
     const SPACE: (NamespaceId, Backend) = (NamespaceId(1), Backend::Memory);
 
-    fn look(minute: u64) -> Look {
+    fn sample(minute: u64) -> Sample {
         // Each minute adds one operation and one item.
         let times_us = HistogramParts(vec![(40, minute), (90, 7)]);
-        Look { minute, ranges: 4, items: vec![(SPACE, minute)], held: (minute * 100, 9_000), times_us }
+        Sample { minute, ranges: 4, items: vec![(SPACE, minute)], held: (minute * 100, 9_000), times_us }
     }
 
-    fn told(history: &History, now: u64) -> Vec<(u64, u64, u64)> {
-        let ends = history.until(&look(now), SPACE);
+    fn reported(history: &History, now: u64) -> Vec<(u64, u64, u64)> {
+        let ends = history.until(&sample(now), SPACE);
         ends.iter().map(|end| (end.minute, end.items, end.times_us.total())).collect()
     }
 
     #[test]
-    fn an_hour_is_told_and_times_are_those_of_each_minute() {
+    fn an_hour_is_reported_with_the_latencies_of_each_minute() {
         let history = History::default();
-        assert_eq!(told(&history, 5), [], "nobody knows how the minute began");
-        (100..300).for_each(|minute| history.keep(look(minute)));
+        assert_eq!(reported(&history, 5), [], "nobody knows how the minute began");
+        (100..300).for_each(|minute| history.keep(sample(minute)));
         let expected: Vec<_> = (241..=300).map(|minute| (minute, minute, 1)).collect();
-        assert_eq!(told(&history, 300), expected);
+        assert_eq!(reported(&history, 300), expected);
         assert!(history.0.lock().len() as u64 <= MINUTES_KEPT);
-        let other = history.until(&look(300), (NamespaceId(2), Backend::Memory));
+        let other = history.until(&sample(300), (NamespaceId(2), Backend::Memory));
         assert!(other.iter().all(|end| end.items == 0 && end.fullest.1 == 9_000), "{other:?}");
     }
 
     #[test]
     fn a_clock_that_is_set_shows_no_minute_twice() {
         let history = History::default();
-        (10..20).for_each(|minute| history.keep(look(minute)));
-        history.keep(look(15));
-        assert_eq!(told(&history, 16).last(), Some(&(16, 16, 1)));
-        assert!(told(&history, 16).is_sorted_by(|one, next| one.0 < next.0));
-        history.keep(look(400));
-        assert_eq!(told(&history, 401), [(401, 401, 1)], "what is older than an hour is forgotten");
+        (10..20).for_each(|minute| history.keep(sample(minute)));
+        history.keep(sample(15));
+        assert_eq!(reported(&history, 16).last(), Some(&(16, 16, 1)));
+        assert!(reported(&history, 16).is_sorted_by(|one, next| one.0 < next.0));
+        history.keep(sample(400));
+        assert_eq!(reported(&history, 401), [(401, 401, 1)], "what is older than an hour is forgotten");
         let at = |minute: u64| Now { mono_ms: 0, wall_ms: minute * 60_000 };
         assert!(!history.is_due(at(401)) && history.is_due(at(402)) && history.is_due(at(400)));
     }

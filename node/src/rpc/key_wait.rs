@@ -6,7 +6,7 @@ use ringhold_model::wire::{KEY_WAIT_MS, KeyWaitRequest};
 use ringhold_rpc::{Call, Handled};
 use tokio::time::{Instant, timeout_at};
 
-use super::{Node, found::write, many::read};
+use super::{Node, many::read, walk_result::write};
 
 /// Handles `Method::KeyWait`.
 pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {

@@ -19,9 +19,9 @@ use tokio::time::Instant;
 use super::{
     Node,
     bounds::Bounds,
-    found::{Found, Outside, write},
     times::Job,
     turns::Turn,
+    walk_result::{ExternalPage, WalkResult, write},
 };
 use crate::tiering::{index_rebuild, local, removals, requests};
 
@@ -36,9 +36,10 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let (start, level) = (Instant::now(), call.hello.level);
     Handled::later(async move {
         let Some(Subject { view, key, operation }) = subject(method, &body)? else {
-            return blocking(&node.clone(), move || tell(&node, method, &body, deadline)).await;
+            return blocking(&node.clone(), move || serve_stats(&node, method, &body, deadline)).await;
         };
-        let mut outcome = run(&node, method, body, (view, key), deadline).await;
+        let (namespace, backend) = key;
+        let mut outcome = run(&node, Request { method, body, namespace, backend }, view, deadline).await;
         if method == Method::Scan && level < FeatureLevel::V3 {
             outcome = outcome.and_then(|page| for_level(&page, level));
         }
@@ -61,61 +62,61 @@ fn for_level(page: &[u8], level: FeatureLevel) -> Result<Vec<u8>, Fault> {
     write(&page)
 }
 
-async fn run(
-    node: &Arc<Node>,
+/// An encoded multi-key request, with the space that it addresses.
+struct Request {
     method: Method,
     body: Bytes,
-    (view, (namespace, backend)): (u64, (NamespaceId, Backend)),
-    deadline: Deadline,
-) -> Result<Vec<u8>, Fault> {
+    namespace: NamespaceId,
+    backend: Backend,
+}
+
+/// Waits until the node can serve the request and, for a large space, until it has a turn. Then serves it.
+async fn run(node: &Arc<Node>, request: Request, view: u64, deadline: Deadline) -> Result<Vec<u8>, Fault> {
+    let Request { method, namespace, backend, .. } = request;
     let engine = node.caught_up(view, deadline).await?;
     if backend != Backend::Memory && !matches!(method, Method::Remove | Method::Purge) {
-        node.stores.for_use(backend)?;
+        node.stores.require(backend)?;
     }
     let is_short = engine.records_about(namespace, backend) <= SHORT_RECORDS_MAX;
     if method != Method::Purge {
-        index_rebuild::whole(node, backend, deadline).await?;
+        index_rebuild::wait_until_complete(node, backend, deadline).await?;
     }
     if is_short {
-        return answer(node, (method, body, namespace, backend), None, deadline).await;
+        return respond(node, request, None, deadline).await;
     }
     if matches!(method, Method::FirstKeys | Method::TaggedKeys | Method::Count) {
-        let (asked, question) = (node.clone(), (method, body.clone()));
-        let look = async move |turn| answer(&asked, (method, body, namespace, backend), turn, deadline).await;
-        return node.turns.share(question, namespace, deadline, look).await;
+        let (shared, list) = (node.clone(), (method, request.body.clone()));
+        let walk = async move |turn| respond(&shared, request, turn, deadline).await;
+        return node.turns.share(list, namespace, deadline, walk).await;
     }
     let turn = node.turns.take(method, namespace, deadline).await?;
-    answer(node, (method, body, namespace, backend), turn, deadline).await
+    respond(node, request, turn, deadline).await
 }
 
 /// Walks the records while holding `turn`, waits for the commits and backend calls that the result depends on, and
 /// encodes the response.
-async fn answer(
-    node: &Arc<Node>,
-    (method, body, namespace, backend): (Method, Bytes, NamespaceId, Backend),
-    turn: Option<Turn>,
-    deadline: Deadline,
-) -> Result<Vec<u8>, Fault> {
+async fn respond(node: &Arc<Node>, request: Request, turn: Option<Turn>, deadline: Deadline) -> Result<Vec<u8>, Fault> {
+    let (method, backend, body) = (request.method, request.backend, request.body.clone());
     let bounds = Bounds::of(method, deadline);
-    let looked = {
+    let walked = {
         let body = body.clone();
-        looking(node, bounds, move |node, stop| look(node, method, &body, stop)).await?
+        run_walk(node, bounds, move |node, stop| walk(node, method, &body, stop)).await?
     };
     drop(turn);
-    match looked {
-        Looked::Told(reply) => Ok(reply),
-        Looked::Waits { view, mut found, commit } => {
+    match walked {
+        Walked::Done(reply) => Ok(reply),
+        Walked::Waits { view, mut found, commit } => {
             if let Some(commit) = commit {
                 let written = node.writing.begin();
                 let outcome = commit.await;
                 drop(written);
                 found.settle(&outcome, node.control.state().range_bits)?;
             }
-            if let Some(Outside { page, namespace, backend }) = found.needs_rows(&body)? {
+            if let Some(ExternalPage { page, namespace, backend }) = found.needs_rows(&body)? {
                 requests::fill(node, backend, namespace, page, deadline).await?;
             }
-            if let Found::Removal(removal) = &mut found {
-                go_on(node, removal, (&body, namespace, backend), (bounds, deadline)).await?;
+            if let WalkResult::Removal(removal) = &mut found {
+                resume_removal(node, removal, &request, bounds, deadline).await?;
                 rows_gone(node, backend, deadline).await?;
                 let has_journal = node.engine().is_some_and(Engine::has_behind);
                 let has_rows = backend != Backend::Memory || node.engine().is_some_and(Engine::has_tiers);
@@ -131,7 +132,7 @@ async fn answer(
             }
             let encoding = {
                 let node = node.clone();
-                move || told(&node, found, &body, view)
+                move || encode_response(&node, found, &body, view)
             };
             blocking(node, encoding).await
         }
@@ -140,29 +141,31 @@ async fn answer(
 
 /// Runs a walk on a blocking thread. The walk stops when this future is dropped, which happens if the caller
 /// disconnects, cancels or times out.
-async fn looking<T: Send + 'static>(
+async fn run_walk<T: Send + 'static>(
     node: &Arc<Node>,
     bounds: Bounds,
-    look: impl FnOnce(&Node, Stop<'_>) -> Result<T, Fault> + Send + 'static,
+    walk: impl FnOnce(&Node, Stop<'_>) -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, Fault> {
-    let looking = node.clone();
-    let (look, _wanted) = bounds.hold(move |stop| look(&looking, stop));
-    blocking(node, look).await
+    let walking = node.clone();
+    let (walk, _wanted) = bounds.wrap(move |stop| walk(&walking, stop));
+    blocking(node, walk).await
 }
 
 /// Continues a removal, while time remains, in the ranges where it was paused by backpressure from replicas or a
 /// backend.
-async fn go_on(
+async fn resume_removal(
     node: &Arc<Node>,
     removal: &mut Removal,
-    (body, namespace, backend): (&Bytes, NamespaceId, Backend),
-    (bounds, deadline): (Bounds, Deadline),
+    request: &Request,
+    bounds: Bounds,
+    deadline: Deadline,
 ) -> Result<(), Fault> {
+    let &Request { ref body, namespace, backend, .. } = request;
     while !removal.unfinished.is_empty() && !bounds.until.has_passed() {
         rows_gone(node, backend, deadline).await?;
         let Ok(turn) = node.turns.take(Method::Remove, namespace, bounds.until).await else { break };
         let (ranges, body) = (std::mem::take(&mut removal.unfinished), body.clone());
-        let mut more = looking(node, bounds, move |node, stop| remove_from(node, &body, &ranges, stop)).await?;
+        let mut more = run_walk(node, bounds, move |node, stop| remove_from(node, &body, &ranges, stop)).await?;
         drop(turn);
         if let Some(commit) = more.commit.take() {
             let written = node.writing.begin();
@@ -194,11 +197,11 @@ fn remove_from(node: &Node, body: &Bytes, ranges: &[RangeId], stop: Stop<'_>) ->
 }
 
 /// The state of a call after its walk.
-enum Looked {
+enum Walked {
     /// The call is complete, with this encoded response.
-    Told(Vec<u8>),
+    Done(Vec<u8>),
     /// The call must still wait for a commit, or for a backend to load or delete rows.
-    Waits { view: u64, found: Found, commit: Option<Commit> },
+    Waits { view: u64, found: WalkResult, commit: Option<Commit> },
 }
 
 pub(crate) async fn blocking<T: Send + 'static>(
@@ -236,7 +239,7 @@ fn subject(method: Method, body: &Bytes) -> Result<Option<Subject>, Fault> {
 }
 
 /// Serves a statistics call, which needs no walk.
-fn tell(node: &Node, method: Method, body: &Bytes, deadline: Deadline) -> Result<Vec<u8>, Fault> {
+fn serve_stats(node: &Node, method: Method, body: &Bytes, deadline: Deadline) -> Result<Vec<u8>, Fault> {
     // The call may have waited a long time for a blocking thread.
     if deadline.has_passed() {
         return Err(Fault::DeadlinePassed);
@@ -253,13 +256,13 @@ fn tell(node: &Node, method: Method, body: &Bytes, deadline: Deadline) -> Result
             let usage = node.usage(&read(body)?).ok_or(Fault::NotFormed)?;
             write(&AnalyticsReply { view, usage })
         }
-        Method::History => write(&node.history.tell(node, &read(body)?).ok_or(Fault::NotFormed)?),
+        Method::History => write(&node.history.report(node, &read(body)?).ok_or(Fault::NotFormed)?),
         Method::Release => write(&node.release),
         _ => Err(Fault::Malformed),
     }
 }
 
-fn look(node: &Node, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Looked, Fault> {
+fn walk(node: &Node, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Walked, Fault> {
     // The call may have waited a long time for a blocking thread.
     if stop() {
         return Err(Fault::DeadlinePassed);
@@ -269,25 +272,29 @@ fn look(node: &Node, method: Method, body: &Bytes, stop: Stop<'_>) -> Result<Loo
     let mut found = match method {
         Method::Scan => {
             let request: ScanRequest<'_> = read(body)?;
-            Found::Page(engine.scan(&request, now, stop)?, request.content)
+            WalkResult::Page(engine.scan(&request, now, stop)?, request.content)
         }
-        Method::FirstKeys => Found::FirstKeys(engine.first_keys(&read::<FirstKeysRequest<'_>>(body)?, now, stop)?),
-        Method::TaggedKeys => Found::FirstKeys(engine.tagged_keys(&read::<TaggedKeysRequest<'_>>(body)?, now, stop)?),
-        Method::Count => Found::Count(engine.count(&read::<Selection<'_>>(body)?, now, stop)?),
-        Method::Remove => Found::Removal(engine.remove(&read::<RemoveRequest<'_>>(body)?, now, stop)?),
-        Method::Purge => Found::Purge(engine.purge(&read::<Selection<'_>>(body)?, now, stop)?),
-        Method::Survey => Found::Survey(Box::new(engine.survey(&read::<SurveyRequest<'_>>(body)?, now, stop)?)),
+        Method::FirstKeys => {
+            WalkResult::FirstKeys(engine.first_keys(&read::<FirstKeysRequest<'_>>(body)?, now, stop)?)
+        }
+        Method::TaggedKeys => {
+            WalkResult::FirstKeys(engine.tagged_keys(&read::<TaggedKeysRequest<'_>>(body)?, now, stop)?)
+        }
+        Method::Count => WalkResult::Count(engine.count(&read::<Selection<'_>>(body)?, now, stop)?),
+        Method::Remove => WalkResult::Removal(engine.remove(&read::<RemoveRequest<'_>>(body)?, now, stop)?),
+        Method::Purge => WalkResult::Purge(engine.purge(&read::<Selection<'_>>(body)?, now, stop)?),
+        Method::Survey => WalkResult::Survey(Box::new(engine.survey(&read::<SurveyRequest<'_>>(body)?, now, stop)?)),
         _ => return Err(Fault::Malformed),
     };
     let commit = found.take_commit();
-    if commit.is_some() || matches!(found, Found::Removal(_)) || found.needs_rows(body)?.is_some() {
-        return Ok(Looked::Waits { view, found, commit });
+    if commit.is_some() || matches!(found, WalkResult::Removal(_)) || found.needs_rows(body)?.is_some() {
+        return Ok(Walked::Waits { view, found, commit });
     }
-    told(node, found, body, view).map(Looked::Told)
+    encode_response(node, found, body, view).map(Walked::Done)
 }
 
 /// Unseals the values in the result and encodes the response.
-fn told(node: &Node, mut found: Found, body: &Bytes, view: u64) -> Result<Vec<u8>, Fault> {
+fn encode_response(node: &Node, mut found: WalkResult, body: &Bytes, view: u64) -> Result<Vec<u8>, Fault> {
     found.open(node.engine().ok_or(Fault::NotFormed)?, body)?;
     found.encode(view)
 }

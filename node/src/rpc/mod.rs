@@ -6,7 +6,7 @@
 //! (`turns`), so that they never delay single-key calls. Replication messages from other nodes arrive here too.
 //!
 //! Reading order: `worker` → `node` (shared state and dispatch) → `point` → `waiting` → `many` → `turns`, `bounds`,
-//! `found` → `replicate` → the files for single methods and statistics.
+//! `walk_result` → `replicate` → the files for single methods and statistics.
 
 mod backup;
 mod behind;
@@ -14,7 +14,6 @@ mod bounds;
 mod changes;
 mod claims;
 mod fence;
-mod found;
 mod history;
 mod key_wait;
 mod latency;
@@ -26,6 +25,7 @@ mod replicate;
 pub(crate) mod times;
 mod turns;
 mod waiting;
+mod walk_result;
 mod worker;
 mod writing;
 

@@ -26,7 +26,7 @@ use tokio::sync::watch;
 
 use super::{
     PubSub, behind, claims, history::History, many, point, pubsub, replicate, times::Times, turns::Turns,
-    waiting::Waiting, writing::Writing,
+    waiting::HoldWaiters, writing::PendingWrites,
 };
 use crate::{
     clock::Clock,
@@ -35,13 +35,14 @@ use crate::{
     replication::{Reach, Wakes},
     tiering::{
         Store, Stores,
-        local::{Copies, LeftoverRows},
+        local::{LeftoverRows, SettleCallers},
     },
 };
 
 /// Maximum time to wait for a cluster state that a router has already seen. After that, the router retries.
 const CATCH_UP_WAIT: Duration = Duration::from_millis(50);
-/// The node is idle after this long without a request, a replication message or a new cluster state. No failover or hold lasts as long.
+/// The node is idle after this long without a request, a replication message or a new cluster state. No failover or
+/// hold lasts as long.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 /// The period of the background loops on an idle node.
 const IDLE_PERIOD: Duration = Duration::from_millis(400);
@@ -74,13 +75,13 @@ pub(crate) struct Node {
     pub(crate) reach: Reach,
     /// The connector for calls to other nodes. It is set once, when replication starts.
     pub(crate) connector: OnceLock<Arc<dyn Connector>>,
-    pub(crate) writing: Writing,
+    pub(crate) writing: PendingWrites,
     /// The requests that wait for held keys.
-    pub(crate) waiting: Waiting,
+    pub(crate) waiting: HoldWaiters,
     /// The external backends.
     pub(crate) stores: Stores,
     /// The connections for asking replicas to sync their disks.
-    pub(crate) copies: Copies,
+    pub(crate) settle_callers: SettleCallers,
     /// The rows that the previous incarnation left on this node's disks, until the housekeeping thread takes them.
     pub(crate) leftovers: Mutex<Vec<LeftoverRows>>,
     /// Compresses and encrypts values.
@@ -126,10 +127,10 @@ impl Node {
             wakes: Arc::default(),
             reach: Reach::new(control.clone()),
             connector: OnceLock::new(),
-            writing: Writing::default(),
-            waiting: Waiting::default(),
+            writing: PendingWrites::default(),
+            waiting: HoldWaiters::default(),
             stores,
-            copies: Copies::default(),
+            settle_callers: SettleCallers::default(),
             leftovers: Mutex::default(),
             sealer,
             leaving: AtomicBool::new(false),
@@ -280,7 +281,7 @@ impl Service for DataService {
     fn call(&self, call: Call<'_>) -> Handled {
         self.0.pace.note_activity();
         match call.trace {
-            None => self.answer(call),
+            None => self.dispatch(call),
             Some(caller) => self.traced(caller, call),
         }
     }
@@ -297,8 +298,8 @@ impl DataService {
     /// Handles a call inside a server span, if the trace is sampled.
     fn traced(&self, caller: TraceContext, call: Call<'_>) -> Handled {
         let name = format!("{:?}", call.method);
-        let Some(mut span) = Span::begin(Kind::Server, name, Some(caller)) else { return self.answer(call) };
-        match self.answer(call) {
+        let Some(mut span) = Span::begin(Kind::Server, name, Some(caller)) else { return self.dispatch(call) };
+        match self.dispatch(call) {
             Handled::Later(reply) => Handled::later(async move {
                 let reply = span.run(reply).await;
                 reply.inspect_err(|fault| span.fail(fault))
@@ -311,7 +312,7 @@ impl DataService {
         }
     }
 
-    fn answer(&self, call: Call<'_>) -> Handled {
+    fn dispatch(&self, call: Call<'_>) -> Handled {
         match call.method {
             Method::Point | Method::PointWait => point::call(&self.0, call),
             Method::Scan

@@ -33,7 +33,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
     let terms =
         Terms { deadline, level: hello.level, waits: method == Method::PointWait || hello.level < FeatureLevel::V3 };
     let Ok(request) = PointRequest::read(&body) else { return Handled::Failed(Fault::Malformed) };
-    if request.backend != Backend::Memory || node.engine().is_some_and(|engine| is_outside(node, engine, &request)) {
+    if request.backend != Backend::Memory || node.engine().is_some_and(|engine| needs_backend(node, engine, &request)) {
         return Handled::later(requests::call(node.clone(), body.clone(), terms));
     }
     let Some(engine) = node.engine().filter(|engine| request.view <= engine.applied_index()) else {
@@ -55,7 +55,7 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
 
 /// Returns whether a request on `memory` also involves an external backend. Requests in the cluster's internal
 /// namespace never do.
-fn is_outside(node: &Node, engine: &Engine, request: &PointRequest<'_>) -> bool {
+fn needs_backend(node: &Node, engine: &Engine, request: &PointRequest<'_>) -> bool {
     let may_lack = node.stores.may_lack_items() || node.stores.replicas_lacking_since() != 0;
     request.namespace != OWN_NAMESPACE && (may_lack || engine.writes_through(request))
 }
@@ -70,9 +70,9 @@ async fn late(node: Arc<Node>, view: u64, body: Bytes, terms: Terms) -> Result<V
     let executed = {
         let engine = node.caught_up(view, terms.deadline).await?;
         let request = PointRequest::read(&body).map_err(|_| Fault::Malformed)?;
-        // Check `is_outside` again below, because the newer state may have changed its result.
+        // Check `needs_backend` again below, because the newer state may have changed its result.
         let job = Job::of(&request, terms.level);
-        (!is_outside(&node, engine, &request)).then(|| (job, engine.execute(&request, node.clock.at(job.start))))
+        (!needs_backend(&node, engine, &request)).then(|| (job, engine.execute(&request, node.clock.at(job.start))))
     };
     match executed {
         Some((job, executed)) => finish(node, body, job, executed, terms).await,
@@ -109,7 +109,7 @@ pub(crate) fn encoded(node: &Node, job: Job, outcomes: &mut [Outcome]) -> Result
 fn put(node: &Node, engine: &Engine, job: Job, outcomes: &mut [Outcome], reply: &mut ReplyBuffer) -> Result<(), Fault> {
     open(engine, job, outcomes);
     if job.level < FeatureLevel::V4 {
-        tell_as_known(outcomes, job.level);
+        downgrade_faults(outcomes, job.level);
     }
     let head = PointAnswer { view: engine.applied_index(), results: outcomes.len() };
     let written = reply.write(&head).and_then(|()| bounded(outcomes).try_for_each(|result| result.write(reply.end())));
@@ -119,7 +119,7 @@ fn put(node: &Node, engine: &Engine, job: Job, outcomes: &mut [Outcome], reply: 
 }
 
 /// Replaces faults with equivalents that a router at feature level `level` can decode.
-fn tell_as_known(outcomes: &mut [Outcome], level: FeatureLevel) {
+fn downgrade_faults(outcomes: &mut [Outcome], level: FeatureLevel) {
     for outcome in outcomes {
         if let Outcome::Failed(fault) = outcome
             && let Cow::Owned(known) = fault.for_level(level)

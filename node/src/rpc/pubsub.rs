@@ -6,7 +6,7 @@
 //!
 //! On the wire, a mailbox is called a `feed`.
 
-mod feed;
+mod mailbox;
 
 use std::{
     collections::{HashMap, VecDeque},
@@ -24,16 +24,16 @@ use ringhold_raft::Lease;
 use ringhold_rpc::{Call, Handled};
 use tokio::time::Instant;
 
-use self::feed::{Feed, Published};
+use self::mailbox::{Mailbox, Published};
 use super::Node;
 
 /// Maximum number of mailboxes. Each router worker has one.
-const FEEDS_MAX: usize = 4_096;
+const MAILBOXES_MAX: usize = 4_096;
 /// A full mailbox that has not been polled for this long is closed, so that a stopped router does not block publishers.
 /// By then, its router has abandoned it.
-const FEED_STALL: Duration = Duration::from_secs(2);
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Any mailbox that has not been polled for this long is closed.
-const FEED_SILENCE: Duration = Duration::from_secs(5);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Number of recent message ids that are kept, so that a retried publish is delivered only once.
 const RECENT_MAX: usize = 16_384;
 /// Maximum duration of a router's long poll. It is short enough to notice an interrupted lease.
@@ -45,7 +45,7 @@ pub(crate) struct PubSub(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    feeds: HashMap<u64, Feed>,
+    mailboxes: HashMap<u64, Mailbox>,
     recent: HashMap<(RouterId, u64), u64>,
     /// The keys of `recent`, oldest first.
     order: VecDeque<(RouterId, u64)>,
@@ -67,41 +67,44 @@ pub(super) fn call(node: &Arc<Node>, call: Call<'_>) -> Handled {
             drop(state);
             call.reply.write(&PublishReply { view: *node.applied_index().borrow(), receivers })
         }
-        PubSubRequest::Subscribe { feed, is_new, topics } => {
-            let is_open = !(is_new && node.is_leaving()) && pubsub.0.lock().subscribe(&lease, (feed, is_new), topics);
+        PubSubRequest::Subscribe { feed: mailbox, is_new, topics } => {
+            let is_open =
+                !(is_new && node.is_leaving()) && pubsub.0.lock().subscribe(&lease, (mailbox, is_new), topics);
             call.reply.write(&FeedReply { is_open, messages: Vec::new() })
         }
-        PubSubRequest::Close { feed } => {
-            pubsub.0.lock().feeds.remove(&feed);
+        PubSubRequest::Close { feed: mailbox } => {
+            pubsub.0.lock().mailboxes.remove(&mailbox);
             call.reply.write(&FeedReply::default())
         }
         PubSubRequest::Survey => call.reply.write(&pubsub.0.lock().survey(None)),
         PubSubRequest::SurveyNamespace { namespace } => call.reply.write(&pubsub.0.lock().survey(Some(&namespace))),
-        PubSubRequest::Listen { feed, from, wait_ms } => return listen(node, (feed, from), wait_ms, false),
-        PubSubRequest::ListenMovable { feed, from, wait_ms } => return listen(node, (feed, from), wait_ms, true),
+        PubSubRequest::Listen { feed: mailbox, from, wait_ms } => return listen(node, (mailbox, from), wait_ms, false),
+        PubSubRequest::ListenMovable { feed: mailbox, from, wait_ms } => {
+            return listen(node, (mailbox, from), wait_ms, true);
+        }
     };
     written.map_or(Handled::Failed(Fault::Malformed), |()| Handled::Replied)
 }
 
-fn listen(node: &Arc<Node>, (feed, from): (u64, u64), wait_ms: u32, is_movable: bool) -> Handled {
+fn listen(node: &Arc<Node>, (mailbox, from): (u64, u64), wait_ms: u32, is_movable: bool) -> Handled {
     let (node, wait) = (node.clone(), Duration::from_millis(wait_ms.into()).min(WAIT_MAX));
-    node.pubsub.0.lock().feeds.entry(feed).and_modify(|feed| feed.is_movable = is_movable);
+    node.pubsub.0.lock().mailboxes.entry(mailbox).and_modify(|mailbox| mailbox.is_movable = is_movable);
     Handled::later(async move {
-        let messages = node.pubsub.listen(&node.control.lease(), (feed, from), wait).await;
+        let messages = node.pubsub.listen(&node.control.lease(), (mailbox, from), wait).await;
         let all = || messages.iter().flatten().map(|published| &**published);
         let borrowed = all().map(|(_, message)| Message {
             namespace: (&*message.namespace).into(),
             channel: (&*message.channel).into(),
             payload: (&*message.payload).into(),
         });
-        let feed = FeedReply { is_open: messages.is_some(), messages: borrowed.collect() };
+        let response = FeedReply { is_open: messages.is_some(), messages: borrowed.collect() };
         let encoded = match is_movable {
             true => encode(&MovableFeedReply {
-                feed,
+                feed: response,
                 ids: all().map(|(id, _)| *id).collect(),
                 is_leaving: node.is_leaving(),
             }),
-            false => encode(&feed),
+            false => encode(&response),
         };
         encoded.map_err(|_| Fault::Malformed)
     })
@@ -109,19 +112,20 @@ fn listen(node: &Arc<Node>, (feed, from): (u64, u64), wait_ms: u32, is_movable: 
 
 impl PubSub {
     /// Returns whether a router has yet to move its subscribers away from this node.
-    pub(crate) fn has_movable_feeds(&self) -> bool {
-        let is_awaited =
-            |feed: &Feed| feed.is_movable && feed.has_subscribers() && feed.heard_at.elapsed() < FEED_STALL;
-        self.0.lock().feeds.values().any(is_awaited)
+    pub(crate) fn has_movable_mailboxes(&self) -> bool {
+        let is_awaited = |mailbox: &Mailbox| {
+            mailbox.is_movable && mailbox.has_subscribers() && mailbox.polled_at.elapsed() < STALL_TIMEOUT
+        };
+        self.0.lock().mailboxes.values().any(is_awaited)
     }
 
     /// Waits up to `wait` for messages in a mailbox. Returns `None` if the mailbox is closed.
-    async fn listen(&self, lease: &Lease, (feed, from): (u64, u64), wait: Duration) -> Option<Vec<Arc<Published>>> {
-        let news = self.0.lock().hear(lease, feed, from)?.news.clone();
+    async fn listen(&self, lease: &Lease, (mailbox, from): (u64, u64), wait: Duration) -> Option<Vec<Arc<Published>>> {
+        let notify = self.0.lock().poll(lease, mailbox, from)?.notify.clone();
         let end = Instant::now() + wait;
         loop {
-            let notified = news.notified();
-            let messages = self.0.lock().hear(lease, feed, from)?.next();
+            let notified = notify.notified();
+            let messages = self.0.lock().poll(lease, mailbox, from)?.next();
             if !messages.is_empty() || tokio::time::timeout_at(end, notified).await.is_err() {
                 return Some(messages);
             }
@@ -135,7 +139,7 @@ impl State {
     fn serves(&mut self, lease: &Lease) -> bool {
         let (until_ms, remaining_ms) = (lease.until_ms(), lease.remaining_ms());
         if remaining_ms == 0 || until_ms - remaining_ms > self.covered_until_ms {
-            self.feeds.drain().for_each(|(_, feed)| feed.news.notify_one());
+            self.mailboxes.drain().for_each(|(_, mailbox)| mailbox.notify.notify_one());
         }
         if remaining_ms > 0 {
             self.covered_until_ms = until_ms;
@@ -147,9 +151,9 @@ impl State {
     /// which case the publisher must retry later.
     fn make_room(&mut self, id: (RouterId, u64), message: &Message<'_>) -> bool {
         let mut has_room = true;
-        self.feeds.retain(|_, feed| {
-            let is_full = !feed.has_room(message) && feed.clients_of(message, &key_text(&message.channel)) > 0;
-            let is_stalled = is_full && feed.heard_at.elapsed() >= FEED_STALL;
+        self.mailboxes.retain(|_, mailbox| {
+            let is_full = !mailbox.has_room(message) && mailbox.clients_of(message, &key_text(&message.channel)) > 0;
+            let is_stalled = is_full && mailbox.polled_at.elapsed() >= STALL_TIMEOUT;
             has_room &= !is_full || is_stalled;
             !is_stalled
         });
@@ -174,15 +178,15 @@ impl State {
             },
         ));
         let mut receivers = 0;
-        self.feeds.retain(|_, feed| {
-            let wanted = feed.clients_of(&published.1, &text);
+        self.mailboxes.retain(|_, mailbox| {
+            let wanted = mailbox.clients_of(&published.1, &text);
             receivers += wanted;
-            let is_alive = now - feed.heard_at < FEED_SILENCE;
+            let is_alive = now - mailbox.polled_at < IDLE_TIMEOUT;
             if wanted > 0 {
-                feed.push(&published);
+                mailbox.push(&published);
             }
             if wanted > 0 || !is_alive {
-                feed.news.notify_one();
+                mailbox.notify.notify_one();
             }
             is_alive
         });
@@ -197,33 +201,33 @@ impl State {
     }
 
     fn subscribe(&mut self, lease: &Lease, (id, is_new): (u64, bool), topics: Vec<(Topic, u64)>) -> bool {
-        if !self.serves(lease) || (is_new && self.feeds.len() >= FEEDS_MAX) {
+        if !self.serves(lease) || (is_new && self.mailboxes.len() >= MAILBOXES_MAX) {
             return false;
         }
         if is_new {
-            self.feeds.entry(id).or_insert_with(Feed::begin);
+            self.mailboxes.entry(id).or_insert_with(Mailbox::begin);
         }
-        let Some(feed) = self.feeds.get_mut(&id) else { return false };
-        topics.into_iter().for_each(|(topic, clients)| feed.set(topic, clients));
+        let Some(mailbox) = self.mailboxes.get_mut(&id) else { return false };
+        topics.into_iter().for_each(|(topic, clients)| mailbox.set(topic, clients));
         true
     }
 
     /// Records a router's poll and drops the messages before `from`, which it has received. Returns `None` if the
     /// mailbox is closed.
-    fn hear(&mut self, lease: &Lease, id: u64, from: u64) -> Option<&mut Feed> {
+    fn poll(&mut self, lease: &Lease, id: u64, from: u64) -> Option<&mut Mailbox> {
         if !self.serves(lease) {
             return None;
         }
-        let feed = self.feeds.get_mut(&id)?;
-        feed.heard_at = Instant::now();
-        feed.acknowledge(from)?;
-        Some(feed)
+        let mailbox = self.mailboxes.get_mut(&id)?;
+        mailbox.polled_at = Instant::now();
+        mailbox.acknowledge(from)?;
+        Some(mailbox)
     }
 
     /// Returns the subscribed topics of one namespace or of all, each with its number of clients across all mailboxes.
     fn survey(&self, namespace: Option<&str>) -> Vec<(Topic, u64)> {
         let mut all: HashMap<Topic, u64> = HashMap::new();
-        for (topic, clients) in self.feeds.values().flat_map(|feed| feed.topics(namespace)) {
+        for (topic, clients) in self.mailboxes.values().flat_map(|mailbox| mailbox.topics(namespace)) {
             *all.entry(topic).or_default() += clients;
         }
         all.into_iter().collect()
@@ -247,7 +251,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_message_goes_once_to_each_feed_that_wants_it() {
+    async fn a_message_is_delivered_once_to_each_subscribed_mailbox() {
         let (pubsub, lease) = (PubSub::default(), Lease::always());
         {
             let mut state = pubsub.0.lock();
@@ -266,29 +270,29 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_feed_ends_when_messages_may_have_passed_it_by() {
+    async fn a_mailbox_is_closed_when_it_may_have_missed_messages() {
         let (pubsub, lease) = (PubSub::default(), Lease::always());
-        let open = |feed| {
+        let open = |mailbox| {
             let mut state = pubsub.0.lock();
             state.covered_until_ms = u64::MAX;
-            assert!(state.subscribe(&lease, (feed, true), vec![(topic("a", None), 1)]));
+            assert!(state.subscribe(&lease, (mailbox, true), vec![(topic("a", None), 1)]));
         };
         open(1);
         assert_eq!(pubsub.0.lock().publish(&Lease::never(), id(1), message("a")), None);
         assert!(pubsub.listen(&lease, (1, 0), WAIT_MAX).await.is_none(), "the lease was interrupted");
         open(2);
-        tokio::time::advance(FEED_SILENCE).await;
+        tokio::time::advance(IDLE_TIMEOUT).await;
         pubsub.0.lock().publish(&lease, id(2), message("a"));
         assert!(pubsub.listen(&lease, (2, 0), WAIT_MAX).await.is_none(), "nobody listened");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_full_feed_holds_up_only_the_namespace_that_filled_it() {
+    async fn a_full_mailbox_blocks_only_the_namespace_that_filled_it() {
         let (pubsub, lease) = (PubSub::default(), Lease::always());
         pubsub.0.lock().covered_until_ms = u64::MAX;
         let topics = vec![(topic("a", None), 1), (Topic { namespace: "calm".into(), ..topic("a", None) }, 1)];
         assert!(pubsub.0.lock().subscribe(&lease, (1, true), topics));
-        let payload = vec![0; feed::SHARED_BYTES_MAX / 2];
+        let payload = vec![0; mailbox::SHARED_BYTES_MAX / 2];
         let is_taken = |n, namespace: &str| {
             let large = Message { namespace: namespace.into(), payload: (&payload[..]).into(), ..message("a") };
             let mut state = pubsub.0.lock();
@@ -298,7 +302,7 @@ mod tests {
         assert!(is_taken(1, "default"), "a message that is sent again needs no room");
         assert!(pubsub.listen(&lease, (1, 1), WAIT_MAX).await.is_some());
         assert_eq!([is_taken(2, "default"), is_taken(4, "default")], [true, false]);
-        tokio::time::advance(FEED_STALL).await;
+        tokio::time::advance(STALL_TIMEOUT).await;
         assert!(is_taken(4, "default"));
         assert!(pubsub.listen(&lease, (1, 1), WAIT_MAX).await.is_none(), "it did not take its messages");
     }

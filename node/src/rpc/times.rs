@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_and_times_are_told_by_operation_and_failures_by_what_helps() {
+    fn latencies_are_reported_by_operation_and_failures_as_deferred_or_final() {
         let space = SpaceTimes::default();
         space.note(Operation::Set, None);
         space.note(Operation::Get, Some(Duration::ZERO));

@@ -51,8 +51,8 @@ pub(super) struct Turn {
     _own: OwnedSemaphorePermit,
 }
 
-/// The turns of one kind of call. A namespace may use all of them, but never has more calls running or in the shared queue than there are
-/// turns. Its other calls wait in a queue of its own, where they do not hold up other namespaces.
+/// The turns of one kind of call. A namespace may use all of them, but never has more calls running or in the shared
+/// queue than there are turns. Its other calls wait in a queue of its own, where they do not hold up other namespaces.
 struct Queue {
     turns: usize,
     shared: Arc<Semaphore>,
@@ -82,9 +82,9 @@ impl Queue {
 }
 
 /// A method and its encoded request.
-pub(super) type Question = (Method, Bytes);
+pub(super) type ListRequest = (Method, Bytes);
 
-type Replying = BoxFuture<'static, Result<Bytes, Fault>>;
+type ResponseFuture = BoxFuture<'static, Result<Bytes, Fault>>;
 
 /// The queues in which walks wait for their turn.
 pub(crate) struct Turns {
@@ -92,17 +92,17 @@ pub(crate) struct Turns {
     pages: Queue,
     removals: Queue,
     /// The lists that have not started yet, which identical requests can still join.
-    waiting: Mutex<HashMap<Question, Waiting>>,
+    waiting: Mutex<HashMap<ListRequest, QueuedList>>,
 }
 
-struct Waiting {
-    reply: WeakShared<Replying>,
+struct QueuedList {
+    response: WeakShared<ResponseFuture>,
     has_begun: Arc<AtomicBool>,
 }
 
 /// One walk that is shared by identical requests. It is cancelled when the last of them stops waiting.
-struct Look {
-    reply: Shared<Replying>,
+struct SharedWalk {
+    response: Shared<ResponseFuture>,
     has_begun: Arc<AtomicBool>,
 }
 
@@ -139,70 +139,70 @@ impl Turns {
         turn.map_err(|_| Fault::Overloaded)
     }
 
-    /// Serves a list with one walk that all identical waiting requests share. `look` starts that walk.
+    /// Serves a list with one walk that all identical waiting requests share. `walk` starts that walk.
     ///
     /// # Errors
     /// `Overloaded`, as for [`Turns::take`].
     pub(super) async fn share<F>(
         self: &Arc<Self>,
-        question: Question,
+        request: ListRequest,
         namespace: NamespaceId,
         deadline: Deadline,
-        look: impl FnOnce(Option<Turn>) -> F + Send + 'static,
+        walk: impl FnOnce(Option<Turn>) -> F + Send + 'static,
     ) -> Result<Vec<u8>, Fault>
     where
         F: Future<Output = Result<Vec<u8>, Fault>> + Send,
     {
-        let mut joined = self.join(question, namespace, look);
-        let reply = match timeout_at(half(deadline).instant(), &mut joined.reply).await {
-            Ok(reply) => reply,
-            Err(_) if joined.has_begun.load(SeqCst) => joined.reply.await,
+        let mut joined = self.join(request, namespace, walk);
+        let response = match timeout_at(half(deadline).instant(), &mut joined.response).await {
+            Ok(response) => response,
+            Err(_) if joined.has_begun.load(SeqCst) => joined.response.await,
             Err(_) => Err(Fault::Overloaded),
         };
-        reply.map(Vec::from)
+        response.map(Vec::from)
     }
 
     fn join<F>(
         self: &Arc<Self>,
-        question: Question,
+        request: ListRequest,
         namespace: NamespaceId,
-        look: impl FnOnce(Option<Turn>) -> F + Send + 'static,
-    ) -> Look
+        walk: impl FnOnce(Option<Turn>) -> F + Send + 'static,
+    ) -> SharedWalk
     where
         F: Future<Output = Result<Vec<u8>, Fault>> + Send,
     {
         let mut waiting = self.waiting.lock();
-        if let Some(known) = waiting.get(&question)
-            && let Some(reply) = known.reply.upgrade()
+        if let Some(known) = waiting.get(&request)
+            && let Some(response) = known.response.upgrade()
         {
-            return Look { reply, has_begun: known.has_begun.clone() };
+            return SharedWalk { response, has_begun: known.has_begun.clone() };
         }
         let has_begun = Arc::<AtomicBool>::default();
-        let (entry, begun) = (Entry { turns: self.clone(), question: question.clone() }, has_begun.clone());
-        let reply = async move {
+        let (entry, begun) = (Entry { turns: self.clone(), request: request.clone() }, has_begun.clone());
+        let response = async move {
             let turn = entry.turns.lists.take(namespace).await;
             // From here on, no other request can join this walk.
             drop(entry);
             begun.store(true, SeqCst);
-            look(turn).await.map(Bytes::from)
+            walk(turn).await.map(Bytes::from)
         };
-        let reply = reply.boxed().shared();
-        if let Some(weak) = reply.downgrade() {
-            waiting.insert(question, Waiting { reply: weak, has_begun: has_begun.clone() });
+        let response = response.boxed().shared();
+        if let Some(weak) = response.downgrade() {
+            waiting.insert(request, QueuedList { response: weak, has_begun: has_begun.clone() });
         }
-        Look { reply, has_begun }
+        SharedWalk { response, has_begun }
     }
 }
 
 /// A guard that removes a list from `waiting` when its walk starts or is cancelled.
 struct Entry {
     turns: Arc<Turns>,
-    question: Question,
+    request: ListRequest,
 }
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        self.turns.waiting.lock().remove(&self.question);
+        self.turns.waiting.lock().remove(&self.request);
     }
 }
 
@@ -223,30 +223,30 @@ mod tests {
     #[derive(Clone)]
     struct Lister {
         turns: Arc<Turns>,
-        looks: Arc<AtomicUsize>,
+        walks: Arc<AtomicUsize>,
         gate: Arc<watch::Sender<bool>>,
     }
 
     impl Lister {
         fn new() -> Self {
-            Self { turns: Arc::default(), looks: Arc::default(), gate: Arc::new(watch::Sender::new(false)) }
+            Self { turns: Arc::default(), walks: Arc::default(), gate: Arc::new(watch::Sender::new(false)) }
         }
 
         /// Requests a list. The response is the number of the walk that served it.
         async fn list(&self, what: &'static str, ms: u64) -> Result<Vec<u8>, Fault> {
-            let (looks, mut gate) = (self.looks.clone(), self.gate.subscribe());
-            let look = async move |turn| {
-                let number = looks.fetch_add(1, SeqCst) as u8;
+            let (walks, mut gate) = (self.walks.clone(), self.gate.subscribe());
+            let walk = async move |turn| {
+                let number = walks.fetch_add(1, SeqCst) as u8;
                 gate.wait_for(|is_open| *is_open).await.expect("the gate stays");
                 drop(turn);
                 Ok(vec![number])
             };
-            let question = (Method::Count, Bytes::from_static(what.as_bytes()));
-            self.turns.share(question, NamespaceId(1), Deadline::after(Duration::from_millis(ms)), look).await
+            let request = (Method::Count, Bytes::from_static(what.as_bytes()));
+            self.turns.share(request, NamespaceId(1), Deadline::after(Duration::from_millis(ms)), walk).await
         }
 
-        fn looks(&self) -> usize {
-            self.looks.load(SeqCst)
+        fn walks(&self) -> usize {
+            self.walks.load(SeqCst)
         }
 
         async fn open(&self) {
@@ -256,7 +256,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn equal_lists_that_wait_share_a_look_and_none_joins_one_that_has_begun() {
+    async fn identical_waiting_lists_share_a_walk_until_it_starts() {
         let node = Lister::new();
         // The first two requests take both turns, so all others wait.
         let (a, b, c, d, other, ()) = join!(
@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_gets_no_turn_in_half_of_its_time_is_told_and_who_got_one_keeps_it() {
+    async fn a_call_without_a_turn_fails_at_half_its_deadline_and_a_started_one_continues() {
         let node = Lister::new();
         let start = Instant::now();
         let refused = async {
@@ -287,14 +287,14 @@ mod tests {
         });
         assert_eq!((a, b), (Ok(vec![0]), Ok(vec![1])));
         assert_eq!((refused, after), (Err(Fault::Overloaded), Duration::from_millis(500)));
-        assert_eq!(node.looks(), 2, "nobody looks for one that has gone");
+        assert_eq!(node.walks(), 2, "nobody looks for one that has gone");
         assert!(node.turns.waiting.lock().is_empty());
         let removal = node.turns.take(Method::Remove, NamespaceId(1), Deadline::after(Duration::ZERO)).await;
         assert!(removal.is_ok_and(|turn| turn.is_some()), "removals have turns of their own");
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_look_ends_with_the_last_one_who_waits_for_it() {
+    async fn a_walk_is_cancelled_when_its_last_caller_stops_waiting() {
         let node = Lister::new();
         let wait = Duration::from_millis(50);
         let first = tokio::time::timeout(wait, node.list("a", 1_000)).await;

@@ -19,15 +19,15 @@ use crate::clock::Clock;
 /// routers retry after a pause.
 const WAITING_MAX: usize = 512;
 /// A wait ends this long before the request's deadline, so that the router still learns that nothing was applied.
-const REPLY_TIME: Duration = Duration::from_millis(100);
+const RESPONSE_TIME: Duration = Duration::from_millis(100);
 
 /// The number of requests that are waiting for held keys.
 #[derive(Debug, Default)]
-pub(crate) struct Waiting(AtomicUsize);
+pub(crate) struct HoldWaiters(AtomicUsize);
 
 /// One waiting request, with its place in the queue of a key.
 struct Waiter<'a> {
-    all: &'a Waiting,
+    all: &'a HoldWaiters,
     engine: &'a Engine,
     place: Option<(u64, Turn)>,
 }
@@ -51,7 +51,7 @@ pub(crate) fn is_held(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Failed(Fault::Held))
 }
 
-impl Waiting {
+impl HoldWaiters {
     /// Retries the operations that met a hold, each time the first of them has its turn. Returns the outcomes of the
     /// whole request once the replicas have acknowledged its writes.
     pub(crate) async fn finish(
@@ -67,7 +67,7 @@ impl Waiting {
         let may_wait = self.0.fetch_add(1, Relaxed) < WAITING_MAX && waits;
         let (mut waiter, arrived_ms) = (Waiter { all: self, engine, place: None }, clock.now().mono_ms);
         while let Some(first) = outcomes.iter().position(is_held).filter(|_| may_wait) {
-            let (op, left) = (&request.ops[first], deadline.remaining().saturating_sub(REPLY_TIME));
+            let (op, left) = (&request.ops[first], deadline.remaining().saturating_sub(RESPONSE_TIME));
             if left.is_zero() {
                 break;
             }
@@ -83,24 +83,24 @@ impl Waiting {
                 }
                 None => tokio::task::yield_now().await,
             }
-            let places: Vec<usize> = (first..outcomes.len()).filter(|at| is_held(&outcomes[*at])).collect();
-            let ops: Vec<PointOp<'_>> = places.iter().map(|at| request.ops[*at].clone()).collect();
+            let indexes: Vec<usize> = (first..outcomes.len()).filter(|at| is_held(&outcomes[*at])).collect();
+            let ops: Vec<PointOp<'_>> = indexes.iter().map(|at| request.ops[*at].clone()).collect();
             let now = clock.now();
             // Older routers expect a hold to last its full duration from the response, so their waiting time is not
             // deducted.
             let waited_ms = if level >= FeatureLevel::V4 { now.mono_ms.saturating_sub(arrived_ms) } else { 0 };
             let executed = engine.execute_after_wait(&request.with_ops(ops), queued.turn, waited_ms, now);
-            places.iter().zip(executed.outcomes).for_each(|(at, outcome)| outcomes[*at] = outcome);
-            later.extend(executed.commit.map(|commit| (places, commit)));
+            indexes.iter().zip(executed.outcomes).for_each(|(at, outcome)| outcomes[*at] = outcome);
+            later.extend(executed.commit.map(|commit| (indexes, commit)));
         }
         drop(waiter);
         if let Some(commit) = commit {
             commit.await.settle(&mut outcomes);
         }
-        for (places, commit) in later {
+        for (indexes, commit) in later {
             let mut settled = commit.await;
             let tags = settled.lost.iter_mut().chain(settled.held.iter_mut().map(|(tag, _)| tag));
-            tags.for_each(|tag| *tag = places[*tag as usize] as u32);
+            tags.for_each(|tag| *tag = indexes[*tag as usize] as u32);
             settled.settle(&mut outcomes);
         }
         outcomes

@@ -6,37 +6,37 @@ use tokio::sync::Notify;
 
 /// The number of requests with uncommitted writes. The workers update it, and the handover waits for it to reach zero.
 #[derive(Debug, Default)]
-pub(crate) struct Writing {
+pub(crate) struct PendingWrites {
     count: AtomicUsize,
-    none: Notify,
+    idle: Notify,
 }
 
 /// A guard that counts one request until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Written<'a>(&'a Writing);
+pub(crate) struct WriteGuard<'a>(&'a PendingWrites);
 
-impl Writing {
-    pub(crate) fn begin(&self) -> Written<'_> {
+impl PendingWrites {
+    pub(crate) fn begin(&self) -> WriteGuard<'_> {
         self.count.fetch_add(1, SeqCst);
-        Written(self)
+        WriteGuard(self)
     }
 
     /// Waits until no request has uncommitted writes.
-    pub(crate) async fn none(&self) {
+    pub(crate) async fn wait_until_idle(&self) {
         loop {
-            let none = self.none.notified();
+            let idle = self.idle.notified();
             if self.count.load(SeqCst) == 0 {
                 return;
             }
-            none.await;
+            idle.await;
         }
     }
 }
 
-impl Drop for Written<'_> {
+impl Drop for WriteGuard<'_> {
     fn drop(&mut self) {
         if self.0.count.fetch_sub(1, SeqCst) == 1 {
-            self.0.none.notify_waiters();
+            self.0.idle.notify_waiters();
         }
     }
 }
@@ -48,11 +48,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_waited_until_the_last_frame_is_answered() {
+    fn the_wait_ends_when_the_last_request_completes() {
         let runtime = runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
-            let writing = Writing::default();
-            writing.none().await;
+            let writing = PendingWrites::default();
+            writing.wait_until_idle().await;
             let frames = [writing.begin(), writing.begin()];
             let mut frames = frames.into_iter();
             let answer = async {
@@ -63,7 +63,7 @@ mod tests {
             };
             let (at_the_end, ()) = tokio::join!(
                 async {
-                    writing.none().await;
+                    writing.wait_until_idle().await;
                     writing.count.load(SeqCst)
                 },
                 answer

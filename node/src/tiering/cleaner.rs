@@ -6,11 +6,10 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use ringhold_backends::{
     error::Error,
-    row::{RowKey, Stamp, is_removal},
+    row::{RowKey, Stamp, is_tombstone},
 };
 use ringhold_engine::{Outcome, Rows};
 use ringhold_model::{
-    NamespaceId,
     config::Backend,
     key::key_hash,
     wire::{Action, PointOp},
@@ -20,6 +19,7 @@ use tokio::time::MissedTickBehavior;
 
 use super::{
     behind,
+    folder::Folder,
     index_rebuild::{self, Index},
     local, removals,
     store::Store,
@@ -28,7 +28,7 @@ use crate::rpc::Node;
 
 /// Interval between health checks of a backend.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
-const WAIT: Duration = Duration::from_secs(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Delay before the first sweep of this node's own disks.
 const FIRST_SWEEP_AFTER: Duration = Duration::from_secs(5);
 /// Minimum pause between two sweeps.
@@ -60,7 +60,7 @@ async fn check(node: &Node) {
         ticks.tick().await;
         for store in node.stores.all().chain(&node.stores.journal) {
             // The store records the error itself.
-            let _ = store.check(Deadline::after(WAIT)).await;
+            let _ = store.check(Deadline::after(CALL_TIMEOUT)).await;
         }
     }
 }
@@ -100,13 +100,14 @@ async fn sweep(node: &Node) {
 async fn sweep_store(node: &Node, store: &Store) -> u64 {
     let lost = |rows| Some((rows, node.engine()?.lost_rows(rows)?));
     let lost: Vec<(Rows, u64)> = node.stores.rows_in(store).filter_map(lost).collect();
-    let (mut removed, mut is_whole) = (0, true);
+    let (mut removed, mut is_complete) = (0, true);
     for (&namespace, record) in &node.control.state().namespaces {
-        for (backend, folder) in node.stores.folders(store, &record.name) {
-            is_whole &= sweep_folder(node, store, (namespace, backend, &folder), &mut removed).await.is_some();
+        for (backend, name) in node.stores.folders(store, &record.name) {
+            let folder = Folder { namespace, backend, name: &name };
+            is_complete &= sweep_folder(node, store, folder, &mut removed).await.is_some();
         }
     }
-    if let Some(engine) = node.engine().filter(|_| is_whole) {
+    if let Some(engine) = node.engine().filter(|_| is_complete) {
         lost.into_iter().for_each(|(rows, lost)| engine.rows_swept(rows, lost));
     }
     store.removed.notify_waiters();
@@ -115,38 +116,29 @@ async fn sweep_store(node: &Node, store: &Store) -> u64 {
 
 /// Sweeps one folder and adds the number of deleted rows to `removed`. Returns `None` if some rows could not be
 /// checked; the next sweep starts from the beginning.
-async fn sweep_folder(
-    node: &Node,
-    store: &Store,
-    folder: (NamespaceId, Backend, &str),
-    removed: &mut u64,
-) -> Option<()> {
-    let (mut after, mut is_whole) = (None::<String>, true);
+async fn sweep_folder(node: &Node, store: &Store, folder: Folder<'_>, removed: &mut u64) -> Option<()> {
+    let (mut after, mut is_complete) = (None::<String>, true);
     loop {
-        let page = store.scan(folder.2, after.as_deref(), ROWS_MAX, Deadline::after(WAIT)).await.ok()?;
+        let page = store.scan(folder.name, after.as_deref(), ROWS_MAX, Deadline::after(CALL_TIMEOUT)).await.ok()?;
         for rows in page.rows.chunks(ROWS_MAX) {
             let swept = sweep_rows(node, store, folder, rows).await;
-            is_whole &= swept.is_some();
+            is_complete &= swept.is_some();
             *removed += swept.unwrap_or(0);
         }
         match page.next {
             Some(next) => after = Some(next),
-            None => return is_whole.then_some(()),
+            None => return is_complete.then_some(()),
         }
     }
 }
 
 /// Deletes the orphans among `rows` and returns their number, or `None` on an error. In a shared backend, only ranges
 /// that this node leads are checked.
-async fn sweep_rows(
-    node: &Node,
-    store: &Store,
-    (namespace, backend, name): (NamespaceId, Backend, &str),
-    rows: &[(Box<str>, Stamp)],
-) -> Option<u64> {
+async fn sweep_rows(node: &Node, store: &Store, folder: Folder<'_>, rows: &[(Box<str>, Stamp)]) -> Option<u64> {
     if !store.is_shared() {
-        return local::sweep_rows(node, store, (namespace, backend, name), rows, Deadline::after(WAIT)).await;
+        return local::sweep_rows(node, store, folder, rows, Deadline::after(CALL_TIMEOUT)).await;
     }
+    let Folder { namespace, backend, name } = folder;
     let (engine, state) = (node.engine()?, node.control.state());
     let (me, cluster) = (node.control.node_id()?, node.control.cluster_id());
     let op = |key: &'_ str| {
@@ -158,33 +150,35 @@ async fn sweep_rows(
     let mut mine: Vec<_> = mine.filter_map(|(key, stamp)| Some((key, stamp, op(key)?))).collect();
     // While a range's index is being rebuilt, a row without a stub is not an orphan.
     let ranges = mine.iter().map(|(_, _, (hash, _))| state.range_of(*hash));
-    let open = Index::at(node, engine, backend, state.clone()).map(|index| index.open(ranges)).unwrap_or_default();
-    mine.retain(|(_, _, (hash, _))| !open.contains_key(&state.range_of(*hash)));
+    let incomplete =
+        Index::at(node, engine, backend, state.clone()).map(|index| index.incomplete(ranges)).unwrap_or_default();
+    mine.retain(|(_, _, (hash, _))| !incomplete.contains_key(&state.range_of(*hash)));
     // The key locks ensure that no write has stored its row but not yet its stub.
-    let _order = node.stores.lock(mine.iter().map(|(_, _, (hash, _))| *hash)).await;
+    let _locks = node.stores.lock(mine.iter().map(|(_, _, (hash, _))| *hash)).await;
     let ops = mine.iter().map(|&(key, _, (hash, epoch))| PointOp { hash, epoch, key, action: Action::Peek });
     let request = node.stores.operations.request(state.applied, (namespace, backend), 0, ops.collect());
     let outcomes = engine.execute(&request, node.clock.now()).outcomes;
-    let is_nobodys = |outcome: &Outcome, stamp: &Stamp| match outcome {
+    let is_orphan = |outcome: &Outcome, stamp: &Stamp| match outcome {
         Outcome::Miss => true,
         Outcome::Hit(item) => item.block.stub().map_or(backend == Backend::Memory, |stub| stamp.number < stub.stamp),
         _ => false,
     };
-    let doomed: Vec<(RowKey, Stamp)> = mine
+    let orphans: Vec<(RowKey, Stamp)> = mine
         .iter()
         .zip(&outcomes)
-        .filter(|((_, stamp, _), outcome)| is_nobodys(outcome, stamp))
+        .filter(|((_, stamp, _), outcome)| is_orphan(outcome, stamp))
         .map(|((key, stamp, _), _)| (RowKey { namespace: name.into(), key: (*key).clone() }, **stamp))
         .collect();
-    let keys: Vec<RowKey> = doomed.iter().map(|(key, _)| key.clone()).collect();
-    let bodies = store.get_each(&keys, Deadline::after(WAIT)).await;
+    let keys: Vec<RowKey> = orphans.iter().map(|(key, _)| key.clone()).collect();
+    let bodies = store.get_each(&keys, Deadline::after(CALL_TIMEOUT)).await;
     // Tombstones expire by their own TTL. An unreadable row is kept, because a node with the right encryption key may
     // be able to read it.
-    let is_waste =
-        |body: &Result<Option<Bytes>, _>| matches!(body, Ok(body) if !body.as_deref().is_some_and(is_removal));
-    let doomed = doomed.into_iter().zip(&bodies).filter(|(_, body)| is_waste(body));
-    let doomed: Vec<(RowKey, Stamp)> = doomed.map(|(row, _)| row).collect();
+    let is_deletable =
+        |body: &Result<Option<Bytes>, _>| matches!(body, Ok(body) if !body.as_deref().is_some_and(is_tombstone));
+    let orphans = orphans.into_iter().zip(&bodies).filter(|(_, body)| is_deletable(body));
+    let orphans: Vec<(RowKey, Stamp)> = orphans.map(|(row, _)| row).collect();
     let are_known = bodies.iter().all(|body| !body.as_ref().is_err_and(Error::is_outage));
-    let removed = if doomed.is_empty() { 0 } else { store.remove(&doomed, Deadline::after(WAIT)).await.ok()? };
+    let removed =
+        if orphans.is_empty() { 0 } else { store.remove(&orphans, Deadline::after(CALL_TIMEOUT)).await.ok()? };
     are_known.then_some(removed)
 }

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use ringhold_model::config::Backend;
+use ringhold_model::{NamespaceId, config::Backend};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::{Store, Stores};
@@ -13,12 +13,20 @@ use super::{Store, Stores};
 /// Maximum length of a namespace name, in bytes. The backends rely on this limit.
 const NAMESPACE_BYTES_MAX: usize = 64;
 
+/// A folder of rows, with the space that its items belong to.
+#[derive(Clone, Copy)]
+pub(super) struct Folder<'a> {
+    pub(super) namespace: NamespaceId,
+    pub(super) backend: Backend,
+    pub(super) name: &'a str,
+}
+
 impl Stores {
     /// Returns the folder of an item's row.
     pub(crate) fn folder(&self, namespace: &Arc<str>, backend: Backend, in_tiers: bool) -> Arc<str> {
         let is_local = || self.get(backend).is_some_and(|store| !store.is_shared());
         let is_apart = in_tiers && (backend == Backend::Memory || is_local());
-        if is_apart { apart(namespace, backend).into() } else { namespace.clone() }
+        if is_apart { separate_folder(namespace, backend).into() } else { namespace.clone() }
     }
 
     /// Returns all folders in which `store` may have rows of a namespace, each with the backend that its items belong
@@ -30,10 +38,10 @@ impl Stores {
         let own = store.backend();
         let mut folders = vec![(own, namespace.into())];
         if !store.is_shared() {
-            folders.push((own, apart(namespace, own).into()));
+            folders.push((own, separate_folder(namespace, own).into()));
         }
         if own == self.write_store {
-            folders.push((Backend::Memory, apart(namespace, Backend::Memory).into()));
+            folders.push((Backend::Memory, separate_folder(namespace, Backend::Memory).into()));
         }
         folders
     }
@@ -41,11 +49,11 @@ impl Stores {
 
 /// Returns the journal's folder for the items of a namespace and backend.
 pub(crate) fn journal_folder(namespace: &str, backend: Backend) -> Arc<str> {
-    apart(namespace, backend).into()
+    separate_folder(namespace, backend).into()
 }
 
 /// Returns a folder name that cannot collide with a namespace name and stays within the same length limit.
-pub(super) fn apart(namespace: &str, backend: Backend) -> String {
+pub(super) fn separate_folder(namespace: &str, backend: Backend) -> String {
     let name = format!("{namespace}@{backend}");
     if name.len() <= NAMESPACE_BYTES_MAX { name } else { format!("@{backend}.{:032x}", xxh3_128(namespace.as_bytes())) }
 }
@@ -56,8 +64,11 @@ mod tests {
 
     #[test]
     fn names_stay_apart_and_short() {
-        assert_eq!(apart("default", Backend::Memory), "default@memory");
-        let long = [apart(&"a".repeat(64), Backend::Memcached), apart(&"b".repeat(64), Backend::Memcached)];
+        assert_eq!(separate_folder("default", Backend::Memory), "default@memory");
+        let long = [
+            separate_folder(&"a".repeat(64), Backend::Memcached),
+            separate_folder(&"b".repeat(64), Backend::Memcached),
+        ];
         assert!(long.iter().all(|name| name.len() <= NAMESPACE_BYTES_MAX), "{long:?}");
         assert_ne!(long[0], long[1]);
     }

@@ -27,7 +27,7 @@ use ringhold_model::{
     config::{Backend, UnknownWord},
 };
 
-use super::folder::apart;
+use super::folder::separate_folder;
 
 /// The serialization format of rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl FromStr for Format {
 
 /// Converts rows between JSON and their stored encoding. Each node has one instance.
 #[derive(Default)]
-pub(crate) struct Forms {
+pub(crate) struct RowCodec {
     format: Format,
     sealer: Arc<Sealer>,
     /// Replaced when the configs change, before the node reports that it has applied them.
@@ -65,22 +65,22 @@ pub(crate) struct Forms {
 struct Sealings {
     by_space: HashMap<(Backend, Box<str>), Sealing>,
     /// The fallback for rows of unknown namespaces: every option that any config enables.
-    otherwise: Wants,
+    fallback: Wants,
 }
 
-impl Forms {
+impl RowCodec {
     pub(crate) fn new(format: Format, sealer: Arc<Sealer>) -> Self {
         Self { format, sealer, sealings: ArcSwap::default() }
     }
 
     /// Loads the sealing settings from `state`, which the engine must already have applied.
-    pub(crate) fn follow(&self, state: &ClusterState, engine: &Engine) {
+    pub(crate) fn apply_state(&self, state: &ClusterState, engine: &Engine) {
         let configs = || state.configs.values().map(|record| &record.config);
-        let otherwise = Wants {
+        let fallback = Wants {
             compression: configs().any(|config| config.compression_enabled),
             encryption: configs().any(|config| config.encryption_enabled),
         };
-        if otherwise.is_nothing() && self.sealings.load().otherwise.is_nothing() {
+        if fallback.is_nothing() && self.sealings.load().fallback.is_nothing() {
             return;
         }
         let spaces = state
@@ -90,21 +90,21 @@ impl Forms {
         let sealing = |(id, record, backend): (_, &Namespace, _)| {
             let sealing = engine.sealing(id, backend)?;
             let plain = ((backend, record.name.as_str().into()), sealing.clone());
-            Some([plain, ((backend, apart(&record.name, backend).into()), sealing)])
+            Some([plain, ((backend, separate_folder(&record.name, backend).into()), sealing)])
         };
-        self.sealings.store(Arc::new(Sealings { by_space: spaces.filter_map(sealing).flatten().collect(), otherwise }));
+        self.sealings.store(Arc::new(Sealings { by_space: spaces.filter_map(sealing).flatten().collect(), fallback }));
     }
 
     /// Encodes rows for the backend. Rows that need encryption while no key is configured are left out, and returned as
     /// errors with their ascending indexes.
-    pub(crate) fn outward<'a>(&self, backend: Backend, rows: &'a [Row]) -> (Cow<'a, [Row]>, Vec<(usize, Error)>) {
+    pub(crate) fn encode<'a>(&self, backend: Backend, rows: &'a [Row]) -> (Cow<'a, [Row]>, Vec<(usize, Error)>) {
         let sealings = self.sealings.load();
-        if sealings.otherwise.is_nothing() && self.format == Format::Json {
+        if sealings.fallback.is_nothing() && self.format == Format::Json {
             return (Cow::Borrowed(rows), Vec::new());
         }
         let (mut sent, mut refused) = (Vec::with_capacity(rows.len()), Vec::new());
         for (at, row) in rows.iter().enumerate() {
-            match self.one_outward(&sealings, backend, row) {
+            match self.encode_row(&sealings, backend, row) {
                 Ok(body) => sent.push(Row { body, ..row.clone() }),
                 Err(error) => refused.push((at, error)),
             }
@@ -112,7 +112,7 @@ impl Forms {
         (Cow::Owned(sent), refused)
     }
 
-    fn one_outward(&self, sealings: &Sealings, backend: Backend, row: &Row) -> Result<Bytes, Error> {
+    fn encode_row(&self, sealings: &Sealings, backend: Backend, row: &Row) -> Result<Bytes, Error> {
         let body = match self.format {
             Format::Json => row.body.clone(),
             Format::Msgpack => packed(&row.body).map_or_else(|| row.body.clone(), Bytes::from),
@@ -126,7 +126,7 @@ impl Forms {
         // Two-tier items of the `memory` backend have their own folders in whichever store holds them, and use the
         // settings of `memory`.
         let sealing = of(backend).or_else(|| of(Backend::Memory));
-        let (wants, stamp) = (sealing.map_or(sealings.otherwise, |sealing| sealing.wants), row.stamp.to_text());
+        let (wants, stamp) = (sealing.map_or(sealings.fallback, |sealing| sealing.wants), row.stamp.to_text());
         let sealed = self
             .sealer
             .seal(&body, wants, associated_data(&stamp, &row.key))
@@ -144,7 +144,7 @@ impl Forms {
     ///
     /// # Errors
     /// `Unreadable` if a sealed row is truncated or cannot be opened.
-    pub(crate) fn inward(&self, key: &RowKey, body: Bytes) -> Result<Bytes, Error> {
+    pub(crate) fn decode(&self, key: &RowKey, body: Bytes) -> Result<Bytes, Error> {
         if !body.starts_with(SEALED_HEAD) {
             return Ok(as_json(body));
         }
@@ -157,9 +157,9 @@ impl Forms {
     }
 }
 
-impl fmt::Debug for Forms {
+impl fmt::Debug for RowCodec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Forms").field("format", &self.format).finish_non_exhaustive()
+        f.debug_struct("RowCodec").field("format", &self.format).finish_non_exhaustive()
     }
 }
 
@@ -186,11 +186,11 @@ mod tests {
 
     const VALUE: &str = r#"{"canary":12345678901234567890123,"n":1.50,"list":["ä",null,1E5]}"#;
 
-    fn forms(format: Format, wants: Wants) -> Forms {
+    fn codec(format: Format, wants: Wants) -> RowCodec {
         let keys = Keys::parse(&"07".repeat(32)).unwrap();
-        let forms = Forms::new(format, Arc::new(Sealer::new(&Settings { keys, threshold: 10 }).unwrap()));
-        forms.sealings.store(Arc::new(Sealings { by_space: HashMap::new(), otherwise: wants }));
-        forms
+        let codec = RowCodec::new(format, Arc::new(Sealer::new(&Settings { keys, threshold: 10 }).unwrap()));
+        codec.sealings.store(Arc::new(Sealings { by_space: HashMap::new(), fallback: wants }));
+        codec
     }
 
     fn row() -> Row {
@@ -218,8 +218,8 @@ mod tests {
             .flat_map(|compression| [false, true].map(|encryption| Wants { compression, encryption }));
         let all: Vec<_> = all.flat_map(|wants| [(Format::Json, wants), (Format::Msgpack, wants)]).collect();
         for (format, wants) in &all {
-            let outward = forms(*format, *wants).outward(Backend::Redis, std::slice::from_ref(&row)).0.into_owned();
-            let body = &outward[0].body;
+            let encode = codec(*format, *wants).encode(Backend::Redis, std::slice::from_ref(&row)).0.into_owned();
+            let body = &encode[0].body;
             assert_eq!(Stamp::of(body), Some(row.stamp), "{format:?} {wants:?}");
             let has_canary = body.windows(6).any(|part| part == b"canary");
             // Compression may split the canary string, so it need not be visible.
@@ -228,44 +228,44 @@ mod tests {
                 "{format:?} {wants:?}"
             );
             for (format, wants) in &all {
-                let inward = forms(*format, *wants).inward(&row.key, body.clone()).unwrap();
-                assert_eq!(shown(&inward), shown(&row.body));
+                let decode = codec(*format, *wants).decode(&row.key, body.clone()).unwrap();
+                assert_eq!(shown(&decode), shown(&row.body));
             }
         }
     }
 
     #[test]
-    fn what_a_node_notes_for_itself_is_read_without_a_key() {
+    fn bookkeeping_rows_are_readable_without_an_encryption_key() {
         let row = Row { key: RowKey { namespace: "".into(), key: "ranges".into() }, ..row() };
-        let forms = forms(Format::Json, Wants { compression: false, encryption: true });
-        assert_eq!(forms.outward(Backend::File, std::slice::from_ref(&row)).0[0].body, row.body);
+        let codec = codec(Format::Json, Wants { compression: false, encryption: true });
+        assert_eq!(codec.encode(Backend::File, std::slice::from_ref(&row)).0[0].body, row.body);
     }
 
     #[test]
-    fn what_cannot_be_encrypted_keeps_nobody_from_the_others() {
+    fn a_row_that_cannot_be_encrypted_does_not_fail_the_others() {
         let other = Row { key: RowKey { namespace: "".into(), key: "ranges".into() }, ..row() };
-        let forms = Forms::default();
-        forms.sealings.store(Arc::new(Sealings {
-            otherwise: Wants { compression: false, encryption: true },
+        let codec = RowCodec::default();
+        codec.sealings.store(Arc::new(Sealings {
+            fallback: Wants { compression: false, encryption: true },
             ..Sealings::default()
         }));
         let rows = [row(), other.clone(), row()];
-        let (sent, refused) = forms.outward(Backend::Redis, &rows);
+        let (sent, refused) = codec.encode(Backend::Redis, &rows);
         assert_eq!((&*sent, refused.iter().map(|(at, _)| *at).collect::<Vec<_>>()), (&[other][..], vec![0, 2]));
     }
 
     #[test]
     fn a_sealed_row_opens_under_its_key_and_stamp_only() {
-        let (row, forms) = (row(), forms(Format::Json, Wants { compression: false, encryption: true }));
-        let body = forms.outward(Backend::Redis, std::slice::from_ref(&row)).0[0].body.clone();
+        let (row, codec) = (row(), codec(Format::Json, Wants { compression: false, encryption: true }));
+        let body = codec.encode(Backend::Redis, std::slice::from_ref(&row)).0[0].body.clone();
         let other = RowKey { key: "l".into(), ..row.key.clone() };
-        assert!(matches!(forms.inward(&other, body.clone()), Err(Error::Unreadable(_))));
+        assert!(matches!(codec.decode(&other, body.clone()), Err(Error::Unreadable(_))));
         let mut newer = body.to_vec();
         newer[HEAD_BYTES - 1] += 1;
         assert!(Stamp::of(&newer).is_some_and(|stamp| row.stamp.is_older_than(stamp)));
-        assert!(matches!(forms.inward(&row.key, newer.into()), Err(Error::Unreadable(_))));
+        assert!(matches!(codec.decode(&row.key, newer.into()), Err(Error::Unreadable(_))));
         for length in SEALED_HEAD.len()..body.len() {
-            assert!(matches!(forms.inward(&row.key, body.slice(..length)), Err(Error::Unreadable(_))), "{length}");
+            assert!(matches!(codec.decode(&row.key, body.slice(..length)), Err(Error::Unreadable(_))), "{length}");
         }
     }
 }

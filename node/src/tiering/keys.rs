@@ -7,15 +7,15 @@ const LOCKS: usize = 1_024;
 
 /// A set of fair (FIFO) locks, selected by key hash.
 #[derive(Debug)]
-pub(super) struct Keys(Box<[Mutex<()>]>);
+pub(super) struct KeyLocks(Box<[Mutex<()>]>);
 
-impl Default for Keys {
+impl Default for KeyLocks {
     fn default() -> Self {
         Self((0..LOCKS).map(|_| Mutex::new(())).collect())
     }
 }
 
-impl Keys {
+impl KeyLocks {
     /// Acquires every lock, which waits for all operations in progress.
     pub(super) async fn all(&self) -> Vec<MutexGuard<'_, ()>> {
         self.lock(0..LOCKS as u64).await

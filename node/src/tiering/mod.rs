@@ -41,8 +41,8 @@ pub use self::form::Format;
 pub(crate) use self::{
     cleaner::clean,
     folder::journal_folder,
-    form::Forms,
+    form::RowCodec,
     own_operations::OwnOperations,
-    store::{Store, StoreFigures},
+    store::{Store, StoreStats},
     stores::{Stores, fault_of},
 };

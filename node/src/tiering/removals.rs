@@ -17,17 +17,17 @@ use super::{folder::journal_folder, local, store::Store, stores::fault_of};
 use crate::rpc::Node;
 
 /// Poll interval for dropped rows. A request that waits for a removal wakes the task immediately.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Pause before a failed removal is retried.
 const PAUSE: Duration = Duration::from_millis(250);
-const WAIT: Duration = Duration::from_secs(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 const ROWS_MAX: usize = 256;
 
 pub(super) async fn run(node: &Node, (rows, store): (Rows, &Store)) {
     let backend = backend_of(rows);
     loop {
         tokio::select! {
-            () = node.pace.next(LOOK_EVERY) => {}
+            () = node.pace.next(POLL_INTERVAL) => {}
             () = store.removals(backend).notified() => {}
         }
         let Some(engine) = node.engine() else { continue };
@@ -44,23 +44,24 @@ async fn remove(node: &Node, engine: &Engine, (of, store): (Rows, &Store)) {
         }
         // All replicas use the same stamp for a two-tier row. If this node dropped a replica and then received it
         // again, a record may refer to the row again, so these rows are rechecked before deletion.
-        let is_apart = |row: &&DroppedRow| row.in_tiers && !store.is_shared();
-        let apart = dropped.iter().filter(is_apart).filter_map(|row| Some((row.location, named(node, of, row)?)));
-        let apart: Vec<_> = apart.collect();
-        while local::sweep_named(node, (of, store), &apart, Deadline::after(WAIT)).await.is_none() {
+        let needs_recheck = |row: &&DroppedRow| row.in_tiers && !store.is_shared();
+        let to_recheck =
+            dropped.iter().filter(needs_recheck).filter_map(|row| Some((row.location, row_key_of(node, of, row)?)));
+        let to_recheck: Vec<_> = to_recheck.collect();
+        while local::sweep_located(node, (of, store), &to_recheck, Deadline::after(CALL_TIMEOUT)).await.is_none() {
             tokio::time::sleep(PAUSE).await;
         }
-        let others: Vec<&DroppedRow> = dropped.iter().filter(|row| !is_apart(row)).collect();
-        let rows: Vec<(RowKey, Stamp)> = others.iter().filter_map(|row| named(node, of, row)).collect();
+        let others: Vec<&DroppedRow> = dropped.iter().filter(|row| !needs_recheck(row)).collect();
+        let rows: Vec<(RowKey, Stamp)> = others.iter().filter_map(|row| row_key_of(node, of, row)).collect();
         while !rows.is_empty() {
             // Without the row locks, an in-flight write-behind flush could recreate a row after its deletion.
-            let order = node.stores.lock_rows(others.iter().map(|row| row.location.hash)).await;
+            let locks = node.stores.lock_rows(others.iter().map(|row| row.location.hash)).await;
             // A backend that is never used to rebuild the index cannot bring the item back, so its failure must not
             // block the queue.
-            if store.remove(&rows, Deadline::after(WAIT)).await.is_ok() || !store.outlives_nodes() {
+            if store.remove(&rows, Deadline::after(CALL_TIMEOUT)).await.is_ok() || !store.outlives_nodes() {
                 break;
             }
-            drop(order);
+            drop(locks);
             tokio::time::sleep(PAUSE).await;
         }
         engine.rows_gone(of, &dropped);
@@ -77,7 +78,7 @@ fn backend_of(rows: Rows) -> Backend {
     }
 }
 
-fn named(node: &Node, of: Rows, row: &DroppedRow) -> Option<(RowKey, Stamp)> {
+fn row_key_of(node: &Node, of: Rows, row: &DroppedRow) -> Option<(RowKey, Stamp)> {
     let namespace = node.stores.name_of(row.location.namespace, &node.control.state())?;
     let namespace = match of {
         Rows::Journal => journal_folder(&namespace, row.location.backend),
@@ -93,7 +94,7 @@ fn named(node: &Node, of: Rows, row: &DroppedRow) -> Option<(RowKey, Stamp)> {
 /// The backend did not delete them before the deadline. The background task keeps retrying.
 pub(crate) async fn settled(node: &Node, rows: impl Into<Rows>, deadline: Deadline) -> Result<(), Fault> {
     let rows = rows.into();
-    let (Some(engine), Some(store)) = (node.engine(), node.stores.keeper_of(rows)) else { return Ok(()) };
+    let (Some(engine), Some(store)) = (node.engine(), node.stores.store_of(rows)) else { return Ok(()) };
     if !store.outlives_nodes() {
         return Ok(());
     }
@@ -114,7 +115,8 @@ pub(crate) async fn settled(node: &Node, rows: impl Into<Rows>, deadline: Deadli
         }
     };
     tokio::time::timeout(deadline.remaining(), gone).await.map_err(|_| {
-        let why = store.is_open().err().unwrap_or_else(|| Error::Silent("it does not remove rows in time".into()));
+        let why =
+            store.check_available().err().unwrap_or_else(|| Error::Silent("it does not remove rows in time".into()));
         fault_of(backend, why, true)
     })
 }

@@ -13,7 +13,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use ringhold_backends::{
     breaker::Breaker,
-    driver::{Driver, Put, Reply, ScanPage},
+    driver::{CallFuture, Driver, Put, ScanPage},
     error::Error,
     row::{Row, RowKey, Stamp},
 };
@@ -24,10 +24,10 @@ use ringhold_rpc::{
 };
 use tokio::sync::Notify;
 
-use super::{deferred_ledger::DeferredLedger, form::Forms};
+use super::{deferred_ledger::DeferredLedger, form::RowCodec};
 
 /// The longest time for which an abandoned call is assumed to be able to take effect. Also the TTL of tombstones.
-const LATE_MAX: Duration = Duration::from_secs(6);
+const LATE_PUT_MAX: Duration = Duration::from_secs(6);
 /// Number of latency histogram buckets. The bounds start at 64 microseconds and double; the last bucket is unbounded.
 const BUCKETS: usize = 18;
 
@@ -35,11 +35,11 @@ const BUCKETS: usize = 18;
 pub(crate) struct Store {
     backend: Backend,
     driver: Box<dyn Driver>,
-    forms: Arc<Forms>,
+    codec: Arc<RowCodec>,
     /// Timeout of a call to a shared backend, from [`Settings::answer_max`](ringhold_backends::Settings::answer_max).
-    answer_max: Duration,
+    call_timeout: Duration,
     state: Mutex<State>,
-    figures: Figures,
+    stats: Counters,
     pub(crate) ledger: DeferredLedger,
     /// One wake-up signal per backend for the tasks that delete dropped rows.
     removals: [Notify; Backend::ALL.len()],
@@ -55,29 +55,29 @@ struct State {
     /// Why the backend rejects writes although it is reachable.
     refusal: Option<String>,
     /// Why the ledger could not be written. Without a ledger, no row is valid after a restart of all nodes.
-    unlisted: Option<String>,
+    ledger_error: Option<String>,
     /// Until this time, delayed puts may still arrive from calls that this node abandoned or from a former primary.
-    late_until: Option<Instant>,
+    late_puts_until: Option<Instant>,
     /// The backends whose index is being rebuilt from this store.
     rebuilding: BTreeSet<Backend>,
 }
 
 /// Call counters. They are only statistics, so relaxed ordering is enough.
 #[derive(Debug, Default)]
-struct Figures {
+struct Counters {
     calls: AtomicU64,
     failed: AtomicU64,
     /// Calls that were skipped because the circuit breaker was open.
-    spared: AtomicU64,
+    skipped: AtomicU64,
     sum_us: AtomicU64,
     times: [AtomicU64; BUCKETS],
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct StoreFigures {
+pub(crate) struct StoreStats {
     pub(crate) calls: u64,
     pub(crate) failed: u64,
-    pub(crate) spared: u64,
+    pub(crate) skipped: u64,
     pub(crate) damaged: u64,
     pub(crate) breaker: &'static str,
     /// The current problem, or `None` if the backend is healthy.
@@ -89,9 +89,9 @@ pub(crate) struct StoreFigures {
 }
 
 impl Store {
-    pub(crate) fn new(backend: Backend, driver: Box<dyn Driver>, forms: Arc<Forms>, answer_max: Duration) -> Self {
-        let (state, figures, ledger, removals) = Default::default();
-        Self { backend, driver, forms, answer_max, state, figures, ledger, removals, removed: Notify::new() }
+    pub(crate) fn new(backend: Backend, driver: Box<dyn Driver>, codec: Arc<RowCodec>, call_timeout: Duration) -> Self {
+        let (state, stats, ledger, removals) = Default::default();
+        Self { backend, driver, codec, call_timeout, state, stats, ledger, removals, removed: Notify::new() }
     }
 
     pub(crate) fn backend(&self) -> Backend {
@@ -116,18 +116,18 @@ impl Store {
 
     pub(crate) async fn get(&self, keys: &[RowKey], deadline: Deadline) -> Result<Vec<Option<Bytes>>, Error> {
         let bodies = self.call("get", self.driver.get(keys), deadline).await?;
-        let inward = |(key, body): (&RowKey, Option<Bytes>)| body.map(|body| self.forms.inward(key, body)).transpose();
-        keys.iter().zip(bodies).map(inward).collect()
+        let decode = |(key, body): (&RowKey, Option<Bytes>)| body.map(|body| self.codec.decode(key, body)).transpose();
+        keys.iter().zip(bodies).map(decode).collect()
     }
 
     /// Reads rows like [`get`](Self::get), but returns one result per key, so that one failed row does not fail the
     /// others.
     pub(crate) async fn get_each(&self, keys: &[RowKey], deadline: Deadline) -> Vec<Result<Option<Bytes>, Error>> {
-        let inward = |(key, body): (&RowKey, Result<Option<Bytes>, Error>)| {
-            body?.map(|body| self.forms.inward(key, body)).transpose()
+        let decode = |(key, body): (&RowKey, Result<Option<Bytes>, Error>)| {
+            body?.map(|body| self.codec.decode(key, body)).transpose()
         };
         match self.call("get", self.driver.get_each(keys), deadline).await {
-            Ok(bodies) => keys.iter().zip(bodies).map(inward).collect(),
+            Ok(bodies) => keys.iter().zip(bodies).map(decode).collect(),
             Err(error) => keys.iter().map(|_| Err(error.clone())).collect(),
         }
     }
@@ -156,11 +156,11 @@ impl Store {
     }
 
     async fn put_now(&self, rows: &[Row], deadline: Deadline) -> Result<Vec<Put>, Error> {
-        let (rows, refused) = self.forms.outward(self.backend, rows);
+        let (rows, refused) = self.codec.encode(self.backend, rows);
         if rows.is_empty() {
             return Ok(refused.into_iter().map(|(_, error)| Put::Refused(error)).collect());
         }
-        let mut call = GivenUp(Some(self));
+        let mut call = AbandonGuard(Some(self));
         let mut puts = self.call("put", self.driver.put(&rows), deadline).await;
         let is_silent = |put: &Put| matches!(put, Put::Refused(Error::Silent(_)));
         if !matches!(&puts, Err(Error::Silent(_))) && !puts.iter().flatten().any(is_silent) {
@@ -185,7 +185,7 @@ impl Store {
         if rows.is_empty() {
             return Vec::new();
         }
-        if !self.expects_late_rows() {
+        if !self.expects_late_puts() {
             return self.delete_each(rows, deadline).await;
         }
         let mut newest = BTreeMap::<&RowKey, Stamp>::new();
@@ -195,14 +195,14 @@ impl Store {
                 *known = *stamp;
             }
         }
-        let removals: Vec<Row> =
-            newest.into_iter().map(|(key, stamp)| Row::removal(key.clone(), stamp, LATE_MAX)).collect();
-        let puts = match self.put(&removals, deadline).await {
+        let tombstones: Vec<Row> =
+            newest.into_iter().map(|(key, stamp)| Row::tombstone(key.clone(), stamp, LATE_PUT_MAX)).collect();
+        let puts = match self.put(&tombstones, deadline).await {
             Ok(puts) => puts,
             Err(error) => return rows.iter().map(|_| Err(error.clone())).collect(),
         };
         let (mut gone, mut refused) = (BTreeMap::new(), Vec::new());
-        for (row, put) in removals.iter().zip(puts) {
+        for (row, put) in tombstones.iter().zip(puts) {
             match put {
                 // A full backend rejects the tombstone, so delete the row instead.
                 Put::Refused(error) if !error.is_outage() => refused.push((row.key.clone(), row.stamp)),
@@ -217,16 +217,16 @@ impl Store {
         rows.iter().map(|(key, _)| gone.get(key).cloned().unwrap_or(Ok(false))).collect()
     }
 
-    fn expects_late_rows(&self) -> bool {
+    fn expects_late_puts(&self) -> bool {
         let state = self.state.lock();
         // An unresponsive server may execute earlier calls at any time.
         let is_silent = state.trouble.is_some() && self.is_shared();
-        is_silent || state.late_until.is_some_and(|until| until >= Instant::now())
+        is_silent || state.late_puts_until.is_some_and(|until| until >= Instant::now())
     }
 
     /// Records that an abandoned put may still be in flight, so that removals write tombstones for a while.
-    pub(crate) fn expect_late_rows(&self) {
-        self.state.lock().late_until = Some(Instant::now() + LATE_MAX);
+    pub(crate) fn expect_late_puts(&self) {
+        self.state.lock().late_puts_until = Some(Instant::now() + LATE_PUT_MAX);
     }
 
     /// Records whether the index of `backend` is being rebuilt from this store.
@@ -279,19 +279,20 @@ impl Store {
         checked
     }
 
-    /// Records why the backend rejects writes, or clears the reason. While it is set, [`is_open`](Self::is_open) fails.
+    /// Records why the backend rejects writes, or clears the reason. While it is set,
+    /// [`check_available`](Self::check_available) fails.
     pub(crate) fn set_refusal(&self, refusal: Option<String>) {
         self.state.lock().refusal = refusal;
     }
 
     /// Records why this disk's ledger could not be written, or clears the error. While it is set,
-    /// [`is_open`](Self::is_open) fails.
-    pub(crate) fn set_unlisted(&self, why: Option<String>) {
-        self.state.lock().unlisted = why;
+    /// [`check_available`](Self::check_available) fails.
+    pub(crate) fn set_ledger_error(&self, why: Option<String>) {
+        self.state.lock().ledger_error = why;
     }
 
     /// Returns whether some of the backend's servers are down while others work.
-    pub(crate) fn is_partly_away(&self) -> bool {
+    pub(crate) fn is_partly_down(&self) -> bool {
         self.driver.trouble().is_some()
     }
 
@@ -300,7 +301,7 @@ impl Store {
     /// # Errors
     /// `Down` with the last error if the circuit breaker is open. `Refused` if the backend rejects writes or the ledger
     /// could not be written.
-    pub(crate) fn is_open(&self) -> Result<(), Error> {
+    pub(crate) fn check_available(&self) -> Result<(), Error> {
         let state = self.state.lock();
         match (state.breaker, &state.trouble) {
             (Breaker::Open { until, .. }, trouble) if Instant::now() < until => {
@@ -310,7 +311,7 @@ impl Store {
         }
     }
 
-    async fn call<T>(&self, name: &'static str, call: Reply<'_, T>, deadline: Deadline) -> Result<T, Error> {
+    async fn call<T>(&self, name: &'static str, call: CallFuture<'_, T>, deadline: Deadline) -> Result<T, Error> {
         let Some(mut span) = Span::part(Kind::Client, name) else { return self.call_guarded(call, deadline).await };
         span.note("db.system.name", Value::Text(self.backend.as_str().into()));
         span.note("db.operation.name", Value::Text(name.into()));
@@ -318,28 +319,28 @@ impl Store {
         outcome.inspect_err(|error| span.fail(error))
     }
 
-    async fn call_guarded<T>(&self, call: Reply<'_, T>, deadline: Deadline) -> Result<T, Error> {
+    async fn call_guarded<T>(&self, call: CallFuture<'_, T>, deadline: Deadline) -> Result<T, Error> {
         {
             let mut state = self.state.lock();
             if state.breaker.admit(Instant::now()).is_err() {
-                self.figures.spared.fetch_add(1, Relaxed);
+                self.stats.skipped.fetch_add(1, Relaxed);
                 return Err(Error::left_alone(state.trouble.as_deref()));
             }
         }
         // A local disk can be slow but not unreachable, so only the request's deadline applies.
-        let max = if self.is_shared() { self.answer_max } else { Duration::MAX };
+        let max = if self.is_shared() { self.call_timeout } else { Duration::MAX };
         let (start, wait) = (Instant::now(), deadline.remaining().min(max));
         let outcome = match tokio::time::timeout(wait, call).await {
             Ok(outcome) => outcome,
             Err(_) => Err(Error::Silent(format!("no answer within {} ms", wait.as_millis()))),
         };
-        self.figures.note(start.elapsed(), outcome.is_err());
-        self.note(outcome.as_ref().err().filter(|error| error.is_outage()));
+        self.stats.note(start.elapsed(), outcome.is_err());
+        self.record_result(outcome.as_ref().err().filter(|error| error.is_outage()));
         outcome
     }
 
     /// Updates the circuit breaker and the health status with the result of a call.
-    fn note(&self, outage: Option<&Error>) {
+    fn record_result(&self, outage: Option<&Error>) {
         // If only some servers are down, the breaker stays closed so that the others remain in use.
         let partial = self.driver.trouble();
         let mut state = self.state.lock();
@@ -352,21 +353,21 @@ impl Store {
             (false, Some(error)) => tracing::warn!(backend = %self.backend, error, "the backend does not answer"),
             (true, None) => {
                 tracing::info!(backend = %self.backend, "the backend answers again");
-                state.late_until = Some(Instant::now() + LATE_MAX);
+                state.late_puts_until = Some(Instant::now() + LATE_PUT_MAX);
             }
             _ => {}
         }
         state.trouble = trouble;
     }
 
-    pub(crate) fn figures(&self) -> StoreFigures {
+    pub(crate) fn stats(&self) -> StoreStats {
         let state = self.state.lock();
-        let Figures { calls, failed, spared, sum_us, times } = &self.figures;
+        let Counters { calls, failed, skipped, sum_us, times } = &self.stats;
         let bound = |at: usize| if at + 1 == BUCKETS { u64::MAX } else { 64 << at };
-        StoreFigures {
+        StoreStats {
             calls: calls.load(Relaxed),
             failed: failed.load(Relaxed),
-            spared: spared.load(Relaxed),
+            skipped: skipped.load(Relaxed),
             damaged: self.driver.damaged(),
             breaker: state.breaker.state(),
             trouble: state.trouble.as_ref().or(state.refusal()).cloned(),
@@ -378,22 +379,22 @@ impl Store {
 
 impl State {
     fn refusal(&self) -> Option<&String> {
-        self.refusal.as_ref().or(self.unlisted.as_ref())
+        self.refusal.as_ref().or(self.ledger_error.as_ref())
     }
 }
 
 /// A guard that reports a put as abandoned when dropped, unless it has been disarmed by setting it to `None`.
-struct GivenUp<'a>(Option<&'a Store>);
+struct AbandonGuard<'a>(Option<&'a Store>);
 
-impl Drop for GivenUp<'_> {
+impl Drop for AbandonGuard<'_> {
     fn drop(&mut self) {
         if let Some(store) = self.0 {
-            store.expect_late_rows();
+            store.expect_late_puts();
         }
     }
 }
 
-impl Figures {
+impl Counters {
     fn note(&self, time: Duration, is_failed: bool) {
         let us = u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
         let bucket = (us.saturating_sub(1) >> 6).checked_ilog2().map_or(0, |log| log as usize + 1).min(BUCKETS - 1);

@@ -23,7 +23,7 @@ use ringhold_model::{
 };
 use tokio::sync::{MutexGuard, Notify, Semaphore};
 
-use super::{Forms, OwnOperations, Store, behind::Behind, keys::Keys};
+use super::{OwnOperations, RowCodec, Store, behind::Behind, keys::KeyLocks};
 
 /// Maximum number of concurrent calls that reload evicted cached values, so that a cold node cannot overload a backend.
 const LOADS_MAX: usize = 64;
@@ -41,11 +41,11 @@ pub(crate) struct Stores {
     pub(crate) journal: Option<Store>,
     pub(crate) behind: Behind,
     /// Per-key locks that serialize write-behind flushes with row removals.
-    rows: Keys,
+    row_locks: KeyLocks,
     /// Limits the number of concurrent loads of cached values.
     pub(crate) loads: Semaphore,
-    pub(crate) forms: Arc<Forms>,
-    keys: Keys,
+    pub(crate) codec: Arc<RowCodec>,
+    key_locks: KeyLocks,
     /// The last sequence number given to a row. Relaxed ordering is enough, because the rows of one key are numbered
     /// under that key's lock.
     last_row: AtomicU64,
@@ -70,10 +70,10 @@ impl Default for Stores {
             write_store: Settings::default().write_store,
             journal: None,
             behind: Behind::default(),
-            rows: Keys::default(),
+            row_locks: KeyLocks::default(),
             loads: Semaphore::new(LOADS_MAX),
-            forms: Arc::default(),
-            keys: Keys::default(),
+            codec: Arc::default(),
+            key_locks: KeyLocks::default(),
             last_row: AtomicU64::new(0),
             // `RandomState` is seeded randomly per process and thread, so this yields a random id.
             operations: OwnOperations::new(RouterId(RandomState::new().build_hasher().finish())),
@@ -89,11 +89,11 @@ impl Default for Stores {
 impl Stores {
     /// Creates the configured backends. Connections are opened lazily, so that a server that is down does not keep the
     /// node from starting.
-    pub(crate) fn open(settings: &Settings, forms: Forms) -> io::Result<Self> {
+    pub(crate) fn open(settings: &Settings, codec: RowCodec) -> io::Result<Self> {
         let write_store = settings.write_store;
-        let mut stores = Self { forms: Arc::new(forms), write_store, ..Self::default() };
-        let new = |backend, driver, forms: &Arc<_>| Store::new(backend, driver, Arc::clone(forms), settings.answer_max);
-        let mut add = |backend, driver| stores.stores.insert(backend, new(backend, driver, &stores.forms));
+        let mut stores = Self { codec: Arc::new(codec), write_store, ..Self::default() };
+        let new = |backend, driver, codec: &Arc<_>| Store::new(backend, driver, Arc::clone(codec), settings.answer_max);
+        let mut add = |backend, driver| stores.stores.insert(backend, new(backend, driver, &stores.codec));
         if let Some(redis) = &settings.redis {
             add(Backend::Redis, Box::new(Redis::new(redis)?));
         }
@@ -109,7 +109,7 @@ impl Stores {
         if stores.all().any(Store::is_shared) {
             let journal = Database::new(&DatabaseSettings::Sqlite(settings.journal.clone()))?;
             // The journal is labelled `Memory`, because its rows back values that are in memory.
-            stores.journal = Some(new(Backend::Memory, Box::new(journal), &stores.forms));
+            stores.journal = Some(new(Backend::Memory, Box::new(journal), &stores.codec));
             stores.behind = Behind::new(settings.behind_max);
         }
         Ok(stores)
@@ -140,7 +140,7 @@ impl Stores {
     }
 
     /// Returns the store that holds this kind of rows.
-    pub(crate) fn keeper_of(&self, rows: Rows) -> Option<&Store> {
+    pub(crate) fn store_of(&self, rows: Rows) -> Option<&Store> {
         match rows {
             Rows::Of(backend) => self.get(backend),
             Rows::Journal => self.journal.as_ref(),
@@ -164,7 +164,7 @@ impl Stores {
     }
 
     /// Returns a backend's store, or an `Unsupported` fault that names the missing setting.
-    pub(crate) fn for_use(&self, backend: Backend) -> Result<&Store, Fault> {
+    pub(crate) fn require(&self, backend: Backend) -> Result<&Store, Fault> {
         self.get(backend).ok_or_else(|| {
             let backend = if backend == Backend::Memory { self.write_store } else { backend };
             let setting = match backend {
@@ -181,23 +181,23 @@ impl Stores {
 
     /// Acquires the write locks of the keys with these hashes.
     pub(crate) async fn lock(&self, hashes: impl Iterator<Item = u64>) -> Vec<MutexGuard<'_, ()>> {
-        self.keys.lock(hashes).await
+        self.key_locks.lock(hashes).await
     }
 
     /// Acquires the locks that serialize write-behind flushes and row removals of these keys. A caller that also needs
     /// the key locks must acquire those first.
     pub(crate) async fn lock_rows(&self, hashes: impl Iterator<Item = u64>) -> Vec<MutexGuard<'_, ()>> {
-        self.rows.lock(hashes).await
+        self.row_locks.lock(hashes).await
     }
 
     /// Acquires all key locks, which waits for every write in progress.
-    pub(crate) async fn quiet(&self) -> Vec<MutexGuard<'_, ()>> {
-        self.keys.all().await
+    pub(crate) async fn lock_all(&self) -> Vec<MutexGuard<'_, ()>> {
+        self.key_locks.all().await
     }
 
     /// Returns the stamp number for a new row in `epoch`. Its sequence number is higher than any that this process has
     /// used.
-    pub(crate) fn next_row(&self, epoch: Epoch) -> Version {
+    pub(crate) fn next_stamp(&self, epoch: Epoch) -> Version {
         Version { epoch, seq: self.last_row.fetch_add(1, Relaxed) + 1 }
     }
 
@@ -206,13 +206,13 @@ impl Stores {
     ///
     /// If this node takes over a range, the former primary may still have puts in flight. If a range was reset, its
     /// two-tier items may be missing from the index.
-    pub(crate) fn follow(&self, state: &ClusterState, me: NodeId, applied_index: u64) {
+    pub(crate) fn apply_state(&self, state: &ClusterState, me: NodeId, applied_index: u64) {
         let had_others = |record: &RangeRecord| {
             record.resets > 0 || record.in_sync.iter().any(|member| member.membership.0 < record.epoch.0)
         };
         let is_taken_over = |record: &RangeRecord| record.epoch.0 > applied_index && had_others(record);
         if state.primaries_of(me).any(|(_, record)| is_taken_over(record)) {
-            self.all().filter(|store| store.is_shared()).for_each(Store::expect_late_rows);
+            self.all().filter(|store| store.is_shared()).for_each(Store::expect_late_puts);
         }
         // A range that was reset by this node's own restart was last held here. If the node never had two-tier items,
         // that range needs no rebuild.
@@ -247,7 +247,7 @@ impl Stores {
     }
 
     /// Records that all replicas have their rebuild markers, unless a state after `since` has added new replicas.
-    pub(crate) fn replicas_lack_nothing(&self, since: u64) {
+    pub(crate) fn mark_replicas_complete(&self, since: u64) {
         let _ = self.replicas_lacking_since.compare_exchange(since, 0, Relaxed, Relaxed);
     }
 
@@ -272,7 +272,7 @@ impl Stores {
     }
 
     /// Records that the index of `memory` is complete, unless a state after `since` has reset another range.
-    pub(crate) fn lacks_nothing(&self, since: u64) {
+    pub(crate) fn mark_complete(&self, since: u64) {
         // If the exchange fails, the rebuild task sees the newer value in its next round.
         let _ = self.lacking_since.compare_exchange(since, 0, Relaxed, Relaxed);
     }
@@ -295,9 +295,9 @@ impl Stores {
         let state = |store: &Store| {
             let is_rebuilding =
                 store.is_rebuilding().then(|| "its index is being rebuilt after a restart of all nodes".into());
-            BackendState { backend: store.backend(), trouble: store.figures().trouble.or(is_rebuilding) }
+            BackendState { backend: store.backend(), trouble: store.stats().trouble.or(is_rebuilding) }
         };
-        let journal = self.journal.as_ref().and_then(|journal| journal.figures().trouble);
+        let journal = self.journal.as_ref().and_then(|journal| journal.stats().trouble);
         let journal = journal.map(|trouble| BackendState {
             backend: Backend::Memory,
             trouble: Some(format!("the write-behind journal: {trouble}")),

@@ -17,13 +17,13 @@ use crate::{
 };
 
 /// Poll interval for dirty records.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// How long a record stays dirty before it is flushed, so that consecutive writes of a key coalesce.
-const GATHER_MS: u64 = 500;
+const COALESCE_MS: u64 = 500;
 /// Bounds of the exponential backoff after a failed flush.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
-const WAIT: Duration = Duration::from_secs(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 /// Limits of one flush: the number of record locations, and the bytes of values. The last location may exceed the byte
 /// limit.
 const LOCATIONS_MAX: usize = 256;
@@ -35,7 +35,7 @@ const STALL_MAX: Duration = Duration::from_secs(2);
 pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &Store)) {
     let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
     loop {
-        node.pace.next(LOOK_EVERY).await;
+        node.pace.next(POLL_INTERVAL).await;
         let Some(engine) = node.engine().filter(|engine| engine.has_behind()) else { continue };
         match pass(node, engine, (backend, store)).await {
             Ok(()) => backoff.reset(),
@@ -52,7 +52,7 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
 /// only an item or one of several servers fails.
 async fn pass(node: &Node, engine: &Engine, (backend, store): (Backend, &Store)) -> Result<(), Error> {
     let now = node.clock.now();
-    let until_ms = if node.is_leaving() { u64::MAX } else { now.mono_ms.saturating_sub(GATHER_MS) };
+    let until_ms = if node.is_leaving() { u64::MAX } else { now.mono_ms.saturating_sub(COALESCE_MS) };
     let (state, me, mut after) = (node.control.state(), node.control.node_id(), None);
     let mut failure = None;
     let is_mine =
@@ -64,10 +64,10 @@ async fn pass(node: &Node, engine: &Engine, (backend, store): (Backend, &Store))
         let led: Vec<RecordLocation> = locations.into_iter().filter(is_mine).collect();
         let mut rest = &led[..];
         while !rest.is_empty() {
-            let (done, lost) = flush(node, engine, (backend, store), rest).await;
+            let (done, outage) = flush(node, engine, (backend, store), rest).await;
             rest = &rest[done..];
-            failure = lost.or(failure);
-            if let Some(error) = failure.take_if(|_| !store.is_partly_away()) {
+            failure = outage.or(failure);
+            if let Some(error) = failure.take_if(|_| !store.is_partly_down()) {
                 return Err(error);
             }
         }
@@ -83,14 +83,14 @@ async fn flush(
 ) -> (usize, Option<Error>) {
     let behind = &node.stores.behind;
     // The row locks block removals of these keys, because a put that arrives after a removal would recreate the row.
-    let _order = node.stores.lock_rows(locations.iter().map(|location| location.hash)).await;
+    let _locks = node.stores.lock_rows(locations.iter().map(|location| location.hash)).await;
     let (mut records, mut bytes, mut done) = (Vec::new(), 0, 0);
     for location in locations {
         if bytes >= BYTES_MAX {
             break;
         }
         for record in
-            engine.dirty(*location, node.clock.now()).into_iter().filter(|record| behind.refused.may_go(record))
+            engine.dirty(*location, node.clock.now()).into_iter().filter(|record| behind.dead_letters.is_due(record))
         {
             bytes += record.block.value().len();
             records.push(record);
@@ -102,7 +102,7 @@ async fn flush(
     if rows.is_empty() {
         return (done, None);
     }
-    let puts = match store.put(&rows, Deadline::after(WAIT)).await {
+    let puts = match store.put(&rows, Deadline::after(CALL_TIMEOUT)).await {
         Ok(puts) => puts,
         Err(error) => return (done, Some(error)),
     };
@@ -110,15 +110,15 @@ async fn flush(
     for (record, put) in records.iter().zip(puts) {
         match put {
             Put::Stored => {
-                behind.refused.remove(record);
+                behind.dead_letters.remove(record);
                 behind.count_written(backend, 1);
                 // If the clean mark cannot be replicated now, the record stays dirty and is flushed again.
                 engine.clean(record.location, &record.block);
             }
-            Put::Outdated => write_anew(node, engine, record),
+            Put::Outdated => rewrite_with_new_stamp(node, engine, record),
             Put::Refused(error) if error.is_outage() => failure = Some(error),
             Put::Refused(error) => {
-                if behind.refused.add(record, &error, node.clock.now().wall_ms) {
+                if behind.dead_letters.add(record, &error, node.clock.now().wall_ms) {
                     tracing::warn!(%backend, %error, "the backend rejects a write-behind item");
                 }
             }
@@ -128,11 +128,11 @@ async fn flush(
 }
 
 /// Rewrites a record with a higher stamp, because the backend holds a newer row from a write that was never committed.
-fn write_anew(node: &Node, engine: &Engine, record: &Unwritten) {
+fn rewrite_with_new_stamp(node: &Node, engine: &Engine, record: &Unwritten) {
     let state = node.control.state();
     let (location, block) = (record.location, &record.block);
     let Some(epoch) = state.range(state.range_of(location.hash)).map(|range| range.epoch) else { return };
-    let stub = Stub { stamp: node.stores.next_row(epoch), size: block.value().len() as u64, tier: Tier::Dirty };
+    let stub = Stub { stamp: node.stores.next_stamp(epoch), size: block.value().len() as u64, tier: Tier::Dirty };
     let (operation, now) = (node.stores.operations.begin(), node.clock.now());
     let history = History { created_at_ms: block.created_at_ms(), accessed_at_ms: now.wall_ms, access_count: 0 };
     let new = NewRecord {
@@ -158,7 +158,7 @@ pub(crate) async fn drain(node: &Node) {
     let (began, mut before) = (tokio::time::Instant::now(), waiting());
     let mut moved_at = began;
     while before > 0 && began.elapsed() < DRAIN_MAX && moved_at.elapsed() < STALL_MAX {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
         let now = waiting();
         if now < before {
             moved_at = tokio::time::Instant::now();

@@ -11,10 +11,10 @@
 //! holds only node-local state: the dead letters and counters. The journal is an ordinary local store, which `local`
 //! writes and restores.
 //!
-//! Reading order: `flush` → `refused`.
+//! Reading order: `flush` → `dead_letters`.
 
+mod dead_letters;
 mod flush;
-mod refused;
 
 use std::{
     collections::BTreeSet,
@@ -29,9 +29,9 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
+pub(crate) use self::dead_letters::DeadLetters;
 pub(crate) use self::flush::drain;
 pub(super) use self::flush::run;
-pub(crate) use self::refused::Refused;
 use super::{
     local::{self, LocalKey},
     removals,
@@ -42,7 +42,7 @@ use crate::rpc::Node;
 pub(crate) struct Behind {
     /// Maximum number of dirty items on this node, as primary or replica, not counting a reserve for other namespaces.
     pub(crate) max: usize,
-    pub(crate) refused: Refused,
+    pub(crate) dead_letters: DeadLetters,
     /// Counters indexed by [`Backend`]. They are only statistics, so relaxed ordering is enough.
     counts: [Counts; Backend::ALL.len()],
 }
@@ -72,18 +72,18 @@ impl Behind {
 ///
 /// # Errors
 /// The deletion could not be confirmed as durable.
-pub(crate) async fn drop_refused(
+pub(crate) async fn drop_dead_letters(
     node: &Node,
     engine: &Engine,
     (namespace, key): (NamespaceId, Option<&str>),
     deadline: Deadline,
 ) -> Result<u64, Fault> {
     let (mut count, mut backends) = (0, BTreeSet::new());
-    for (location, key) in node.stores.behind.refused.names(engine, namespace, key) {
+    for (location, key) in node.stores.behind.dead_letters.names(engine, namespace, key) {
         let records = engine.dirty(location, node.clock.now());
         let Some(record) = records.iter().find(|record| record.block.key() == &*key) else { continue };
         let key = LocalKey { node, engine, location, key: &key };
-        if key.forget(record.block.version()).await? {
+        if key.delete_if_version(record.block.version()).await? {
             backends.insert(location.backend);
             count += 1;
         }
@@ -100,7 +100,7 @@ pub(crate) async fn drop_refused(
 pub(crate) fn queues(node: &Node) -> Vec<BehindQueue> {
     let Some(engine) = node.engine() else { return Vec::new() };
     let lags = engine.lags(node.clock.now());
-    let refused = node.stores.behind.refused.counts(engine);
+    let dead_letters = node.stores.behind.dead_letters.counts(engine);
     let queue = |backend: Backend| {
         let own = || lags.iter().filter(|lag| lag.space.1 == backend);
         let counts = &node.stores.behind.counts[backend as usize];
@@ -110,7 +110,7 @@ pub(crate) fn queues(node: &Node) -> Vec<BehindQueue> {
             oldest_ms: own().map(|lag| lag.oldest_ms).max().unwrap_or(0),
             written: counts.written.load(Relaxed),
             retries: counts.retries.load(Relaxed),
-            dead_letters: refused.get(&backend).copied().unwrap_or(0),
+            dead_letters: dead_letters.get(&backend).copied().unwrap_or(0),
         }
     };
     let shared = node.stores.served().filter(|(_, store)| store.is_shared());

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use ringhold_backends::{
     error::Error,
-    row::{Envelope, Home, RowKey, Stamp, is_removal},
+    row::{Envelope, Home, RowKey, Stamp, is_tombstone},
 };
 use ringhold_engine::{Executed, Now, Outcome, RecordLocation};
 use ringhold_model::{
@@ -14,7 +14,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use super::{Index, Open};
+use super::{IncompleteRanges, Index};
 use crate::tiering::stores::fault_of;
 
 /// A key with its hash.
@@ -32,12 +32,12 @@ impl Index<'_> {
         &self,
         namespace: NamespaceId,
         keys: &[Key<'_>],
-        open: &Open,
+        incomplete: &IncompleteRanges,
         deadline: Deadline,
     ) -> Result<u64, Fault> {
         let space = (namespace, self.backend);
         let peek = |&(hash, key)| {
-            let epoch = open.get(&self.state.range_of(hash)).copied()?;
+            let epoch = incomplete.get(&self.state.range_of(hash)).copied()?;
             Some(PointOp { hash, epoch, key, action: Action::Peek })
         };
         let keys: Vec<PointOp<'_>> = keys.iter().filter_map(peek).collect();
@@ -66,10 +66,10 @@ impl Index<'_> {
                 Err(error) => return Err(fault_of(space.1, error, false)),
             }
         }
-        self.take_in(space.0, &found).await
+        self.insert_stubs(space.0, &found).await
     }
 
-    async fn take_in(&self, namespace: NamespaceId, found: &[(&PointOp<'_>, Bytes)]) -> Result<u64, Fault> {
+    async fn insert_stubs(&self, namespace: NamespaceId, found: &[(&PointOp<'_>, Bytes)]) -> Result<u64, Fault> {
         let now = self.node.clock.now();
         let stub = |row: &Envelope<'_>, stamp: Stamp| {
             // The value of a two-tier item is loaded into memory on its first read.
@@ -115,7 +115,7 @@ impl Index<'_> {
         body: &'b Bytes,
         now: Now,
     ) -> Option<(Envelope<'b>, Stamp)> {
-        let stamp = Stamp::of(body).filter(|stamp| stamp.cluster == self.state.cluster && !is_removal(body))?;
+        let stamp = Stamp::of(body).filter(|stamp| stamp.cluster == self.state.cluster && !is_tombstone(body))?;
         let location = RecordLocation { namespace, backend: self.backend, hash };
         let home = Home { namespace, generation: self.engine.generation(location)?, since: MembershipId(0) };
         let row: Envelope<'_> = serde_json::from_slice(body).ok()?;

@@ -2,10 +2,10 @@
 //! replicas (rule C6).
 //!
 //! A range that was reset has no stubs for its existing rows. Until its primary has scanned the backend, each requested
-//! key is first looked up there (`adopt`), and multi-key operations wait (`whole`). After the scan, the range gets a
-//! *marker*: a record in the cluster's internal namespace, which is replicated, moved and lost together with the
-//! range's index. A replica does not report misses until it has the marker, which arrives after all records of the
-//! rebuild.
+//! key is first looked up there (`adopt`), and multi-key operations wait (`wait_until_complete`). After the scan, the
+//! range gets a *marker*: a record in the cluster's internal namespace, which is replicated, moved and lost together
+//! with the range's index. A replica does not report misses until it has the marker, which arrives after all records of
+//! the rebuild.
 //!
 //! A rebuild cannot restore stale items, because a delete is acknowledged only after its row is gone, and each row
 //! records its space's generation. A backend that cannot list its keys is not rebuilt at all, because an invalidation
@@ -30,17 +30,17 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 
 pub(crate) use self::adopt::record_of;
-pub(crate) use self::scan::note;
+pub(crate) use self::scan::record_tiers;
 pub(super) use self::scan::run;
 use super::store::Store;
 use crate::rpc::Node;
 
 /// Maximum time that a request waits for the rebuild. It then fails and can be retried.
-const WHOLE_MAX: Duration = Duration::from_secs(2);
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const REBUILD_WAIT_MAX: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The ranges whose index may be incomplete, with their epochs.
-pub(crate) type Open = BTreeMap<RangeId, Epoch>;
+pub(crate) type IncompleteRanges = BTreeMap<RangeId, Epoch>;
 
 /// One backend's index on this node, as of one cluster state. For `memory`, it covers only the two-tier items.
 #[derive(Debug)]
@@ -59,15 +59,16 @@ impl<'a> Index<'a> {
         Self::at(node, engine, backend, node.control.state())
     }
 
-    /// Returns the backend's index as of `state`, for a caller that takes its epochs from that state. `None` if it is never rebuilt.
+    /// Returns the backend's index as of `state`, for a caller that takes its epochs from that state. `None` if it is
+    /// never rebuilt.
     pub(crate) fn at(node: &'a Node, engine: &'a Engine, backend: Backend, state: Arc<ClusterState>) -> Option<Self> {
         let store = node.stores.get(backend).filter(|store| store.can_rebuild_index())?;
         Some(Self { node, engine, backend, store, state })
     }
 
     /// Returns whether the engine may still serve one of these ranges, with an incomplete index, in a role that this
-    /// node has lost in `self.state`. [`open`](Self::open) and [`open_replicas`](Self::open_replicas) do not report
-    /// such a range.
+    /// node has lost in `self.state`. [`incomplete`](Self::incomplete) and
+    /// [`incomplete_replicas`](Self::incomplete_replicas) do not report such a range.
     fn is_ahead_of_engine(&self, mut ranges: impl Iterator<Item = RangeId>) -> bool {
         self.engine.applied_index() < self.state.applied
             && ranges.any(|range| self.state.range(range).is_some_and(|record| record.resets > 0))
@@ -90,14 +91,14 @@ impl<'a> Index<'a> {
     }
 
     /// Returns those of `ranges` that this node leads and whose index may be incomplete.
-    pub(crate) fn open(&self, ranges: impl Iterator<Item = RangeId>) -> Open {
+    pub(crate) fn incomplete(&self, ranges: impl Iterator<Item = RangeId>) -> IncompleteRanges {
         let me = self.node.control.node_id();
         self.unmarked(ranges, |record| record.primary == me, false)
     }
 
     /// Returns those of `ranges` in which this node is a non-primary or pending replica and whose index may be
     /// incomplete.
-    pub(crate) fn open_replicas(&self, ranges: impl Iterator<Item = RangeId>) -> Open {
+    pub(crate) fn incomplete_replicas(&self, ranges: impl Iterator<Item = RangeId>) -> IncompleteRanges {
         let me = self.node.control.node_id();
         let follows = |record: &RangeRecord| {
             record.primary != me && record.in_sync.iter().chain(&record.pending).any(|member| Some(member.node) == me)
@@ -116,22 +117,23 @@ impl<'a> Index<'a> {
         ranges: impl Iterator<Item = RangeId>,
         is_selected: impl Fn(&RangeRecord) -> bool,
         any_copy: bool,
-    ) -> Open {
+    ) -> IncompleteRanges {
         let epoch = |range| {
             let record = self.state.range(range)?;
             (record.resets > 0 && is_selected(record)).then_some((range, record.epoch))
         };
-        let mut open: Open = ranges.filter_map(epoch).collect();
-        if !open.is_empty() {
-            let name = self.mark();
-            let ops = open.iter().map(|(range, epoch)| self.mark_op(&name, *range, *epoch, Action::Peek)).collect();
+        let mut incomplete: IncompleteRanges = ranges.filter_map(epoch).collect();
+        if !incomplete.is_empty() {
+            let name = self.marker_key();
+            let ops =
+                incomplete.iter().map(|(range, epoch)| self.marker_op(&name, *range, *epoch, Action::Peek)).collect();
             let peek =
                 self.node.stores.operations.request(self.state.applied, (OWN_NAMESPACE, Backend::Memory), 0, ops);
-            let marks = self.engine.execute(&PointRequest { any_copy, ..peek }, self.node.clock.now()).outcomes;
-            let mut marks = marks.iter();
-            open.retain(|_, _| !matches!(marks.next(), Some(Outcome::Hit(_))));
+            let markers = self.engine.execute(&PointRequest { any_copy, ..peek }, self.node.clock.now()).outcomes;
+            let mut markers = markers.iter();
+            incomplete.retain(|_, _| !matches!(markers.next(), Some(Outcome::Hit(_))));
         }
-        open
+        incomplete
     }
 
     /// Returns the folder that holds a namespace's rows.
@@ -144,25 +146,25 @@ impl<'a> Index<'a> {
     }
 
     /// Writes the markers that declare the index of these ranges complete.
-    async fn close(&self, open: &Open) {
-        let (name, operation) = (self.mark(), self.node.stores.operations.begin());
+    async fn mark_complete(&self, incomplete: &IncompleteRanges) {
+        let (name, operation) = (self.marker_key(), self.node.stores.operations.begin());
         let record = NewRecord { ttl: Ttl::Never, ..NewRecord::new(b"1", Kind::Number) };
         // Each range deduplicates operation ids separately, so all markers can share one id.
         let set = || Action::Set { n: operation.n, record: record.clone() };
-        let ops = open.iter().map(|(range, epoch)| self.mark_op(&name, *range, *epoch, set())).collect();
+        let ops = incomplete.iter().map(|(range, epoch)| self.marker_op(&name, *range, *epoch, set())).collect();
         // A range whose marker is not committed stays incomplete, and is scanned again.
         if let Some(commit) = self.execute((OWN_NAMESPACE, Backend::Memory), operation.lowest_open, ops).commit {
             commit.await;
         }
     }
 
-    fn mark(&self) -> String {
+    fn marker_key(&self) -> String {
         format!("index:{}", self.backend)
     }
 
     /// Builds an operation on a range's marker. The marker uses the range's lowest hash, which a real key is very
     /// unlikely to have.
-    fn mark_op<'b>(&self, name: &'b str, range: RangeId, epoch: Epoch, action: Action<'b>) -> PointOp<'b> {
+    fn marker_op<'b>(&self, name: &'b str, range: RangeId, epoch: Epoch, action: Action<'b>) -> PointOp<'b> {
         let hash = u64::from(range.0).checked_shl(64 - u32::from(self.state.range_bits)).unwrap_or(0);
         PointOp { hash, epoch, key: name, action }
     }
@@ -178,21 +180,21 @@ impl<'a> Index<'a> {
 ///
 /// # Errors
 /// After a timeout: `BackendDown` if the backend has a problem, and `Busy` otherwise.
-pub(crate) async fn whole(node: &Node, backend: Backend, deadline: Deadline) -> Result<(), Fault> {
+pub(crate) async fn wait_until_complete(node: &Node, backend: Backend, deadline: Deadline) -> Result<(), Fault> {
     let Some(engine) = node.engine() else { return Ok(()) };
     if backend == Backend::Memory && !node.stores.may_lack_items() {
         return Ok(());
     }
-    let deadline = Deadline::after(WHOLE_MAX).earlier(deadline);
+    let deadline = Deadline::after(REBUILD_WAIT_MAX).earlier(deadline);
     while let Some(index) = Index::of(node, engine, backend) {
-        if !index.is_ahead_of_engine(index.ranges()) && index.open(index.ranges()).is_empty() {
+        if !index.is_ahead_of_engine(index.ranges()) && index.incomplete(index.ranges()).is_empty() {
             break;
         }
         if deadline.has_passed() {
-            let (backend, trouble) = (index.store.backend(), index.store.figures().trouble);
+            let (backend, trouble) = (index.store.backend(), index.store.stats().trouble);
             return Err(trouble.map_or(Fault::Busy, |reason| Fault::BackendDown { backend, reason }));
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
 }

@@ -10,21 +10,21 @@ use ringhold_backends::driver::ScanPage;
 use ringhold_model::{NamespaceId, config::Backend, key::key_hash, wire::Fault};
 use ringhold_rpc::Deadline;
 
-use super::{Index, Open, adopt::Key};
+use super::{IncompleteRanges, Index, adopt::Key};
 use crate::{
     rpc::Node,
     tiering::{local::note_tiers, store::Store, stores::fault_of},
 };
 
 /// Poll interval for ranges that were reset.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Interval between checks of the markers while the cluster state is unchanged.
-const REST: Duration = Duration::from_secs(2);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Pause after a failure, which is usually a backend outage or a change of primary.
 const PAUSE: Duration = Duration::from_millis(250);
 /// Number of attempts for one page or batch before the whole scan restarts.
 const ATTEMPTS: u32 = 20;
-const WAIT: Duration = Duration::from_secs(2);
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 const NAMES_MAX: usize = 512;
 /// Maximum number of rows in one read. It is small because values may be large.
 const ROWS_MAX: usize = 32;
@@ -32,15 +32,15 @@ const ROWS_MAX: usize = 32;
 const READS: usize = 4;
 
 pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &Store)) {
-    let mut whole: Option<(u64, Instant)> = None;
+    let mut last_complete: Option<(u64, Instant)> = None;
     loop {
-        node.pace.next(LOOK_EVERY).await;
+        node.pace.next(POLL_INTERVAL).await;
         let lacking_since = node.stores.lacking_since();
         let Some(engine) = node.engine() else { continue };
         let applied_index = engine.applied_index();
         let Some(index) = Index::of(node, engine, backend) else { continue };
         if backend == Backend::Memory && engine.has_tiers() {
-            note(node).await;
+            record_tiers(node).await;
         }
         // Requests stop looking up keys once no range is incomplete, so the engine must first give up the ranges that
         // it has lost in this state.
@@ -52,31 +52,32 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
         }
         // A complete index stays complete until a new state resets a range or moves one here, or until a marker is
         // evicted.
-        if whole.is_some_and(|(applied, at)| applied == index.state.applied && at.elapsed() < REST) {
+        if last_complete.is_some_and(|(applied, at)| applied == index.state.applied && at.elapsed() < RECHECK_INTERVAL)
+        {
             continue;
         }
-        let mut open = index.open(index.ranges());
-        if backend == Backend::Memory && !open.is_empty() && !node.stores.may_lack_items() {
+        let mut incomplete = index.incomplete(index.ranges());
+        if backend == Backend::Memory && !incomplete.is_empty() && !node.stores.may_lack_items() {
             // No two-tier items ever existed, so no scan is needed. That is known only for epochs that the engine has
             // already applied.
-            open.retain(|_, epoch| epoch.0 <= applied_index);
-            index.close(&open).await;
+            incomplete.retain(|_, epoch| epoch.0 <= applied_index);
+            index.mark_complete(&incomplete).await;
             continue;
         }
-        store.set_rebuilding(backend, !open.is_empty());
-        if open.is_empty() {
+        store.set_rebuilding(backend, !incomplete.is_empty());
+        if incomplete.is_empty() {
             if backend == Backend::Memory && index.state.applied >= lacking_since {
-                node.stores.lacks_nothing(lacking_since);
+                node.stores.mark_complete(lacking_since);
             }
-            whole = Some((index.state.applied, Instant::now()));
+            last_complete = Some((index.state.applied, Instant::now()));
             continue;
         }
         let began = Instant::now();
-        match index.look_through(&open).await {
+        match index.scan_backend(&incomplete).await {
             Ok(items) => {
-                index.close(&open).await;
+                index.mark_complete(&incomplete).await;
                 let elapsed_ms = began.elapsed().as_millis() as u64;
-                tracing::info!(%backend, items, ranges = open.len(), elapsed_ms, "rebuilt the index from the backend");
+                tracing::info!(%backend, items, ranges = incomplete.len(), elapsed_ms, "rebuilt the index from the backend");
             }
             Err(fault) => {
                 tracing::debug!(%backend, %fault, "the scan of a backend restarts");
@@ -87,7 +88,7 @@ pub(in crate::tiering) async fn run(node: &Node, (backend, store): (Backend, &St
 }
 
 /// Records in the journal, once, that `memory` has two-tier items. Returns false if that write fails.
-pub(crate) async fn note(node: &Node) -> bool {
+pub(crate) async fn record_tiers(node: &Node) -> bool {
     let Some(journal) = node.stores.journal.as_ref().filter(|_| !node.stores.had_tiers()) else { return true };
     let is_noted = note_tiers(journal, node.control.cluster_id()).await;
     if is_noted {
@@ -102,13 +103,13 @@ impl Index<'_> {
     fn check_replicas(&self, applied_index: u64) {
         let since = self.node.stores.replicas_lacking_since();
         let is_current = (1..=applied_index.min(self.state.applied)).contains(&since);
-        if is_current && self.open_replicas(self.ranges()).is_empty() {
-            self.node.stores.replicas_lack_nothing(since);
+        if is_current && self.incomplete_replicas(self.ranges()).is_empty() {
+            self.node.stores.mark_replicas_complete(since);
         }
     }
 
     /// Scans the backend and indexes all items of these ranges. Returns the number of new stubs.
-    async fn look_through(&self, open: &Open) -> Result<u64, Fault> {
+    async fn scan_backend(&self, incomplete: &IncompleteRanges) -> Result<u64, Fault> {
         let mut items = 0;
         // Namespaces that are created during the scan can be skipped, because they have no valid older rows.
         for (&namespace, record) in &self.state.namespaces {
@@ -117,12 +118,13 @@ impl Index<'_> {
                 let page = self.page(&folder, after.as_deref()).await?;
                 let own = page.rows.iter().filter(|(_, stamp)| stamp.cluster == self.state.cluster);
                 let keys = own.map(|(key, _)| (key_hash(self.state.hash_seed, namespace, key), &**key));
-                let keys = keys.filter(|(hash, _)| open.contains_key(&self.state.range_of(*hash)));
+                let keys = keys.filter(|(hash, _)| incomplete.contains_key(&self.state.range_of(*hash)));
                 // A scan may return a key twice during concurrent writes, so the keys are deduplicated.
                 let keys: Vec<Key<'_>> = keys.collect::<BTreeSet<_>>().into_iter().collect();
-                let takes: Vec<_> = keys.chunks(ROWS_MAX).map(|keys| self.take(namespace, keys, open)).collect();
-                let mut taken = stream::iter(takes).buffer_unordered(READS);
-                while let Some(count) = taken.next().await {
+                let adoptions: Vec<_> =
+                    keys.chunks(ROWS_MAX).map(|keys| self.adopt_with_retries(namespace, keys, incomplete)).collect();
+                let mut adopted = stream::iter(adoptions).buffer_unordered(READS);
+                while let Some(count) = adopted.next().await {
                     items += count?;
                 }
                 match page.next {
@@ -138,7 +140,7 @@ impl Index<'_> {
         let mut attempts = 0;
         loop {
             attempts += 1;
-            match self.store.scan(namespace, after, NAMES_MAX, Deadline::after(WAIT)).await {
+            match self.store.scan(namespace, after, NAMES_MAX, Deadline::after(CALL_TIMEOUT)).await {
                 Ok(page) => return Ok(page),
                 Err(error) if attempts == ATTEMPTS => return Err(fault_of(self.store.backend(), error, false)),
                 Err(_) => tokio::time::sleep(PAUSE).await,
@@ -146,17 +148,22 @@ impl Index<'_> {
         }
     }
 
-    async fn take(&self, namespace: NamespaceId, keys: &[Key<'_>], open: &Open) -> Result<u64, Fault> {
+    async fn adopt_with_retries(
+        &self,
+        namespace: NamespaceId,
+        keys: &[Key<'_>],
+        incomplete: &IncompleteRanges,
+    ) -> Result<u64, Fault> {
         let mut attempts = 0;
         loop {
             attempts += 1;
-            let order = self.node.stores.lock(keys.iter().map(|(hash, _)| *hash)).await;
-            let taken = self.adopt(namespace, keys, open, Deadline::after(WAIT)).await;
-            drop(order);
-            match taken {
+            let locks = self.node.stores.lock(keys.iter().map(|(hash, _)| *hash)).await;
+            let adopted = self.adopt(namespace, keys, incomplete, Deadline::after(CALL_TIMEOUT)).await;
+            drop(locks);
+            match adopted {
                 // The ranges have moved to another primary, which runs its own scan, so a retry is pointless.
-                Err(Fault::WrongEpoch { .. } | Fault::NotPrimary { .. }) | Ok(_) => return taken,
-                Err(_) if attempts == ATTEMPTS => return taken,
+                Err(Fault::WrongEpoch { .. } | Fault::NotPrimary { .. }) | Ok(_) => return adopted,
+                Err(_) if attempts == ATTEMPTS => return adopted,
                 Err(_) => tokio::time::sleep(PAUSE).await,
             }
         }

@@ -16,7 +16,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 /// Pause after a failed disk read.
 const PAUSE: Duration = Duration::from_millis(500);
-const WAIT: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) async fn run(node: &Node) {
     let mut pause = PAUSE_MAX;
@@ -43,9 +43,9 @@ async fn read(node: &Node, engine: &Engine, range: RangeId, wanted: Vec<WantedRo
     }
     let mut records = Vec::new();
     for (backend, rows) in by_backend {
-        let (read, is_whole) = read_rows(node, engine, backend, &rows).await;
+        let (read, is_complete) = read_rows(node, engine, backend, &rows).await;
         records.extend(read);
-        if !is_whole {
+        if !is_complete {
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -67,11 +67,11 @@ async fn read_rows(
     let rows: Vec<_> =
         rows.iter().filter_map(|row| Some((row, local_key(node, engine, row).row_key(&row.block).ok()?))).collect();
     let keys: Vec<_> = rows.iter().map(|(_, key)| key.clone()).collect();
-    let bodies = store.get_each(&keys, Deadline::after(WAIT)).await;
-    let (mut records, mut is_whole) = (Vec::new(), true);
+    let bodies = store.get_each(&keys, Deadline::after(CALL_TIMEOUT)).await;
+    let (mut records, mut is_complete) = (Vec::new(), true);
     for ((row, _), body) in rows.iter().zip(bodies) {
         let Ok(body) = body else {
-            is_whole = false;
+            is_complete = false;
             continue;
         };
         let Some(stub) = row.block.absent() else { continue };
@@ -82,10 +82,10 @@ async fn read_rows(
                     records.push((stub.stamp, whole));
                 }
             }
-            None => drop(local_key(node, engine, row).read(store, Deadline::after(WAIT)).await),
+            None => drop(local_key(node, engine, row).read(store, Deadline::after(CALL_TIMEOUT)).await),
         }
     }
-    (records, is_whole)
+    (records, is_complete)
 }
 
 fn local_key<'a>(node: &'a Node, engine: &'a Engine, row: &'a WantedRow) -> LocalKey<'a> {

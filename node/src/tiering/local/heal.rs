@@ -21,7 +21,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// A member that may have the value is unreachable.
-pub(crate) async fn value_elsewhere(
+pub(crate) async fn fetch_from_replicas(
     key: &LocalKey<'_>,
     version: Version,
     deadline: Deadline,

@@ -11,14 +11,14 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 use tokio::sync::MutexGuard;
 
-use super::heal::value_elsewhere;
+use super::heal::fetch_from_replicas;
 use crate::{
     rpc::Node,
     tiering::{Store, fault_of},
 };
 
 /// Maximum number of attempts to read a record whose row is missing.
-const LOOKS_MAX: usize = 4;
+const ATTEMPTS_MAX: usize = 4;
 
 /// One key of an external backend, with the context needed to access it on this node.
 #[derive(Clone, Copy, Debug)]
@@ -43,15 +43,15 @@ impl LocalKey<'_> {
     /// # Errors
     /// `Busy` if the item keeps changing, or the fault that prevented the read.
     pub(crate) async fn read(&self, store: &Store, deadline: Deadline) -> Result<Outcome, Fault> {
-        let _order = self.lock(deadline).await?;
+        let _locks = self.lock(deadline).await?;
         self.read_locked(store, deadline).await
     }
 
     /// Returns whether this node holds the record but its disk has lost the value.
     pub(crate) async fn is_lost(&self, store: &Store, deadline: Deadline) -> Result<bool, Fault> {
-        let _order = self.lock(deadline).await?;
+        let _locks = self.lock(deadline).await?;
         let Some(block) = self.engine.settled(self.location, self.key) else { return Ok(false) };
-        Ok(self.whole(&block, store, deadline).await?.is_none())
+        Ok(self.with_value(&block, store, deadline).await?.is_none())
     }
 
     async fn lock(&self, deadline: Deadline) -> Result<Vec<MutexGuard<'_, ()>>, Fault> {
@@ -61,9 +61,9 @@ impl LocalKey<'_> {
 
     /// Loads the value into memory. The caller must hold the key's lock, and the value stays in memory until that is
     /// released.
-    pub(crate) async fn bring(&self, store: &Store, deadline: Deadline) -> Result<(), Fault> {
+    pub(crate) async fn load_into_memory(&self, store: &Store, deadline: Deadline) -> Result<(), Fault> {
         let Some(block) = self.engine.settled(self.location, self.key) else { return Ok(()) };
-        match self.whole(&block, store, deadline).await? {
+        match self.with_value(&block, store, deadline).await? {
             Some(whole) => self.engine.unsettle(self.location, &whole, self.node.clock.now()),
             // The disk has lost the value. This read fetches it from another replica or deletes the item.
             None => drop(self.read_locked(store, deadline).await?),
@@ -72,7 +72,7 @@ impl LocalKey<'_> {
     }
 
     /// Returns the record with its value read from disk, or `None` if the row is missing.
-    async fn whole(&self, block: &Block, store: &Store, deadline: Deadline) -> Result<Option<Block>, Fault> {
+    async fn with_value(&self, block: &Block, store: &Store, deadline: Deadline) -> Result<Option<Block>, Fault> {
         let Some(stub) = block.absent() else { return Ok(Some(block.clone())) };
         let bodies = store.get(&[self.row_key(block)?], deadline).await;
         let body = bodies.map_err(|error| fault_of(self.location.backend, error, false))?.pop().flatten();
@@ -81,17 +81,17 @@ impl LocalKey<'_> {
     }
 
     async fn read_locked(&self, store: &Store, deadline: Deadline) -> Result<Outcome, Fault> {
-        for _ in 0..LOOKS_MAX {
+        for _ in 0..ATTEMPTS_MAX {
             let found = self.peek();
             let Outcome::Hit(item) = &found else { return Ok(found) };
-            if let Some(block) = self.whole(&item.block, store, deadline).await? {
+            if let Some(block) = self.with_value(&item.block, store, deadline).await? {
                 return Ok(Outcome::Hit(Item { block, ..item.clone() }));
             }
             let version = item.block.version();
-            if let Some(value) = value_elsewhere(self, version, deadline).await? {
+            if let Some(value) = fetch_from_replicas(self, version, deadline).await? {
                 let whole = self.engine.whole(self.location, &item.block, &value)?;
                 self.engine.unsettle(self.location, &whole, self.node.clock.now());
-            } else if self.forget(version).await? {
+            } else if self.delete_if_version(version).await? {
                 tracing::error!(backend = %self.location.backend, "the disks of all replicas lost an item's value, so the item is removed");
             }
         }
@@ -99,7 +99,7 @@ impl LocalKey<'_> {
     }
 
     /// Deletes the item if it still has this version. Returns whether it was deleted.
-    pub(crate) async fn forget(&self, version: Version) -> Result<bool, Fault> {
+    pub(crate) async fn delete_if_version(&self, version: Version) -> Result<bool, Fault> {
         let operation = self.node.stores.operations.begin();
         let action = Action::Delete { n: operation.n, when: vec![Condition::OneOf(vec![version])] };
         let Executed { mut outcomes, commit } = self.execute(action, operation.lowest_open)?;

@@ -16,7 +16,7 @@ use super::leftover_rows::LeftoverRows;
 use crate::{rpc::Node, tiering::Store};
 
 /// Timeout of a disk operation. The node cannot apply a new cluster state while it waits.
-const WAIT: std::time::Duration = std::time::Duration::from_secs(5);
+const CALL_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(5);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ledger {
@@ -83,7 +83,7 @@ impl Disks {
 
     /// Restores the previous incarnation's rows and records new memberships in the ledger. Must be called before the
     /// engine applies `state`.
-    pub(crate) async fn follow(&mut self, (node, engine): (&Node, &Engine), state: &ClusterState, me: NodeId) {
+    pub(crate) async fn apply_state(&mut self, (node, engine): (&Node, &Engine), state: &ClusterState, me: NodeId) {
         if node.stores.disks().next().is_none() {
             return;
         }
@@ -143,14 +143,14 @@ impl Disks {
         let may_defer = self.writes > 1 && self.is_written;
         let mut is_written = true;
         for store in node.stores.disks() {
-            let why = match store.put_ledger(&rows, may_defer, Deadline::after(WAIT)).await {
+            let why = match store.put_ledger(&rows, may_defer, Deadline::after(CALL_TIMEOUT)).await {
                 Ok(puts) => puts.into_iter().find(|put| *put != Put::Stored).map(|put| match put {
                     Put::Refused(error) => error.to_string(),
                     other => format!("{other:?}"),
                 }),
                 Err(error) => Some(error.to_string()),
             };
-            store.set_unlisted(why.clone());
+            store.set_ledger_error(why.clone());
             let Some(why) = why else { continue };
             if self.is_written {
                 tracing::error!(backend = %store.backend(), why, "this node's list of ranges cannot be written to its disk");
@@ -159,7 +159,7 @@ impl Disks {
             // The outdated ledger would validate rows of an earlier membership, so delete it. Without a ledger, no row
             // is valid.
             let former = keys().map(|key| (key, stamp));
-            if ledger.floors != self.floors && store.delete(&former, Deadline::after(WAIT)).await.is_err() {
+            if ledger.floors != self.floors && store.delete(&former, Deadline::after(CALL_TIMEOUT)).await.is_err() {
                 tracing::error!(backend = %store.backend(), "this node's outdated list of ranges cannot be removed from its disk either");
             }
         }
@@ -173,7 +173,7 @@ impl Disks {
 /// Returns whether the journal records that this node ever held a two-tier item of `memory`, or true if it cannot be
 /// read. The flag is never cleared.
 pub(super) async fn had_tiers(journal: &Store) -> bool {
-    journal.get(&[note()], Deadline::after(WAIT)).await.map_or(true, |found| found.iter().any(Option::is_some))
+    journal.get(&[note()], Deadline::after(CALL_TIMEOUT)).await.map_or(true, |found| found.iter().any(Option::is_some))
 }
 
 /// Records in the journal that this node holds two-tier items of `memory`. Returns whether the write succeeded.
@@ -181,7 +181,7 @@ pub(crate) async fn note_tiers(journal: &Store, cluster: ClusterId) -> bool {
     let stamp = Stamp { cluster, number: Version { epoch: Epoch(1), seq: 1 } };
     let Ok(body) = envelope(stamp, RawValue::TRUE).to_body() else { return false };
     let row = Row { key: note(), stamp, ttl_ms: None, body };
-    journal.put(&[row], Deadline::after(WAIT)).await.is_ok_and(|put| put == [Put::Stored])
+    journal.put(&[row], Deadline::after(CALL_TIMEOUT)).await.is_ok_and(|put| put == [Put::Stored])
 }
 
 fn note() -> RowKey {

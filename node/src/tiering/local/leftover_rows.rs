@@ -1,12 +1,12 @@
 //! Restores the rows that the previous incarnation left on this node's disks.
 //!
 //! They are read before the node joins the cluster, and restored only in ranges of which this node was the last member.
-//! That member had every acknowledged write, and so did its disk (see `copies`).
+//! That member had every acknowledged write, and so did its disk (see `replicas`).
 
 use std::{borrow::Cow, collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use ringhold_backends::{Envelope, Error, Home, RowKey, Stamp, row::is_removal};
+use ringhold_backends::{Envelope, Error, Home, RowKey, Stamp, row::is_tombstone};
 use ringhold_engine::{Engine, Outcome, RecordLocation, STUB_BYTES};
 use ringhold_model::{
     Epoch, RangeId,
@@ -27,9 +27,9 @@ use crate::{
 
 /// Number of rows that are read or restored in one batch.
 const ROWS_MAX: usize = 64;
-const WAIT: Duration = Duration::from_secs(30);
+const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long an unreadable disk is retried at startup, and the pause between attempts.
-const PATIENCE: Duration = Duration::from_secs(30);
+const READ_RETRY_MAX: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The ledger and rows found on one disk.
@@ -63,7 +63,7 @@ impl LeftoverRows {
         }
         let mut all = Vec::new();
         for store in stores.disks() {
-            let read = Self::read_patiently(stores, store).await;
+            let read = Self::read_with_retries(stores, store).await;
             all.extend(read.map_err(|error| {
                 let what = if stores.is_journal(store) { "journal".into() } else { format!("backend `{}`", store.backend()) };
                 format!(
@@ -75,11 +75,11 @@ impl LeftoverRows {
         Ok(all)
     }
 
-    async fn read_patiently(stores: &Stores, store: &Store) -> Result<Option<Self>, Error> {
-        let patience = Deadline::after(PATIENCE);
+    async fn read_with_retries(stores: &Stores, store: &Store) -> Result<Option<Self>, Error> {
+        let deadline = Deadline::after(READ_RETRY_MAX);
         loop {
             match Self::read_one(stores, store).await {
-                Err(error) if !patience.has_passed() => {
+                Err(error) if !deadline.has_passed() => {
                     tracing::warn!(backend = %store.backend(), %error, "this node's disk cannot be read yet");
                     tokio::time::sleep(PAUSE).await;
                 }
@@ -89,7 +89,7 @@ impl LeftoverRows {
     }
 
     async fn read_one(stores: &Stores, store: &Store) -> Result<Option<Self>, Error> {
-        let Some(ledger) = Ledger::read(store, Deadline::after(WAIT)).await? else { return Ok(None) };
+        let Some(ledger) = Ledger::read(store, Deadline::after(CALL_TIMEOUT)).await? else { return Ok(None) };
         let mut rows = Vec::new();
         for name in &ledger.namespaces {
             let namespace = Arc::<str>::from(name.as_str());
@@ -105,7 +105,7 @@ impl LeftoverRows {
             }
         }
         if !rows.is_empty() {
-            store.begin_use(Deadline::after(WAIT)).await?;
+            store.begin_use(Deadline::after(CALL_TIMEOUT)).await?;
         }
         Ok(Some(Self { ledger, rows }))
     }
@@ -169,11 +169,11 @@ impl LeftoverRows {
 async fn read_folder(store: &Store, folder: &Arc<str>) -> Result<Vec<Bytes>, Error> {
     let (mut found, mut after) = (Vec::new(), None::<String>);
     loop {
-        let page = store.scan(folder, after.as_deref(), ROWS_MAX, Deadline::after(WAIT)).await?;
+        let page = store.scan(folder, after.as_deref(), ROWS_MAX, Deadline::after(CALL_TIMEOUT)).await?;
         let key = |(key, _): (Box<str>, Stamp)| RowKey { namespace: folder.clone(), key };
         let keys: Vec<RowKey> = page.rows.into_iter().map(key).collect();
         for keys in keys.chunks(ROWS_MAX) {
-            for body in store.get_each(keys, Deadline::after(WAIT)).await {
+            for body in store.get_each(keys, Deadline::after(CALL_TIMEOUT)).await {
                 match body {
                     Ok(body) => found.extend(body),
                     Err(Error::Unreadable(why)) => {
@@ -193,7 +193,7 @@ async fn read_folder(store: &Store, folder: &Arc<str>) -> Result<Vec<Bytes>, Err
 impl LeftoverRow {
     /// Parses a row. Returns `None` if it is a tombstone or invalid.
     fn of(space: &(Arc<str>, Backend), tier: Tier, body: Bytes) -> Option<Self> {
-        let stamp = Stamp::of(&body).filter(|_| !is_removal(&body))?;
+        let stamp = Stamp::of(&body).filter(|_| !is_tombstone(&body))?;
         let row: Envelope<'_> = serde_json::from_slice(&body).ok()?;
         let size = row.plain()?.len();
         let null = RawValue::from_string("null".into()).ok()?;
@@ -226,21 +226,21 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::tiering::Forms;
+    use crate::tiering::RowCodec;
     use ringhold_backends::Settings;
 
     #[tokio::test(start_paused = true)]
     async fn a_disk_that_cannot_be_read_is_waited_for_and_never_taken_to_be_empty() {
         let folder = tempfile::tempdir().unwrap();
         let settings = Settings { file: Some(folder.path().into()), ..Settings::default() };
-        let stores = Stores::open(&settings, Forms::default()).unwrap();
+        let stores = Stores::open(&settings, RowCodec::default()).unwrap();
         // Block the paths of the row folders with plain files.
         let paths: Vec<_> = (0..256).map(|number| folder.path().join(format!("{number:02x}"))).collect();
         paths.iter().for_each(|path| fs::write(path, "in the way").unwrap());
         let why = LeftoverRows::read(&stores).await.unwrap_err();
         assert!(why.contains("`file`") && why.contains("repair"), "{why}");
         let repair = async {
-            tokio::time::sleep(PATIENCE / 2).await;
+            tokio::time::sleep(READ_RETRY_MAX / 2).await;
             paths.iter().for_each(|path| fs::remove_file(path).unwrap());
         };
         let (read, ()) = tokio::join!(LeftoverRows::read(&stores), repair);

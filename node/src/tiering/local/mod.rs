@@ -6,30 +6,30 @@
 //! the client. A value that the disk rejects stays in memory, within the same limits, and is retried.
 //!
 //! Invariants:
-//! - A write or delete is acknowledged to the client only when it is on the disks of all replicas (`copies`). After a
+//! - A write or delete is acknowledged to the client only when it is on the disks of all replicas (`replicas`). After a
 //!   restart of all nodes, the last member of each range therefore has every acknowledged write, and restores it before
 //!   serving (`leftover_rows`).
 //! - Rows from an earlier membership are invalid (`ledger`). They are orphans, and `sweep` deletes them.
 //! - A key's lock is held while its row is written, re-read or swept.
 //!
-//! Reading order: `write` → `key` → `heal` → `fill` → `copies` → `ledger` → `leftover_rows` → `sweep`.
+//! Reading order: `write` → `key` → `heal` → `fill` → `replicas` → `ledger` → `leftover_rows` → `sweep`.
 
-mod copies;
 mod fill;
 mod heal;
 mod key;
 mod ledger;
 mod leftover_rows;
+mod replicas;
 mod sweep;
 mod write;
 
-pub(super) use self::sweep::{sweep_named, sweep_rows};
+pub(super) use self::sweep::{sweep_located, sweep_rows};
 pub(crate) use self::{
-    copies::{Copies, ready, serve, settled},
-    heal::value_elsewhere,
+    heal::fetch_from_replicas,
     key::LocalKey,
     ledger::{Disks, note_tiers},
     leftover_rows::LeftoverRows,
+    replicas::{SettleCallers, ready, serve, settled},
     write::{row_of, write},
 };
 use crate::rpc::Node;

@@ -4,16 +4,19 @@ use std::sync::Arc;
 
 use ringhold_backends::{RowKey, Stamp};
 use ringhold_engine::{RecordLocation, Rows};
-use ringhold_model::{NamespaceId, config::Backend, key::key_hash};
+use ringhold_model::key::key_hash;
 use ringhold_rpc::Deadline;
 
-use crate::{rpc::Node, tiering::Store};
+use crate::{
+    rpc::Node,
+    tiering::{Store, folder::Folder},
+};
 
 /// Deletes the orphans among `rows`. Returns their number, or `None` on an error.
 pub(in crate::tiering) async fn sweep_rows(
     node: &Node,
     store: &Store,
-    (namespace, backend, name): (NamespaceId, Backend, &str),
+    Folder { namespace, backend, name }: Folder<'_>,
     rows: &[(Box<str>, Stamp)],
     deadline: Deadline,
 ) -> Option<u64> {
@@ -23,12 +26,12 @@ pub(in crate::tiering) async fn sweep_rows(
         let location = RecordLocation { namespace, backend, hash: key_hash(state.hash_seed, namespace, key) };
         (location, (RowKey { namespace: name.clone(), key: key.clone() }, *stamp))
     };
-    sweep_named(node, (of, store), &rows.iter().map(named).collect::<Vec<_>>(), deadline).await
+    sweep_located(node, (of, store), &rows.iter().map(named).collect::<Vec<_>>(), deadline).await
 }
 
 /// Deletes the orphans among rows whose record locations are already known. Returns their number, or `None` on an
 /// error.
-pub(in crate::tiering) async fn sweep_named(
+pub(in crate::tiering) async fn sweep_located(
     node: &Node,
     (of, store): (Rows, &Store),
     rows: &[(RecordLocation, (RowKey, Stamp))],
@@ -36,18 +39,18 @@ pub(in crate::tiering) async fn sweep_named(
 ) -> Option<u64> {
     let (engine, cluster) = (node.engine()?, node.control.cluster_id());
     // The key locks ensure that no write has stored its row but not yet its stub.
-    let _order = node.stores.lock(rows.iter().map(|(location, _)| location.hash)).await;
-    let is_nobodys = |(location, (key, stamp)): &&(RecordLocation, (RowKey, Stamp))| {
+    let _locks = node.stores.lock(rows.iter().map(|(location, _)| location.hash)).await;
+    let is_orphan = |(location, (key, stamp)): &&(RecordLocation, (RowKey, Stamp))| {
         let is_named = match of {
             Rows::Of(_) => engine.names_row(*location, &key.key, stamp.number),
             Rows::Journal => engine.names_journal_row(*location, &key.key, stamp.number),
         };
         stamp.cluster != cluster || !is_named
     };
-    let doomed: Vec<(RowKey, Stamp)> = rows.iter().filter(is_nobodys).map(|(_, row)| row.clone()).collect();
-    if doomed.is_empty() {
+    let orphans: Vec<(RowKey, Stamp)> = rows.iter().filter(is_orphan).map(|(_, row)| row.clone()).collect();
+    if orphans.is_empty() {
         return Some(0);
     }
-    let gone = store.delete(&doomed, deadline).await.ok()?;
+    let gone = store.delete(&orphans, deadline).await.ok()?;
     Some(gone.into_iter().filter(|is_gone| *is_gone).count() as u64)
 }

@@ -11,10 +11,10 @@ use ringhold_rpc::Deadline;
 use crate::{rpc::Node, tiering::journal_folder};
 
 /// Poll interval for records that have no row yet.
-const LOOK_EVERY: Duration = Duration::from_millis(25);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// Pause after the disk has rejected a write.
 const PAUSE: Duration = Duration::from_millis(500);
-const WAIT: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of record locations in one poll, and in one batch.
 const LOCATIONS_MAX: usize = 1_024;
 const BATCH_LOCATIONS: usize = 64;
@@ -24,23 +24,23 @@ const BATCHES: usize = 4;
 const BATCH_BYTES: usize = 1 << 20;
 
 pub(super) async fn run(node: &Node) {
-    let mut tick = node.pace.next(LOOK_EVERY);
+    let mut tick = node.pace.next(POLL_INTERVAL);
     loop {
         tick.await;
         // The timer starts before the work, so that the next round begins immediately after a long one.
-        tick = node.pace.next(LOOK_EVERY);
+        tick = node.pace.next(POLL_INTERVAL);
         let Some(engine) = node.engine() else { continue };
-        let (mut after, mut is_whole) = (None, true);
-        while is_whole {
+        let (mut after, mut is_complete) = (None, true);
+        while is_complete {
             let locations = engine.unwritten_locations(after, LOCATIONS_MAX);
             let Some(last) = locations.last() else { break };
             after = Some(*last);
-            let batch = |part| write(node, engine, part, Deadline::after(WAIT));
+            let batch = |part| write(node, engine, part, Deadline::after(CALL_TIMEOUT));
             let batches: Vec<_> = locations.chunks(BATCH_LOCATIONS).map(batch).collect();
             let written = stream::iter(batches).buffer_unordered(BATCHES);
-            is_whole = written.all(async |is_whole| is_whole).await;
+            is_complete = written.all(async |is_complete| is_complete).await;
         }
-        if !is_whole {
+        if !is_complete {
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -48,11 +48,11 @@ pub(super) async fn run(node: &Node) {
 
 /// Writes the missing rows of the records at these locations. Returns false if the disk failed or the deadline passed.
 pub(crate) async fn write(node: &Node, engine: &Engine, locations: &[RecordLocation], deadline: Deadline) -> bool {
-    let (mut rest, mut is_whole) = (locations, true);
+    let (mut rest, mut is_complete) = (locations, true);
     while !rest.is_empty() {
         let part = &rest[..rest.len().min(BATCH_LOCATIONS)];
         let lock = node.stores.lock(part.iter().map(|location| location.hash));
-        let Ok(_order) = tokio::time::timeout(deadline.remaining(), lock).await else { return false };
+        let Ok(_locks) = tokio::time::timeout(deadline.remaining(), lock).await else { return false };
         let (mut batch, mut bytes, mut done) = (BTreeMap::<Rows, Vec<Unwritten>>::new(), 0, 0);
         for location in part {
             if bytes >= BATCH_BYTES {
@@ -66,32 +66,32 @@ pub(crate) async fn write(node: &Node, engine: &Engine, locations: &[RecordLocat
             done += 1;
         }
         for (rows, records) in batch {
-            is_whole &= write_batch(node, engine, rows, records, deadline).await;
+            is_complete &= write_batch(node, engine, rows, records, deadline).await;
         }
         rest = &rest[done..];
     }
-    is_whole
+    is_complete
 }
 
 async fn write_batch(node: &Node, engine: &Engine, rows_of: Rows, records: Vec<Unwritten>, deadline: Deadline) -> bool {
-    let Some(store) = node.stores.keeper_of(rows_of) else { return true };
+    let Some(store) = node.stores.store_of(rows_of) else { return true };
     let row = |record: Unwritten| row_of(node, &record, true).map(|row| (record, row));
     let (records, rows): (Vec<Unwritten>, Vec<Row>) = records.into_iter().filter_map(row).unzip();
     if rows.is_empty() {
         return true;
     }
-    let mut waiting = Waiting { engine, records };
+    let mut in_flight = InFlight { engine, records };
     let puts = match store.put(&rows, deadline).await {
         Ok(puts) => puts,
         Err(error) => rows.iter().map(|_| Put::Refused(error.clone())).collect(),
     };
-    let (mut refusal, mut nobodys) = (None, Vec::new());
+    let (mut refusal, mut orphaned_rows) = (None, Vec::new());
     let mut refused = Vec::new();
-    for ((record, row), put) in std::mem::take(&mut waiting.records).into_iter().zip(&rows).zip(puts) {
+    for ((record, row), put) in std::mem::take(&mut in_flight.records).into_iter().zip(&rows).zip(puts) {
         let error = match put {
             Put::Stored => {
                 if !engine.settle(&record) {
-                    nobodys.push((row.key.clone(), row.stamp));
+                    orphaned_rows.push((row.key.clone(), row.stamp));
                 }
                 continue;
             }
@@ -123,33 +123,33 @@ async fn write_batch(node: &Node, engine: &Engine, rows_of: Rows, records: Vec<U
     }
     // Remove the rows whose records have gone in the meantime, and the old rows that rejected puts should have
     // replaced. A restart of all nodes would restore them.
-    nobodys.append(&mut refused);
-    if !nobodys.is_empty() && store.remove(&nobodys, deadline).await.is_err() {
+    orphaned_rows.append(&mut refused);
+    if !orphaned_rows.is_empty() && store.remove(&orphaned_rows, deadline).await.is_err() {
         tracing::warn!(?rows_of, "this node's disk fails both writes and removals");
     }
-    let is_whole = refusal.is_none();
+    let is_complete = refusal.is_none();
     store.set_refusal(refusal.map(|error| error.to_string()));
-    is_whole
+    is_complete
 }
 
 /// A guard for records whose rows are being written. If the write is cancelled, it queues them again.
-struct Waiting<'a> {
+struct InFlight<'a> {
     engine: &'a Engine,
     records: Vec<Unwritten>,
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for InFlight<'_> {
     fn drop(&mut self) {
         self.records.iter().for_each(|record| self.engine.postpone(record.location));
     }
 }
 
-/// Builds a record's row for this node's disk (`is_here`) or for a shared backend. Returns `None` if the namespace no
+/// Builds a record's row for this node's disk (`is_local`) or for a shared backend. Returns `None` if the namespace no
 /// longer exists.
-pub(crate) fn row_of(node: &Node, record: &Unwritten, is_here: bool) -> Option<Row> {
+pub(crate) fn row_of(node: &Node, record: &Unwritten, is_local: bool) -> Option<Row> {
     let Unwritten { location, block, ttl_ms, row, generation, since, in_tiers, is_dirty } = record;
     let namespace = node.stores.name_of(location.namespace, &node.control.state())?;
-    let namespace = match is_here && *is_dirty {
+    let namespace = match is_local && *is_dirty {
         true => journal_folder(&namespace, location.backend),
         false => node.stores.folder(&namespace, location.backend, *in_tiers),
     };
@@ -160,7 +160,7 @@ pub(crate) fn row_of(node: &Node, record: &Unwritten, is_here: bool) -> Option<R
         key: RowKey { namespace, key: block.key().into() },
         stamp,
         // Local rows have no TTL, because the engine expires them by its monotonic clock.
-        ttl_ms: ttl_ms.filter(|_| !is_here),
+        ttl_ms: ttl_ms.filter(|_| !is_local),
         body: body_of((block.key(), stamp), &block.record(), (None, Some(home)), times)?,
     })
 }

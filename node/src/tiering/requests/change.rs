@@ -33,7 +33,7 @@ impl Serving<'_> {
     /// Performs the change. `Err` is an early outcome that needed no backend write, and is not necessarily a failure.
     async fn try_change(&self, op: &PointOp<'_>, write_path: WritePath) -> Result<Outcome, Outcome> {
         self.check_level(write_path).await.map_err(Outcome::Failed)?;
-        let _order = self.lock(std::slice::from_ref(op), write_path).await.map_err(Outcome::Failed)?;
+        let _locks = self.lock(std::slice::from_ref(op), write_path).await.map_err(Outcome::Failed)?;
         self.admit(op).await?;
         if write_path == WritePath::Behind {
             self.check_behind(op).map_err(Outcome::Failed)?;
@@ -46,7 +46,7 @@ impl Serving<'_> {
         // Check again: the read may have adopted a row from an earlier attempt of this same write, whose primary
         // failed.
         let ttl_ms = self.admit(op).await?;
-        let stamp = self.node.stores.next_row(op.epoch);
+        let stamp = self.node.stores.next_stamp(op.epoch);
         let mut outcomes = [None];
         let (mut rows, mut value) = (Vec::new(), Vec::new());
         if let Some((row, new)) =
@@ -79,17 +79,17 @@ impl Serving<'_> {
         (form, value): (Form, &[u8]),
     ) -> Option<Outcome> {
         let stub_write = StubWrite { former, form, value };
-        let executed = self.engine.write_stub(&self.part(vec![op.clone()]), &stub_write, self.node.clock.now());
+        let executed = self.engine.write_stub(&self.request_with(vec![op.clone()]), &stub_write, self.node.clock.now());
         self.settled(executed).await.pop()
     }
 
     /// Checks whether the write may proceed, and returns the TTL that its record would get. `Err` is the write's final
     /// outcome.
     async fn admit(&self, op: &PointOp<'_>) -> Result<Option<u64>, Outcome> {
-        match self.engine.prepare(&self.part(vec![op.clone()]), self.node.clock.now()).pop() {
+        match self.engine.prepare(&self.request_with(vec![op.clone()]), self.node.clock.now()).pop() {
             Some(Prepared::Go(ttl_ms)) => Ok(ttl_ms),
             Some(Prepared::Told(outcome)) => Err(outcome),
-            Some(Prepared::Known) => Err(match (self.one(op.clone()).await, &op.action) {
+            Some(Prepared::Known) => Err(match (self.execute_one(op.clone()).await, &op.action) {
                 // The swap was already applied by a primary that has failed, and the old value that the response needs
                 // is lost.
                 (Outcome::Stored { .. }, Action::Swap { .. }) => Outcome::Failed(Fault::Unknown),

@@ -6,9 +6,9 @@ use ringhold_model::wire::Fault;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     /// A stub refers to the row, or the row may still be adopted.
-    Stays,
+    Keep,
     /// The row is an orphan and must be removed.
-    Goes,
+    Remove,
 }
 
 /// Decides whether the row is kept, and changes `outcome` to `Unknown` if a failed write may still take effect.
@@ -16,26 +16,26 @@ pub(super) enum Fate {
 pub(super) fn fate(outcome: &mut Outcome, has_record: impl Fn() -> bool) -> Fate {
     match outcome {
         Outcome::Stored { .. } | Outcome::Counted { .. } | Outcome::Swapped { .. } | Outcome::Touched { .. } => {
-            Fate::Stays
+            Fate::Keep
         }
         // The record from which the row was computed has been removed in the meantime.
         Outcome::Failed(fault @ Fault::NotCommitted) => {
             *fault = Fault::Busy;
-            Fate::Goes
+            Fate::Remove
         }
         // The engine had no room, but the old row is already overwritten. Removing the new row would lose the item, so
         // the next read adopts it.
         Outcome::Failed(fault @ (Fault::Overloaded | Fault::OverQuota(_))) if has_record() => {
             *fault = Fault::Unknown;
-            Fate::Stays
+            Fate::Keep
         }
-        Outcome::Failed(Fault::Overloaded | Fault::OverQuota(_)) => Fate::Goes,
+        Outcome::Failed(Fault::Overloaded | Fault::OverQuota(_)) => Fate::Remove,
         // The primary changed between writing the row and writing the stub. The new primary may adopt the row.
         Outcome::Failed(fault) => {
             *fault = Fault::Unknown;
-            Fate::Stays
+            Fate::Keep
         }
-        _ => Fate::Goes,
+        _ => Fate::Remove,
     }
 }
 
@@ -54,27 +54,27 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_goes_only_where_no_item_needs_it() {
+    fn a_row_is_removed_only_if_no_item_needs_it() {
         let quota = Fault::OverQuota(Allotted::Items);
         for (fault, has_record, expected) in [
-            (Fault::Overloaded, true, (Fate::Stays, Fault::Unknown)),
-            (Fault::Overloaded, false, (Fate::Goes, Fault::Overloaded)),
-            (quota.clone(), true, (Fate::Stays, Fault::Unknown)),
-            (quota.clone(), false, (Fate::Goes, quota)),
-            (Fault::NotCommitted, true, (Fate::Goes, Fault::Busy)),
-            (Fault::NoLease, false, (Fate::Stays, Fault::Unknown)),
+            (Fault::Overloaded, true, (Fate::Keep, Fault::Unknown)),
+            (Fault::Overloaded, false, (Fate::Remove, Fault::Overloaded)),
+            (quota.clone(), true, (Fate::Keep, Fault::Unknown)),
+            (quota.clone(), false, (Fate::Remove, quota)),
+            (Fault::NotCommitted, true, (Fate::Remove, Fault::Busy)),
+            (Fault::NoLease, false, (Fate::Keep, Fault::Unknown)),
         ] {
             let mut outcome = Outcome::Failed(fault.clone());
             let fate = fate(&mut outcome, || has_record);
             let Outcome::Failed(told) = outcome else { panic!("{outcome:?}") };
             assert_eq!((fate, told), expected, "{fault:?}, {has_record}");
         }
-        assert_eq!(fate(&mut Outcome::Miss, || true), Fate::Goes);
+        assert_eq!(fate(&mut Outcome::Miss, || true), Fate::Remove);
     }
 
     /// The lease may end, or another row of the call may fail, after this row and its item are already gone.
     #[test]
-    fn nobody_is_told_that_nothing_happened_when_a_row_went() {
+    fn a_failure_after_a_row_was_removed_is_reported_as_unknown() {
         let mut outcome = Some(Outcome::Failed(Fault::NoLease));
         after_removal(&mut outcome);
         assert!(matches!(outcome, Some(Outcome::Failed(Fault::Unknown))), "{outcome:?}");

@@ -9,7 +9,7 @@ use ringhold_model::{
 };
 
 use super::Serving;
-use crate::tiering::index_rebuild::{Index, Open};
+use crate::tiering::index_rebuild::{IncompleteRanges, Index};
 
 impl Serving<'_> {
     /// Indexes the request's keys where this node is the primary. Returns the indexes of the operations for which a
@@ -26,8 +26,8 @@ impl Serving<'_> {
         let Some(index) = index.flatten() else { return Ok(Vec::new()) };
         let ranges = self.request.ops.iter().map(|op| index.range_of(op.hash));
         index.wait_for_engine(ranges.clone(), self.deadline).await?;
-        let open = if is_memory { index.open_replicas(ranges.clone()) } else { Open::new() };
-        let unsure = ranges.enumerate().filter(|(_, range)| open.contains_key(range)).map(|(at, _)| at).collect();
+        let incomplete = if is_memory { index.incomplete_replicas(ranges.clone()) } else { IncompleteRanges::new() };
+        let unsure = ranges.enumerate().filter(|(_, range)| incomplete.contains_key(range)).map(|(at, _)| at).collect();
         if primaries_lack {
             self.adopt_missing(&index).await?;
         }
@@ -39,16 +39,16 @@ impl Serving<'_> {
         let is_memory = self.request.backend == Backend::Memory;
         // In `memory`, even a plain set needs the lookup, because it would not overwrite an existing row.
         let wanted = || self.request.ops.iter().filter(|op| is_memory || depends(op));
-        let open = index.open(wanted().map(|op| index.range_of(op.hash)));
-        if open.is_empty() {
+        let incomplete = index.incomplete(wanted().map(|op| index.range_of(op.hash)));
+        if incomplete.is_empty() {
             return Ok(());
         }
-        let lacking = wanted().filter(|op| open.contains_key(&index.range_of(op.hash)));
+        let lacking = wanted().filter(|op| incomplete.contains_key(&index.range_of(op.hash)));
         let keys: BTreeSet<(u64, &str)> = lacking.map(|op| (op.hash, op.key)).collect();
         let keys: Vec<_> = keys.into_iter().collect();
         let lock = self.node.stores.lock(keys.iter().map(|(hash, _)| *hash));
-        let _order = tokio::time::timeout(self.deadline.remaining(), lock).await.map_err(|_| Fault::Overloaded)?;
-        index.adopt(self.request.namespace, &keys, &open, self.deadline).await.map(drop)
+        let _locks = tokio::time::timeout(self.deadline.remaining(), lock).await.map_err(|_| Fault::Overloaded)?;
+        index.adopt(self.request.namespace, &keys, &incomplete, self.deadline).await.map(drop)
     }
 }
 

@@ -36,10 +36,10 @@ impl Serving<'_> {
     }
 
     async fn load_all(&self, ops: Vec<PointOp<'_>>) -> Result<Vec<Outcome>, Fault> {
-        let _order = self.lock(&ops, WritePath::Behind).await?;
+        let _locks = self.lock(&ops, WritePath::Behind).await?;
         let turn = tokio::time::timeout(self.deadline.remaining(), self.node.stores.loads.acquire());
         let _turn = turn.await.map_err(|_| Fault::Overloaded)?;
-        let mut outcomes = self.engine.execute(&self.part(ops.clone()), self.node.clock.now()).outcomes;
+        let mut outcomes = self.engine.execute(&self.request_with(ops.clone()), self.node.clock.now()).outcomes;
         let uncached = |(at, outcome): (usize, &Outcome)| match outcome {
             Outcome::Hit(item) if item.block.is_uncached() => Some((at, item.block.absent()?)),
             _ => None,

@@ -4,7 +4,7 @@
 use ringhold_engine::{Executed, Outcome, RecordLocation, Rows};
 use ringhold_model::wire::{Action, Fault, PointOp};
 
-use super::{Serving, write_path::Left};
+use super::{Serving, write_path::StaleRows};
 use crate::tiering::{
     fault_of,
     local::{self, LocalKey},
@@ -12,12 +12,12 @@ use crate::tiering::{
 };
 
 impl Serving<'_> {
-    pub(super) async fn write_here(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
-        let refusal = self.store.is_open().err().map(|error| fault_of(self.request.backend, error, true));
+    pub(super) async fn write_local(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
+        let refusal = self.store.check_available().err().map(|error| fault_of(self.request.backend, error, true));
         if let Some(fault) = refusal.filter(|_| ops.iter().any(|op| stores(&op.action))) {
             return ops.iter().map(|_| Outcome::Failed(fault.clone())).collect();
         }
-        let Executed { mut outcomes, commit } = match self.execute_whole(ops).await {
+        let Executed { mut outcomes, commit } = match self.execute_with_values(ops).await {
             Ok(executed) => executed,
             Err(fault) => return ops.iter().map(|_| Outcome::Failed(fault.clone())).collect(),
         };
@@ -35,14 +35,14 @@ impl Serving<'_> {
         } else {
             writing.await;
         }
-        self.outlive(ops, &mut outcomes, Left::default()).await;
+        self.wait_until_durable(ops, &mut outcomes, StaleRows::default()).await;
         outcomes
     }
 
     /// Waits until the writes would survive a restart of all nodes, that is, until their rows or journal entries are on
     /// the disks of all replicas. On failure, their outcomes become `Unknown`.
-    pub(super) async fn outlive(&self, ops: &[PointOp<'_>], outcomes: &mut [Outcome], left: Left) {
-        let (mut locations, mut is_removal) = (Vec::new(), left.rows);
+    pub(super) async fn wait_until_durable(&self, ops: &[PointOp<'_>], outcomes: &mut [Outcome], stale: StaleRows) {
+        let (mut locations, mut is_removal) = (Vec::new(), stale.rows);
         let is_changed = |outcome: &Outcome| match outcome {
             Outcome::Deleted { found } => *found,
             outcome => has_row(outcome),
@@ -63,30 +63,30 @@ impl Serving<'_> {
             if is_removal {
                 removals::settled(node, backend, self.deadline).await?;
             }
-            if left.journal { removals::settled(node, Rows::Journal, self.deadline).await } else { Ok(()) }
+            if stale.journal { removals::settled(node, Rows::Journal, self.deadline).await } else { Ok(()) }
         };
-        let copies = async {
+        let replicas = async {
             if self.store.is_shared() && !self.engine.has_behind() {
                 return Ok(());
             }
-            local::settled(node, backend, &locations, is_removal || left.journal, self.deadline).await
+            local::settled(node, backend, &locations, is_removal || stale.journal, self.deadline).await
         };
-        if let (Err(_), _) | (_, Err(_)) = tokio::join!(here, copies) {
+        if let (Err(_), _) | (_, Err(_)) = tokio::join!(here, replicas) {
             let changed = outcomes.iter_mut().filter(|outcome| is_changed(outcome));
             changed.for_each(|outcome| *outcome = Outcome::Failed(Fault::Unknown));
         }
     }
 
     /// Executes operations in the engine, after loading the current value into memory for those that need it.
-    async fn execute_whole(&self, ops: &[PointOp<'_>]) -> Result<Executed, Fault> {
+    async fn execute_with_values(&self, ops: &[PointOp<'_>]) -> Result<Executed, Fault> {
         let needy: Vec<&PointOp<'_>> = ops.iter().filter(|op| needs_value(&op.action)).collect();
-        let order = self.node.stores.lock(needy.iter().map(|op| op.hash));
-        let order = tokio::time::timeout(self.deadline.remaining(), order).await.map_err(|_| Fault::Overloaded)?;
+        let locks = self.node.stores.lock(needy.iter().map(|op| op.hash));
+        let locks = tokio::time::timeout(self.deadline.remaining(), locks).await.map_err(|_| Fault::Overloaded)?;
         for op in needy {
-            self.local_key(op).bring(self.store, self.deadline).await?;
+            self.local_key(op).load_into_memory(self.store, self.deadline).await?;
         }
-        let executed = self.engine.execute(&self.part(ops.to_vec()), self.node.clock.now());
-        drop(order);
+        let executed = self.engine.execute(&self.request_with(ops.to_vec()), self.node.clock.now());
+        drop(locks);
         Ok(executed)
     }
 

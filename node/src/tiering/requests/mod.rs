@@ -38,7 +38,7 @@ mod write;
 mod write_path;
 
 pub(crate) use self::rows::fill;
-use self::write_path::{Left, WritePath};
+use self::write_path::{StaleRows, WritePath};
 use crate::{
     rpc::{
         Node,
@@ -129,7 +129,7 @@ fn serving<'a>(
     terms: Terms,
 ) -> Result<Serving<'a>, Fault> {
     let state = node.control.state();
-    let store = node.stores.for_use(request.backend)?;
+    let store = node.stores.require(request.backend)?;
     let namespace = node.stores.name_of(request.namespace, &state).ok_or(Fault::UnknownNamespace)?;
     Ok(Serving { node, engine, store, request, namespace, cluster: state.cluster, deadline: terms.deadline, terms })
 }
@@ -144,10 +144,10 @@ impl Serving<'_> {
         let mut outcomes: Vec<Outcome> = Vec::with_capacity(self.request.ops.len());
         // The keys on which an operation failed and will be retried. Later operations on them fail too, which preserves
         // their order.
-        let mut held = HashMap::new();
+        let mut blocked = HashMap::new();
         // The indexes of writes that must be durable before the response. They are synced together at the end of the
         // request.
-        let (mut late, mut all_left) = (Vec::new(), Left::default());
+        let (mut late, mut all_stale) = (Vec::new(), StaleRows::default());
         let mut rest = &self.request.ops[..];
         let mut superseded = self.engine.superseded(self.request);
         while let Some(first) = rest.first() {
@@ -157,33 +157,33 @@ impl Serving<'_> {
                 continue;
             }
             let write_path = self.write_path(first);
-            let is_alone = held.contains_key(&first.hash) || !superseded.is_empty();
-            let count = if is_alone { 1 } else { self.together(rest, write_path, &held) };
+            let is_alone = blocked.contains_key(&first.hash) || !superseded.is_empty();
+            let count = if is_alone { 1 } else { self.batch_len(rest, write_path, &blocked) };
             let (part, after) = rest.split_at(count);
-            let left = if matches!(Class::of(&first.action), Class::Read | Class::Program) {
-                Left::default()
+            let stale = if matches!(Class::of(&first.action), Class::Read | Class::Program) {
+                StaleRows::default()
             } else {
-                self.left(part, write_path)
+                self.stale(part, write_path)
             };
             let done = match (Class::of(&first.action), write_path) {
-                _ if held.contains_key(&first.hash) => vec![Outcome::Failed(Fault::clone(&held[&first.hash]))],
+                _ if blocked.contains_key(&first.hash) => vec![Outcome::Failed(Fault::clone(&blocked[&first.hash]))],
                 (Class::Program, _) => self.execute_in_turn(part).await,
                 (Class::Read, _) => self.read(part).await,
-                (_, WritePath::Disk) => self.write_here(part).await,
+                (_, WritePath::Disk) => self.write_local(part).await,
                 (Class::Write, WritePath::Memory) if !part.iter().any(|op| self.leaves_row(op)) => {
                     self.execute_in_turn(part).await
                 }
                 (Class::Write, _) => self.write(part, write_path).await,
                 (Class::Change, _) => vec![self.change(first, write_path).await],
             };
-            if left.is_any()
+            if stale.is_any()
                 || write_path == WritePath::Behind
                 || (write_path == WritePath::Tiers && !self.store.is_shared())
             {
                 late.extend(outcomes.len()..outcomes.len() + part.len());
-                all_left = all_left.and(left);
+                all_stale = all_stale.and(stale);
             }
-            held.extend(part.iter().zip(&done).filter_map(|(op, outcome)| match outcome {
+            blocked.extend(part.iter().zip(&done).filter_map(|(op, outcome)| match outcome {
                 Outcome::Failed(Fault::Unknown) => Some((op.hash, Fault::Busy)),
                 outcome => Some((op.hash, Deferred::fault_behind(outcome)?)),
             }));
@@ -200,7 +200,7 @@ impl Serving<'_> {
             let ops: Vec<PointOp<'_>> = late.iter().map(|at| self.request.ops[*at].clone()).collect();
             let mut done: Vec<Outcome> =
                 late.iter().map(|at| std::mem::replace(&mut outcomes[*at], Outcome::Miss)).collect();
-            self.outlive(&ops, &mut done, all_left).await;
+            self.wait_until_durable(&ops, &mut done, all_stale).await;
             late.into_iter().zip(done).for_each(|(at, outcome)| outcomes[at] = outcome);
         }
         outcomes
@@ -211,31 +211,31 @@ impl Serving<'_> {
     async fn lock(&self, ops: &[PointOp<'_>], write_path: WritePath) -> Result<Vec<MutexGuard<'_, ()>>, Fault> {
         let hashes = || ops.iter().map(|op| op.hash);
         let lock = async {
-            let mut order = self.node.stores.lock(hashes()).await;
+            let mut locks = self.node.stores.lock(hashes()).await;
             if write_path != WritePath::Behind && self.engine.has_behind() {
-                order.extend(self.node.stores.lock_rows(hashes()).await);
+                locks.extend(self.node.stores.lock_rows(hashes()).await);
             }
-            order
+            locks
         };
         tokio::time::timeout(self.deadline.remaining(), lock).await.map_err(|_| Fault::Overloaded)
     }
 
     /// Returns how many leading operations form one batch: they have the same class and write path, their keys are not
     /// blocked by a failure, and writes have distinct keys.
-    fn together(&self, ops: &[PointOp<'_>], write_path: WritePath, held: &HashMap<u64, Fault>) -> usize {
+    fn batch_len(&self, ops: &[PointOp<'_>], write_path: WritePath, blocked: &HashMap<u64, Fault>) -> usize {
         let (class, mut seen) = (Class::of(&ops[0].action), HashSet::new());
         let is_one = |op: &&PointOp<'_>| {
             class != Class::Change
                 && Class::of(&op.action) == class
-                && !held.contains_key(&op.hash)
+                && !blocked.contains_key(&op.hash)
                 && (seen.insert(op.hash) || class == Class::Read)
                 && self.write_path(op) == write_path
         };
         ops.iter().take_while(is_one).count().max(1)
     }
 
-    async fn one(&self, op: PointOp<'_>) -> Outcome {
-        self.execute(&self.part(vec![op])).await.pop().unwrap_or(Outcome::Failed(Fault::Malformed))
+    async fn execute_one(&self, op: PointOp<'_>) -> Outcome {
+        self.execute(&self.request_with(vec![op])).await.pop().unwrap_or(Outcome::Failed(Fault::Malformed))
     }
 
     /// Executes a request in the engine and waits until its writes are committed.
@@ -245,7 +245,7 @@ impl Serving<'_> {
 
     /// Executes operations that may wait for held keys. The caller must not hold the keys' locks.
     async fn execute_in_turn(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
-        let request = self.part(ops.to_vec());
+        let request = self.request_with(ops.to_vec());
         let executed = self.engine.execute(&request, self.node.clock.now());
         self.node.waiting.finish(self.engine, &self.node.clock, &request, executed, self.terms).await
     }
@@ -259,7 +259,7 @@ impl Serving<'_> {
 
     /// Returns a copy of the request with other operations. Only the primary may read from a shared backend, because
     /// only it orders the backend's writes. Other replicas may read from memory or their own disks.
-    fn part<'b>(&self, ops: Vec<PointOp<'b>>) -> PointRequest<'b> {
+    fn request_with<'b>(&self, ops: Vec<PointOp<'b>>) -> PointRequest<'b> {
         let PointRequest { view, namespace, backend, router, lowest_open, retry, any_copy, .. } = *self.request;
         let any_copy = any_copy && (backend == Backend::Memory || !self.store.is_shared());
         PointRequest { view, namespace, backend, router, lowest_open, retry, any_copy, ops }

@@ -1,7 +1,7 @@
 //! Reads items from an external backend, and reconciles a stub with its row when their stamps differ.
 
 use bytes::Bytes;
-use ringhold_backends::{Envelope, Maker, RowKey, Stamp, WriteKind, row::is_removal};
+use ringhold_backends::{Envelope, Maker, RowKey, Stamp, WriteKind, row::is_tombstone};
 use ringhold_engine::{Item, Outcome, StubWrite};
 use ringhold_model::{
     RouterId,
@@ -13,7 +13,7 @@ use super::{
     Serving, WritePath,
     rows::{filled, stubs_of},
 };
-use crate::tiering::{fault_of, index_rebuild::record_of, local::value_elsewhere};
+use crate::tiering::{fault_of, index_rebuild::record_of, local::fetch_from_replicas};
 
 impl Serving<'_> {
     pub(super) async fn read(&self, ops: &[PointOp<'_>]) -> Vec<Outcome> {
@@ -30,18 +30,18 @@ impl Serving<'_> {
             let item = body.map(|body| body.and_then(|body| filled(item, &body, self.stamp(stub.stamp))));
             outcomes[at] = match item {
                 Ok(Some(item)) => Outcome::Hit(item),
-                Ok(None) => self.look_again(&ops[at]).await.unwrap_or_else(Outcome::Failed),
+                Ok(None) => self.reread(&ops[at]).await.unwrap_or_else(Outcome::Failed),
                 Err(error) => Outcome::Failed(fault_of(self.store.backend(), error, false)),
             };
         }
         outcomes
     }
 
-    async fn look_again(&self, op: &PointOp<'_>) -> Result<Outcome, Fault> {
+    async fn reread(&self, op: &PointOp<'_>) -> Result<Outcome, Fault> {
         if !self.store.is_shared() {
             return self.read_again(op).await;
         }
-        let _order = self.lock(std::slice::from_ref(op), WritePath::Tiers).await?;
+        let _locks = self.lock(std::slice::from_ref(op), WritePath::Tiers).await?;
         self.current(op).await
     }
 
@@ -51,9 +51,9 @@ impl Serving<'_> {
     /// adopted. Any other mismatch means that the backend has lost the row.
     pub(super) async fn current(&self, op: &PointOp<'_>) -> Result<Outcome, Fault> {
         let peek = PointOp { action: Action::Peek, ..op.clone() };
-        let found = self.one(peek.clone()).await;
+        let found = self.execute_one(peek.clone()).await;
         let Outcome::Hit(item) = &found else { return Ok(found) };
-        let Some(stub) = item.block.absent() else { return self.opened(item) };
+        let Some(stub) = item.block.absent() else { return self.unsealed(item) };
         let bodies = self.store.get(&[self.key(op.key, item.block.is_in_tiers())], self.deadline).await;
         let mut bodies = bodies.map_err(|error| fault_of(self.store.backend(), error, false))?;
         let body = bodies.pop().flatten();
@@ -63,7 +63,7 @@ impl Serving<'_> {
         let newer = body.as_ref().filter(|body| {
             Stamp::of(body)
                 .is_some_and(|there| there.cluster == self.cluster && self.stamp(stub.stamp).is_older_than(there))
-                && !is_removal(body)
+                && !is_tombstone(body)
         });
         match newer {
             Some(body) => self.adopt(op, item, body).await?,
@@ -71,7 +71,8 @@ impl Serving<'_> {
                 // Another replica may still have the value that this node's disk has lost.
                 let is_local = !self.store.is_shared();
                 let version = item.block.version();
-                if is_local && let Some(text) = value_elsewhere(&self.local_key(op), version, self.deadline).await? {
+                if is_local && let Some(text) = fetch_from_replicas(&self.local_key(op), version, self.deadline).await?
+                {
                     let found = Item { block: item.block.with_value(&text), ..item.clone() };
                     self.cache_value(op, item, &found)?;
                     return Ok(Outcome::Hit(found));
@@ -79,12 +80,12 @@ impl Serving<'_> {
                 let operation = self.node.stores.operations.begin();
                 let when = vec![Condition::OneOf(vec![item.block.version()])];
                 let action = Action::Delete { n: operation.n, when };
-                self.own(PointOp { action, ..op.clone() }, operation.lowest_open).await?;
+                self.execute_internal(PointOp { action, ..op.clone() }, operation.lowest_open).await?;
             }
         }
-        match (self.one(peek).await, body) {
+        match (self.execute_one(peek).await, body) {
             (Outcome::Hit(item), Some(body)) => {
-                let Some(stub) = item.block.absent() else { return self.opened(&item) };
+                let Some(stub) = item.block.absent() else { return self.unsealed(&item) };
                 let item = filled(&item, &body, self.stamp(stub.stamp));
                 Ok(item.map_or(Outcome::Miss, Outcome::Hit))
             }
@@ -94,7 +95,7 @@ impl Serving<'_> {
     }
 
     /// Unseals an item whose value is in memory, and returns it as a hit.
-    fn opened(&self, item: &Item) -> Result<Outcome, Fault> {
+    fn unsealed(&self, item: &Item) -> Result<Outcome, Fault> {
         let mut item = item.clone();
         self.engine.open((self.request.namespace, self.request.backend), &mut item)?;
         Ok(Outcome::Hit(item))
@@ -113,19 +114,19 @@ impl Serving<'_> {
         let record = record_of(&row, kept, vec![Condition::OneOf(vec![item.block.version()])], now);
         if let Some(maker) = row.maker {
             let former = Item { block: item.block.with_value(&value), ..item.clone() };
-            if self.finish(op, maker, &former, record.clone()).await {
+            if self.complete_interrupted(op, maker, &former, record.clone()).await {
                 return Ok(());
             }
         }
         let operation = self.node.stores.operations.begin();
         let action = Action::Set { n: operation.n, record };
-        self.own(PointOp { action, ..op.clone() }, operation.lowest_open).await
+        self.execute_internal(PointOp { action, ..op.clone() }, operation.lowest_open).await
     }
 
     /// Completes an interrupted write under its original operation id, so that a retry gets the result instead of being
     /// applied twice. Returns false if that fails, usually because the router no longer waits for the operation.
     /// `former` is the item with the row's value.
-    async fn finish(&self, op: &PointOp<'_>, maker: Maker, former: &Item, record: NewRecord<'_>) -> bool {
+    async fn complete_interrupted(&self, op: &PointOp<'_>, maker: Maker, former: &Item, record: NewRecord<'_>) -> bool {
         let (n, form, value, ttl) = (maker.n, record.form, record.value, record.ttl);
         let action = match maker.kind {
             WriteKind::Set => Action::Set { n, record },
@@ -134,16 +135,16 @@ impl Serving<'_> {
             WriteKind::Touch => Action::Touch { n, ttl, when: Vec::new() },
         };
         let stub_write = StubWrite { former: Some(former), form, value };
-        let part = self.part(vec![PointOp { action, ..op.clone() }]);
+        let part = self.request_with(vec![PointOp { action, ..op.clone() }]);
         let request = PointRequest { router: maker.router, lowest_open: 0, retry: false, ..part };
         let executed = self.engine.write_stub(&request, &stub_write, self.node.clock.now());
         !matches!(self.settled(executed).await.pop(), None | Some(Outcome::Failed(_)))
     }
 
     /// Executes an internal write of this node. An unmet condition is not an error.
-    async fn own(&self, op: PointOp<'_>, lowest_open: u64) -> Result<(), Fault> {
+    async fn execute_internal(&self, op: PointOp<'_>, lowest_open: u64) -> Result<(), Fault> {
         let router: RouterId = self.node.stores.operations.run();
-        let request = PointRequest { router, lowest_open, retry: false, ..self.part(vec![op]) };
+        let request = PointRequest { router, lowest_open, retry: false, ..self.request_with(vec![op]) };
         match self.execute(&request).await.pop() {
             Some(Outcome::Failed(fault)) => Err(fault),
             _ => Ok(()),

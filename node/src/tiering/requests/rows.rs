@@ -29,7 +29,7 @@ pub(crate) async fn fill(
         return Ok(());
     }
     let state = node.control.state();
-    let store = node.stores.for_use(backend)?;
+    let store = node.stores.require(backend)?;
     let name = node.stores.name_of(namespace, &state).ok_or(Fault::UnknownNamespace)?;
     let stub = |(at, item): (usize, &Item)| Some((at, item.block.absent()?));
     let stubs: Vec<(usize, Stub)> = page.items.iter().enumerate().filter_map(stub).collect();

@@ -20,18 +20,18 @@ use crate::tiering::fault_of;
 
 impl Serving<'_> {
     pub(super) async fn write(&self, ops: &[PointOp<'_>], write_path: WritePath) -> Vec<Outcome> {
-        let order = match self.check_level(write_path).await {
+        let locks = match self.check_level(write_path).await {
             Ok(()) => self.lock(ops, write_path).await,
             Err(fault) => Err(fault),
         };
-        let _order = match order {
-            Ok(order) => order,
+        let _locks = match locks {
+            Ok(locks) => locks,
             Err(fault) => return ops.iter().map(|_| Outcome::Failed(fault.clone())).collect(),
         };
-        let stamps: Vec<Version> = ops.iter().map(|op| self.node.stores.next_row(op.epoch)).collect();
+        let stamps: Vec<Version> = ops.iter().map(|op| self.node.stores.next_stamp(op.epoch)).collect();
         let mut staged: Vec<PointOp<'_>> =
             ops.iter().zip(&stamps).map(|(op, stamp)| staged(op, *stamp, write_path)).collect();
-        let prepared = self.engine.prepare(&self.part(staged.clone()), self.node.clock.now());
+        let prepared = self.engine.prepare(&self.request_with(staged.clone()), self.node.clock.now());
         let mut outcomes: Vec<Option<Outcome>> = ops.iter().map(|_| None).collect();
         let (mut rows, mut removals) = (Vec::new(), Vec::new());
         for (at, prepared) in prepared.into_iter().enumerate() {
@@ -61,7 +61,7 @@ impl Serving<'_> {
         let kept = self.put_rows(rows, &mut outcomes).await;
         let removed = self.remove_first((ops, write_path), &stamps, removals, &mut outcomes).await;
         let going: Vec<usize> = (0..ops.len()).filter(|at| outcomes[*at].is_none()).collect();
-        let request = self.part(going.iter().map(|at| staged[*at].clone()).collect());
+        let request = self.request_with(going.iter().map(|at| staged[*at].clone()).collect());
         let mut done = self.execute(&request).await;
         if write_path == WritePath::Tiers {
             self.keep_uncached(&request.ops, &mut done).await;
@@ -104,7 +104,7 @@ impl Serving<'_> {
         };
         let uncached: Vec<(usize, PointOp<'_>)> = done.iter().enumerate().filter_map(uncached).collect();
         if !uncached.is_empty() {
-            let request = self.part(uncached.iter().map(|(_, op)| op.clone()).collect());
+            let request = self.request_with(uncached.iter().map(|(_, op)| op.clone()).collect());
             for ((at, _), outcome) in uncached.iter().zip(self.execute(&request).await) {
                 done[*at] = outcome;
             }
@@ -122,7 +122,7 @@ impl Serving<'_> {
     ) {
         let mut gone = Vec::new();
         for (at, outcome) in outcomes.iter_mut().enumerate().filter(|(at, _)| kept.contains(at)) {
-            if outcome.as_mut().is_some_and(|outcome| fate(outcome, || self.has_record(&ops[at])) == Fate::Goes) {
+            if outcome.as_mut().is_some_and(|outcome| fate(outcome, || self.has_record(&ops[at])) == Fate::Remove) {
                 gone.push(at);
             }
         }
@@ -138,7 +138,7 @@ impl Serving<'_> {
     /// Returns whether the key may have a record. The caller must hold the key's lock.
     fn has_record(&self, op: &PointOp<'_>) -> bool {
         let peek = PointOp { action: Action::Peek, ..op.clone() };
-        let found = self.engine.execute(&self.part(vec![peek]), self.node.clock.now()).outcomes;
+        let found = self.engine.execute(&self.request_with(vec![peek]), self.node.clock.now()).outcomes;
         !matches!(found[..], [Outcome::Miss])
     }
 

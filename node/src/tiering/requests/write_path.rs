@@ -16,7 +16,7 @@ use super::Serving;
 use crate::tiering::index_rebuild;
 
 /// Maximum time to wait for the nodes of a new cluster to report their feature level.
-const LEVEL_PATIENCE: Duration = Duration::from_secs(2);
+const LEVEL_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WritePath {
@@ -35,7 +35,7 @@ pub(super) enum WritePath {
 /// The kinds of stale rows that a write leaves behind. They must be removed, because the new record does not overwrite
 /// them.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Left {
+pub(super) struct StaleRows {
     /// Rows in another folder on this node's disk. Stale rows in a shared backend are removed before the table is
     /// updated instead.
     pub(super) rows: bool,
@@ -43,7 +43,7 @@ pub(super) struct Left {
     pub(super) journal: bool,
 }
 
-impl Left {
+impl StaleRows {
     pub(super) fn and(self, other: Self) -> Self {
         Self { rows: self.rows || other.rows, journal: self.journal || other.journal }
     }
@@ -126,7 +126,9 @@ impl Serving<'_> {
             return Err(Fault::Overloaded);
         }
         let journal = stores.journal.as_ref().ok_or(Fault::Malformed)?;
-        journal.is_open().map_err(|error| Fault::BackendDown { backend, reason: format!("the journal: {error}") })
+        journal
+            .check_available()
+            .map_err(|error| Fault::BackendDown { backend, reason: format!("the journal: {error}") })
     }
 
     /// Returns whether the key has a row in the backend that a memory-only write would leave behind. The row must be
@@ -138,13 +140,13 @@ impl Serving<'_> {
     }
 
     /// Returns the kinds of stale rows that these writes leave behind.
-    pub(super) fn left(&self, ops: &[PointOp<'_>], write_path: WritePath) -> Left {
+    pub(super) fn stale(&self, ops: &[PointOp<'_>], write_path: WritePath) -> StaleRows {
         if !self.engine.has_tiers() {
-            return Left::default();
+            return StaleRows::default();
         }
         let has_journal = self.engine.has_behind() && write_path != WritePath::Behind;
         let there = || ops.iter().filter_map(|op| self.is_in_tiers(op));
-        Left {
+        StaleRows {
             rows: !self.store.is_shared() && there().any(|in_tiers| in_tiers != write_path.is_in_tiers()),
             journal: has_journal && there().any(|in_tiers| in_tiers),
         }
@@ -165,7 +167,7 @@ impl Serving<'_> {
         // nodes.
         let is_noted = !write_path.is_in_tiers()
             || self.request.backend != Backend::Memory
-            || index_rebuild::note(self.node).await;
+            || index_rebuild::record_tiers(self.node).await;
         if !is_noted {
             let reason = "the journal does not take a note".into();
             return Err(Fault::BackendDown { backend: self.request.backend, reason });
@@ -173,7 +175,7 @@ impl Serving<'_> {
         if !write_path.is_in_tiers() || can_all(&self.node.control.state()) {
             return Ok(());
         }
-        let (mut states, wait) = (self.node.control.watch(), LEVEL_PATIENCE.min(self.deadline.remaining() / 2));
+        let (mut states, wait) = (self.node.control.watch(), LEVEL_TIMEOUT.min(self.deadline.remaining() / 2));
         if matches!(tokio::time::timeout(wait, states.wait_for(can_all)).await, Ok(Ok(_))) {
             return Ok(());
         }

@@ -21,10 +21,10 @@ const PAUSE_MAX: Duration = Duration::from_secs(60);
 
 /// The dead letters by record location and key. The number of dirty records bounds its size.
 #[derive(Debug, Default)]
-pub(crate) struct Refused(Mutex<BTreeMap<(RecordLocation, Box<str>), Letter>>);
+pub(crate) struct DeadLetters(Mutex<BTreeMap<(RecordLocation, Box<str>), Rejection>>);
 
 #[derive(Clone, Debug)]
-struct Letter {
+struct Rejection {
     row: Version,
     bytes: u64,
     reason: String,
@@ -35,9 +35,9 @@ struct Letter {
     next: Option<Instant>,
 }
 
-impl Refused {
+impl DeadLetters {
     /// Returns whether a record should be flushed now: it is not a dead letter, or its retry is due.
-    pub(super) fn may_go(&self, record: &Unwritten) -> bool {
+    pub(super) fn is_due(&self, record: &Unwritten) -> bool {
         let letters = self.0.lock();
         if letters.is_empty() {
             return true;
@@ -55,7 +55,7 @@ impl Refused {
         let pause = PAUSE_MIN.saturating_mul(1 << (attempts - 1).min(6)).min(PAUSE_MAX);
         let next = (!matches!(error, Error::TooLarge { .. })).then(|| Instant::now() + pause);
         let (row, bytes, reason) = (record.row, record.block.value().len() as u64, error.to_string());
-        letters.insert(name, Letter { row, bytes, reason, attempts, since_ms, next });
+        letters.insert(name, Rejection { row, bytes, reason, attempts, since_ms, next });
         attempts == 1
     }
 
@@ -77,7 +77,7 @@ impl Refused {
     pub(crate) fn list(&self, engine: &Engine, namespace: NamespaceId, max: usize) -> Vec<DeadLetter> {
         let current = self.current(engine);
         let letters = current.into_iter().filter(|((location, _), _)| location.namespace == namespace);
-        let letter = |((location, key), letter): ((RecordLocation, Box<str>), Letter)| DeadLetter {
+        let letter = |((location, key), letter): ((RecordLocation, Box<str>), Rejection)| DeadLetter {
             backend: location.backend,
             key: key.into(),
             bytes: letter.bytes,
@@ -117,9 +117,9 @@ impl Refused {
     }
 
     /// Returns the dead letters whose records are still dirty and led by this node, and forgets the others.
-    fn current(&self, engine: &Engine) -> BTreeMap<(RecordLocation, Box<str>), Letter> {
+    fn current(&self, engine: &Engine) -> BTreeMap<(RecordLocation, Box<str>), Rejection> {
         let letters = self.0.lock().clone();
-        let is_current = |(name, letter): (&(RecordLocation, Box<str>), &Letter)| {
+        let is_current = |(name, letter): (&(RecordLocation, Box<str>), &Rejection)| {
             engine.leads(name.0) && engine.names_journal_row(name.0, &name.1, letter.row)
         };
         let (current, gone): (BTreeMap<_, _>, BTreeMap<_, _>) =

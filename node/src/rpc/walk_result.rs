@@ -18,7 +18,7 @@ use super::many::read;
 const KEYS_BYTES_MAX: usize = 48 * 1024 * 1024;
 
 /// The result of a walk. It may depend on writes that are not committed yet.
-pub(super) enum Found {
+pub(super) enum WalkResult {
     /// A page of a scan, and which parts of each record to return.
     Page(Page, ScanContent),
     FirstKeys(FirstKeys),
@@ -29,13 +29,13 @@ pub(super) enum Found {
 }
 
 /// A page whose values must be loaded from an external backend.
-pub(super) struct Outside<'a> {
+pub(super) struct ExternalPage<'a> {
     pub(super) page: &'a mut Page,
     pub(super) namespace: NamespaceId,
     pub(super) backend: Backend,
 }
 
-impl Found {
+impl WalkResult {
     /// Takes the commit that must complete before the result may be returned.
     pub(super) fn take_commit(&mut self) -> Option<Commit> {
         match self {
@@ -49,11 +49,11 @@ impl Found {
     }
 
     /// Returns the page if some of its values must be loaded from a backend. `body` is the encoded request.
-    pub(super) fn needs_rows(&mut self, body: &Bytes) -> Result<Option<Outside<'_>>, Fault> {
+    pub(super) fn needs_rows(&mut self, body: &Bytes) -> Result<Option<ExternalPage<'_>>, Fault> {
         let Self::Page(page, ScanContent::Full | ScanContent::Exported) = self else { return Ok(None) };
         let Selection { namespace, backend, .. } = read::<ScanRequest<'_>>(body)?.selection;
-        let is_outside = backend != Backend::Memory || page.items.iter().any(|item| item.block.is_uncached());
-        Ok(is_outside.then_some(Outside { page, namespace, backend }))
+        let needs_backend = backend != Backend::Memory || page.items.iter().any(|item| item.block.is_uncached());
+        Ok(needs_backend.then_some(ExternalPage { page, namespace, backend }))
     }
 
     /// Removes the parts of the result that depend on writes that were not committed.

@@ -21,7 +21,7 @@ const OWN_BYTES_MAX: usize = 256 * 1024;
 pub(super) type Published = ((RouterId, u64), Message<'static>);
 
 #[derive(Debug)]
-pub(super) struct Feed {
+pub(super) struct Mailbox {
     /// Subscriptions by namespace, so that a message is matched only against the patterns of its own.
     namespaces: HashMap<String, Subscriptions>,
     waiting: VecDeque<Arc<Published>>,
@@ -30,8 +30,8 @@ pub(super) struct Feed {
     bytes_by_namespace: HashMap<String, usize>,
     /// The sequence number of the oldest waiting message.
     first: u64,
-    pub(super) heard_at: Instant,
-    pub(super) news: Arc<Notify>,
+    pub(super) polled_at: Instant,
+    pub(super) notify: Arc<Notify>,
     /// Whether the router can move this mailbox to another node before this node stops.
     pub(super) is_movable: bool,
 }
@@ -43,7 +43,7 @@ struct Subscriptions {
     patterns: PatternMap<Topic, u64>,
 }
 
-impl Feed {
+impl Mailbox {
     pub(super) fn begin() -> Self {
         Self {
             namespaces: HashMap::new(),
@@ -51,8 +51,8 @@ impl Feed {
             waiting_bytes: 0,
             bytes_by_namespace: HashMap::new(),
             first: 0,
-            heard_at: Instant::now(),
-            news: Arc::default(),
+            polled_at: Instant::now(),
+            notify: Arc::default(),
             is_movable: false,
         }
     }

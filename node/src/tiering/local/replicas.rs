@@ -33,11 +33,11 @@ const LOCATIONS_MAX: usize = 1_024;
 
 /// The connections for `Settle` calls to other nodes, created on first use.
 #[derive(Debug, Default)]
-pub(crate) struct Copies(OnceLock<Callers>);
+pub(crate) struct SettleCallers(OnceLock<Callers>);
 
 /// The body of a `Settle` request: the changes that must be on the replica's disk.
 #[derive(Debug, Serialize, Deserialize)]
-struct Wanted {
+struct SettleRequest {
     backend: Backend,
     /// The namespaces and hashes of the records whose current values must be written.
     locations: Vec<(NamespaceId, u64)>,
@@ -62,17 +62,17 @@ pub(crate) async fn settled(
         true => (0..state.ranges.len()).collect(),
         false => locations.iter().map(|location| usize::from(state.range_of(location.hash).0)).collect(),
     };
-    let copies = copies_of(&state, node.control.node_id(), &ranges);
-    if copies.is_empty() {
+    let replicas = replicas_of(&state, node.control.node_id(), &ranges);
+    if replicas.is_empty() {
         return Ok(());
     }
     let locations = locations.iter().map(|location| (location.namespace, location.hash)).collect();
-    let wanted = encode(&Wanted { backend, locations, all: false, removals }).map_err(|_| Fault::Malformed)?;
-    let ask = |copy| {
-        let (wanted, ranges) = (&wanted, &ranges);
+    let request = encode(&SettleRequest { backend, locations, all: false, removals }).map_err(|_| Fault::Malformed)?;
+    let ask = |replica| {
+        let (request, ranges) = (&request, &ranges);
         async move {
-            while copies_of(&node.control.state(), node.control.node_id(), ranges).contains(&copy) {
-                if ask(node, copy, wanted, deadline).await {
+            while replicas_of(&node.control.state(), node.control.node_id(), ranges).contains(&replica) {
+                if request_settle(node, replica, request, deadline).await {
                     return Ok(());
                 }
                 if deadline.has_passed() {
@@ -83,7 +83,7 @@ pub(crate) async fn settled(
             Ok(())
         }
     };
-    try_join_all(copies.into_iter().map(ask)).await.map(drop)
+    try_join_all(replicas.into_iter().map(ask)).await.map(drop)
 }
 
 /// Keeps only the promotions whose pending members have all their records on disk. The others are checked again later.
@@ -92,33 +92,33 @@ pub(crate) async fn ready(node: &Node, changes: Vec<Change>) -> Vec<Change> {
     let has_rows = node.stores.local().next().is_some()
         || (node.stores.journal.is_some() && node.engine().is_some_and(Engine::has_tiers));
     if has_rows && !changes.is_empty() {
-        let copies: BTreeSet<NodeId> = changes.iter().map(|change| change.member.node).collect();
-        let wanted = Wanted { backend: Backend::Memory, locations: Vec::new(), all: true, removals: true };
-        let wanted = encode(&wanted).unwrap_or_default();
-        let asked = copies.into_iter().map(|copy| {
-            let wanted = &wanted;
-            async move { (copy, ask(node, copy, wanted, Deadline::after(READY_MAX)).await) }
+        let replicas: BTreeSet<NodeId> = changes.iter().map(|change| change.member.node).collect();
+        let request = SettleRequest { backend: Backend::Memory, locations: Vec::new(), all: true, removals: true };
+        let request = encode(&request).unwrap_or_default();
+        let asked = replicas.into_iter().map(|replica| {
+            let request = &request;
+            async move { (replica, request_settle(node, replica, request, Deadline::after(READY_MAX)).await) }
         });
-        late.extend(join_all(asked).await.into_iter().filter(|(_, has_it)| !has_it).map(|(copy, _)| copy));
+        late.extend(join_all(asked).await.into_iter().filter(|(_, has_it)| !has_it).map(|(replica, _)| replica));
     }
     changes.into_iter().filter(|change| !late.contains(&change.member.node)).collect()
 }
 
 /// Returns the other in-sync and pending members of those of `ranges` that this node leads.
-fn copies_of(state: &ClusterState, me: Option<NodeId>, ranges: &BTreeSet<usize>) -> BTreeSet<NodeId> {
+fn replicas_of(state: &ClusterState, me: Option<NodeId>, ranges: &BTreeSet<usize>) -> BTreeSet<NodeId> {
     let led = ranges.iter().filter_map(|range| state.ranges.get(*range)).filter(|record| record.primary == me);
     let members = led.flat_map(|record| record.in_sync.iter().chain(&record.pending)).map(|member| member.node);
     members.filter(|member| Some(*member) != me).collect()
 }
 
 /// Sends a `Settle` request to a replica and returns whether the replica confirmed it.
-async fn ask(node: &Node, copy: NodeId, wanted: &[u8], deadline: Deadline) -> bool {
+async fn request_settle(node: &Node, replica: NodeId, request: &[u8], deadline: Deadline) -> bool {
     let state = node.control.state();
-    let (Some(connector), Some(record)) = (node.connector.get(), state.nodes.get(&copy)) else { return false };
+    let (Some(connector), Some(record)) = (node.connector.get(), state.nodes.get(&replica)) else { return false };
     let options = CallersOptions { cluster: state.cluster, from: node.control.node_id() };
-    let callers = node.copies.0.get_or_init(|| Callers::new(options, connector.clone()));
-    let caller = callers.to(&record.addresses.rpc, Channel::Data, Some(copy));
-    match caller.call(Method::Settle, wanted, deadline).await {
+    let callers = node.settle_callers.0.get_or_init(|| Callers::new(options, connector.clone()));
+    let caller = callers.to(&record.addresses.rpc, Channel::Data, Some(replica));
+    match caller.call(Method::Settle, request, deadline).await {
         // A node of the previous release does not support `Settle`, which counts as a confirmation.
         Ok(_) | Err(CallError::Fault(Fault::Unsupported(_))) => true,
         Err(_) => false,
@@ -126,17 +126,17 @@ async fn ask(node: &Node, copy: NodeId, wanted: &[u8], deadline: Deadline) -> bo
 }
 
 pub(crate) async fn serve(node: &Node, body: &Bytes, deadline: Deadline) -> Result<Vec<u8>, Fault> {
-    let wanted: Wanted = decode(body).map_err(|_| Fault::Malformed)?;
-    let (engine, backend) = (node.engine().ok_or(Fault::NotFormed)?, wanted.backend);
+    let request: SettleRequest = decode(body).map_err(|_| Fault::Malformed)?;
+    let (engine, backend) = (node.engine().ok_or(Fault::NotFormed)?, request.backend);
     let location = |(namespace, hash)| RecordLocation { namespace, backend, hash };
-    let locations: Vec<RecordLocation> = wanted.locations.into_iter().map(location).collect();
+    let locations: Vec<RecordLocation> = request.locations.into_iter().map(location).collect();
     // A value that a local backend rejects may stay in memory, but a write-behind value must be in the journal.
     if !write(node, engine, &locations, deadline).await
         && locations.iter().any(|location| engine.lacks_journal(*location))
     {
         return Err(Fault::Busy);
     }
-    let (mut after, mut is_over) = (None, !wanted.all);
+    let (mut after, mut is_over) = (None, !request.all);
     while !is_over && !deadline.has_passed() {
         let locations = engine.unwritten_locations(after, LOCATIONS_MAX);
         after = locations.last().copied();
@@ -148,15 +148,15 @@ pub(crate) async fn serve(node: &Node, body: &Bytes, deadline: Deadline) -> Resu
             is_over = true;
         }
     }
-    if wanted.all {
+    if request.all {
         // Other tasks may still be writing some of the rows, so wait for all key locks.
-        drop(node.stores.quiet().await);
+        drop(node.stores.lock_all().await);
     }
-    let is_asked_for = |(served, store): &(Backend, &Store)| !store.is_shared() && (wanted.all || *served == backend);
-    for (served, _) in node.stores.served().filter(is_asked_for).filter(|_| wanted.removals) {
+    let is_asked_for = |(served, store): &(Backend, &Store)| !store.is_shared() && (request.all || *served == backend);
+    for (served, _) in node.stores.served().filter(is_asked_for).filter(|_| request.removals) {
         removals::settled(node, served, deadline).await?;
     }
-    if wanted.removals {
+    if request.removals {
         removals::settled(node, Rows::Journal, deadline).await?;
     }
     if deadline.has_passed() { Err(Fault::DeadlinePassed) } else { encode(&()).map_err(|_| Fault::Malformed) }
