@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_that_are_no_text_match_each_other() {
+    fn invalid_utf8_bytes_match_each_other() {
         let pattern = Pattern::parse(&pattern_of(b"a\xff*")).unwrap();
         assert!(pattern.matches(&key_text(b"a\xffb")) && pattern.matches(&key_text(b"a\xfe")));
         assert!(!pattern.matches(&key_text(b"ab")));

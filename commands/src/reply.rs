@@ -223,9 +223,9 @@ pub fn reply_length(replies: &[u8]) -> Option<usize> {
 mod tests {
     use super::*;
 
-    fn said(protocol: Protocol, say: impl FnOnce(&mut Reply)) -> String {
+    fn encoded(protocol: Protocol, write: impl FnOnce(&mut Reply)) -> String {
         let mut reply = Reply { protocol, ..Reply::default() };
-        say(&mut reply);
+        write(&mut reply);
         String::from_utf8(reply.out).unwrap()
     }
 
@@ -239,7 +239,7 @@ mod tests {
 
     #[test]
     fn each_version_has_its_shapes() {
-        for (say, second, third) in [
+        for (write, second, third) in [
             (Reply::null as fn(&mut Reply), "$-1\r\n", "_\r\n"),
             (Reply::null_array, "*-1\r\n", "_\r\n"),
             (|reply| reply.map(1), "*2\r\n", "%1\r\n"),
@@ -249,7 +249,7 @@ mod tests {
             (|reply| reply.verbatim("a"), "$1\r\na\r\n", "=5\r\ntxt:a\r\n"),
             (|reply| reply.error(&Error::new("a\r\n+b")), "-ERR a  +b\r\n", "-ERR a  +b\r\n"),
         ] {
-            assert_eq!([said(Protocol::Resp2, say), said(Protocol::Resp3, say)], [second, third]);
+            assert_eq!([encoded(Protocol::Resp2, write), encoded(Protocol::Resp3, write)], [second, third]);
         }
     }
 

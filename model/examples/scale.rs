@@ -37,7 +37,7 @@ impl Cluster {
     fn apply(&mut self, command: Command) {
         let index = self.0.applied + 1;
         let outcome = self.0.apply(index, &Proposal { request: RequestId::default(), command });
-        outcome.expect("the rule book takes it");
+        outcome.expect("the state machine accepts the command");
     }
 
     fn join(&mut self, n: u64) {

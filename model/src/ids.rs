@@ -108,14 +108,14 @@ impl FromStr for Version {
     /// spelling.
     fn from_str(text: &str) -> Result<Self, NoVersion> {
         let (epoch, seq) = text.split_once('-').ok_or(NoVersion)?;
-        Ok(Self { epoch: Epoch(plain(epoch)?), seq: plain(seq)? })
+        Ok(Self { epoch: Epoch(parse_canonical(epoch)?), seq: parse_canonical(seq)? })
     }
 }
 
 /// Parses a decimal number that has no sign and no leading zeros.
-fn plain(digits: &str) -> Result<u64, NoVersion> {
-    let is_plain = digits.bytes().all(|byte| byte.is_ascii_digit()) && (digits == "0" || !digits.starts_with('0'));
-    if is_plain { digits.parse().map_err(|_| NoVersion) } else { Err(NoVersion) }
+fn parse_canonical(digits: &str) -> Result<u64, NoVersion> {
+    let is_canonical = digits.bytes().all(|byte| byte.is_ascii_digit()) && (digits == "0" || !digits.starts_with('0'));
+    if is_canonical { digits.parse().map_err(|_| NoVersion) } else { Err(NoVersion) }
 }
 
 #[cfg(test)]

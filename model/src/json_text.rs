@@ -7,17 +7,17 @@ use std::borrow::Cow;
 
 /// Returns the number of leading bytes before the first quote, backslash or control character.
 #[inline(always)]
-fn plain(bytes: &[u8]) -> usize {
+fn plain_len(bytes: &[u8]) -> usize {
     #[cfg(target_arch = "x86_64")]
-    if let Some(plain) = plain_by(bytes, |chunk| (specials(chunk) | 1 << CHUNK).trailing_zeros() as usize) {
+    if let Some(plain) = plain_len_by_chunks(bytes, |chunk| (specials(chunk) | 1 << CHUNK).trailing_zeros() as usize) {
         return plain;
     }
     let by_bytes = || bytes.iter().position(|byte| matches!(byte, b'"' | b'\\' | ..0x20)).unwrap_or(bytes.len());
-    plain_by(bytes, plain_of_word).unwrap_or_else(by_bytes)
+    plain_len_by_chunks(bytes, plain_len_of_word).unwrap_or_else(by_bytes)
 }
 
 /// Returns the index of the first byte at or after `at` that JSON must escape, or the length of `bytes`. It is faster
-/// than `plain` if more input follows the string.
+/// than `plain_len` if more input follows the string.
 #[inline(always)]
 pub fn end_of_plain(bytes: &[u8], mut at: usize) -> usize {
     #[cfg(target_arch = "x86_64")]
@@ -27,18 +27,18 @@ pub fn end_of_plain(bytes: &[u8], mut at: usize) -> usize {
             found => return at + found.trailing_zeros() as usize,
         }
     }
-    at += plain_of_rest(bytes, at);
+    at += plain_len_of_rest(bytes, at);
     at
 }
 
 #[inline(never)]
-fn plain_of_rest(bytes: &[u8], at: usize) -> usize {
-    plain(&bytes[at..])
+fn plain_len_of_rest(bytes: &[u8], at: usize) -> usize {
+    plain_len(&bytes[at..])
 }
 
-/// Like [`plain`], but scans `N` bytes at a time with `plain_of`. Returns `None` if `bytes` is shorter than `N`.
+/// Like [`plain_len`], but scans `N` bytes at a time with `plain_of`. Returns `None` if `bytes` is shorter than `N`.
 #[inline(always)]
-fn plain_by<const N: usize>(bytes: &[u8], plain_of: impl Fn([u8; N]) -> usize) -> Option<usize> {
+fn plain_len_by_chunks<const N: usize>(bytes: &[u8], plain_of: impl Fn([u8; N]) -> usize) -> Option<usize> {
     let mut rest = bytes;
     while let Some((chunk, after)) = rest.split_first_chunk() {
         let plain = plain_of(*chunk);
@@ -52,10 +52,10 @@ fn plain_by<const N: usize>(bytes: &[u8], plain_of: impl Fn([u8; N]) -> usize) -
     bytes.last_chunk().map(|last| bytes.len() - N + plain_of(*last))
 }
 
-/// Like [`plain`], for eight bytes in one word. The subtraction sets the top bit of each byte that is below the limit.
+/// Like [`plain_len`], for eight bytes in one word. The subtraction sets the top bit of each byte that is below the limit.
 /// Its borrow can also mark later bytes, so only the lowest mark is used.
 #[inline]
-fn plain_of_word(word: [u8; 8]) -> usize {
+fn plain_len_of_word(word: [u8; 8]) -> usize {
     const EACH: u64 = u64::MAX / 255;
     let word = u64::from_le_bytes(word);
     let below = |bytes: u64, limit: u64| bytes.wrapping_sub(EACH * limit) & !bytes;
@@ -126,7 +126,7 @@ pub fn specials_anywhere(bytes: [u8; CHUNK]) -> u32 {
 #[inline]
 pub fn as_it_stands(raw: &str) -> Option<&str> {
     let inner = raw.strip_prefix('"')?.strip_suffix('"')?;
-    (plain(inner.as_bytes()) == inner.len()).then_some(inner)
+    (plain_len(inner.as_bytes()) == inner.len()).then_some(inner)
 }
 
 /// Decodes a valid raw JSON string, including its quotes. The result borrows from `raw` if there are no escapes.
@@ -149,7 +149,7 @@ pub fn write_string(out: &mut Vec<u8>, text: &str) {
     out.push(b'"');
     let mut rest = text.as_bytes();
     loop {
-        let (run, special) = rest.split_at(plain(rest));
+        let (run, special) = rest.split_at(plain_len(rest));
         out.extend_from_slice(run);
         let Some((byte, after)) = special.split_first() else { break };
         write_escape(out, *byte);
@@ -201,7 +201,7 @@ mod tests {
                 let mut bytes = vec![b'a'; length];
                 bytes[at] = byte;
                 let expected = if matches!(byte, b'"' | b'\\' | ..0x20) { at } else { length };
-                assert_eq!(plain(&bytes), expected, "{byte} at {at} of {length}");
+                assert_eq!(plain_len(&bytes), expected, "{byte} at {at} of {length}");
                 if let Some(chunk) = bytes.first_chunk() {
                     assert_eq!(specials(*chunk), specials_anywhere(*chunk));
                 }
@@ -227,12 +227,12 @@ mod tests {
     }
 
     #[test]
-    fn a_quoted_text_that_is_no_json_is_taken_as_it_stands() {
+    fn a_quoted_string_without_escapes_is_not_validated() {
         assert_eq!(unescape("\"a\t\"b\"").unwrap(), "a\t\"b");
     }
 
     #[test]
-    fn half_a_pair_is_no_text() {
+    fn an_unpaired_surrogate_is_rejected() {
         assert!(unescape(r#""\ud83d""#).is_none());
         assert_eq!(unescape(r#""\ud83d\ude00""#).unwrap(), "\u{1f600}");
     }

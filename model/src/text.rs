@@ -9,9 +9,9 @@ use std::borrow::Cow;
 use thiserror::Error;
 
 /// The number of leading bytes that are needed to detect the encoding.
-const SIGNS: usize = 4;
+const DETECTION_BYTES: usize = 4;
 /// The byte that replaces invalid UTF-16. It never occurs in UTF-8, so the consumer reports an error at that position.
-const NOTHING: u8 = 0xff;
+const INVALID_BYTE: u8 = 0xff;
 
 /// A text encoding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ impl Encoding {
 pub struct Decoder {
     encoding: Option<Encoding>,
     /// Buffered input: the first bytes until the encoding is known, and later an incomplete character.
-    held: Vec<u8>,
+    buffered: Vec<u8>,
 }
 
 impl Decoder {
@@ -55,7 +55,7 @@ impl Decoder {
         if let Some(Encoding::Utf8) = self.encoding {
             return Cow::Borrowed(bytes);
         }
-        if self.encoding.is_none() && self.held.is_empty() && bytes.len() >= SIGNS {
+        if self.encoding.is_none() && self.buffered.is_empty() && bytes.len() >= DETECTION_BYTES {
             let (encoding, mark) = Encoding::of(bytes);
             self.encoding = Some(encoding);
             return if encoding == Encoding::Utf8 {
@@ -64,8 +64,12 @@ impl Decoder {
                 self.decode(&bytes[mark..])
             };
         }
-        self.held.extend_from_slice(bytes);
-        Cow::Owned(if self.held.len() >= SIGNS || self.encoding.is_some() { self.take(false) } else { Vec::new() })
+        self.buffered.extend_from_slice(bytes);
+        Cow::Owned(if self.buffered.len() >= DETECTION_BYTES || self.encoding.is_some() {
+            self.take(false)
+        } else {
+            Vec::new()
+        })
     }
 
     /// Converts the remaining buffered bytes at the end of the input.
@@ -73,8 +77,8 @@ impl Decoder {
         self.take(true)
     }
 
-    fn take(&mut self, is_over: bool) -> Vec<u8> {
-        let mut bytes = std::mem::take(&mut self.held);
+    fn take(&mut self, is_end: bool) -> Vec<u8> {
+        let mut bytes = std::mem::take(&mut self.buffered);
         let encoding = *self.encoding.get_or_insert_with(|| {
             let (encoding, mark) = Encoding::of(&bytes);
             bytes.drain(..mark);
@@ -87,19 +91,19 @@ impl Decoder {
         };
         let mut units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
         // Keep a trailing high surrogate in the buffer, because the next chunk may complete it.
-        if !is_over && units.last().is_some_and(|last| (0xd800..0xdc00).contains(last)) {
+        if !is_end && units.last().is_some_and(|last| (0xd800..0xdc00).contains(last)) {
             units.pop();
         }
         let mut text = Vec::with_capacity(bytes.len());
         for found in char::decode_utf16(units.iter().copied()) {
             match found {
                 Ok(letter) => text.extend_from_slice(letter.encode_utf8(&mut [0; 4]).as_bytes()),
-                Err(_) => text.push(NOTHING),
+                Err(_) => text.push(INVALID_BYTE),
             }
         }
-        self.held = bytes.split_off(units.len() * 2);
-        if is_over && !self.held.is_empty() {
-            text.push(NOTHING);
+        self.buffered = bytes.split_off(units.len() * 2);
+        if is_end && !self.buffered.is_empty() {
+            text.push(INVALID_BYTE);
         }
         text
     }
@@ -185,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_byte_that_is_no_text_is_seen_at_any_place() {
+    fn an_invalid_utf8_byte_is_detected_at_any_position() {
         for length in 0..40 {
             let ascii = vec![b'a'; length];
             assert_eq!(utf8(&ascii).map(str::len), Some(length));
@@ -225,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_is_named_by_its_line() {
+    fn invalid_text_is_reported_with_its_line() {
         assert_eq!(decode(b"a=1\nb=\xfcber\n"), Err(NotText::Encoding { line: 2 }));
         assert_eq!(decode(b"\xff\xfea\0\0\xd8"), Err(NotText::Encoding { line: 1 }), "half a pair");
         assert_eq!(decode(b"\xff\xfea\0b"), Err(NotText::Encoding { line: 1 }), "half a unit");

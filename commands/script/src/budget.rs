@@ -207,9 +207,9 @@ impl Meter {
             account.exceeded.get_or_insert(Limit::Time);
         }
         self.is_slice_over.store(account.spent - account.slice_start > budget.slice, Relaxed);
-        let may_go_on = account.exceeded.is_none();
-        self.credit.store(if may_go_on { full_credit(&budget) } else { -1 }, Relaxed);
-        may_go_on
+        let may_continue = account.exceeded.is_none();
+        self.credit.store(if may_continue { full_credit(&budget) } else { -1 }, Relaxed);
+        may_continue
     }
 }
 

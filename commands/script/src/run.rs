@@ -68,17 +68,17 @@ struct State {
     sha1: Sha1,
     protocol: Protocol,
     reply_bytes_max: usize,
-    lease: Lease,
+    guard: InterpreterGuard,
 }
 
 /// A guard that returns an interpreter to its pool when the run ends.
 #[derive(Debug)]
-struct Lease {
+struct InterpreterGuard {
     pool: Pool,
     interpreter: Option<Interpreter>,
 }
 
-impl Drop for Lease {
+impl Drop for InterpreterGuard {
     fn drop(&mut self) {
         // A panic may have left the interpreter in an inconsistent state, so it is not reused.
         if let Some(interpreter) = self.interpreter.take().filter(|_| !std::thread::panicking()) {
@@ -114,8 +114,8 @@ impl Run {
             Ok(prepared) => prepared,
             Err(error) => return aborted(&interpreter, &error),
         };
-        let lease = Lease { pool, interpreter: Some(interpreter) };
-        let state = State { coroutine, sha1: script.sha1(), protocol, reply_bytes_max: budget.reply_bytes_max, lease };
+        let guard = InterpreterGuard { pool, interpreter: Some(interpreter) };
+        let state = State { coroutine, sha1: script.sha1(), protocol, reply_bytes_max: budget.reply_bytes_max, guard };
         Self(Box::new(state)).step(|_| Ok(inputs))
     }
 
@@ -137,11 +137,11 @@ impl Run {
 
     /// Raises the run's limits on time and instructions beyond its budget.
     pub fn extend(&self, time: Duration, instructions: u64) {
-        self.0.lease.interpreter.iter().for_each(|interpreter| interpreter.host.meter.extend(time, instructions));
+        self.0.guard.interpreter.iter().for_each(|interpreter| interpreter.host.meter.extend(time, instructions));
     }
 
     fn step<I: IntoLuaMulti>(self, input: impl FnOnce(&Interpreter) -> mlua::Result<I>) -> Step {
-        let interpreter = self.0.lease.interpreter.as_ref().expect("a lease has its interpreter until it is dropped");
+        let interpreter = self.0.guard.interpreter.as_ref().expect("the guard has its interpreter until it is dropped");
         let meter = &interpreter.host.meter;
         let progress = meter.resume().and_then(|()| self.0.advance(interpreter, input(interpreter)?));
         meter.pause();

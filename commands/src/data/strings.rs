@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn removals_reach_a_missing_key_to_end_its_lease() {
+    fn removals_reach_a_missing_key_to_cancel_its_claim() {
         let mut session = play("");
         for command in [
             "DEL k",

@@ -123,7 +123,7 @@ impl<'de> Deserialize<'de> for PlainCommand {
 
 impl AuditLog {
     /// Appends an entry to the list of clears or of changes, dropping that list's oldest entry if it is full.
-    pub(super) fn note(&mut self, entry: AuditEntry, is_clear: bool) {
+    pub(super) fn append(&mut self, entry: AuditEntry, is_clear: bool) {
         let (list, max) = match is_clear {
             true => (&mut self.clears, AUDIT_CLEARS_MAX),
             false => (&mut self.changes, AUDIT_CHANGES_MAX),
@@ -136,7 +136,7 @@ impl AuditLog {
 
     /// Adds the newest entry of an action that needs no `admin` scope. If that list is full, the caller with the most entries loses its oldest
     /// one, so that a busy caller cannot erase what the others did.
-    pub(super) fn note_tenant_action(&mut self, entry: AuditEntry) {
+    pub(super) fn append_tenant_action(&mut self, entry: AuditEntry) {
         self.clears.push_back(Arc::new(entry));
         if self.clears.len() <= AUDIT_CLEARS_MAX {
             return;
@@ -186,15 +186,15 @@ mod tests {
     #[test]
     fn clears_push_no_change_out_and_pages_hold_both_newest_first() {
         let mut log = AuditLog::default();
-        log.note(entry(1), false);
-        (2..=5_000).for_each(|index| log.note(entry(index), true));
-        log.note(entry(5_001), false);
+        log.append(entry(1), false);
+        (2..=5_000).for_each(|index| log.append(entry(index), true));
+        log.append(entry(5_001), false);
         assert_eq!(log.len(), AUDIT_CLEARS_MAX + 2);
         let indexes = |before, max| log.page(before, max).iter().map(|entry| entry.index).collect::<Vec<_>>();
         assert_eq!(indexes(u64::MAX, 3), [5_001, 5_000, 4_999]);
         assert_eq!(indexes(4_999, 2), [4_998, 4_997]);
         assert_eq!(indexes(4_802, 5), [4_801, 1]);
-        (6_000..8_000).for_each(|index| log.note(entry(index), false));
+        (6_000..8_000).for_each(|index| log.append(entry(index), false));
         assert_eq!(log.len(), AUDIT_CLEARS_MAX + AUDIT_CHANGES_MAX);
     }
 

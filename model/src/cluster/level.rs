@@ -8,7 +8,7 @@
 //!   release. The leader rejects it until the cluster reaches that level. The same applies to a command that the
 //!   previous release can decode but would apply differently, because the nodes' states would diverge. A leader of the
 //!   previous release still appends such commands, so the state machine rejects them too
-//!   ([`Command::is_refused_below_its_level`]).
+//!   ([`Command::needs_level_check`]).
 //! - **Types inside commands never change**, because a log outlives releases. A golden test checks their bytes. To add
 //!   a field, add a new command or variant.
 //! - **A new field of the state** needs a new format version with its own golden bytes. Snapshots omit the field until
@@ -60,7 +60,7 @@ impl FeatureLevel {
 impl Command {
     /// Returns whether the state machine itself must check this command's level. Builds of level 0 can decode these
     /// commands, but reject the newer options in them.
-    pub(super) const fn is_refused_below_its_level(&self) -> bool {
+    pub(super) const fn needs_level_check(&self) -> bool {
         matches!(self, Self::PutConfig { .. } | Self::PatchConfig { .. } | Self::Clear { .. } | Self::Silence { .. })
     }
 

@@ -28,9 +28,9 @@ impl ClusterState {
 
     /// Like [`target`](Self::target), but leaves out the nodes in `absent`, which have been down for too long.
     pub fn target_without(&self, absent: &BTreeSet<NodeId>) -> Placement {
-        let copies = usize::from(self.settings.replication_factor);
+        let replicas = usize::from(self.settings.replication_factor);
         let previous = self.plan.as_ref().map(|plan| plan.owners.as_slice());
-        place(&self.candidates_without(absent), self.range_bits, copies, self.hash_seed, previous)
+        place(&self.candidates_without(absent), self.range_bits, replicas, self.hash_seed, previous)
     }
 }
 

@@ -59,14 +59,14 @@ impl World {
 
     /// Forms a cluster whose ranges are assigned round-robin, with one replica each.
     pub(super) fn serving(seeds: u64) -> Self {
-        Self::copied(seeds, 1)
+        Self::replicated(seeds, 1)
     }
 
     /// Forms a cluster whose ranges are assigned round-robin. With three nodes and two replicas, ranges 0 to 3 are on
     /// nodes (1, 2), (2, 3), (3, 1) and (1, 2), with the primary first.
-    pub(super) fn copied(seeds: u64, copies: u64) -> Self {
+    pub(super) fn replicated(seeds: u64, replicas: u64) -> Self {
         let mut world = Self::started(seeds);
-        let owners = |at| (at..at + copies).map(|at| NodeId(at % seeds + 1)).collect();
+        let owners = |at| (at..at + replicas).map(|at| NodeId(at % seeds + 1)).collect();
         assert_eq!(world.plan((0..world.state.ranges.len() as u64).map(owners).collect()), Ok(Reply::Done));
         world
     }
@@ -131,14 +131,14 @@ impl World {
     }
 
     /// Returns the node's current incarnation.
-    pub(super) fn run_of(&self, node: u64) -> Incarnation {
+    pub(super) fn incarnation_of(&self, node: u64) -> Incarnation {
         self.state.nodes[&NodeId(node)].incarnation.unwrap()
     }
 
     /// Applies `NodeDown` for `node`, with the nodes in `alive` still holding leases.
     pub(super) fn down(&mut self, node: u64, alive: &[u64]) -> Outcome {
-        let alive = alive.iter().map(|id| (NodeId(*id), self.run_of(*id))).collect();
-        self.apply(Command::NodeDown { node: NodeId(node), incarnation: self.run_of(node), alive })
+        let alive = alive.iter().map(|id| (NodeId(*id), self.incarnation_of(*id))).collect();
+        self.apply(Command::NodeDown { node: NodeId(node), incarnation: self.incarnation_of(node), alive })
     }
 
     /// Returns the ids of the range's in-sync nodes, in the order in which they joined.

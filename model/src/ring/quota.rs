@@ -16,22 +16,22 @@ pub struct Quota {
     pub members_cap: u64,
 }
 
-/// Computes the quotas of nodes with these weights, which must be above 0, for `ranges` ranges with `copies` replicas
-/// each.
+/// Computes the quotas of nodes with these weights, which must be above 0, for `ranges` ranges with a replication
+/// factor of `replicas`.
 ///
 /// A node can hold only one replica of a range, so its fair share is at most `ranges`. The excess of a very heavy node
 /// is spread over the others by weight. The caps always add up to at least the total number of replicas.
-pub fn quotas(weights: &[u32], ranges: u64, copies: usize) -> Vec<Quota> {
+pub fn quotas(weights: &[u32], ranges: u64, replicas: usize) -> Vec<Quota> {
     let total: u64 = weights.iter().map(|weight| u64::from(*weight)).sum();
-    let copies = copies.min(weights.len());
-    let (saturated, weight_left) = saturated(weights, copies);
-    let copies_left = copies as u64 - saturated.iter().filter(|is| **is).count() as u64;
+    let replicas = replicas.min(weights.len());
+    let (saturated, weight_left) = saturated(weights, replicas);
+    let replicas_left = replicas as u64 - saturated.iter().filter(|is| **is).count() as u64;
     let quota = |(weight, is_saturated): (&u32, &bool)| {
         let weight = u64::from(*weight);
-        let primaries = Share { parts: ranges * weight, of: total };
+        let primaries = Share { numerator: ranges * weight, denominator: total };
         let members = match *is_saturated {
-            true => Share { parts: ranges, of: 1 },
-            false => Share { parts: copies_left * ranges * weight, of: weight_left },
+            true => Share { numerator: ranges, denominator: 1 },
+            false => Share { numerator: replicas_left * ranges * weight, denominator: weight_left },
         };
         Quota {
             primaries_floor: primaries.floor(),
@@ -44,35 +44,35 @@ pub fn quotas(weights: &[u32], ranges: u64, copies: usize) -> Vec<Quota> {
 }
 
 /// Returns which nodes are so heavy that they hold every range, and the total weight of the other nodes.
-fn saturated(weights: &[u32], copies: usize) -> (Vec<bool>, u64) {
+fn saturated(weights: &[u32], replicas: usize) -> (Vec<bool>, u64) {
     let mut saturated = vec![false; weights.len()];
-    let mut copies_left = copies as u64;
+    let mut replicas_left = replicas as u64;
     let mut weight_left: u64 = weights.iter().map(|weight| u64::from(*weight)).sum();
     loop {
-        let heavy = |at: &usize| !saturated[*at] && copies_left * u64::from(weights[*at]) >= weight_left;
-        let Some(at) = (0..weights.len()).find(heavy).filter(|_| copies_left > 0) else {
+        let heavy = |at: &usize| !saturated[*at] && replicas_left * u64::from(weights[*at]) >= weight_left;
+        let Some(at) = (0..weights.len()).find(heavy).filter(|_| replicas_left > 0) else {
             return (saturated, weight_left);
         };
         saturated[at] = true;
-        copies_left -= 1;
+        replicas_left -= 1;
         weight_left -= u64::from(weights[at]);
     }
 }
 
 /// A fair share as an exact fraction, so that placement does not depend on floating-point rounding.
 struct Share {
-    parts: u64,
-    of: u64,
+    numerator: u64,
+    denominator: u64,
 }
 
 impl Share {
     fn floor(&self) -> u64 {
-        self.parts / self.of
+        self.numerator / self.denominator
     }
 
     fn cap(&self, ranges: u64) -> u64 {
-        let within_5_percent = u128::from(self.parts) * 105 / (u128::from(self.of) * 100);
-        self.parts.div_ceil(self.of).max(within_5_percent as u64).min(ranges)
+        let within_5_percent = u128::from(self.numerator) * 105 / (u128::from(self.denominator) * 100);
+        self.numerator.div_ceil(self.denominator).max(within_5_percent as u64).min(ranges)
     }
 }
 
@@ -80,8 +80,8 @@ impl Share {
 mod tests {
     use super::*;
 
-    fn caps(weights: &[u32], ranges: u64, copies: usize) -> Vec<(u64, u64)> {
-        quotas(weights, ranges, copies).iter().map(|quota| (quota.primaries_cap, quota.members_cap)).collect()
+    fn caps(weights: &[u32], ranges: u64, replicas: usize) -> Vec<(u64, u64)> {
+        quotas(weights, ranges, replicas).iter().map(|quota| (quota.primaries_cap, quota.members_cap)).collect()
     }
 
     #[test]

@@ -8,7 +8,7 @@ use super::hasher::BuildStable;
 use crate::ids::NodeId;
 
 /// The number of ring points of a node with weight 100. With this many, a node's share of the ring varies by about 8 %.
-const POINTS_PLAIN: u64 = 160;
+const POINTS_DEFAULT: u64 = 160;
 /// The maximum number of ring points of one node, reached at weight 2,500, because building the ring takes quadratic
 /// time. A heavier node still gets its fair share: the points decide which ranges it holds, and the quotas decide how
 /// many.
@@ -25,20 +25,20 @@ pub(super) struct Table {
 
 /// A node on the ring. Only its id is hashed, so its points do not depend on its address or on its index in the list.
 #[derive(Clone, Copy)]
-struct Token {
+struct RingNode {
     id: NodeId,
     at: u32,
 }
 
-impl PartialEq for Token {
+impl PartialEq for RingNode {
     fn eq(&self, other: &Self) -> bool {
         self.id == other.id
     }
 }
 
-impl Eq for Token {}
+impl Eq for RingNode {}
 
-impl Hash for Token {
+impl Hash for RingNode {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_u64(self.id.0);
     }
@@ -48,8 +48,8 @@ impl Table {
     /// Builds the ring from each node's id and positive weight. Walks identify nodes by their index in `nodes`.
     pub(super) fn build(nodes: impl ExactSizeIterator<Item = (NodeId, u32)>, seed: u64) -> Self {
         let count = nodes.len();
-        let tokens = nodes.zip(0..).map(|((id, weight), at)| (Token { id, at }, points(weight)));
-        let ring = RingBuilder::new(BuildStable { seed }).weighted_nodes_iter(tokens).build();
+        let ring_nodes = nodes.zip(0..).map(|((id, weight), at)| (RingNode { id, at }, points(weight)));
+        let ring = RingBuilder::new(BuildStable { seed }).weighted_nodes_iter(ring_nodes).build();
         let mut arcs: Vec<_> = ring.resident_ranges().map(|arc| (*arc.keys().end(), arc.node().at)).collect();
         // The crate splits the arc that wraps around zero into two parts, in an unspecified order, so sort the arcs.
         arcs.sort_unstable();
@@ -64,7 +64,7 @@ impl Table {
 }
 
 fn points(weight: u32) -> usize {
-    (u64::from(weight) * POINTS_PLAIN / 100).clamp(1, POINTS_MAX) as usize
+    (u64::from(weight) * POINTS_DEFAULT / 100).clamp(1, POINTS_MAX) as usize
 }
 
 /// The iterator that [`Table::walk`] returns. It ends after at most one turn around the ring.

@@ -59,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn it_says_what_is_full_and_what_is_not() {
+    fn the_message_shows_the_item_and_memory_usage() {
         let text = Room { items: 9_990, bytes: 600, max_items: 10_000, max_bytes: 100_000 }.to_string();
         assert!(text.starts_with("full by max_items (9990 of 10000 items, 0.6 % of max_memory): "), "{text}");
     }

@@ -133,7 +133,7 @@ proptest! {
     }
 
     #[test]
-    fn a_histogram_less_an_earlier_state_is_what_came_since(a in operations(), b in operations()) {
+    fn subtracting_an_earlier_snapshot_leaves_the_newer_counts(a in operations(), b in operations()) {
         let sum = |operations: &[OperationTimes]| {
             let mut sum = HistogramParts::default();
             operations.iter().for_each(|operation| sum.add(&operation.times_us));
@@ -155,7 +155,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_cut_off_is_counted_as_other(a in usage(), b in survey(), keep in 0usize..5) {
+    fn truncated_prefixes_are_counted_as_other(a in usage(), b in survey(), keep in 0usize..5) {
         let mut prefixes = a.prefixes.clone();
         prefixes.truncate(keep);
         let sum = |prefixes: &Prefixes| {

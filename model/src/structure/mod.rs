@@ -76,7 +76,7 @@ fn key(is_list: bool, name: &[u8]) -> Key<'_> {
 }
 
 /// Returns a predicate that accepts members until they have used up `bytes_max`.
-fn within(mut bytes_max: usize) -> impl FnMut(&Option<Member<'_>>) -> bool {
+fn within_byte_limit(mut bytes_max: usize) -> impl FnMut(&Option<Member<'_>>) -> bool {
     move |member| {
         let is_in = bytes_max > 0;
         bytes_max = bytes_max.saturating_sub(member.map_or(1, |member| member.bytes()));
@@ -193,7 +193,7 @@ impl Structure {
         }
         *if current.is_some() { &mut edited.changed } else { &mut edited.added } += 1;
         if let Some(former) = current.map(|value| Former::of(Member { value, ..member })) {
-            self.forget(kind, member.name, former);
+            self.unindex(kind, member.name, former);
         }
         self.size += member.bytes() as u64;
         if let Some(scored) = by_score(member).filter(|_| kind == Kind::SortedSet) {
@@ -206,13 +206,13 @@ impl Structure {
     fn remove(&mut self, kind: Kind, name: &[u8]) -> bool {
         let key = key(kind == Kind::Sequence, name);
         let Some(value) = self.values().get(key) else { return false };
-        self.forget(kind, name, Former::of(Member { name, value }));
+        self.unindex(kind, name, Former::of(Member { name, value }));
         self.values_mut(kind).remove(key);
         true
     }
 
     /// Subtracts a member from `size`, and removes it from a sorted set's score index.
-    fn forget(&mut self, kind: Kind, name: &[u8], former: Former) {
+    fn unindex(&mut self, kind: Kind, name: &[u8], former: Former) {
         self.size -= former.bytes;
         if let Some(score) = former.score.filter(|_| kind == Kind::SortedSet) {
             self.ordered.remove((score, name));
@@ -222,7 +222,7 @@ impl Structure {
     /// Returns the members that `pick` selects, stopping after about `bytes_max` bytes.
     pub fn pick<'a>(&'a self, pick: &Pick<'a>, bytes_max: usize) -> Found<'a> {
         let mut found = Found { length: self.len(), ..Found::default() };
-        let mut takes = within(bytes_max);
+        let mut takes = within_byte_limit(bytes_max);
         match pick {
             Pick::Count | Pick::Nothing => {}
             Pick::Named(names) => {
@@ -238,7 +238,7 @@ impl Structure {
                 take_page(&mut found, walk.map(|entry| (entry.key().0, entry.member)), members_max, bytes_max);
             }
             Pick::Ordered { span, is_reverse, skip, members_max } => {
-                let part = self.part(span, *is_reverse);
+                let part = self.positions_of(span, *is_reverse);
                 (found.matches, found.before) = (part.end - part.start, part.start);
                 let count = (found.matches.saturating_sub(*skip)).min(*members_max);
                 let part = if *is_reverse {
@@ -256,7 +256,7 @@ impl Structure {
     }
 
     /// Returns the range of positions that a span covers in a sorted set or list.
-    fn part(&self, span: &Span<'_>, is_reverse: bool) -> Range<u64> {
+    fn positions_of(&self, span: &Span<'_>, is_reverse: bool) -> Range<u64> {
         let length = self.len();
         let part = match span {
             &Span::Positions(first, last) => {

@@ -121,7 +121,7 @@ impl<'a> ContentsRef<'a> {
             Self::Tree(structure) => return structure.pick(pick, bytes_max),
         };
         let length = self.len();
-        let (mut found, takes) = (Found { length, ..Found::default() }, super::within(bytes_max));
+        let (mut found, takes) = (Found { length, ..Found::default() }, super::within_byte_limit(bytes_max));
         match *pick {
             Pick::Count | Pick::Nothing | Pick::Ordered { .. } => {}
             Pick::Named(ref names) => {

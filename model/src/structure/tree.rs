@@ -22,7 +22,7 @@ const LEAF_BYTES_MAX: usize = 1_024;
 /// The maximum number of children of an inner node.
 const CHILDREN_MAX: usize = 16;
 /// A node that is smaller than its maximum divided by this number is merged with a neighbour, if they fit together.
-const SMALL_PART: usize = 4;
+const MERGE_DIVISOR: usize = 4;
 const ORDER_BYTES: usize = 8;
 
 /// The sort key of an entry: a number (the place, score or list counter), and then the member's name.
@@ -81,12 +81,12 @@ impl Tree {
         let (mut leaves, mut entries) = (Vec::new(), Vec::new());
         for entry in members {
             if entries.len() >= LEAF_BYTES_MAX / 2 {
-                leaves.extend(Node::made(std::mem::take(&mut entries), Vec::new()));
+                leaves.extend(Node::split_to_fit(std::mem::take(&mut entries), Vec::new()));
             }
             entry.append(&mut entries);
         }
-        leaves.extend(Node::made(entries, Vec::new()));
-        Self::grown(leaves)
+        leaves.extend(Node::split_to_fit(entries, Vec::new()));
+        Self::from_level(leaves)
     }
 
     /// Returns the number of members.
@@ -160,15 +160,15 @@ impl Tree {
 
     fn change(&mut self, key: Key<'_>, entry: Option<Entry<'_>>) {
         if let Some(nodes) = self.0.as_mut().and_then(|root| Node::change(root, key, entry)) {
-            *self = Self::grown(nodes);
+            *self = Self::from_level(nodes);
         }
     }
 
     /// Builds a tree over nodes of equal height, adding parent levels until one root remains. Roots with a single child
     /// are dropped.
-    fn grown(mut nodes: Vec<Arc<Node>>) -> Self {
+    fn from_level(mut nodes: Vec<Arc<Node>>) -> Self {
         while nodes.len() > 1 {
-            nodes = Node::above(nodes.iter().map(|node| (node.first(), node)));
+            nodes = Node::parents_of(nodes.iter().map(|node| (node.first(), node)));
         }
         let mut root = nodes.pop();
         while let Some(only) = root.as_ref().filter(|root| root.children.len() == 1) {
@@ -218,14 +218,14 @@ impl Node {
             && only.is_small()
         {
             let neighbour = if at > 0 { at - 1 } else { at + 1 };
-            if let Some(joined) = self.children.get(neighbour).and_then(|other| only.joined(other, neighbour < at)) {
+            if let Some(merged) = self.children.get(neighbour).and_then(|other| only.merged(other, neighbour < at)) {
                 replaced = at.min(neighbour)..at.max(neighbour) + 1;
-                new = vec![joined];
+                new = vec![merged];
             }
         }
         let old = || self.entries().map(|entry| entry.key()).zip(&self.children);
         let new = new.iter().map(|node| (node.first(), node));
-        Self::above(old().take(replaced.start).chain(new).chain(old().skip(replaced.end)))
+        Self::parents_of(old().take(replaced.start).chain(new).chain(old().skip(replaced.end)))
     }
 
     fn change_leaf(leaf: &mut Arc<Self>, key: Key<'_>, entry: Option<Entry<'_>>) -> Option<Vec<Arc<Self>>> {
@@ -237,8 +237,8 @@ impl Node {
         entries.extend_from_slice(&leaf.entries[end..]);
         let (is_removed, is_added) = (start < end, entry.is_some());
         let keeps_first_key = start > 0 || is_removed == is_added;
-        if !keeps_first_key || !(LEAF_BYTES_MAX / SMALL_PART..=LEAF_BYTES_MAX).contains(&entries.len()) {
-            return Some(Self::made(entries, Vec::new()));
+        if !keeps_first_key || !(LEAF_BYTES_MAX / MERGE_DIVISOR..=LEAF_BYTES_MAX).contains(&entries.len()) {
+            return Some(Self::split_to_fit(entries, Vec::new()));
         }
         *leaf = Self::leaf(entries.into(), leaf.members + u64::from(is_added) - u64::from(is_removed));
         None
@@ -259,29 +259,30 @@ impl Node {
     }
 
     /// Builds the parent nodes of `children`, which must have equal height.
-    fn above<'a>(children: impl Iterator<Item = (Key<'a>, &'a Arc<Self>)>) -> Vec<Arc<Self>> {
+    fn parents_of<'a>(children: impl Iterator<Item = (Key<'a>, &'a Arc<Self>)>) -> Vec<Arc<Self>> {
         let (mut entries, mut nodes) = (Vec::new(), Vec::with_capacity(CHILDREN_MAX + 1));
         for ((order, name), node) in children {
             Entry { order: &order.to_be_bytes(), member: Member { name, value: &[] } }.append(&mut entries);
             nodes.push(node.clone());
         }
-        Self::made(entries, nodes)
+        Self::split_to_fit(entries, nodes)
     }
 
     /// Builds a node from these entries and children, splitting it into several if it is too large.
-    fn made(entries: Vec<u8>, mut children: Vec<Arc<Self>>) -> Vec<Arc<Self>> {
+    fn split_to_fit(entries: Vec<u8>, mut children: Vec<Arc<Self>>) -> Vec<Arc<Self>> {
         let is_leaf = children.is_empty();
         let is_full = if is_leaf { entries.len() > LEAF_BYTES_MAX } else { children.len() > CHILDREN_MAX };
         if entries.is_empty() {
             return Vec::new();
         }
-        let Some((at, count)) = is_full.then(|| middle(&entries, (!is_leaf).then_some(children.len() / 2))).flatten()
+        let Some((at, count)) =
+            is_full.then(|| split_point(&entries, (!is_leaf).then_some(children.len() / 2))).flatten()
         else {
             return vec![Self::new(entries.into(), children.into())];
         };
         let after = children.split_off(if is_leaf { 0 } else { count });
-        let mut nodes = Self::made(entries[..at].to_vec(), children);
-        nodes.extend(Self::made(entries[at..].to_vec(), after));
+        let mut nodes = Self::split_to_fit(entries[..at].to_vec(), children);
+        nodes.extend(Self::split_to_fit(entries[at..].to_vec(), after));
         nodes
     }
 
@@ -307,13 +308,13 @@ impl Node {
 
     fn is_small(&self) -> bool {
         match self.children.len() {
-            0 => self.entries.len() < LEAF_BYTES_MAX / SMALL_PART,
-            children => children < CHILDREN_MAX / SMALL_PART,
+            0 => self.entries.len() < LEAF_BYTES_MAX / MERGE_DIVISOR,
+            children => children < CHILDREN_MAX / MERGE_DIVISOR,
         }
     }
 
     /// Merges this node with a neighbour, if the result fits into one node.
-    fn joined(&self, other: &Self, is_other_first: bool) -> Option<Arc<Self>> {
+    fn merged(&self, other: &Self, is_other_first: bool) -> Option<Arc<Self>> {
         let (first, second) = if is_other_first { (other, self) } else { (self, other) };
         let entries = [&*first.entries, &*second.entries].concat();
         let children = [&*first.children, &*second.children].concat();
@@ -324,7 +325,7 @@ impl Node {
 
 /// Returns the point at which to split `entries`, as a byte offset and an entry count. It is after `count` entries if
 /// that is given, and otherwise near the middle of the bytes. Returns `None` if there is only one entry.
-fn middle(entries: &[u8], count: Option<usize>) -> Option<(usize, usize)> {
+fn split_point(entries: &[u8], count: Option<usize>) -> Option<(usize, usize)> {
     let (mut rest, mut before, mut cut) = (Entries(entries), 0, None);
     while rest.next().is_some() && !rest.0.is_empty() {
         before += 1;

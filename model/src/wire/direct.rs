@@ -16,14 +16,14 @@ use crate::{
 };
 
 /// The maximum number of operations for which the decoder preallocates, because the count in a frame is untrusted.
-const FORESEEN_MAX: usize = 1_024;
+const PREALLOCATED_OPS_MAX: usize = 1_024;
 
 impl<'a> PointRequest<'a> {
     /// Decodes a complete request. Trailing bytes are an error.
     pub fn read(bytes: &'a [u8]) -> Result<Self, WireError> {
         let (head, mut rest) = PointFrame::read_head(bytes)?;
         let PointFrame { view, namespace, backend, router, lowest_open, retry, any_copy, ops: count } = head;
-        let mut ops = Vec::with_capacity(count.min(FORESEEN_MAX));
+        let mut ops = Vec::with_capacity(count.min(PREALLOCATED_OPS_MAX));
         for _ in 0..count {
             let (op, after) = PointOp::read(rest)?;
             ops.push(op);

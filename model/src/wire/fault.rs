@@ -255,7 +255,7 @@ mod tests {
     const FIRST_REJECTIONS: u8 = 18;
 
     #[test]
-    fn releases_below_level_three_take_too_many_leases_for_overload() {
+    fn releases_below_level_three_receive_too_many_claims_as_overload() {
         for level in [FeatureLevel::V0, FeatureLevel::V1, FeatureLevel::V2] {
             assert_eq!(*Fault::TooManyLeases.for_level(level), Fault::Overloaded);
         }
@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_release_is_told_only_what_it_knows() {
+    fn level_zero_receives_only_faults_that_it_can_decode() {
         let faults = [
             Fault::Unreadable("damaged".to_owned()),
             Fault::ValueLost,

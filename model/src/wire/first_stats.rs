@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_release_is_told_and_understood_in_its_own_bytes() {
+    fn level_zero_statistics_keep_their_encoding() {
         let written = encode(&reply().into_form::<FirstSpaceStats>()).unwrap();
         assert_eq!(written, GOLDEN);
         assert_eq!(decode::<StatsReply<FirstSpaceStats>>(&written).unwrap().into_form(), reply());

@@ -118,7 +118,7 @@ pub fn number(out: &mut Vec<u8>, value: u64) {
 /// The maximum length of a varint, in bytes.
 const NUMBER_BYTES_MAX: usize = 10;
 /// The continuation bits of eight varint bytes.
-const MORE: u64 = 0x8080_8080_8080_8080;
+const CONTINUATION_BITS: u64 = 0x8080_8080_8080_8080;
 
 /// Appends a varint of three or four bytes, which covers TTLs and most counts.
 fn write_medium(out: &mut Vec<u8>, value: u32) {
@@ -137,7 +137,7 @@ fn write_long(out: &mut Vec<u8>, value: u64) {
     let word = value & 0x0fff_ffff | (value & 0x00ff_ffff_f000_0000) << 4;
     let word = word & 0x0000_3fff_0000_3fff | (word & 0x0fff_c000_0fff_c000) << 2;
     let word = word & 0x007f_007f_007f_007f | (word & 0x3f80_3f80_3f80_3f80) << 1;
-    let more = if length > 8 { MORE } else { MORE >> (8 * (9 - length)) };
+    let more = if length > 8 { CONTINUATION_BITS } else { CONTINUATION_BITS >> (8 * (9 - length)) };
     // Bit 63 of the value lands on the ninth byte's continuation bit, so it is set exactly when a tenth byte is needed.
     let all = u128::from(word | more) | u128::from(value >> 56 | 0x100) << 64;
     let end = out.len() + length;
@@ -148,9 +148,11 @@ fn write_long(out: &mut Vec<u8>, value: u64) {
 /// Decodes the varint at the start of `bytes`, and returns its value and length. The length is `usize::MAX` if the
 /// varint is invalid.
 fn read_long(bytes: &[u8]) -> (u64, usize) {
-    let Some(&[ref low @ .., ninth, tenth]) = bytes.first_chunk::<NUMBER_BYTES_MAX>() else { return read_last(bytes) };
+    let Some(&[ref low @ .., ninth, tenth]) = bytes.first_chunk::<NUMBER_BYTES_MAX>() else {
+        return read_near_end(bytes);
+    };
     let word = u64::from_le_bytes(*low);
-    let ends = !word & MORE;
+    let ends = !word & CONTINUATION_BITS;
     let word = word & (ends ^ ends.wrapping_sub(1));
     let word = word & 0x007f_007f_007f_007f | (word & 0x7f00_7f00_7f00_7f00) >> 1;
     let word = word & 0x0000_3fff_0000_3fff | (word & 0x3fff_0000_3fff_0000) >> 2;
@@ -167,7 +169,7 @@ fn read_long(bytes: &[u8]) -> (u64, usize) {
 
 /// Like `read_long`, for an input of fewer than ten bytes, in which a varint cannot overflow.
 #[cold]
-fn read_last(bytes: &[u8]) -> (u64, usize) {
+fn read_near_end(bytes: &[u8]) -> (u64, usize) {
     let Some(last) = bytes.iter().position(|byte| *byte < 0x80) else { return (0, usize::MAX) };
     (bytes[..=last].iter().rev().fold(0, |value, byte| value << 7 | u64::from(byte & 0x7f)), last + 1)
 }

@@ -22,7 +22,7 @@ pub(super) struct Written {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum State {
     NothingNew,
-    Second(Box<v2::ClusterState>),
+    FormatV2(Box<v2::ClusterState>),
     Bytes(Vec<u8>),
 }
 
@@ -31,7 +31,7 @@ impl WatchReply {
     pub fn for_level(&self, level: FeatureLevel) -> Result<impl Serialize + use<>, FormatFault> {
         let state = match &self.state {
             None => State::NothingNew,
-            Some(state) if level == FeatureLevel::V0 => State::Second(Box::new((**state).clone().into())),
+            Some(state) if level == FeatureLevel::V0 => State::FormatV2(Box::new((**state).clone().into())),
             Some(state) => State::Bytes(state.to_bytes_for(level)?),
         };
         Ok(Written { state, status: self.status.clone() })
@@ -50,7 +50,7 @@ impl TryFrom<Written> for WatchReply {
     fn try_from(written: Written) -> Result<Self, FormatFault> {
         let state = match written.state {
             State::NothingNew => None,
-            State::Second(state) => Some(Box::new((*state).into())),
+            State::FormatV2(state) => Some(Box::new((*state).into())),
             State::Bytes(bytes) => Some(Box::new(ClusterState::from_bytes(&bytes)?)),
         };
         Ok(Self { state, status: written.status })
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_reads_a_reply_finds_the_same_state() {
+    fn every_level_decodes_the_same_state() {
         for level in [FeatureLevel::V0, FeatureLevel::CURRENT] {
             for reply in [reply(), WatchReply { state: None, ..reply() }] {
                 let bytes = encode(&reply.for_level(level).unwrap()).unwrap();

@@ -69,7 +69,7 @@ fn the_crates_depend_downward_only() {
 }
 
 #[test]
-fn what_talks_to_people_stays_in_the_binary() {
+fn only_the_binary_depends_on_clap_and_anyhow() {
     for member in ["model", "rpc", "raft", "node", "router"] {
         assert_none_of(member, &["clap", "anyhow"], "they belong to the binary; libraries have typed errors");
     }

@@ -48,14 +48,14 @@ fn remove_named(cx: &mut Context<'_>, key: &[u8], names: &[Vec<u8>]) -> Result<(
 }
 
 /// The positions for new elements at one end of a list.
-struct Room {
+struct NewPositions {
     /// The member names of the new elements, in the order in which they are pushed.
     names: Vec<Vec<u8>>,
     /// The length of the list before the push.
     length: u64,
 }
 
-impl Room {
+impl NewPositions {
     fn at(cx: &mut Context<'_>, key: &[u8], end: End, count: usize) -> Result<Self, Error> {
         let found = cx.keyspace.pick(key, Sequence, &end.pick(1))?;
         let step = if end == End::First { Position::previous } else { Position::next };
@@ -74,9 +74,9 @@ impl Room {
 
 fn push(cx: &mut Context<'_>, args: &Args<'_>, end: End, reply: &mut Reply) -> Result<(), Error> {
     let (key, elements) = (args[0], &args[1..]);
-    let room = Room::at(cx, key, end, elements.len())?;
-    members::put(cx, key, Sequence, room.members(elements))?;
-    reply.integer(room.length as i64 + elements.len() as i64);
+    let positions = NewPositions::at(cx, key, end, elements.len())?;
+    members::put(cx, key, Sequence, positions.members(elements))?;
+    reply.integer(positions.length as i64 + elements.len() as i64);
     Ok(())
 }
 

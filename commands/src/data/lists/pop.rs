@@ -2,7 +2,7 @@
 
 use ringhold_model::{value::Kind::Sequence, wire::Edit};
 
-use super::Room;
+use super::NewPositions;
 use crate::{
     Blocking, Prefetch,
     data::{
@@ -115,9 +115,9 @@ impl<'a> Move<'a> {
             reply.null();
             return Ok(false);
         };
-        let room = Room::at(cx, self.destination, self.to, 1)?;
+        let positions = NewPositions::at(cx, self.destination, self.to, 1)?;
         let mut edit =
-            Edit { remove: vec![&element.name], put: room.members(&[&element.value]), ..Edit::new(Sequence) };
+            Edit { remove: vec![&element.name], put: positions.members(&[&element.value]), ..Edit::new(Sequence) };
         if self.source != self.destination {
             members::put(cx, self.destination, Sequence, std::mem::take(&mut edit.put))?;
         }

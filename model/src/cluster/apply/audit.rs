@@ -34,18 +34,22 @@ impl ClusterState {
         let outcome = self.decide(index, command);
         let entry = AuditEntry {
             index,
-            caller: Caller { who: cut(&caller.who), request_id: cut(&caller.request_id), at_ms: caller.at_ms },
+            caller: Caller {
+                who: truncated(&caller.who),
+                request_id: truncated(&caller.request_id),
+                at_ms: caller.at_ms,
+            },
             action: action(command).to_owned(),
-            subject: cut(&name),
+            subject: truncated(&name),
             changes: changes(before, subject.fields(self)),
-            refusal: outcome.as_ref().err().map(|rejection| cut(&rejection.to_string())),
+            refusal: outcome.as_ref().err().map(|rejection| truncated(&rejection.to_string())),
         };
         match command {
             // Below this level, nodes of earlier releases apply the same log and must drop the same entries.
             Command::Clear { .. } | Command::SetNotifications { .. } if self.level >= FeatureLevel::V4 => {
-                self.audit.note_tenant_action(entry);
+                self.audit.append_tenant_action(entry);
             }
-            _ => self.audit.note(entry, matches!(command, Command::Clear { .. })),
+            _ => self.audit.append(entry, matches!(command, Command::Clear { .. })),
         }
         outcome
     }
@@ -167,14 +171,14 @@ fn key_fields(state: &ClusterState, id: KeyId) -> Fields {
     let scopes = [("read", key.scopes.read), ("write", key.scopes.write), ("admin", key.scopes.admin)];
     let scopes: Vec<_> = scopes.into_iter().filter(|(_, has)| *has).map(|(scope, _)| scope).collect();
     let time = |ms: Option<u64>| ms.map_or_else(|| "never".to_owned(), |ms| ms.to_string());
-    let old_text = key.secrets.iter().find_map(|secret| secret.ends_at_ms);
+    let old_secret_end = key.secrets.iter().find_map(|secret| secret.ends_at_ms);
     let mut fields = vec![
         ("name", key.name.clone()),
         ("scopes", scopes.join(" ")),
         ("namespaces", key.namespaces.join(" ")),
         ("key_patterns", key.patterns.join(" ")),
         ("expires_at_ms", time(key.expires_at_ms)),
-        ("old_text_ends_at_ms", time(old_text)),
+        ("old_text_ends_at_ms", time(old_secret_end)),
     ];
     fields.extend(state.key_limits.get(&id).map(|limit| ("rate_limit_per_minute", limit.to_string())));
     fields
@@ -205,8 +209,9 @@ fn settings_fields(state: &ClusterState) -> Fields {
 
 /// Returns one change for each field whose value differs between `before` and `after`.
 fn changes(before: Fields, after: Fields) -> Vec<FieldChange> {
-    let value =
-        |fields: &Fields, name: &str| fields.iter().find(|(field, _)| *field == name).map(|(_, value)| cut(value));
+    let value = |fields: &Fields, name: &str| {
+        fields.iter().find(|(field, _)| *field == name).map(|(_, value)| truncated(value))
+    };
     let new = after.iter().filter(|(name, _)| value(&before, name).is_none());
     let changes = before.iter().chain(new).map(|(name, _)| FieldChange {
         field: (*name).to_owned(),
@@ -216,7 +221,7 @@ fn changes(before: Fields, after: Fields) -> Vec<FieldChange> {
     changes.filter(|change| change.before != change.after).collect()
 }
 
-fn cut(text: &str) -> String {
+fn truncated(text: &str) -> String {
     let end = (0..=AUDIT_TEXT_BYTES_MAX.min(text.len())).rev().find(|at| text.is_char_boundary(*at));
     text[..end.unwrap_or(0)].to_owned()
 }

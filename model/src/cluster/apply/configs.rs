@@ -23,7 +23,7 @@ impl ClusterState {
     }
 
     pub(super) fn put_config(&mut self, index: u64, namespace: NamespaceId, config: &CacheConfig) -> Outcome {
-        self.known(namespace)?;
+        self.check_namespace(namespace)?;
         check_config(config).map_err(Rejection::BadConfig)?;
         self.check_encryption(namespace, config)?;
         let record = ConfigRecord { config: config.clone(), version: index };
@@ -39,7 +39,7 @@ impl ClusterState {
         patch: &ConfigPatch,
         default_backend: Option<Backend>,
     ) -> Outcome {
-        self.known(namespace)?;
+        self.check_namespace(namespace)?;
         let (config, version) = self.config_of(namespace, backend);
         let patched = patch.applied_to(&config);
         check_config(&patched).map_err(Rejection::BadConfig)?;
@@ -55,7 +55,7 @@ impl ClusterState {
         Ok(Reply::Config(patched, index))
     }
 
-    fn known(&self, namespace: NamespaceId) -> Result<(), Rejection> {
+    fn check_namespace(&self, namespace: NamespaceId) -> Result<(), Rejection> {
         if self.namespaces.contains_key(&namespace) { Ok(()) } else { Err(Rejection::UnknownNamespace) }
     }
 }

@@ -40,8 +40,10 @@ impl ClusterState {
         }
         let mine = self.value_keys.get(&id).filter(|keys| keys.boot == boot).map_or(&[][..], |keys| &keys.keys);
         let others = self.serving_keys().filter(|(other, _)| *other != id);
-        let misfit = others.chain([(id, mine)]).find_map(|theirs| misfit((id, mine), theirs));
-        misfit.map_or(Ok(()), |misfit| Err(Rejection::BadNode(format!("values are encrypted, and {misfit}; {REMEDY}"))))
+        let mismatch = others.chain([(id, mine)]).find_map(|theirs| key_mismatch((id, mine), theirs));
+        mismatch.map_or(Ok(()), |mismatch| {
+            Err(Rejection::BadNode(format!("values are encrypted, and {mismatch}; {REMEDY}")))
+        })
     }
 
     /// Rejects a configuration that turns encryption on while the serving nodes' keys are incompatible.
@@ -51,10 +53,12 @@ impl ClusterState {
             return Ok(());
         }
         let nodes: Vec<_> = self.serving_keys().collect();
-        let misfit =
-            nodes.iter().enumerate().find_map(|(at, one)| nodes[at..].iter().find_map(|other| misfit(*one, *other)));
-        misfit.map_or(Ok(()), |misfit| {
-            Err(Rejection::BadConfig(format!("encryption_enabled: cannot be turned on, because {misfit}; {REMEDY}")))
+        let mismatch = nodes
+            .iter()
+            .enumerate()
+            .find_map(|(at, one)| nodes[at..].iter().find_map(|other| key_mismatch(*one, *other)));
+        mismatch.map_or(Ok(()), |mismatch| {
+            Err(Rejection::BadConfig(format!("encryption_enabled: cannot be turned on, because {mismatch}; {REMEDY}")))
         })
     }
 
@@ -65,8 +69,8 @@ impl ClusterState {
             |node: &Node| matches!(node.state, NodeState::Active | NodeState::Leaving) && node.incarnation.is_some();
         self.nodes.iter().filter(move |(_, node)| serves(node)).filter_map(|(&id, node)| {
             match self.value_keys.get(&id) {
-                Some(said) if said.boot > node.boot => None,
-                Some(said) if said.boot == node.boot => Some((id, &said.keys[..])),
+                Some(reported) if reported.boot > node.boot => None,
+                Some(reported) if reported.boot == node.boot => Some((id, &reported.keys[..])),
                 _ => Some((id, &[][..])),
             }
         })
@@ -75,8 +79,8 @@ impl ClusterState {
 
 /// Returns the reason why one of two nodes cannot decrypt the other's values, if there is one. Passing the same node
 /// twice checks that it has a key.
-fn misfit(one: (NodeId, &[ValueKey]), other: (NodeId, &[ValueKey])) -> Option<String> {
-    let unread = |(writer, keys): (NodeId, &[ValueKey]), (reader, known): (NodeId, &[ValueKey])| {
+fn key_mismatch(one: (NodeId, &[ValueKey]), other: (NodeId, &[ValueKey])) -> Option<String> {
+    let undecryptable = |(writer, keys): (NodeId, &[ValueKey]), (reader, known): (NodeId, &[ValueKey])| {
         let Some(writing) = keys.first() else { return Some(format!("node {writer} has no key")) };
         if known.iter().any(|key| key.mark == writing.mark) {
             return None;
@@ -90,5 +94,5 @@ fn misfit(one: (NodeId, &[ValueKey]), other: (NodeId, &[ValueKey])) -> Option<St
             format!("node {reader} lacks the key{name} that node {writer} writes with")
         })
     };
-    unread(one, other).or_else(|| unread(other, one))
+    undecryptable(one, other).or_else(|| undecryptable(other, one))
 }

@@ -10,16 +10,16 @@ use crate::{
 
 /// The effect of a node's loss on the ranges.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Toll {
+pub(super) struct RangeChanges {
     /// The number of ranges that changed.
     pub(super) touched: u32,
     /// The number of changed ranges that lost their data.
     pub(super) reset: u32,
 }
 
-impl From<Toll> for Reply {
-    fn from(toll: Toll) -> Self {
-        Self::Ranges { touched: toll.touched, reset: toll.reset }
+impl From<RangeChanges> for Reply {
+    fn from(changes: RangeChanges) -> Self {
+        Self::Ranges { touched: changes.touched, reset: changes.reset }
     }
 }
 
@@ -40,53 +40,56 @@ impl ClusterState {
         if node.incarnation != Some(incarnation) {
             return Err(Rejection::OldIncarnation(id));
         }
-        let alive: Vec<_> = alive.iter().filter(|(id, run)| self.runs_as(*id, *run)).map(|(id, _)| *id).collect();
-        let lives = |other: NodeId| alive.contains(&other);
-        let mut toll = Toll::default();
+        let alive: Vec<_> =
+            alive.iter().filter(|(id, run)| self.is_current_incarnation(*id, *run)).map(|(id, _)| *id).collect();
+        let is_alive = |other: NodeId| alive.contains(&other);
+        let mut changes = RangeChanges::default();
         for range in self.range_ids() {
-            let Some(record) = self.range(range).and_then(|record| self.left(index, range, record, id, &lives)) else {
+            let Some(record) =
+                self.range(range).and_then(|record| self.without_member(index, range, record, id, &is_alive))
+            else {
                 continue;
             };
-            toll.touched += u32::from(self.put_range(index, range, record));
+            changes.touched += u32::from(self.put_range(index, range, record));
         }
-        Ok(toll.into())
+        Ok(changes.into())
     }
 
     /// Removes `leaver` from every range. A range whose last member it was restarts empty on the next node from
-    /// `heirs`, which must not run out. That counts as a reset only if `had_memory` is set, meaning that the leaver may
+    /// `heirs`, which must not run out. That counts as a reset only if `had_data` is set, meaning that the leaver may
     /// have held data.
     pub(super) fn end_memberships(
         &mut self,
         index: u64,
         leaver: NodeId,
         heirs: impl IntoIterator<Item = NodeId>,
-        had_memory: bool,
-    ) -> Toll {
+        had_data: bool,
+    ) -> RangeChanges {
         let mut heirs = heirs.into_iter();
-        let mut toll = Toll::default();
+        let mut changes = RangeChanges::default();
         for range in self.range_ids() {
             let Some(record) = self.range(range) else { continue };
             let is_last = record.has_member(leaver) && record.in_sync.len() == 1;
             let next = match is_last {
-                true => heirs.next().map(|heir| record.begun_again(index, heir, had_memory)),
-                false => self.left(index, range, record, leaver, &|_| true),
+                true => heirs.next().map(|heir| record.restarted_empty(index, heir, had_data)),
+                false => self.without_member(index, range, record, leaver, &|_| true),
             };
             let Some(record) = next else { continue };
-            toll.touched += u32::from(self.put_range(index, range, record));
-            toll.reset += u32::from(is_last && had_memory);
+            changes.touched += u32::from(self.put_range(index, range, record));
+            changes.reset += u32::from(is_last && had_data);
         }
-        toll
+        changes
     }
 
     /// Returns `record` without `leaver`, with a new primary if necessary. Returns `None` if nothing changes, because
     /// `leaver` is not a member or no other in-sync member is alive.
-    fn left(
+    fn without_member(
         &self,
         index: u64,
         range: RangeId,
         record: &RangeRecord,
         leaver: NodeId,
-        lives: &impl Fn(NodeId) -> bool,
+        is_alive: &impl Fn(NodeId) -> bool,
     ) -> Option<RangeRecord> {
         if record.pending.is_some_and(|member| member.node == leaver) {
             return Some(RangeRecord { pending: None, ..record.clone() });
@@ -95,23 +98,23 @@ impl ClusterState {
             return None;
         }
         let rest = record.without(leaver);
-        let next = self.successor(range, &rest, lives)?;
-        Some(if record.primary == Some(leaver) { rest.led_by(index, next) } else { rest })
+        let next = self.successor(range, &rest, is_alive)?;
+        Some(if record.primary == Some(leaver) { rest.with_primary(index, next) } else { rest })
     }
 
     /// Chooses a new primary among the live in-sync members: the first one in the plan, or else the one that has been
     /// in sync longest.
-    fn successor(&self, range: RangeId, record: &RangeRecord, lives: &impl Fn(NodeId) -> bool) -> Option<NodeId> {
-        let fits = |id: &NodeId| record.has_member(*id) && lives(*id);
+    fn successor(&self, range: RangeId, record: &RangeRecord, is_alive: &impl Fn(NodeId) -> bool) -> Option<NodeId> {
+        let fits = |id: &NodeId| record.has_member(*id) && is_alive(*id);
         let planned = self.plan.as_ref().and_then(|plan| plan.owners.get(usize::from(range.0)));
         let by_plan = planned.and_then(|owners| owners.iter().copied().find(fits));
         by_plan.or_else(|| record.in_sync.iter().map(|member| member.node).find(fits))
     }
 
     /// Returns whether `incarnation` is the node's current one and the node is not `Gone`.
-    fn runs_as(&self, id: NodeId, incarnation: Incarnation) -> bool {
-        let is_it = |node: &Node| node.state != NodeState::Gone && node.incarnation == Some(incarnation);
-        self.nodes.get(&id).is_some_and(is_it)
+    fn is_current_incarnation(&self, id: NodeId, incarnation: Incarnation) -> bool {
+        let is_current = |node: &Node| node.state != NodeState::Gone && node.incarnation == Some(incarnation);
+        self.nodes.get(&id).is_some_and(is_current)
     }
 
     /// Returns the ids of all ranges in ascending order.

@@ -12,14 +12,14 @@ use crate::{
 impl ClusterState {
     pub(super) fn drain(&mut self, index: u64, id: NodeId, cancel: bool) -> Outcome {
         let wanted = if cancel { NodeState::Active } else { NodeState::Leaving };
-        let state = self.living(id)?.state;
+        let state = self.existing_node(id)?.state;
         if state == wanted {
             return Ok(Reply::Done);
         }
         if state == NodeState::Joining {
             return Err(Rejection::BadNode(format!("node {id} has not started yet, so it holds nothing")));
         }
-        if !cancel && self.heirs_besides(id).is_empty() {
+        if !cancel && self.successors_of(id).is_empty() {
             return Err(Rejection::BadNode(format!(
                 "node {id} is the last active one with a weight, so no other node could take its ranges"
             )));
@@ -29,43 +29,43 @@ impl ClusterState {
     }
 
     pub(super) fn remove_node(&mut self, index: u64, id: NodeId, force: bool) -> Outcome {
-        let node = self.living(id)?;
-        let (had_memory, is_joining) = (node.incarnation.is_some(), node.state == NodeState::Joining);
-        let last_copies =
+        let node = self.existing_node(id)?;
+        let (had_data, is_joining) = (node.incarnation.is_some(), node.state == NodeState::Joining);
+        let last_replicas =
             self.ranges.iter().filter(|record| record.has_member(id) && record.in_sync.len() == 1).count();
-        let heirs = self.heirs_besides(id);
-        if heirs.is_empty() && (last_copies > 0 || !is_joining) {
+        let heirs = self.successors_of(id);
+        if heirs.is_empty() && (last_replicas > 0 || !is_joining) {
             return Err(Rejection::BadNode(format!(
                 "node {id} is the last active one with a weight; start another first"
             )));
         }
-        if last_copies > 0 && !force {
-            return Err(Rejection::LastCopies { node: id, ranges: u32::try_from(last_copies).unwrap_or(u32::MAX) });
+        if last_replicas > 0 && !force {
+            return Err(Rejection::LastCopies { node: id, ranges: u32::try_from(last_replicas).unwrap_or(u32::MAX) });
         }
         self.change_state(index, id, NodeState::Gone);
-        Ok(self.end_memberships(index, id, heirs.into_iter().cycle(), had_memory).into())
+        Ok(self.end_memberships(index, id, heirs.into_iter().cycle(), had_data).into())
     }
 
     pub(super) fn set_weight(&mut self, index: u64, id: NodeId, weight: Option<u32>) -> Outcome {
-        let node = self.living(id)?;
+        let node = self.existing_node(id)?;
         let after = weight.unwrap_or(node.weight);
         if after > WEIGHT_MAX {
             return Err(Rejection::BadNode(format!("the weight {after} is above {WEIGHT_MAX}")));
         }
-        if after == 0 && self.heirs_besides(id).is_empty() {
+        if after == 0 && self.successors_of(id).is_empty() {
             return Err(Rejection::BadNode(format!("no active node besides {id} has a weight above 0")));
         }
-        let is_planned_with = node.state == NodeState::Active && node.weight() != after;
+        let affects_plan = node.state == NodeState::Active && node.weight() != after;
         if let Some(node) = self.nodes.get_mut(&id) {
             node.set_weight = weight;
         }
-        if is_planned_with {
+        if affects_plan {
             self.nodes_changed_at = index;
         }
         Ok(Reply::Done)
     }
 
-    fn living(&self, id: NodeId) -> Result<&Node, Rejection> {
+    fn existing_node(&self, id: NodeId) -> Result<&Node, Rejection> {
         match self.nodes.get(&id) {
             None => Err(Rejection::UnknownNode(id)),
             Some(node) if node.state == NodeState::Gone => Err(Rejection::NodeGone(id)),
@@ -82,7 +82,7 @@ impl ClusterState {
 
     /// Returns the other active nodes with a weight above zero, which can take over the ranges of `id`. They are sorted
     /// by id.
-    fn heirs_besides(&self, id: NodeId) -> Vec<NodeId> {
+    fn successors_of(&self, id: NodeId) -> Vec<NodeId> {
         let others = self.candidates().into_iter().filter(|other| other.id != id && other.weight > 0);
         others.map(|other| other.id).collect()
     }

@@ -66,7 +66,7 @@ impl ClusterState {
             }
             _ if !self.is_formed() => Err(Rejection::NotFormed),
             // The outcome is stored in snapshots, so use a variant that nodes of the previous release can decode.
-            _ if command.is_refused_below_its_level() && command.level() > self.level => {
+            _ if command.needs_level_check() && command.level() > self.level => {
                 Err(Rejection::BadConfig(Rejection::NeedsUpgrade.to_string()))
             }
             Command::Register { birth, addresses, zone, weight } => {

@@ -44,7 +44,7 @@ impl ClusterState {
         zone: &str,
         weight: u32,
     ) -> Outcome {
-        check_shape(zone, weight)?;
+        check_zone_and_weight(zone, weight)?;
         if let Some((&id, node)) = self.nodes.iter().find(|(_, node)| node.birth == birth) {
             if node.state == NodeState::Gone {
                 return Err(Rejection::NodeGone(id));
@@ -53,7 +53,7 @@ impl ClusterState {
         }
         let id = NodeId(self.next_node);
         self.next_node += 1;
-        let wiped = self.living_at(&addresses.rpc);
+        let wiped = self.node_at(&addresses.rpc);
         self.nodes.insert(id, Node::new(birth, addresses, zone, weight));
         if let Some(wiped) = wiped {
             self.replace_wiped(index, wiped, id);
@@ -70,7 +70,7 @@ impl ClusterState {
         zone: &str,
         weight: u32,
     ) -> Outcome {
-        check_shape(zone, weight)?;
+        check_zone_and_weight(zone, weight)?;
         let node = match self.nodes.get(&id) {
             Some(node) if node.birth == birth => node,
             _ => return Err(Rejection::UnknownNode(id)),
@@ -88,14 +88,14 @@ impl ClusterState {
         let Some(node) = self.nodes.get_mut(&id) else { return Err(Rejection::UnknownNode(id)) };
         // A restart does not cancel a drain.
         let state = if node.state == NodeState::Leaving { NodeState::Leaving } else { NodeState::Active };
-        let planned_as = basis(node);
+        let old_inputs = plan_inputs(node);
         node.boot = boot;
         node.incarnation = Some(Incarnation(index));
         node.addresses = addresses.clone();
         node.zone = zone.to_owned();
         node.weight = weight;
         node.state = state;
-        if planned_as != basis(node) {
+        if old_inputs != plan_inputs(node) {
             self.nodes_changed_at = index;
         }
         // A node's first start loses no data, so it does not count as a reset. Ranges inherited from a wiped node were
@@ -105,36 +105,36 @@ impl ClusterState {
     }
 
     /// Returns the node that is registered at this RPC address and is not `Gone`. An empty address matches no node.
-    fn living_at(&self, rpc: &str) -> Option<NodeId> {
-        let lives_here = |node: &Node| node.state != NodeState::Gone && node.addresses.rpc == rpc;
-        self.nodes.iter().find(|(_, node)| !rpc.is_empty() && lives_here(node)).map(|(id, _)| *id)
+    fn node_at(&self, rpc: &str) -> Option<NodeId> {
+        let is_here = |node: &Node| node.state != NodeState::Gone && node.addresses.rpc == rpc;
+        self.nodes.iter().find(|(_, node)| !rpc.is_empty() && is_here(node)).map(|(id, _)| *id)
     }
 
     /// Returns the wiped node that `id` replaced, so that a repeated registration gets the same result as the first.
     fn replaced_by(&self, id: NodeId) -> Option<NodeId> {
         let rpc = self.nodes.get(&id).map(|node| node.addresses.rpc.as_str()).filter(|rpc| !rpc.is_empty())?;
-        let is_its_trace = |node: &Node| node.state == NodeState::Gone && node.addresses.rpc == rpc;
-        self.nodes.range(..id).rev().find(|(_, node)| is_its_trace(node)).map(|(id, _)| *id)
+        let is_predecessor = |node: &Node| node.state == NodeState::Gone && node.addresses.rpc == rpc;
+        self.nodes.range(..id).rev().find(|(_, node)| is_predecessor(node)).map(|(id, _)| *id)
     }
 
     fn replace_wiped(&mut self, index: u64, wiped: NodeId, heir: NodeId) {
         let Some(node) = self.nodes.get_mut(&wiped) else { return };
-        let had_memory = node.incarnation.is_some();
+        let had_data = node.incarnation.is_some();
         // A draining node may still be in the plan if moves were cancelled, so its removal also needs a new plan.
         if node.state != NodeState::Joining {
             self.nodes_changed_at = index;
         }
         node.state = NodeState::Gone;
-        self.end_memberships(index, wiped, iter::repeat(heir), had_memory);
+        self.end_memberships(index, wiped, iter::repeat(heir), had_data);
     }
 }
 
 /// Returns the node's zone and weight, on which the plan depends, or `None` if the node is not active.
-fn basis(node: &Node) -> Option<(String, u32)> {
+fn plan_inputs(node: &Node) -> Option<(String, u32)> {
     (node.state == NodeState::Active).then(|| (node.zone.clone(), node.weight()))
 }
 
-fn check_shape(zone: &str, weight: u32) -> Result<(), Rejection> {
+fn check_zone_and_weight(zone: &str, weight: u32) -> Result<(), Rejection> {
     if zone.len() > ZONE_BYTES_MAX {
         return Err(Rejection::BadNode(format!("the zone's name is longer than {ZONE_BYTES_MAX} bytes")));
     }

@@ -26,7 +26,7 @@ impl ClusterState {
         self.check_absent(&owners, absent).map_err(Rejection::BadPlan)?;
         for (range, wanted) in self.range_ids().zip(&owners) {
             if self.range(range).is_some_and(|record| record.epoch == Epoch(0)) {
-                self.put_range(index, range, RangeRecord::begun(index, wanted));
+                self.put_range(index, range, RangeRecord::new_empty(index, wanted));
             }
         }
         self.plan = Some(Plan { id: index, owners, absent: absent.clone() });
@@ -42,8 +42,12 @@ impl ClusterState {
             touched += u32::from(self.put_range(index, range, record));
         }
         if let Some(plan) = self.plan.take() {
-            let owners: Vec<_> =
-                self.ranges.iter().zip(&plan.owners).map(|(record, wanted)| self.settled(record, wanted)).collect();
+            let owners: Vec<_> = self
+                .ranges
+                .iter()
+                .zip(&plan.owners)
+                .map(|(record, wanted)| self.owners_without_moves(record, wanted))
+                .collect();
             let owns = |id: &NodeId| owners.iter().any(|owners| owners.contains(id));
             let absent = plan.absent.into_iter().filter(|id| !owns(id)).collect();
             // An outdated plan keeps its old id, so that the leader still computes a new one, which may be needed to
@@ -57,7 +61,7 @@ impl ClusterState {
     /// Returns the planned replicas of a range that require the fewest moves: the primary, then members that are in
     /// `wanted`, then other members, then active nodes from `wanted`. The result is limited to the length of `wanted`,
     /// so surplus replicas are still removed and missing ones still added.
-    fn settled(&self, record: &RangeRecord, wanted: &[NodeId]) -> Vec<NodeId> {
+    fn owners_without_moves(&self, record: &RangeRecord, wanted: &[NodeId]) -> Vec<NodeId> {
         let members = || record.in_sync.iter().map(|member| member.node);
         let kept = wanted.iter().copied().filter(|id| record.has_member(*id));
         let missing = wanted.iter().copied().filter(|id| self.is_active(*id));

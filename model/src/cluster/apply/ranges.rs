@@ -15,21 +15,21 @@ use crate::{
 
 impl ClusterState {
     pub(super) fn add_pending(&mut self, index: u64, moves: &[Move]) -> Reply {
-        self.each(index, moves, |state, record, wanted| {
-            let may_come = record.primary.is_some() && record.pending.is_none() && !record.has_member(wanted.to);
+        self.apply_steps(index, moves, |state, record, wanted| {
+            let may_add = record.primary.is_some() && record.pending.is_none() && !record.has_member(wanted.to);
             let pending = Some(Member { node: wanted.to, membership: MembershipId(index) });
-            (may_come && state.may_get_replicas(wanted.to)).then(|| RangeRecord { pending, ..record.clone() })
+            (may_add && state.may_get_replicas(wanted.to)).then(|| RangeRecord { pending, ..record.clone() })
         })
     }
 
     pub(super) fn cancel_pending(&mut self, index: u64, changes: &[Change]) -> Reply {
-        self.each(index, changes, |_, record, change| {
+        self.apply_steps(index, changes, |_, record, change| {
             (record.pending == Some(change.member)).then(|| RangeRecord { pending: None, ..record.clone() })
         })
     }
 
     pub(super) fn promote(&mut self, index: u64, changes: &[Change]) -> Reply {
-        self.each(index, changes, |_, record, change| {
+        self.apply_steps(index, changes, |_, record, change| {
             let member = record.pending.filter(|pending| pending.is(change.member))?;
             let in_sync = record.in_sync.iter().copied().chain([member]).collect();
             Some(RangeRecord { in_sync, pending: None, ..record.clone() })
@@ -39,44 +39,44 @@ impl ClusterState {
     /// Removes in-sync members that have stopped serving or are unreachable. The primary is never removed, so the range
     /// always keeps a member.
     pub(super) fn removed(&mut self, index: u64, changes: &[Change]) -> Reply {
-        self.each(index, changes, |_, record, change| {
-            let may_go = record.in_sync.contains(&change.member) && record.primary != Some(change.member.node);
-            may_go.then(|| record.without(change.member.node))
+        self.apply_steps(index, changes, |_, record, change| {
+            let may_remove = record.in_sync.contains(&change.member) && record.primary != Some(change.member.node);
+            may_remove.then(|| record.without(change.member.node))
         })
     }
 
     pub(super) fn hand_over(&mut self, index: u64, moves: &[Move]) -> Reply {
-        self.each(index, moves, |_, record, wanted| {
+        self.apply_steps(index, moves, |_, record, wanted| {
             let may_lead = record.has_member(wanted.to) && record.primary != Some(wanted.to);
-            may_lead.then(|| record.led_by(index, wanted.to))
+            may_lead.then(|| record.with_primary(index, wanted.to))
         })
     }
 
     pub(super) fn reset(&mut self, index: u64, restarts: &[Restart]) -> Reply {
-        self.each(index, restarts, |state, record, wanted| {
-            let is_as_judged = record.primary.is_some() && record.in_sync == wanted.members;
-            let may_begin = is_as_judged && state.is_active(wanted.to);
-            may_begin.then(|| record.begun_again(index, wanted.to, true))
+        self.apply_steps(index, restarts, |state, record, wanted| {
+            let has_same_members = record.primary.is_some() && record.in_sync == wanted.members;
+            let may_reset = has_same_members && state.is_active(wanted.to);
+            may_reset.then(|| record.restarted_empty(index, wanted.to, true))
         })
     }
 
     /// Applies each step whose epoch is current and for which `decide` returns a new layout. Returns the number of
     /// steps that changed a range.
-    fn each<S: Step>(
+    fn apply_steps<S: Step>(
         &mut self,
         index: u64,
         steps: &[S],
         decide: impl Fn(&Self, &RangeRecord, &S) -> Option<RangeRecord>,
     ) -> Reply {
-        let mut made = 0;
+        let mut applied = 0;
         for step in steps {
-            let (range, epoch) = step.place();
+            let (range, epoch) = step.range_and_epoch();
             let current = self.range(range).filter(|record| record.epoch == epoch);
             if let Some(record) = current.and_then(|record| decide(self, record, step)) {
-                made += u32::from(self.put_range(index, range, record));
+                applied += u32::from(self.put_range(index, range, record));
             }
         }
-        Reply::Moved(made)
+        Reply::Moved(applied)
     }
 
     /// Returns whether a replica may be added on this node. From feature level 4 on, this includes draining nodes, so
@@ -93,23 +93,23 @@ impl ClusterState {
 
 /// A step that applies to one range in one epoch.
 trait Step {
-    fn place(&self) -> (RangeId, Epoch);
+    fn range_and_epoch(&self) -> (RangeId, Epoch);
 }
 
 impl Step for Move {
-    fn place(&self) -> (RangeId, Epoch) {
+    fn range_and_epoch(&self) -> (RangeId, Epoch) {
         (self.range, self.epoch)
     }
 }
 
 impl Step for Restart {
-    fn place(&self) -> (RangeId, Epoch) {
+    fn range_and_epoch(&self) -> (RangeId, Epoch) {
         (self.range, self.epoch)
     }
 }
 
 impl Step for Change {
-    fn place(&self) -> (RangeId, Epoch) {
+    fn range_and_epoch(&self) -> (RangeId, Epoch) {
         (self.range, self.epoch)
     }
 }
@@ -117,7 +117,7 @@ impl Step for Change {
 impl RangeRecord {
     /// Returns the layout of an empty range in a new epoch. All `owners` are in sync because there is no data yet.
     /// `owners` must not be empty.
-    pub(super) fn begun(index: u64, owners: &[NodeId]) -> Self {
+    pub(super) fn new_empty(index: u64, owners: &[NodeId]) -> Self {
         Self {
             epoch: Epoch(index),
             primary: owners.first().copied(),
@@ -129,14 +129,14 @@ impl RangeRecord {
 
     /// Returns the layout of this range after it restarts empty with `primary` as its only member. `is_loss` increments
     /// the count of resets.
-    pub(super) fn begun_again(&self, index: u64, primary: NodeId, is_loss: bool) -> Self {
+    pub(super) fn restarted_empty(&self, index: u64, primary: NodeId, is_loss: bool) -> Self {
         let resets = self.resets.saturating_add(u32::from(is_loss));
-        Self { resets, ..Self::begun(index, &[primary]) }
+        Self { resets, ..Self::new_empty(index, &[primary]) }
     }
 
     /// Returns this layout in a new epoch under `primary`. The pending member is dropped, because the former primary
     /// was filling it.
-    pub(super) fn led_by(&self, index: u64, primary: NodeId) -> Self {
+    pub(super) fn with_primary(&self, index: u64, primary: NodeId) -> Self {
         Self { epoch: Epoch(index), primary: Some(primary), pending: None, ..self.clone() }
     }
 

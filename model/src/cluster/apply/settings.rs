@@ -21,9 +21,9 @@ impl ClusterState {
         let settings = patch.applied_to(&self.settings);
         settings.check().map_err(Rejection::BadSettings)?;
         // Builds of level 0 do not check the plan's size, and all nodes must reach the same decision.
-        let is_more = settings.replication_factor > self.settings.replication_factor;
-        if is_more && self.level > FeatureLevel::V0 {
-            check_plan(self.ranges.len(), settings.replication_factor).map_err(Rejection::BadSettings)?;
+        let is_raised = settings.replication_factor > self.settings.replication_factor;
+        if is_raised && self.level > FeatureLevel::V0 {
+            check_plan_size(self.ranges.len(), settings.replication_factor).map_err(Rejection::BadSettings)?;
         }
         if settings.replication_factor != self.settings.replication_factor {
             self.nodes_changed_at = index;
@@ -35,13 +35,13 @@ impl ClusterState {
 
 /// Rejects a replication factor whose plan would not fit into one 64 KiB log entry. Each range takes one byte, plus two
 /// for each replica's node id.
-fn check_plan(ranges: usize, copies: u8) -> Result<(), String> {
-    let copies_max = PLAN_BYTES_MAX
+fn check_plan_size(ranges: usize, replicas: u8) -> Result<(), String> {
+    let replicas_max = PLAN_BYTES_MAX
         .checked_div(ranges)
         .map_or(COPIES_MAX, |bytes| (bytes.saturating_sub(1) / 2).min(usize::from(COPIES_MAX)) as u8);
-    if copies > copies_max {
+    if replicas > replicas_max {
         return Err(format!(
-            "replication_factor is at most {copies_max} in a cluster of {ranges} ranges, not {copies}"
+            "replication_factor is at most {replicas_max} in a cluster of {ranges} ranges, not {replicas}"
         ));
     }
     Ok(())
@@ -64,16 +64,16 @@ impl SettingsPatch {
 impl Settings {
     /// Validates the settings, and returns a message for the first value that is out of range.
     pub fn check(&self) -> Result<(), String> {
-        let Self { replication_factor: copies, min_in_sync, rehome_after_s, reset_after_s, .. } = *self;
-        if !(1..=COPIES_MAX).contains(&copies) {
-            return Err(format!("replication_factor is 1 to {COPIES_MAX}, not {copies}"));
+        let Self { replication_factor: replicas, min_in_sync, rehome_after_s, reset_after_s, .. } = *self;
+        if !(1..=COPIES_MAX).contains(&replicas) {
+            return Err(format!("replication_factor is 1 to {COPIES_MAX}, not {replicas}"));
         }
         if !(1..=COPIES_MAX).contains(&min_in_sync) {
             return Err(format!("min_in_sync is 1 to {COPIES_MAX}, not {min_in_sync}"));
         }
-        if min_in_sync > copies {
+        if min_in_sync > replicas {
             return Err(format!(
-                "min_in_sync {min_in_sync} is above replication_factor {copies}: no write could succeed"
+                "min_in_sync {min_in_sync} is above replication_factor {replicas}: no write could succeed"
             ));
         }
         if rehome_after_s > WAIT_MAX_S {
@@ -92,9 +92,9 @@ mod tests {
 
     #[test]
     fn a_plan_fits_into_an_entry_of_the_log() {
-        for (ranges, copies_max) in [(2, 5), (1_024, 5), (4_096, 5), (8_192, 3)] {
-            assert!(check_plan(ranges, copies_max).is_ok(), "{ranges}");
-            assert!(check_plan(ranges, copies_max + 1).is_err(), "{ranges}");
+        for (ranges, replicas_max) in [(2, 5), (1_024, 5), (4_096, 5), (8_192, 3)] {
+            assert!(check_plan_size(ranges, replicas_max).is_ok(), "{ranges}");
+            assert!(check_plan_size(ranges, replicas_max + 1).is_err(), "{ranges}");
         }
     }
 }

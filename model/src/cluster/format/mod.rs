@@ -68,17 +68,17 @@ impl ClusterState {
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, FormatFault> {
         match bytes.split_first() {
             None => Err(FormatFault::Empty),
-            Some((&FORMAT_VERSION, body)) => whole(body),
-            Some((&v3::VERSION, body)) => whole(&v3::upgrade(body)),
-            Some((&v2::VERSION, body)) => whole::<v2::ClusterState>(body).map(Self::from),
-            Some((&v1::VERSION, body)) => whole::<v1::ClusterState>(body).map(Self::from),
+            Some((&FORMAT_VERSION, body)) => decode_exact(body),
+            Some((&v3::VERSION, body)) => decode_exact(&v3::upgrade(body)),
+            Some((&v2::VERSION, body)) => decode_exact::<v2::ClusterState>(body).map(Self::from),
+            Some((&v1::VERSION, body)) => decode_exact::<v1::ClusterState>(body).map(Self::from),
             Some((&found, _)) => Err(FormatFault::UnknownVersion { found }),
         }
     }
 }
 
 /// Deserializes one value from `body`, and rejects trailing bytes.
-fn whole<T: DeserializeOwned>(body: &[u8]) -> Result<T, FormatFault> {
+fn decode_exact<T: DeserializeOwned>(body: &[u8]) -> Result<T, FormatFault> {
     match postcard::take_from_bytes(body).map_err(FormatFault::Damaged)? {
         (value, []) => Ok(value),
         (_, rest) => Err(FormatFault::TrailingBytes(rest.len())),

@@ -109,7 +109,7 @@ fn commands_of_the_first_level_keep_their_bytes() {
 fn the_level_rises_only_while_the_nodes_are_those_that_were_asked() {
     let mut world = World::started(2);
     world.state.level = FeatureLevel::V0;
-    let nodes = |world: &World| vec![(NodeId(1), world.run_of(1)), (NodeId(2), world.run_of(2))];
+    let nodes = |world: &World| vec![(NodeId(1), world.incarnation_of(1)), (NodeId(2), world.incarnation_of(2))];
     let raise = |level, nodes| Command::RaiseLevel { level: FeatureLevel(level), nodes };
     let before = nodes(&world);
     world.start(2, 2).unwrap();
@@ -144,7 +144,7 @@ fn a_policy_that_the_last_release_does_not_know_waits_for_all_nodes() {
 }
 
 #[test]
-fn what_the_last_release_refuses_is_refused_until_all_nodes_are_new() {
+fn options_that_the_previous_release_rejects_wait_for_all_nodes() {
     let mut world = World::started(1);
     let (namespace, memory, database) = (world.default_namespace(), Backend::Memory, Backend::Database);
     let patch = |backend, patch, default_backend| Command::PatchConfig { namespace, backend, patch, default_backend };

@@ -9,7 +9,7 @@ use crate::{
 
 #[test]
 fn a_layout_that_is_as_wanted_moves_nothing() {
-    let world = World::copied(3, 2);
+    let world = World::replicated(3, 2);
     let owners = world.state.plan.clone().unwrap().owners;
     assert_eq!(world.state.moves_towards(&owners), []);
     let started = World::started(2);
@@ -18,7 +18,7 @@ fn a_layout_that_is_as_wanted_moves_nothing() {
 
 #[test]
 fn moves_name_who_is_filled_by_whom_who_lets_go_and_who_leads() {
-    let mut world = World::copied(4, 2);
+    let mut world = World::replicated(4, 2);
     world.apply(Command::AddPending { moves: vec![world.step(0, 4)] }).unwrap();
     let wanted = [nodes(&[4, 3]), nodes(&[3, 2]), nodes(&[3]), nodes(&[4, 1, 2])];
     let planned = |range, from, fills: &[u64], drops: &[u64], primary: Option<u64>| PlannedMove {
@@ -39,7 +39,7 @@ fn moves_name_who_is_filled_by_whom_who_lets_go_and_who_leads() {
 
 #[test]
 fn a_preview_shows_what_a_drain_would_move_and_changes_nothing() {
-    let world = World::copied(3, 2);
+    let world = World::replicated(3, 2);
     let then = world.state.preview(&[Command::Drain { node: NodeId(2), cancel: false }]).unwrap();
     assert_eq!(then.nodes[&NodeId(2)].state, NodeState::Leaving);
     assert_eq!(world.state.nodes[&NodeId(2)].state, NodeState::Active);
@@ -52,7 +52,7 @@ fn a_preview_shows_what_a_drain_would_move_and_changes_nothing() {
 
 #[test]
 fn a_preview_applies_in_order_and_ends_at_what_is_refused() {
-    let world = World::copied(3, 2);
+    let world = World::replicated(3, 2);
     let copies = SettingsPatch { replication_factor: Some(3), ..SettingsPatch::default() };
     let weight = Command::SetWeight { node: NodeId(1), weight: Some(50) };
     let then = world.state.preview(&[Command::PatchSettings { patch: copies }, weight]).unwrap();
@@ -64,7 +64,7 @@ fn a_preview_applies_in_order_and_ends_at_what_is_refused() {
 
 #[test]
 fn a_plan_without_the_absent_fills_others_in_their_place() {
-    let world = World::copied(3, 2);
+    let world = World::replicated(3, 2);
     let absent = [NodeId(3)].into();
     let moves = world.state.moves_towards(&world.state.target_without(&absent).owners);
     let restored: Vec<_> = moves.iter().filter(|planned| planned.drops == [NodeId(3)]).collect();

@@ -26,7 +26,7 @@ fn only_stars_match_all() {
 }
 
 #[test]
-fn keys_that_are_no_text_match_by_their_characters() {
+fn binary_keys_match_by_their_characters() {
     let key = crate::key::key_text("user:\u{fc}\n\0".as_bytes()).into_owned();
     let broken = crate::key::key_text(b"user:\xf0\x9f%").into_owned();
     for (text, matches) in [

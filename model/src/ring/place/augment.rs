@@ -2,12 +2,12 @@
 //! the shortest chain that ends at a node below its cap. This is an augmenting path in bipartite matching.
 //!
 //! If zones are ignored, such a chain always exists. Let `M(S)` be the sum of the replica caps of a set `S` of `s`
-//! nodes. By max-flow min-cut, all replicas fit unless some `S` has `M(all) - M(S) < ranges * (copies - s)`. That is
-//! impossible, because `M(all) >= ranges * copies`, and no cap exceeds `ranges`, so `M(S) <= ranges * s`.
+//! nodes. By max-flow min-cut, all replicas fit unless some `S` has `M(all) - M(S) < ranges * (replicas - s)`. That is
+//! impossible, because `M(all) >= ranges * replicas`, and no cap exceeds `ranges`, so `M(S) <= ranges * s`.
 
 use std::collections::VecDeque;
 
-use super::copies::CopyAssignment;
+use super::replicas::ReplicaAssignment;
 
 /// Whether an exchange must keep each range's replicas in different zones.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -17,7 +17,7 @@ pub(super) enum Zones {
 }
 
 /// Adds a replica to `range` by moving other replicas along an augmenting path. Returns false if there is no such path.
-pub(super) fn exchange(assignment: &mut CopyAssignment<'_>, range: usize, zones: Zones) -> bool {
+pub(super) fn exchange(assignment: &mut ReplicaAssignment<'_>, range: usize, zones: Zones) -> bool {
     let Some(chain) = Search::new(assignment, zones).run(range) else { return false };
     let mut node = chain.end;
     assignment.load[node] += 1;
@@ -41,26 +41,26 @@ struct Chain {
 }
 
 struct Search<'a, 'b> {
-    assignment: &'a CopyAssignment<'b>,
+    assignment: &'a ReplicaAssignment<'b>,
     zones: Zones,
     /// For each node, the ranges of which it is a non-primary replica.
-    copies_of: Vec<Vec<usize>>,
+    replicas_of: Vec<Vec<usize>>,
     seen: Vec<bool>,
     given_by: Vec<Option<(usize, usize)>>,
     queue: VecDeque<usize>,
 }
 
 impl<'a, 'b> Search<'a, 'b> {
-    fn new(assignment: &'a CopyAssignment<'b>, zones: Zones) -> Self {
-        let nodes = assignment.board.nodes();
-        let mut copies_of = vec![Vec::new(); nodes];
+    fn new(assignment: &'a ReplicaAssignment<'b>, zones: Zones) -> Self {
+        let nodes = assignment.inputs.nodes();
+        let mut replicas_of = vec![Vec::new(); nodes];
         for (range, owners) in assignment.owners.iter().enumerate() {
-            owners.iter().skip(1).for_each(|node| copies_of[*node].push(range));
+            owners.iter().skip(1).for_each(|node| replicas_of[*node].push(range));
         }
         Self {
             assignment,
             zones,
-            copies_of,
+            replicas_of,
             seen: vec![false; nodes],
             given_by: vec![None; nodes],
             queue: VecDeque::new(),
@@ -70,8 +70,9 @@ impl<'a, 'b> Search<'a, 'b> {
     fn run(mut self, range: usize) -> Option<Chain> {
         let assignment = self.assignment;
         let owners = &assignment.owners[range];
-        let fits = |node| self.zones == Zones::Ignored || assignment.board.is_spread_with(owners, node);
-        let first: Vec<_> = assignment.board.walk(range).filter(|node| !owners.contains(node) && fits(*node)).collect();
+        let fits = |node| self.zones == Zones::Ignored || assignment.inputs.is_spread_with(owners, node);
+        let first: Vec<_> =
+            assignment.inputs.walk(range).filter(|node| !owners.contains(node) && fits(*node)).collect();
         let mut end = first.into_iter().find(|node| self.visit(*node, None));
         while end.is_none() {
             let giver = self.queue.pop_front()?;
@@ -83,10 +84,10 @@ impl<'a, 'b> Search<'a, 'b> {
     /// Visits the nodes that could take over one of `giver`'s replicas, and returns the first that is below its cap.
     fn pass_on(&mut self, giver: usize, except: usize) -> Option<usize> {
         let assignment = self.assignment;
-        for range in std::mem::take(&mut self.copies_of[giver]).into_iter().filter(|range| *range != except) {
+        for range in std::mem::take(&mut self.replicas_of[giver]).into_iter().filter(|range| *range != except) {
             let owners = &assignment.owners[range];
-            for node in 0..assignment.board.nodes() {
-                let fits = || self.zones == Zones::Ignored || assignment.board.is_spread_after(owners, giver, node);
+            for node in 0..assignment.inputs.nodes() {
+                let fits = || self.zones == Zones::Ignored || assignment.inputs.is_spread_after(owners, giver, node);
                 if !self.seen[node] && !owners.contains(&node) && fits() && self.visit(node, Some((giver, range))) {
                     return Some(node);
                 }

@@ -8,16 +8,16 @@
 //! These steps run first for the primaries and then for the other replicas. So a join moves little more than the new
 //! node's share, a leave moves only the leaving node's replicas, and placing again with the same nodes moves nothing.
 //!
-//! Reading order: `board` → `primaries` → `copies` → `augment`.
+//! Reading order: `inputs` → `primaries` → `replicas` → `augment`.
 
 mod augment;
-mod board;
-mod copies;
+mod inputs;
 mod primaries;
+mod replicas;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::board::Board;
+use self::inputs::Inputs;
 use super::{quota::quotas, table::Table};
 use crate::ids::NodeId;
 
@@ -39,11 +39,11 @@ pub struct Placement {
     /// positive weight.
     pub owners: Vec<Vec<NodeId>>,
     /// Whether the caps forced some range into fewer zones than it could otherwise span. A zone with less than `1 /
-    /// copies` of the total weight cannot hold a replica of every range.
+    /// replicas` of the total weight cannot hold a replica of every range.
     pub zone_rule_relaxed: bool,
 }
 
-/// Places `2^range_bits` ranges with `copies` replicas each. `range_bits` must be 1 to 16.
+/// Places `2^range_bits` ranges with a replication factor of `replicas`. `range_bits` must be 1 to 16.
 ///
 /// The result is the same on every machine and for any order of `nodes`, and a repeated id counts once. No node exceeds
 /// its [`Quota`](super::Quota). The result stays close to `previous`, which is ignored if it has a different number of
@@ -51,14 +51,14 @@ pub struct Placement {
 pub fn place(
     nodes: &[Candidate],
     range_bits: u8,
-    copies: usize,
+    replicas: usize,
     seed: u64,
     previous: Option<&[Vec<NodeId>]>,
 ) -> Placement {
     let ranges = 1_usize << range_bits;
     let nodes: BTreeMap<NodeId, &Candidate> =
         nodes.iter().filter(|node| node.weight > 0).map(|node| (node.id, node)).collect();
-    let copies = copies.clamp(1, nodes.len().max(1));
+    let replicas = replicas.clamp(1, nodes.len().max(1));
     if nodes.is_empty() {
         return Placement { owners: vec![Vec::new(); ranges], zone_rule_relaxed: false };
     }
@@ -66,17 +66,17 @@ pub fn place(
     let weights: Vec<u32> = nodes.values().map(|node| node.weight).collect();
     let zone_names: BTreeSet<&str> = nodes.values().map(|node| node.zone.as_str()).collect();
     let zone_names: Vec<&str> = zone_names.into_iter().collect();
-    let board = Board {
+    let inputs = Inputs {
         table: Table::build(ids.iter().copied().zip(weights.iter().copied()), seed),
-        quotas: quotas(&weights, ranges as u64, copies),
+        quotas: quotas(&weights, ranges as u64, replicas),
         zones: nodes.values().filter_map(|node| zone_names.binary_search(&node.zone.as_str()).ok()).collect(),
         zone_count: zone_names.len(),
         range_bits,
-        copies,
+        replicas,
         previous: previous.filter(|owners| owners.len() == ranges).map(|owners| indexed(owners, &ids)),
     };
-    let owners = copies::assign(&board, &primaries::assign(&board));
-    let zone_rule_relaxed = owners.iter().any(|owners| !board.is_spread(owners));
+    let owners = replicas::assign(&inputs, &primaries::assign(&inputs));
+    let zone_rule_relaxed = owners.iter().any(|owners| !inputs.is_spread(owners));
     let owners = owners.into_iter().map(|owners| owners.into_iter().map(|at| ids[at]).collect()).collect();
     Placement { owners, zone_rule_relaxed }
 }

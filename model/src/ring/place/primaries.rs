@@ -1,39 +1,39 @@
 //! Assigns the primary of every range.
 
-use super::board::{Board, Bound, Reach};
+use super::inputs::{Bound, Inputs, Reach};
 use crate::ring::quota::Quota;
 
 /// Returns the primary of each range. Every node ends up between its `primaries_floor` and its `primaries_cap`.
-pub(super) fn assign(board: &Board) -> Vec<usize> {
-    let kept = (0..board.ranges()).map(|range| board.previous(range).first().copied());
-    let mut seats = Seats { board, of: kept.collect(), load: vec![0; board.nodes()] };
-    for node in seats.of.iter().flatten() {
-        seats.load[*node] += 1;
+pub(super) fn assign(inputs: &Inputs) -> Vec<usize> {
+    let kept = (0..inputs.ranges()).map(|range| inputs.previous(range).first().copied());
+    let mut assignment = PrimaryAssignment { inputs, primaries: kept.collect(), load: vec![0; inputs.nodes()] };
+    for node in assignment.primaries.iter().flatten() {
+        assignment.load[*node] += 1;
     }
-    seats.fill();
-    seats.settle();
-    seats.of.into_iter().flatten().collect()
+    assignment.fill();
+    assignment.settle();
+    assignment.primaries.into_iter().flatten().collect()
 }
 
-struct Seats<'a> {
-    board: &'a Board,
-    of: Vec<Option<usize>>,
+struct PrimaryAssignment<'a> {
+    inputs: &'a Inputs,
+    primaries: Vec<Option<usize>>,
     load: Vec<u64>,
 }
 
-impl Seats<'_> {
+impl PrimaryAssignment<'_> {
     /// Gives each range without a primary the first node in its ring walk that is below its cap. One always exists,
     /// because the caps add up to at least the number of ranges.
     ///
     /// If there is a previous placement, nodes below their fair share are preferred, which saves moving primaries to
     /// them later.
     fn fill(&mut self) {
-        let bounds: &[Bound] = if self.board.previous.is_some() { &[Bound::Floor, Bound::Cap] } else { &[Bound::Cap] };
-        for range in 0..self.of.len() {
-            if self.of[range].is_none() {
-                let first_below = |bound: &Bound| self.board.walk(range).find(|node| self.is_below(*node, *bound));
+        let bounds: &[Bound] = if self.inputs.previous.is_some() { &[Bound::Floor, Bound::Cap] } else { &[Bound::Cap] };
+        for range in 0..self.primaries.len() {
+            if self.primaries[range].is_none() {
+                let first_below = |bound: &Bound| self.inputs.walk(range).find(|node| self.is_below(*node, *bound));
                 let node = bounds.iter().find_map(first_below);
-                self.of[range] = node;
+                self.primaries[range] = node;
                 node.into_iter().for_each(|node| self.load[node] += 1);
             }
         }
@@ -61,14 +61,14 @@ impl Seats<'_> {
         if !(0..self.load.len()).any(|node| self.is_below(node, takers)) {
             return;
         }
-        for range in 0..self.of.len() {
-            let Some(donor) = self.of[range].filter(|node| self.load[*node] > self.bound(*node, donors)) else {
+        for range in 0..self.primaries.len() {
+            let Some(donor) = self.primaries[range].filter(|node| self.load[*node] > self.bound(*node, donors)) else {
                 continue;
             };
             if let Some(taker) = self.taker(range, donor, takers, reach) {
                 self.load[donor] -= 1;
                 self.load[taker] += 1;
-                self.of[range] = Some(taker);
+                self.primaries[range] = Some(taker);
             }
         }
     }
@@ -76,9 +76,9 @@ impl Seats<'_> {
     fn taker(&self, range: usize, donor: usize, takers: Bound, reach: Reach) -> Option<usize> {
         let may_take = |node: &usize| *node != donor && self.is_below(*node, takers);
         match reach {
-            Reach::Holders => self.board.previous(range).iter().copied().find(may_take),
-            Reach::Before => self.board.walk(range).take_while(|node| *node != donor).find(may_take),
-            Reach::Anywhere => self.board.walk(range).find(may_take),
+            Reach::Holders => self.inputs.previous(range).iter().copied().find(may_take),
+            Reach::Before => self.inputs.walk(range).take_while(|node| *node != donor).find(may_take),
+            Reach::Anywhere => self.inputs.walk(range).find(may_take),
         }
     }
 
@@ -87,7 +87,7 @@ impl Seats<'_> {
     }
 
     fn bound(&self, node: usize, bound: Bound) -> u64 {
-        let Quota { primaries_floor, primaries_cap, .. } = self.board.quotas[node];
+        let Quota { primaries_floor, primaries_cap, .. } = self.inputs.quotas[node];
         match bound {
             Bound::Floor => primaries_floor,
             Bound::Cap => primaries_cap,

@@ -78,7 +78,7 @@ fn a_use_is_noted_and_never_goes_back() {
 }
 
 #[test]
-fn what_is_out_of_bounds_is_refused() {
+fn invalid_keys_are_rejected() {
     let mut world = World::formed(1);
     let admin = Scopes { admin: true, ..Scopes::default() };
     for bad in [

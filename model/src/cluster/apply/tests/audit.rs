@@ -18,7 +18,7 @@ fn commands_of_tenants(world: &World) -> [Command; 2] {
 /// Returns the administrator's actions that remain after a tenant has flooded the audit log, newest first.
 fn actions_left_after_flood(level: FeatureLevel) -> Vec<String> {
     let by = |who: &str| Caller { who: who.into(), ..Caller::default() };
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     world.state.level = level;
     let commands = commands_of_tenants(&world);
     for command in [Command::CancelMoves].iter().chain(&commands) {

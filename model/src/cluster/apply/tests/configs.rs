@@ -42,7 +42,7 @@ fn namespaces_are_bounded() {
 }
 
 #[test]
-fn a_removed_namespace_takes_its_configs_along_and_its_id_is_burned() {
+fn a_removed_namespace_loses_its_configs_and_its_id_is_not_reused() {
     let mut world = World::formed(1);
     let id = NamespaceId(2);
     world.apply(create("t")).unwrap();

@@ -6,7 +6,7 @@ use crate::{
 
 /// Returns the command with which a node reports its encryption keys. `a1` stands for a key with the id `a` and the
 /// fingerprint 1.
-fn say(node: u64, boot: u64, keys: &[&str]) -> Command {
+fn report_keys(node: u64, boot: u64, keys: &[&str]) -> Command {
     let key = |text: &&str| ValueKey { id: text[..1].to_owned(), mark: text[1..].parse().unwrap() };
     let keys = ValueKeys { boot, keys: keys.iter().map(key).collect() };
     Command::NoteValueKeys { node: NodeId(node), birth: 100 + node, keys }
@@ -27,7 +27,7 @@ fn started(keys: &[&[&str]]) -> World {
     let mut world = World::formed(keys.len() as u64);
     for (id, keys) in (1..).zip(keys) {
         if !keys.is_empty() {
-            assert_eq!(world.apply(say(id, 1, keys)), Ok(Reply::Done));
+            assert_eq!(world.apply(report_keys(id, 1, keys)), Ok(Reply::Done));
         }
         world.start(id, 1).unwrap();
     }
@@ -62,7 +62,7 @@ fn encryption_is_turned_on_only_if_every_node_reads_what_the_others_write() {
 }
 
 #[test]
-fn a_node_that_cannot_read_what_is_there_does_not_start() {
+fn a_node_with_incompatible_encryption_keys_does_not_start() {
     let mut world = started(&[&["a1"], &["a1"]]);
     let turn_on = encryption(&world, true);
     world.apply(turn_on).unwrap();
@@ -71,10 +71,10 @@ fn a_node_that_cannot_read_what_is_there_does_not_start() {
         other => panic!("{other:?}"),
     };
     assert!(refusal(&mut world, 2).contains("node 2 has no key"), "what its former process said does not count");
-    world.apply(say(2, 3, &["b2"])).unwrap();
+    world.apply(report_keys(2, 3, &["b2"])).unwrap();
     assert!(refusal(&mut world, 3).contains("node 1 lacks the key `b` that node 2 writes with"));
-    world.apply(say(2, 4, &["a1", "b2"])).unwrap();
-    world.apply(say(2, 1, &["c3"])).unwrap();
+    world.apply(report_keys(2, 4, &["a1", "b2"])).unwrap();
+    world.apply(report_keys(2, 1, &["c3"])).unwrap();
     assert!(world.start(2, 4).is_ok());
     let items = ConfigPatch { max_items: Some(5), ..ConfigPatch::default() };
     let namespace = world.default_namespace();
@@ -93,13 +93,13 @@ fn keys_change_one_node_after_the_other_and_all_at_once() {
     let rounds: [(u64, &[&str]); 3] = [(2, &["a1", "b2"]), (3, &["b2", "a1"]), (4, &["b2"])];
     for (boot, keys) in rounds {
         for node in [1, 2] {
-            world.apply(say(node, boot, keys)).unwrap();
+            world.apply(report_keys(node, boot, keys)).unwrap();
             assert!(world.start(node, boot).is_ok(), "node {node} with {keys:?}");
         }
     }
     // All nodes restart with a new key. The first node cannot start until the others have reported the new key too.
-    world.apply(say(1, 5, &["c3"])).unwrap();
+    world.apply(report_keys(1, 5, &["c3"])).unwrap();
     assert!(world.start(1, 5).is_err());
-    world.apply(say(2, 5, &["c3"])).unwrap();
+    world.apply(report_keys(2, 5, &["c3"])).unwrap();
     assert!(world.start(1, 5).is_ok() && world.start(2, 5).is_ok());
 }

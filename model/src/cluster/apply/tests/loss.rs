@@ -10,7 +10,7 @@ const NONE: Result<Reply, Rejection> = Ok(Reply::Ranges { touched: 0, reset: 0 }
 
 #[test]
 fn a_node_that_is_down_leaves_where_another_member_is_alive() {
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     let before = world.state.ranges.clone();
     let index = world.state.applied + 1;
     assert_eq!(world.down(2, &[1, 3]), Ok(Reply::Ranges { touched: 3, reset: 0 }));
@@ -26,7 +26,7 @@ fn a_node_that_is_down_leaves_where_another_member_is_alive() {
 
 #[test]
 fn a_node_that_is_down_stays_listed_where_nobody_else_is_alive() {
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     let before = world.state.ranges.clone();
     assert_eq!(world.down(1, &[3]), Ok(Reply::Ranges { touched: 1, reset: 0 }));
     assert_eq!(world.in_sync(2), [3]);
@@ -41,32 +41,32 @@ fn a_node_that_is_down_stays_listed_where_nobody_else_is_alive() {
 
 #[test]
 fn only_present_processes_count_as_alive() {
-    let mut world = World::copied(3, 2);
-    let (old, run) = (world.run_of(2), world.run_of(1));
+    let mut world = World::replicated(3, 2);
+    let (old, run) = (world.incarnation_of(2), world.incarnation_of(1));
     world.state.nodes.get_mut(&NodeId(2)).unwrap().incarnation = Some(Incarnation(old.0 + 1));
     let alive = |alive| Command::NodeDown { node: NodeId(1), incarnation: run, alive };
     assert_eq!(world.apply(alive(vec![(NodeId(2), old), (NodeId(9), old)])), NONE);
-    let current = vec![(NodeId(2), world.run_of(2))];
+    let current = vec![(NodeId(2), world.incarnation_of(2))];
     assert_eq!(world.apply(alive(current)), Ok(Reply::Ranges { touched: 2, reset: 0 }));
 }
 
 #[test]
-fn the_downfall_of_a_process_that_is_not_the_present_one_is_void() {
-    let mut world = World::copied(3, 2);
+fn node_down_is_rejected_for_an_old_incarnation() {
+    let mut world = World::replicated(3, 2);
     let down = |id, incarnation| Command::NodeDown { node: NodeId(id), incarnation, alive: vec![] };
-    let old = world.run_of(2);
+    let old = world.incarnation_of(2);
     world.start(2, 2).unwrap();
     assert_eq!(world.refused(down(2, old)), Rejection::OldIncarnation(NodeId(2)));
     assert_eq!(world.refused(down(9, old)), Rejection::UnknownNode(NodeId(9)));
-    let run = world.run_of(2);
+    let run = world.incarnation_of(2);
     world.register(900, "n2").unwrap();
     assert_eq!(world.refused(down(2, run)), Rejection::NodeGone(NodeId(2)));
     assert_eq!(world.refused(down(4, run)), Rejection::OldIncarnation(NodeId(4)), "it never started");
 }
 
 #[test]
-fn a_pending_copy_that_is_down_is_given_up() {
-    let mut world = World::copied(3, 1);
+fn a_pending_replica_that_is_down_is_given_up() {
+    let mut world = World::replicated(3, 1);
     world.apply(Command::AddPending { moves: vec![world.step(0, 2)] }).unwrap();
     assert_eq!(world.down(2, &[]), Ok(Reply::Ranges { touched: 1, reset: 0 }), "whoever is alive");
     assert_eq!((world.range(0).pending, world.in_sync(1)), (None, vec![2]));
@@ -74,8 +74,8 @@ fn a_pending_copy_that_is_down_is_given_up() {
 
 /// Returns a cluster in which range 0 is on nodes 1, 2, 3 and 4, in this order, and node 5 is pending. Of the in-sync
 /// members, the plan lists node 3 first.
-fn with_a_wish_for_3() -> World {
-    let mut world = World::copied(5, 4);
+fn world_that_prefers_node_3() -> World {
+    let mut world = World::replicated(5, 4);
     let mut owners = world.state.plan.clone().unwrap().owners;
     owners[0] = [5, 3, 2, 1].map(NodeId).to_vec();
     world.plan(owners).unwrap();
@@ -86,22 +86,22 @@ fn with_a_wish_for_3() -> World {
 #[test]
 fn the_plans_first_living_owner_in_sync_succeeds_a_lost_primary() {
     for (alive, next) in [(&[2, 3, 4, 5][..], 3), (&[2, 4, 5], 2), (&[4, 5], 4)] {
-        let mut world = with_a_wish_for_3();
+        let mut world = world_that_prefers_node_3();
         let index = world.state.applied + 1;
         world.down(1, alive).unwrap();
         let record = world.range(0);
         assert_eq!((record.primary, record.epoch), (Some(NodeId(next)), Epoch(index)), "{alive:?}");
         assert_eq!((world.in_sync(0), record.pending), (vec![2, 3, 4], None), "a new primary fills anew");
     }
-    let mut world = with_a_wish_for_3();
+    let mut world = world_that_prefers_node_3();
     let before = world.range(0).clone();
     world.down(1, &[5]).unwrap();
     assert_eq!(*world.range(0), before, "a pending copy is no successor");
 }
 
 #[test]
-fn the_loss_of_a_copy_leaves_the_primary_and_the_pending_one() {
-    let mut world = with_a_wish_for_3();
+fn the_loss_of_a_replica_leaves_the_primary_and_the_pending_one() {
+    let mut world = world_that_prefers_node_3();
     let pending = world.range(0).pending;
     world.down(3, &[1, 2, 4, 5]).unwrap();
     let record = world.range(0);
@@ -109,8 +109,8 @@ fn the_loss_of_a_copy_leaves_the_primary_and_the_pending_one() {
 }
 
 #[test]
-fn a_restart_leaves_copies_to_the_others() {
-    let mut world = with_a_wish_for_3();
+fn a_restart_leaves_replicas_to_the_others() {
+    let mut world = world_that_prefers_node_3();
     world.fill(1, 1);
     let index = world.state.applied + 1;
     world.start(1, 2).unwrap();
@@ -123,15 +123,15 @@ fn a_restart_leaves_copies_to_the_others() {
 }
 
 #[test]
-fn a_pending_copy_that_restarts_is_given_up() {
-    let mut world = with_a_wish_for_3();
+fn a_pending_replica_that_restarts_is_given_up() {
+    let mut world = world_that_prefers_node_3();
     world.start(5, 2).unwrap();
     assert_eq!(world.range(0).pending, None);
 }
 
 #[test]
-fn a_reset_begins_again_empty_at_one_node() {
-    let mut world = World::copied(4, 2);
+fn a_reset_restarts_a_range_empty_on_one_node() {
+    let mut world = World::replicated(4, 2);
     world.register(900, "n9").unwrap();
     world.apply(Command::Drain { node: NodeId(4), cancel: false }).unwrap();
     world.apply(Command::AddPending { moves: vec![world.step(0, 3)] }).unwrap();

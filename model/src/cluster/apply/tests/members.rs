@@ -27,8 +27,8 @@ fn assert_bad_node(rejection: &Rejection, word: &str) {
 }
 
 #[test]
-fn a_draining_node_keeps_its_copies_and_is_planned_with_no_more() {
-    let mut world = World::copied(3, 2);
+fn a_draining_node_keeps_its_replicas_and_is_left_out_of_new_plans() {
+    let mut world = World::replicated(3, 2);
     let ranges = world.state.ranges.clone();
     assert_eq!(world.apply(drain(2, false)), Ok(Reply::Done));
     assert_eq!(world.state.nodes[&NodeId(2)].state, NodeState::Leaving);
@@ -45,7 +45,7 @@ fn a_draining_node_keeps_its_copies_and_is_planned_with_no_more() {
 
 #[test]
 fn a_draining_node_that_restarts_goes_on_draining() {
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     world.apply(drain(2, false)).unwrap();
     let changed_at = world.state.nodes_changed_at;
     world.start(2, 2).unwrap();
@@ -55,7 +55,7 @@ fn a_draining_node_that_restarts_goes_on_draining() {
 
 #[test]
 fn a_drain_is_cancelled_also_when_nobody_else_is_active() {
-    let mut world = World::copied(2, 2);
+    let mut world = World::replicated(2, 2);
     world.apply(drain(2, false)).unwrap();
     world.register(900, "n1").unwrap();
     assert_eq!(candidates(&world), []);
@@ -67,7 +67,7 @@ fn a_drain_is_cancelled_also_when_nobody_else_is_active() {
 fn the_wipe_of_a_draining_node_calls_for_a_new_plan() {
     // After `CancelMoves` the draining node is still in the plan. Without a new plan, its lost replicas would never be
     // replaced.
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     world.apply(drain(2, false)).unwrap();
     world.plan(vec![vec![NodeId(1), NodeId(3)]; 4]).unwrap();
     world.apply(Command::CancelMoves).unwrap();
@@ -78,13 +78,13 @@ fn the_wipe_of_a_draining_node_calls_for_a_new_plan() {
 
 #[test]
 fn the_last_active_node_is_neither_drained_nor_removed() {
-    let mut world = World::copied(2, 2);
+    let mut world = World::replicated(2, 2);
     world.apply(drain(1, false)).unwrap();
     assert_bad_node(&world.refused(drain(2, false)), "last active");
     assert_bad_node(&world.refused(remove(2, true)), "last active");
     assert!(world.clone().apply(remove(1, false)).is_ok(), "the leaving one may go");
 
-    let mut weightless = World::copied(2, 2);
+    let mut weightless = World::replicated(2, 2);
     weightless.apply(weigh(1, Some(0))).unwrap();
     assert_bad_node(&weightless.refused(drain(2, false)), "last active");
     assert_bad_node(&weightless.refused(remove(2, true)), "last active");
@@ -92,7 +92,7 @@ fn the_last_active_node_is_neither_drained_nor_removed() {
 
 #[test]
 fn unknown_joining_and_gone_nodes_are_not_drained() {
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     world.register(900, "n2").unwrap();
     for cancel in [false, true] {
         assert_eq!(world.refused(drain(9, cancel)), Rejection::UnknownNode(NodeId(9)));
@@ -103,7 +103,7 @@ fn unknown_joining_and_gone_nodes_are_not_drained() {
 
 #[test]
 fn a_removed_node_leaves_its_ranges_to_the_other_members() {
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     world.apply(Command::AddPending { moves: vec![world.step(2, 2)] }).unwrap();
     assert_eq!(world.apply(remove(2, false)), Ok(Reply::Ranges { touched: 4, reset: 0 }));
     let index = world.state.applied;
@@ -118,14 +118,14 @@ fn a_removed_node_leaves_its_ranges_to_the_other_members() {
 
 #[test]
 fn the_plans_owner_succeeds_a_removed_primary() {
-    let mut world = World::copied(4, 3);
+    let mut world = World::replicated(4, 3);
     world.plan(vec![[4, 3, 2].map(NodeId).to_vec(); 4]).unwrap();
     world.apply(remove(1, false)).unwrap();
     assert_eq!((world.in_sync(0), world.range(0).primary), (vec![2, 3], Some(NodeId(3))));
 }
 
 #[test]
-fn last_copies_are_only_given_up_by_force_and_begin_again_in_turn() {
+fn last_replicas_are_removed_only_by_force_and_restart_round_robin() {
     let mut world = World::started(3);
     world.plan(vec![vec![NodeId(2)]; 4]).unwrap();
     world.fill(1, 3);
@@ -151,7 +151,7 @@ fn heirs_have_a_weight_and_are_not_leaving() {
 }
 
 #[test]
-fn a_node_that_never_started_is_removed_without_more_ado() {
+fn a_node_that_never_started_is_removed_without_force() {
     let mut world = World::started(1);
     world.register(900, "n9").unwrap();
     assert_eq!(world.apply(remove(2, false)), Ok(Reply::Ranges { touched: 0, reset: 0 }));
@@ -165,7 +165,7 @@ fn a_joining_node_that_took_the_only_ones_place_is_not_removed() {
 }
 
 #[test]
-fn what_a_wiped_node_held_is_counted_as_lost_once() {
+fn the_ranges_of_a_wiped_node_are_counted_as_lost_once() {
     let mut world = World::serving(2);
     world.register(900, "n2").unwrap();
     assert_eq!(world.range(1).resets, 1);
@@ -176,7 +176,7 @@ fn what_a_wiped_node_held_is_counted_as_lost_once() {
 
 #[test]
 fn a_set_weight_counts_before_the_nodes_own_also_after_a_restart() {
-    let mut world = World::copied(2, 1);
+    let mut world = World::replicated(2, 1);
     assert_eq!(world.apply(weigh(2, Some(250))), Ok(Reply::Done));
     assert_eq!((candidates(&world), world.state.nodes_changed_at), (vec![(1, 100), (2, 250)], world.state.applied));
     let changed_at = world.state.nodes_changed_at;
@@ -194,8 +194,8 @@ fn a_set_weight_counts_before_the_nodes_own_also_after_a_restart() {
 }
 
 #[test]
-fn weights_have_bounds_and_somebody_keeps_one() {
-    let mut world = World::copied(2, 1);
+fn weights_are_limited_and_one_active_node_keeps_a_positive_weight() {
+    let mut world = World::replicated(2, 1);
     world.register(900, "n9").unwrap();
     assert_bad_node(&world.refused(weigh(1, Some(WEIGHT_MAX + 1))), "10000");
     assert_eq!(world.refused(weigh(9, Some(1))), Rejection::UnknownNode(NodeId(9)));

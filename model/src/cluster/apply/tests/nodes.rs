@@ -201,7 +201,7 @@ fn zones_and_weights_have_bounds() {
 }
 
 #[test]
-fn a_proposal_that_comes_again_is_answered_and_not_applied() {
+fn a_retried_proposal_gets_its_remembered_outcome() {
     let mut world = World::formed(1);
     let request = RequestId { proposer: 3, n: 1 };
     let first = world.apply_named(request, register(50, "x"));
@@ -216,7 +216,7 @@ fn a_proposal_that_comes_again_is_answered_and_not_applied() {
 }
 
 #[test]
-fn answers_are_forgotten_oldest_first() {
+fn outcomes_are_forgotten_oldest_first() {
     let mut world = World::formed(1);
     let named = |n| RequestId { proposer: 3, n };
     let create = |n: u64| Command::CreateNamespace { name: format!("ns{}", n % 7) };

@@ -7,7 +7,7 @@ use crate::{
 };
 
 #[test]
-fn the_first_plan_assigns_all_owners_at_once_and_later_plans_only_wish() {
+fn the_first_plan_assigns_all_replicas_and_later_plans_leave_the_layout_alone() {
     let mut world = World::started(2);
     assert_eq!(world.plan(vec![nodes(&[2, 1, 2]); 4]), Ok(Reply::Done));
     let index = world.state.applied;
@@ -92,8 +92,8 @@ fn a_plan_may_leave_out_active_nodes_that_own_nothing() {
 }
 
 #[test]
-fn cancelled_moves_leave_the_copies_where_they_are() {
-    let mut world = World::copied(3, 2);
+fn cancelled_moves_leave_the_replicas_where_they_are() {
+    let mut world = World::replicated(3, 2);
     world.plan(vec![nodes(&[3, 1]); 4]).unwrap();
     world.apply(Command::AddPending { moves: vec![world.step(0, 3)] }).unwrap();
     world.fill(3, 3);
@@ -107,8 +107,8 @@ fn cancelled_moves_leave_the_copies_where_they_are() {
 }
 
 #[test]
-fn cancelled_moves_do_not_cancel_the_restoring_of_lost_copies() {
-    let mut world = World::copied(3, 2);
+fn cancelled_moves_do_not_cancel_the_restoring_of_lost_replicas() {
+    let mut world = World::replicated(3, 2);
     world.down(2, &[1, 3]).unwrap();
     let (owners, computed_at) =
         (vec![nodes(&[1, 3]), nodes(&[3, 1]), nodes(&[3, 1]), nodes(&[1, 3])], world.state.applied);
@@ -121,7 +121,7 @@ fn cancelled_moves_do_not_cancel_the_restoring_of_lost_copies() {
 
 #[test]
 fn a_plan_that_was_due_when_moves_were_cancelled_stays_due() {
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     world.apply(Command::RemoveNode { node: NodeId(2), force: false }).unwrap();
     world.apply(Command::CancelMoves).unwrap();
     let plan = world.state.plan.as_ref().unwrap();

@@ -20,7 +20,7 @@ fn earlier(wanted: Move) -> Move {
 }
 
 #[test]
-fn a_copy_is_added_filled_and_retired_without_a_new_epoch() {
+fn a_replica_is_added_filled_and_retired_without_a_new_epoch() {
     let mut world = World::serving(3);
     let epoch = world.range(0).epoch;
     let moves = vec![world.step(0, 2)];
@@ -39,7 +39,7 @@ fn a_copy_is_added_filled_and_retired_without_a_new_epoch() {
 
 #[test]
 fn only_an_active_node_that_is_no_member_is_added_and_one_at_a_time() {
-    let mut world = World::copied(4, 2);
+    let mut world = World::replicated(4, 2);
     world.state.level = FeatureLevel::V3;
     world.register(900, "n9").unwrap();
     world.apply(Command::Drain { node: NodeId(4), cancel: false }).unwrap();
@@ -111,7 +111,7 @@ const ENDS: [fn(Vec<Change>) -> Command; 2] =
     [|changes| Command::Removed { changes }, |changes| Command::Exclude { changes }];
 
 #[test]
-fn a_copy_that_joined_again_is_not_removed_by_what_was_said_of_the_earlier_one() {
+fn a_replica_that_rejoined_is_not_removed_by_a_step_for_its_earlier_membership() {
     for end in ENDS {
         let mut world = World::serving(3);
         world.fill(0, 2);
@@ -124,9 +124,9 @@ fn a_copy_that_joined_again_is_not_removed_by_what_was_said_of_the_earlier_one()
 }
 
 #[test]
-fn neither_the_primary_nor_a_pending_copy_is_removed() {
+fn neither_the_primary_nor_a_pending_replica_is_removed() {
     for end in ENDS {
-        let mut world = World::copied(3, 2);
+        let mut world = World::replicated(3, 2);
         world.apply(Command::AddPending { moves: vec![world.step(0, 3)] }).unwrap();
         let changes = vec![world.change(0, 1), world.change(0, 3)];
         assert_makes(&mut world, &end(changes), 0);
@@ -140,7 +140,7 @@ fn neither_the_primary_nor_a_pending_copy_is_removed() {
 
 #[test]
 fn a_member_that_leads_by_now_is_not_excluded() {
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     let copy = world.change(0, 2);
     world.apply(Command::Handover { moves: vec![world.step(0, 2)] }).unwrap();
     let changes = vec![copy, world.change(0, 2)];
@@ -150,7 +150,7 @@ fn a_member_that_leads_by_now_is_not_excluded() {
 
 #[test]
 fn a_handover_is_a_new_epoch_of_the_same_members_without_a_pending_one() {
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     world.apply(Command::AddPending { moves: vec![world.step(0, 3)] }).unwrap();
     let members = world.range(0).in_sync.clone();
     let index = world.state.applied + 1;
@@ -172,7 +172,7 @@ fn a_handover_is_a_new_epoch_of_the_same_members_without_a_pending_one() {
 
 #[test]
 fn each_step_touches_those_whose_role_it_changes() {
-    let mut world = World::copied(4, 2);
+    let mut world = World::replicated(4, 2);
     let index = world.state.applied;
     let touched = |world: &World| -> Vec<u64> {
         let nodes = world.state.nodes.iter().filter(|(_, node)| node.touched_at == world.state.applied);
@@ -195,7 +195,7 @@ fn each_step_touches_those_whose_role_it_changes() {
 
 #[test]
 fn a_draining_node_may_get_a_replica_from_feature_level_4_on() {
-    let mut world = World::copied(4, 2);
+    let mut world = World::replicated(4, 2);
     world.state.level = FeatureLevel::V4;
     world.apply(Command::Drain { node: NodeId(4), cancel: false }).unwrap();
     let moves = vec![world.step(0, 4)];

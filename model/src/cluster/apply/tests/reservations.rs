@@ -38,7 +38,7 @@ fn audited(command: Command) -> Command {
 #[test]
 fn together_they_get_half_of_either_limit_of_the_fullest_node() {
     // Each node holds two thirds of the keys, and at most 10,000 items and 100 MiB.
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     let (a, b) = (namespace(&mut world, "a"), namespace(&mut world, "b"));
     world.apply(reserve(a, Some(75 << 20), Some(7_000))).unwrap();
     world.apply(reserve(b, None, Some(500))).unwrap();
@@ -55,7 +55,7 @@ fn together_they_get_half_of_either_limit_of_the_fullest_node() {
 
 #[test]
 fn figures_that_are_left_out_stay_and_all_go_with_the_namespace() {
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     let a = namespace(&mut world, "a");
     world.apply(reserve(a, Some(9), Some(7))).unwrap();
     world.apply(Command::SetQuota { namespace: a, quota: Quota::default() }).unwrap();
@@ -71,7 +71,7 @@ fn figures_that_are_left_out_stay_and_all_go_with_the_namespace() {
 
 #[test]
 fn a_limit_cannot_be_lowered_below_what_is_reserved() {
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     let a = namespace(&mut world, "a");
     world.apply(reserve(a, None, Some(3_000))).unwrap();
     world.apply(limit_items(&world, 4_000)).unwrap();
@@ -84,7 +84,7 @@ fn a_limit_cannot_be_lowered_below_what_is_reserved() {
 
 #[test]
 fn after_the_loss_of_a_node_only_changes_for_the_worse_are_refused() {
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     let a = namespace(&mut world, "a");
     world.apply(reserve(a, None, Some(7_500))).unwrap();
     assert_eq!(world.state.overbookings(), []);
@@ -108,7 +108,7 @@ fn the_audit_log_names_the_figures_only_when_all_nodes_know_them() {
     let last_fields = |world: &World| -> Vec<String> {
         world.state.audit.page(u64::MAX, 1)[0].changes.iter().map(|change| change.field.clone()).collect()
     };
-    let mut world = World::copied(3, 2);
+    let mut world = World::replicated(3, 2);
     let (a, b) = (namespace(&mut world, "a"), namespace(&mut world, "b"));
     world.apply(audited(reserve(a, Some(9), None))).unwrap();
     assert_eq!(last_fields(&world), ["reserved_memory"]);

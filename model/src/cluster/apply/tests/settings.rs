@@ -40,8 +40,8 @@ fn a_patch_changes_what_it_names() {
 }
 
 #[test]
-fn only_another_number_of_copies_calls_for_a_new_plan() {
-    let mut world = World::copied(2, 2);
+fn only_a_new_replication_factor_needs_a_new_plan() {
+    let mut world = World::replicated(2, 2);
     let before = world.state.nodes_changed_at;
     world
         .apply(patch(SettingsPatch { replication_factor: Some(2), reset_after_s: Some(9), ..Default::default() }))
@@ -77,7 +77,7 @@ fn settings_out_of_bounds_are_refused_with_the_bounds() {
 }
 
 #[test]
-fn a_silence_stands_over_the_clear_until_it_is_ended() {
+fn a_silence_outlasts_the_clear_until_it_is_ended() {
     let mut world = World::formed(1);
     let namespace = world.default_namespace();
     let silent = |world: &World| {
@@ -97,7 +97,7 @@ fn a_silence_stands_over_the_clear_until_it_is_ended() {
 }
 
 #[test]
-fn copies_stay_silent_until_the_last_of_several_clears_has_ended() {
+fn replicas_stay_silent_until_the_last_of_several_clears_has_ended() {
     let mut world = World::formed(1);
     let namespace = world.default_namespace();
     let end = |since| Command::EndSilence { namespace, backend: Backend::Memory, since };
@@ -124,8 +124,8 @@ fn a_removed_namespace_takes_its_silence_along() {
 }
 
 #[test]
-fn what_every_node_must_act_by_is_a_barrier() {
-    let mut world = World::copied(2, 2);
+fn commands_that_every_node_must_apply_are_barriers() {
+    let mut world = World::replicated(2, 2);
     world.apply(Command::CreateNamespace { name: "t".into() }).unwrap();
     assert_eq!(world.state.barrier_at, 0, "neither nodes nor plans nor new namespaces are");
     let (namespace, backend) = (NamespaceId(world.state.applied), Backend::Memory);

@@ -146,7 +146,7 @@ proptest! {
     }
 
     #[test]
-    fn a_cluster_at_rest_with_two_copies_loses_nothing_to_one_event(
+    fn a_cluster_at_rest_with_two_replicas_loses_nothing_to_one_event(
         copies in 2..4_u8, joins in 1..5_u8, events in vec(event(), 1..8),
     ) {
         let mut cluster = Cluster::formed();
@@ -167,7 +167,7 @@ proptest! {
 /// `CancelMoves` keeps a draining node in the plan. If that node then dies, its replicas must be recreated on other
 /// nodes.
 #[test]
-fn what_a_draining_node_kept_when_moves_were_cancelled_begins_again_elsewhere_once_it_is_down() {
+fn ranges_left_on_a_draining_node_by_cancelled_moves_restart_elsewhere_when_it_dies() {
     let mut cluster = Cluster::formed();
     cluster.happen(&Event::Copies(1));
     cluster.join(1, 100, 0);
@@ -183,7 +183,7 @@ fn what_a_draining_node_kept_when_moves_were_cancelled_begins_again_elsewhere_on
 }
 
 #[test]
-fn a_state_for_routers_differs_in_the_answers_alone() {
+fn a_state_for_routers_lacks_only_the_remembered_outcomes() {
     let mut cluster = Cluster::formed();
     cluster.settle();
     let request = RequestId { proposer: 1, n: 1 };

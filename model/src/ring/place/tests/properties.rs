@@ -64,7 +64,7 @@ proptest! {
     }
 
     #[test]
-    fn zones_are_kept_apart_whenever_two_copies_can_be(nodes in nodes(), bits in 4..8_u8, seed: u64) {
+    fn zones_are_kept_apart_whenever_two_replicas_can_be(nodes in nodes(), bits in 4..8_u8, seed: u64) {
         // Require three zones. With two, the primaries, which are placed first, could make the zone rule impossible.
         let zones: std::collections::BTreeSet<_> =
             nodes.iter().filter(|node| node.weight > 0).map(|node| node.zone.as_str()).collect();

@@ -16,7 +16,7 @@ fn no_node_or_none_with_a_weight_owns_nothing() {
 }
 
 #[test]
-fn more_copies_than_nodes_means_every_node_everywhere() {
+fn more_replicas_than_nodes_means_every_node_everywhere() {
     let nodes = plain(3);
     let placement = place(&nodes, 8, 5, SEED, None);
     assert_sound(&nodes, 8, 5, &placement);
@@ -78,7 +78,7 @@ fn a_previous_placement_of_another_length_is_ignored() {
 }
 
 #[test]
-fn the_copy_takes_over_when_the_primary_leaves() {
+fn the_replica_takes_over_when_the_primary_leaves() {
     let nodes = plain(5);
     let before = place(&nodes, 10, 2, SEED, None);
     let without: Vec<_> = nodes.iter().filter(|node| node.id != NodeId(3)).cloned().collect();

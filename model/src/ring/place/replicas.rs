@@ -2,7 +2,7 @@
 
 use super::{
     augment,
-    board::{Board, Bound, Reach},
+    inputs::{Bound, Inputs, Reach},
 };
 use crate::ring::quota::Quota;
 
@@ -11,13 +11,13 @@ use crate::ring::quota::Quota;
 const ZONE_SEARCHES_MAX: usize = 64;
 
 /// Returns the replicas of each range, starting with its given primary. No node exceeds its `members_cap`.
-pub(super) fn assign(board: &Board, primaries: &[usize]) -> Vec<Vec<usize>> {
+pub(super) fn assign(inputs: &Inputs, primaries: &[usize]) -> Vec<Vec<usize>> {
     let owners = primaries.iter().map(|primary| vec![*primary]).collect();
-    let mut assignment = CopyAssignment { board, owners, load: vec![0; board.nodes()], failed_zone_searches: 0 };
+    let mut assignment = ReplicaAssignment { inputs, owners, load: vec![0; inputs.nodes()], failed_zone_searches: 0 };
     for primary in primaries {
         assignment.load[*primary] += 1;
     }
-    if board.copies > 1 {
+    if inputs.replicas > 1 {
         assignment.keep();
         assignment.shrink();
         assignment.trim();
@@ -28,26 +28,26 @@ pub(super) fn assign(board: &Board, primaries: &[usize]) -> Vec<Vec<usize>> {
 }
 
 /// An assignment in progress: the replicas of each range, and the number of replicas on each node.
-pub(super) struct CopyAssignment<'a> {
-    pub(super) board: &'a Board,
+pub(super) struct ReplicaAssignment<'a> {
+    pub(super) inputs: &'a Inputs,
     pub(super) owners: Vec<Vec<usize>>,
     pub(super) load: Vec<u64>,
     failed_zone_searches: usize,
 }
 
-impl CopyAssignment<'_> {
+impl ReplicaAssignment<'_> {
     /// Keeps the previous replicas as far as the zone rule allows. A range whose primary is new may then have one
     /// replica too many.
     fn keep(&mut self) {
         for range in 0..self.owners.len() {
             let primary = self.owners[range][0];
-            let others = || self.board.previous(range).iter().copied().filter(move |node| *node != primary);
+            let others = || self.inputs.previous(range).iter().copied().filter(move |node| *node != primary);
             let all: Vec<_> = [primary].into_iter().chain(others()).collect();
             // If the complete set satisfies the zone rule, keep all of it, even if a prefix alone would violate the
             // rule.
-            let all_fit = self.board.is_spread(&all);
+            let all_fit = self.inputs.is_spread(&all);
             for node in others() {
-                if all_fit || self.board.is_spread_with(&self.owners[range], node) {
+                if all_fit || self.inputs.is_spread_with(&self.owners[range], node) {
                     self.add(range, node);
                 }
             }
@@ -58,12 +58,12 @@ impl CopyAssignment<'_> {
     /// its fair share.
     fn shrink(&mut self) {
         for range in 0..self.owners.len() {
-            while self.owners[range].len() > self.board.copies {
+            while self.owners[range].len() > self.inputs.replicas {
                 let owners = &self.owners[range];
-                let surplus = |node: usize| self.load[node] as i64 - self.board.quotas[node].members_floor as i64;
+                let surplus = |node: usize| self.load[node] as i64 - self.inputs.quotas[node].members_floor as i64;
                 let stays_spread = |at: usize| {
                     let others: Vec<_> = owners.iter().copied().filter(|node| *node != owners[at]).collect();
-                    self.board.is_spread(&others)
+                    self.inputs.is_spread(&others)
                 };
                 let goes = (1..owners.len()).max_by_key(|at| (stays_spread(*at), surplus(owners[*at]), *at));
                 self.remove(range, goes.unwrap_or(owners.len() - 1));
@@ -85,7 +85,7 @@ impl CopyAssignment<'_> {
     }
 
     fn fill(&mut self) {
-        for count in 1..self.board.copies {
+        for count in 1..self.inputs.replicas {
             for range in 0..self.owners.len() {
                 if self.owners[range].len() == count {
                     self.add_one(range);
@@ -96,7 +96,7 @@ impl CopyAssignment<'_> {
 
     /// Adds one replica to `range`. It satisfies the zone rule if the caps allow that, and otherwise ignores zones.
     fn add_one(&mut self, range: usize) {
-        if let Some(node) = self.apart(range) {
+        if let Some(node) = self.next_within_zone_rule(range) {
             return self.add(range, node);
         }
         if self.failed_zone_searches < ZONE_SEARCHES_MAX {
@@ -106,8 +106,8 @@ impl CopyAssignment<'_> {
             self.failed_zone_searches += 1;
         }
         let has_room = |node: &usize| self.may_take(range, *node, Bound::Cap);
-        let before = self.board.previous(range).iter().copied().find(has_room);
-        match before.or_else(|| self.board.walk(range).find(has_room)) {
+        let before = self.inputs.previous(range).iter().copied().find(has_room);
+        match before.or_else(|| self.inputs.walk(range).find(has_room)) {
             Some(node) => self.add(range, node),
             None => {
                 let found = augment::exchange(self, range, augment::Zones::Ignored);
@@ -118,13 +118,13 @@ impl CopyAssignment<'_> {
 
     /// Returns the first node in the ring walk that is below its cap and satisfies the zone rule. If there is a
     /// previous placement, nodes below their fair share are preferred.
-    fn apart(&self, range: usize) -> Option<usize> {
-        let bounds: &[Bound] = if self.board.previous.is_some() { &[Bound::Floor, Bound::Cap] } else { &[Bound::Cap] };
+    fn next_within_zone_rule(&self, range: usize) -> Option<usize> {
+        let bounds: &[Bound] = if self.inputs.previous.is_some() { &[Bound::Floor, Bound::Cap] } else { &[Bound::Cap] };
         let first_below = |bound: &Bound| {
             let fits = |node: &usize| {
-                self.may_take(range, *node, *bound) && self.board.is_spread_with(&self.owners[range], *node)
+                self.may_take(range, *node, *bound) && self.inputs.is_spread_with(&self.owners[range], *node)
             };
-            self.board.walk(range).find(fits)
+            self.inputs.walk(range).find(fits)
         };
         bounds.iter().find_map(first_below)
     }
@@ -143,21 +143,21 @@ impl CopyAssignment<'_> {
     fn settle_one(&mut self, range: usize, at: usize, reach: Reach) {
         let owners = &self.owners[range];
         let donor = owners[at];
-        if self.load[donor] <= self.bound(donor, Bound::Floor) || !self.is_any_owed() {
+        if self.load[donor] <= self.bound(donor, Bound::Floor) || !self.is_any_below_floor() {
             return;
         }
         let fits = |node: &usize| {
-            self.may_take(range, *node, Bound::Floor) && self.board.is_spread_after(owners, donor, *node)
+            self.may_take(range, *node, Bound::Floor) && self.inputs.is_spread_after(owners, donor, *node)
         };
         let may_pass = |node: &usize| reach != Reach::Before || *node != donor;
-        if let Some(taker) = self.board.walk(range).take_while(may_pass).find(fits) {
+        if let Some(taker) = self.inputs.walk(range).take_while(may_pass).find(fits) {
             self.owners[range][at] = taker;
             self.load[donor] -= 1;
             self.load[taker] += 1;
         }
     }
 
-    fn is_any_owed(&self) -> bool {
+    fn is_any_below_floor(&self) -> bool {
         (0..self.load.len()).any(|node| self.load[node] < self.bound(node, Bound::Floor))
     }
 
@@ -180,7 +180,7 @@ impl CopyAssignment<'_> {
     }
 
     fn bound(&self, node: usize, bound: Bound) -> u64 {
-        let Quota { members_floor, members_cap, .. } = self.board.quotas[node];
+        let Quota { members_floor, members_cap, .. } = self.inputs.quotas[node];
         match bound {
             Bound::Floor => members_floor,
             Bound::Cap => members_cap,

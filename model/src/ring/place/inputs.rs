@@ -9,7 +9,7 @@ use crate::{
     },
 };
 
-pub(super) struct Board {
+pub(super) struct Inputs {
     pub(super) table: Table,
     pub(super) quotas: Vec<Quota>,
     /// The zone index of each node.
@@ -17,7 +17,7 @@ pub(super) struct Board {
     pub(super) zone_count: usize,
     pub(super) range_bits: u8,
     /// The number of replicas per range, which is at most the number of nodes.
-    pub(super) copies: usize,
+    pub(super) replicas: usize,
     /// The previous replicas of each range that are still on candidate nodes.
     pub(super) previous: Option<Vec<Vec<usize>>>,
 }
@@ -42,7 +42,7 @@ pub(super) enum Bound {
     Cap,
 }
 
-impl Board {
+impl Inputs {
     pub(super) fn ranges(&self) -> usize {
         1 << self.range_bits
     }
