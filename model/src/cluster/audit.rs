@@ -3,12 +3,7 @@
 //! The log is part of the replicated state, so an entry is committed atomically with its change and is equally durable.
 //! The number of entries and the length of their strings are limited.
 
-use std::{
-    cell::Cell,
-    cmp::Reverse,
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-};
+use std::{cell::Cell, cmp::Reverse, collections::VecDeque, sync::Arc};
 
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
@@ -141,25 +136,28 @@ impl AuditLog {
         if self.clears.len() <= AUDIT_CLEARS_MAX {
             return;
         }
-        // Each caller's number of entries, and the position of its oldest one, which breaks ties.
-        let mut callers = BTreeMap::new();
+        // Collect each caller's number of entries, and the position of its oldest entry, which breaks ties.
+        let mut callers: Vec<(usize, Reverse<usize>, &str)> = Vec::new();
         for (at, entry) in self.clears.iter().enumerate() {
-            callers.entry(&entry.caller.who).or_insert((0, Reverse(at))).0 += 1;
+            match callers.iter_mut().find(|(.., who)| *who == entry.caller.who) {
+                Some((count, ..)) => *count += 1,
+                None => callers.push((1, Reverse(at), &entry.caller.who)),
+            }
         }
-        if let Some((_, Reverse(oldest))) = callers.into_values().max() {
+        if let Some((_, Reverse(oldest), _)) = callers.into_iter().max() {
             self.clears.remove(oldest);
         }
     }
 
     /// Returns up to `max` entries whose index is below `before`, newest first.
     pub fn page(&self, before: u64, max: usize) -> Vec<Arc<AuditEntry>> {
-        let older = |list: &'_ VecDeque<Arc<AuditEntry>>| {
-            list.iter().rev().filter(|entry| entry.index < before).take(max).cloned().collect::<Vec<_>>()
+        let [mut changes, mut clears] =
+            [&self.changes, &self.clears].map(|list| list.iter().rev().filter(|entry| entry.index < before).peekable());
+        let newest = || match (changes.peek(), clears.peek()) {
+            (Some(change), Some(clear)) if clear.index > change.index => clears.next(),
+            _ => changes.next().or_else(|| clears.next()),
         };
-        let mut page = [older(&self.changes), older(&self.clears)].concat();
-        page.sort_by_key(|entry| Reverse(entry.index));
-        page.truncate(max);
-        page
+        std::iter::from_fn(newest).take(max).cloned().collect()
     }
 
     /// Returns the number of entries.

@@ -122,8 +122,8 @@ impl ClusterState {
             broken.push(format!("plan {} for {} ranges at {}", plan.id, plan.owners.len(), self.applied));
         }
         for (at, owners) in plan.owners.iter().enumerate() {
-            let distinct: BTreeSet<_> = owners.iter().collect();
-            if owners.is_empty() || distinct.len() != owners.len() {
+            let has_duplicate = (1..owners.len()).any(|later| owners[..later].contains(&owners[later]));
+            if owners.is_empty() || has_duplicate {
                 broken.push(format!("range {at} is planned for {owners:?}"));
             }
             if let Some(id) = owners.iter().find(|id| plan.absent.contains(id)) {
@@ -139,7 +139,9 @@ impl ClusterState {
         if self.namespace_id(DEFAULT_NAMESPACE).is_none() {
             broken.push("the namespace `default` is missing".to_owned());
         }
-        let names: BTreeSet<_> = self.namespaces.values().map(|namespace| &namespace.name).collect();
+        let mut names: Vec<_> = self.namespaces.values().map(|namespace| &namespace.name).collect();
+        names.sort_unstable();
+        names.dedup();
         if names.len() != self.namespaces.len() {
             broken.push("two namespaces have one name".to_owned());
         }

@@ -54,12 +54,13 @@ impl ClusterState {
     /// Returns the fraction of all keys that the plan puts on its fullest node, replicas included, as a numerator and a
     /// denominator. Without a plan the fraction is 1.
     fn fullest_node(&self) -> (u128, u128) {
-        let mut ranges = BTreeMap::<NodeId, u128>::new();
+        let mut ranges = BTreeMap::<NodeId, u64>::new();
         for owner in self.plan.iter().flat_map(|plan| plan.owners.iter().flatten()) {
             *ranges.entry(*owner).or_default() += 1;
         }
-        let Some(&most) = ranges.values().max() else { return (1, 1) };
-        let (replicas, nodes, all) = (ranges.values().sum::<u128>(), ranges.len() as u128, self.ranges.len() as u128);
+        let counts = || ranges.values().copied().map(u128::from);
+        let Some(most) = counts().max() else { return (1, 1) };
+        let (replicas, nodes, all) = (counts().sum::<u128>(), ranges.len() as u128, self.ranges.len() as u128);
         // Ranges seldom divide evenly among equal nodes. If the fullest node is within 3 % of the average, use the
         // average, which gives operators the round number that they expect. The nodes' spare capacity covers the
         // difference.

@@ -4,8 +4,6 @@
 //! State `i` means that the first `i` non-star tokens have matched, and a star is a self-loop on a state. The active
 //! states form a bit set, so each character costs a few bit operations per 64 states, whatever the pattern.
 
-use std::collections::BTreeSet;
-
 use super::{PATTERN_BYTES_MAX, parse::Token};
 
 /// The number of 64-bit words in the state set of the longest pattern.
@@ -88,14 +86,14 @@ struct Masks {
 
 impl Masks {
     fn new(tokens: &[Token], words: usize) -> Self {
-        let mut starts = BTreeSet::from([0]);
-        for token in tokens {
-            for (first, last) in ranges(token) {
-                starts.extend([first, last + 1]);
+        let mut starts = vec![0];
+        for start in tokens.iter().flat_map(ranges).flat_map(|(first, last)| [first, last + 1]) {
+            if let Err(at) = starts.binary_search(&start) {
+                starts.insert(at, start);
             }
         }
         let bits = vec![0; starts.len() * words];
-        Self { words, starts: starts.into_iter().collect(), bits }
+        Self { words, starts, bits }
     }
 
     /// Marks the character classes for which `token` advances from `state`.

@@ -35,12 +35,12 @@ impl HistogramParts {
     /// 0 gives the minimum, 500 the median, and 1,000 or more the maximum. The rank is computed with integers to avoid
     /// rounding errors.
     pub fn quantile(&self, per_mille: u32) -> Option<u64> {
-        let mut sorted: Vec<_> = self.0.iter().filter(|(_, count)| *count > 0).collect();
+        let mut sorted: Vec<_> = self.0.iter().copied().filter(|(_, count)| *count > 0).collect();
         sorted.sort_unstable();
         let total: u128 = sorted.iter().map(|(_, count)| u128::from(*count)).sum();
         let rank = (total * u128::from(per_mille.min(1_000))).div_ceil(1_000).max(1);
         let mut seen = 0;
-        let reaches_rank = |(_, count): &&&(u64, u64)| {
+        let reaches_rank = |(_, count): &&(u64, u64)| {
             seen += u128::from(*count);
             seen >= rank
         };

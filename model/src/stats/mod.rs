@@ -5,6 +5,7 @@
 
 mod histogram;
 mod room;
+mod rows;
 mod space;
 mod survey;
 mod usage;

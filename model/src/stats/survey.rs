@@ -1,7 +1,6 @@
 //! Merges the nodes' surveys of one namespace on one backend by summing all their counts.
 
-use std::collections::BTreeMap;
-
+use super::rows;
 use crate::wire::{Amount, Survey, TTL_BOUNDS_S, TTL_BUCKETS};
 
 impl Survey {
@@ -9,8 +8,8 @@ impl Survey {
     pub fn add(&mut self, other: &Self) {
         self.total.add(other.total);
         self.looked_at = self.looked_at.saturating_add(other.looked_at);
-        self.types = sum(std::mem::take(&mut self.types), &other.types);
-        self.prefixes = sum(std::mem::take(&mut self.prefixes), &other.prefixes);
+        rows::merge(&mut self.types, &other.types, Amount::add);
+        rows::merge(&mut self.prefixes, &other.prefixes, Amount::add);
         self.other_prefixes.add(other.other_prefixes);
         for (mine, theirs) in self.ttl.iter_mut().zip(other.ttl) {
             mine.add(theirs);
@@ -24,14 +23,9 @@ impl Survey {
 
     /// Keeps the `rows_max` prefixes with the most bytes, and adds the rest to `other_prefixes`.
     pub fn truncate_prefixes(&mut self, rows_max: usize) {
-        if self.prefixes.len() <= rows_max {
-            return;
-        }
-        self.prefixes.sort_by(|(a, one), (b, another)| another.bytes.cmp(&one.bytes).then_with(|| a.cmp(b)));
-        for (_, amount) in self.prefixes.split_off(rows_max) {
+        for amount in rows::keep_heaviest(&mut self.prefixes, rows_max, |amount| amount.bytes) {
             self.other_prefixes.add(amount);
         }
-        self.prefixes.sort_by(|(a, _), (b, _)| a.cmp(b));
     }
 }
 
@@ -49,12 +43,4 @@ pub fn ttl_bucket(ttl_ms: Option<u64>) -> usize {
         None => TTL_BUCKETS - 1,
         Some(ttl) => TTL_BOUNDS_S.iter().position(|bound| ttl <= bound * 1_000).unwrap_or(TTL_BUCKETS - 2),
     }
-}
-
-fn sum<T: Ord + Clone>(mine: Vec<(T, Amount)>, theirs: &[(T, Amount)]) -> Vec<(T, Amount)> {
-    let mut all: BTreeMap<T, Amount> = mine.into_iter().collect();
-    for (name, amount) in theirs {
-        all.entry(name.clone()).or_default().add(*amount);
-    }
-    all.into_iter().collect()
 }

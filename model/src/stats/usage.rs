@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::rows;
 use crate::wire::{
     EvictionCauses, HotKey, HotKeys, KeyUse, Minute, MinuteEnd, OperationTimes, Prefixes, Recent, Usage,
 };
@@ -23,11 +24,11 @@ impl Usage {
     }
 
     fn add_minutes(&mut self, other: &[Minute]) {
-        let mut minutes: BTreeMap<u64, Minute> = BTreeMap::new();
+        let mut minutes: Vec<(u64, Minute)> = Vec::new();
         for minute in self.minutes.iter().chain(other) {
-            minutes.entry(minute.minute).or_insert(Minute { minute: minute.minute, ..Minute::default() }).add(minute);
+            rows::entry(&mut minutes, minute.minute).add(minute);
         }
-        self.minutes = minutes.into_values().collect();
+        self.minutes = minutes.into_iter().map(|(minute, sums)| Minute { minute, ..sums }).collect();
     }
 
     fn add_operations(&mut self, other: &[OperationTimes]) {
@@ -91,24 +92,15 @@ impl Prefixes {
     /// A prefix that only one of the nodes tracked is partly counted in `other`. The total stays exact, but that
     /// prefix's own counters are then a lower bound.
     pub fn add(&mut self, other: &Self) {
-        let mut rows: BTreeMap<Option<String>, KeyUse> = std::mem::take(&mut self.rows).into_iter().collect();
-        for (prefix, keys) in &other.rows {
-            rows.entry(prefix.clone()).or_default().add(*keys);
-        }
-        self.rows = rows.into_iter().collect();
+        rows::merge(&mut self.rows, &other.rows, KeyUse::add);
         self.other.add(other.other);
     }
 
     /// Keeps the `rows_max` most used prefixes, and adds the rest to `other`.
     pub fn truncate(&mut self, rows_max: usize) {
-        if self.rows.len() <= rows_max {
-            return;
-        }
-        self.rows.sort_by(|(a, one), (b, another)| another.operations().cmp(&one.operations()).then_with(|| a.cmp(b)));
-        for (_, keys) in self.rows.split_off(rows_max) {
+        for keys in rows::keep_heaviest(&mut self.rows, rows_max, KeyUse::operations) {
             self.other.add(keys);
         }
-        self.rows.sort_by(|(a, _), (b, _)| a.cmp(b));
     }
 }
 

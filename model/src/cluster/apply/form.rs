@@ -30,7 +30,7 @@ impl ClusterState {
         (self.cluster, self.hash_seed, self.range_bits) = (cluster, hash_seed, range_bits);
         self.ranges = vec![RangeRecord::default(); 1 << range_bits];
         let founder = |seed: &Seed| Node::new(seed.birth, &seed.addresses, "", WEIGHT_PLAIN);
-        self.nodes = seeds.iter().map(|seed| (seed.id, founder(seed))).collect();
+        self.nodes.extend(seeds.iter().map(|seed| (seed.id, founder(seed))));
         self.next_node = seeds.iter().map(|seed| seed.id.0).max().unwrap_or(0) + 1;
         self.nodes_changed_at = index;
         let namespace = NamespaceId(index);

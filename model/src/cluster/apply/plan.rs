@@ -49,7 +49,8 @@ impl ClusterState {
                 .map(|(record, wanted)| self.owners_without_moves(record, wanted))
                 .collect();
             let owns = |id: &NodeId| owners.iter().any(|owners| owners.contains(id));
-            let absent = plan.absent.into_iter().filter(|id| !owns(id)).collect();
+            let mut absent = BTreeSet::new();
+            absent.extend(plan.absent.into_iter().filter(|id| !owns(id)));
             // An outdated plan keeps its old id, so that the leader still computes a new one, which may be needed to
             // replace lost replicas.
             let id = if plan.id < self.nodes_changed_at { plan.id } else { index };

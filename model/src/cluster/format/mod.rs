@@ -11,6 +11,8 @@ mod v1;
 pub(crate) mod v2;
 mod v3;
 
+use std::collections::BTreeMap;
+
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
@@ -83,6 +85,14 @@ fn decode_exact<T: DeserializeOwned>(body: &[u8]) -> Result<T, FormatFault> {
         (value, []) => Ok(value),
         (_, rest) => Err(FormatFault::TrailingBytes(rest.len())),
     }
+}
+
+/// Converts the values of a map to the types of another format version. It avoids `collect`, which would add a sort to
+/// the build for each type of map.
+fn convert_values<K: Ord, V, W: From<V>>(map: BTreeMap<K, V>) -> BTreeMap<K, W> {
+    let mut converted = BTreeMap::new();
+    converted.extend(map.into_iter().map(|(key, value)| (key, value.into())));
+    converted
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::Deserialize;
 
+use super::convert_values;
 use crate::{
     cluster::{
         command::{self, Rejection, RequestId},
@@ -107,11 +108,11 @@ impl From<ClusterState> for state::ClusterState {
             applied: old.applied,
             next_node: old.next_node,
             nodes_changed_at: old.nodes_changed_at,
-            nodes: old.nodes.into_iter().map(|(id, node)| (id, node.into())).collect(),
+            nodes: convert_values(old.nodes),
             ranges: old.ranges,
             plan: old.plan.map(state::Plan::from),
-            namespaces: old.namespaces.into_iter().map(|(id, namespace)| (id, namespace.into())).collect(),
-            configs: old.configs.into_iter().map(|(key, record)| (key, record.into())).collect(),
+            namespaces: convert_values(old.namespaces),
+            configs: convert_values(old.configs),
             default_backend: old.default_backend,
             settings: old.settings.into(),
             answered: old

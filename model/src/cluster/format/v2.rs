@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
+use super::convert_values;
 use crate::{
     cluster::{
         access::AccessKey,
@@ -64,7 +65,7 @@ impl From<ClusterState> for state::ClusterState {
             nodes: old.nodes,
             ranges: old.ranges,
             plan: old.plan,
-            namespaces: old.namespaces.into_iter().map(|(id, namespace)| (id, namespace.into())).collect(),
+            namespaces: convert_values(old.namespaces),
             configs: old.configs,
             default_backend: old.default_backend,
             settings: old.settings,
@@ -89,7 +90,7 @@ impl From<state::ClusterState> for ClusterState {
             nodes: new.nodes,
             ranges: new.ranges,
             plan: new.plan,
-            namespaces: new.namespaces.into_iter().map(|(id, namespace)| (id, namespace.into())).collect(),
+            namespaces: convert_values(new.namespaces),
             configs: new.configs,
             default_backend: new.default_backend,
             settings: new.settings,

@@ -15,8 +15,6 @@ mod inputs;
 mod primaries;
 mod replicas;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use self::inputs::Inputs;
 use super::{quota::quotas, table::Table};
 use crate::ids::NodeId;
@@ -56,20 +54,23 @@ pub fn place(
     previous: Option<&[Vec<NodeId>]>,
 ) -> Placement {
     let ranges = 1_usize << range_bits;
-    let nodes: BTreeMap<NodeId, &Candidate> =
-        nodes.iter().filter(|node| node.weight > 0).map(|node| (node.id, node)).collect();
+    let nodes = eligible(nodes);
     let replicas = replicas.clamp(1, nodes.len().max(1));
     if nodes.is_empty() {
         return Placement { owners: vec![Vec::new(); ranges], zone_rule_relaxed: false };
     }
-    let ids: Vec<NodeId> = nodes.keys().copied().collect();
-    let weights: Vec<u32> = nodes.values().map(|node| node.weight).collect();
-    let zone_names: BTreeSet<&str> = nodes.values().map(|node| node.zone.as_str()).collect();
-    let zone_names: Vec<&str> = zone_names.into_iter().collect();
+    let ids: Vec<NodeId> = nodes.iter().map(|node| node.id).collect();
+    let weights: Vec<u32> = nodes.iter().map(|node| node.weight).collect();
+    let mut zone_names: Vec<&str> = Vec::new();
+    for node in &nodes {
+        if !zone_names.contains(&node.zone.as_str()) {
+            zone_names.push(&node.zone);
+        }
+    }
     let inputs = Inputs {
         table: Table::build(ids.iter().copied().zip(weights.iter().copied()), seed),
         quotas: quotas(&weights, ranges as u64, replicas),
-        zones: nodes.values().filter_map(|node| zone_names.binary_search(&node.zone.as_str()).ok()).collect(),
+        zones: nodes.iter().filter_map(|node| zone_names.iter().position(|zone| *zone == node.zone)).collect(),
         zone_count: zone_names.len(),
         range_bits,
         replicas,
@@ -79,6 +80,18 @@ pub fn place(
     let zone_rule_relaxed = owners.iter().any(|owners| !inputs.is_spread(owners));
     let owners = owners.into_iter().map(|owners| owners.into_iter().map(|at| ids[at]).collect()).collect();
     Placement { owners, zone_rule_relaxed }
+}
+
+/// Returns the nodes with a positive weight, sorted by id. Of nodes with the same id, the last one is kept.
+fn eligible(nodes: &[Candidate]) -> Vec<&Candidate> {
+    let mut sorted: Vec<&Candidate> = Vec::with_capacity(nodes.len());
+    for node in nodes.iter().filter(|node| node.weight > 0) {
+        match sorted.binary_search_by_key(&node.id, |other| other.id) {
+            Ok(at) => sorted[at] = node,
+            Err(at) => sorted.insert(at, node),
+        }
+    }
+    sorted
 }
 
 /// Converts the node ids in `owners` to indexes into `ids`, dropping duplicates and nodes that are no longer
