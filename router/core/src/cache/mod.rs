@@ -72,7 +72,7 @@ pub use rate_limit::{RateLimit, RateLimitStatus};
 pub use removal::Removed;
 pub use service::{Cache, Call};
 pub use transaction::{
-    Abort, Command, CommandProgram, ISOLATED_KEYS_MAX, Isolation, KeyIndex, Terms, Transaction, Watched,
+    Abort, Attempt, Command, CommandProgram, ISOLATED_KEYS_MAX, Isolation, KeyIndex, Terms, Transaction, Watched,
 };
 pub use view::ViewCell;
 pub use view_watch::watch;

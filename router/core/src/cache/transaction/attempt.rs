@@ -1,7 +1,7 @@
 //! A transaction and its attempts.
 //!
-//! Its user declares keys, then calls [`Transaction::run`] or [`Transaction::stage`] any number of times, then [`Transaction::commit`]. After an
-//! [`Abort`] it must call [`Transaction::restart`], which releases the holds and says whether to begin again.
+//! A caller declares keys and then passes an [`Attempt`](super::Attempt) to [`Transaction::retry`]. Each attempt calls
+//! [`Transaction::run`] or [`Transaction::stage`] any number of times, and then [`Transaction::commit`].
 
 use std::time::Duration;
 
@@ -166,6 +166,7 @@ impl<'a> Transaction<'a> {
     }
 
     /// Ends an attempt and releases its holds. Returns `Ok` if the transaction is to run again from its first command.
+    /// Prefer [`Transaction::retry`], which calls this.
     ///
     /// # Errors
     /// The transaction is over: [`Abort::WatchLost`] or [`Abort::Failed`].
@@ -204,7 +205,7 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Ends the transaction without a commit, and releases its holds.
+    /// Ends the transaction without a commit, and releases its holds. Prefer [`Transaction::retry`], which calls this.
     pub async fn abandon(&mut self) {
         self.release_all().await;
     }

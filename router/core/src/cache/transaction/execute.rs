@@ -8,7 +8,7 @@ use ringhold_model::{
     wire::{Conflict, Fault},
 };
 
-use super::{Abort, Command, CommandProgram, Isolation, Terms, Transaction, Watched, conditional::as_seen};
+use super::{Abort, Attempt, Command, CommandProgram, Isolation, Terms, Transaction, Watched, conditional::as_seen};
 use crate::cache::{Cache, Call, Failure, One, Outcome, Reads, Reason};
 
 impl Cache {
@@ -79,20 +79,30 @@ impl Cache {
         if !is_charged {
             transaction.charge(&keys).await?;
         }
-        let mark = reply.out.len();
-        loop {
-            let attempt = async {
-                transaction.run(commands, reply).await?;
-                transaction.commit().await
-            };
-            let Err(abort) = attempt.await else { return Ok(true) };
-            reply.truncate(mark);
-            match transaction.restart(abort).await {
-                Ok(()) => {}
-                Err(Abort::WatchLost) => return Ok(false),
-                Err(abort) => return Err(abort.into_failure()),
-            }
+        match transaction.retry(RunAndCommit { commands, reply }).await {
+            Ok(()) => Ok(true),
+            Err(Abort::WatchLost) => Ok(false),
+            Err(abort) => Err(abort.into_failure()),
         }
+    }
+}
+
+/// Runs and commits commands, and keeps their replies only if the commit succeeds.
+struct RunAndCommit<'a> {
+    commands: &'a [Command<'a>],
+    reply: &'a mut Reply,
+}
+
+impl Attempt for RunAndCommit<'_> {
+    type Output = ();
+
+    async fn run(&mut self, transaction: &mut Transaction<'_>) -> Result<(), Abort> {
+        let mark = self.reply.out.len();
+        let result = match transaction.run(self.commands, self.reply).await {
+            Ok(()) => transaction.commit().await,
+            aborted => aborted,
+        };
+        result.inspect_err(|_| self.reply.truncate(mark))
     }
 }
 

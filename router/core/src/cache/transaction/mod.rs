@@ -8,8 +8,8 @@
 //!             └─ conditional writes, one for each key       everything else
 //! ```
 //!
-//! Decision 22 explains the protocol. Reading order: `command` → `execute` → `attempt` → `runner` → `holds`, `commit`, `conditional` →
-//! `buffer`, `entry`, `write` → `size`, `send`.
+//! Decision 22 explains the protocol, and rules S6 and S7 apply. Reading order: `command` → `execute` → `retry` →
+//! `attempt` → `runner` → `holds`, `commit`, `conditional` → `buffer`, `entry`, `write` → `size`, `send`.
 
 mod attempt;
 mod buffer;
@@ -20,6 +20,7 @@ mod entry;
 mod execute;
 mod holds;
 mod keys;
+mod retry;
 mod runner;
 mod send;
 mod size;
@@ -29,3 +30,4 @@ pub use attempt::{Abort, Isolation, Transaction};
 pub use command::{Command, CommandProgram, Terms, Watched};
 pub(super) use conditional::KeyLocks;
 pub use keys::{ISOLATED_KEYS_MAX, KeyIndex};
+pub use retry::Attempt;

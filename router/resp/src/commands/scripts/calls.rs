@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use ringhold_commands::{Error, Protocol, Reply, number};
 use ringhold_router_core::cache::Transaction;
 use ringhold_rpc::Deadline;
@@ -219,7 +220,7 @@ impl Calls {
     /// Runs a command as if the client had sent it, with the script's database and protocol.
     async fn run_alone(&self, cx: &mut Context<'_>, known: &Known, args: &[Bytes], reply: &mut Reply) {
         let outer = cx.session.replace_settings(self.database, reply.protocol);
-        let result = Box::pin(commands::run(cx, known, args, reply)).await;
+        let result = run_boxed(cx, known, args, reply).await;
         cx.session.replace_settings(outer.0, outer.1);
         let result = result.and_then(|()| if reply.is_full() { Err(crate::errors::REPLY_TOO_LARGE) } else { Ok(()) });
         if let Err(error) = result {
@@ -228,6 +229,17 @@ impl Calls {
             reply.error(&error.text().strip_prefix("LOADING ").map_or_else(|| error.clone(), Error::new));
         }
     }
+}
+
+/// Calls [`commands::run`], which also runs scripts. Its future is therefore recursive here, and the compiler can prove
+/// that it is `Send` only if its type is erased.
+fn run_boxed<'a>(
+    cx: &'a mut Context<'_>,
+    known: &'a Known,
+    args: &'a [Bytes],
+    reply: &'a mut Reply,
+) -> BoxFuture<'a, Result<(), Error>> {
+    Box::pin(commands::run(cx, known, args, reply))
 }
 
 /// Returns whether scripts may call a command. Commands that block, or that act on the connection or the server, are

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ringhold_commands::{CommandSpec, Error, Reply};
-use ringhold_router_core::cache::{Abort, Isolation, Terms, Transaction, Watched};
+use ringhold_router_core::cache::{Abort, Attempt, Isolation, Terms, Transaction, Watched};
 use ringhold_rpc::thread_cpu_time;
 use ringhold_script::{Budget, Invocation, Limit, Step};
 use xxhash_rust::xxh3::xxh3_64;
@@ -117,37 +117,48 @@ async fn isolate(
     let mut transaction = Transaction::new(cx.cache, terms, is_write, Isolation::WherePossible);
     watched.iter().try_for_each(|watched| transaction.watch(watched))?;
     items.iter().try_for_each(|item| declare(cx, &mut transaction, item))?;
-    let mark = reply.out.len();
-    loop {
-        let result = match attempt(cx, &mut transaction, calls, items, reply).await {
-            Ok(()) if calls.has_used_keys || !watched.is_empty() => transaction.commit().await.map_err(Stop::Aborted),
+    match transaction.retry(RunItems { cx, calls, items, has_watches: !watched.is_empty(), reply }).await {
+        Ok(Ok(Ending::Committed)) => {
+            calls.publish(cx).await;
+            Ok(Ending::Committed)
+        }
+        Ok(_) if transaction.has_written() => {
+            Err(Error::of("ERR the script was stopped after some of its keys were written"))
+        }
+        Ok(stopped) => stopped,
+        Err(Abort::WatchLost) => Ok(Ending::WatchLost),
+        Err(abort) => Err(abort.into_failure().into()),
+    }
+}
+
+/// Runs and commits the items of a transaction, and keeps their replies only if the commit succeeds.
+struct RunItems<'a, 'c> {
+    cx: &'a mut Context<'c>,
+    calls: &'a mut Calls,
+    items: &'a [Item<'a>],
+    has_watches: bool,
+    reply: &'a mut Reply,
+}
+
+impl Attempt for RunItems<'_, '_> {
+    type Output = Result<Ending, Error>;
+
+    async fn run(&mut self, transaction: &mut Transaction<'_>) -> Result<Self::Output, Abort> {
+        let mark = self.reply.out.len();
+        let result = match run_items(self.cx, transaction, self.calls, self.items, self.reply).await {
+            Ok(()) if self.calls.has_used_keys || self.has_watches => transaction.commit().await.map_err(Stop::Aborted),
             other => other,
         };
-        let Err(stop) = result else {
-            calls.publish(cx).await;
-            return Ok(Ending::Committed);
-        };
-        reply.truncate(mark);
-        let error = match stop {
-            Stop::Aborted(abort) => match transaction.restart(abort).await {
-                Ok(()) => {
-                    calls.restart(transaction.has_written());
-                    continue;
-                }
-                Err(Abort::WatchLost) => return Ok(Ending::WatchLost),
-                Err(abort) => return Err(abort.into_failure().into()),
-            },
-            Stop::Walks => None,
-            Stop::Refused(error) => Some(error),
-        };
-        transaction.abandon().await;
-        return match error {
-            _ if transaction.has_written() => {
-                Err(Error::of("ERR the script was stopped after some of its keys were written"))
+        let Err(stop) = result else { return Ok(Ok(Ending::Committed)) };
+        self.reply.truncate(mark);
+        match stop {
+            Stop::Walks => Ok(Ok(Ending::Walks)),
+            Stop::Refused(error) => Ok(Err(error)),
+            Stop::Aborted(abort) => {
+                self.calls.restart(transaction.has_written());
+                Err(abort)
             }
-            Some(error) => Err(error),
-            None => Ok(Ending::Walks),
-        };
+        }
     }
 }
 
@@ -168,7 +179,7 @@ fn declare(cx: &Context<'_>, transaction: &mut Transaction<'_>, item: &Item<'_>)
     Ok(())
 }
 
-async fn attempt(
+async fn run_items(
     cx: &mut Context<'_>,
     transaction: &mut Transaction<'_>,
     calls: &mut Calls,

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use ringhold_commands::{Protocol, Reply};
 use ringhold_model::{key::key_bytes, wire::PROGRAM_COMMANDS_MAX};
-use ringhold_router_core::cache::{Abort, Caller, Command, Isolation, Terms, Transaction};
+use ringhold_router_core::cache::{Abort, Attempt, Caller, Command, Isolation, Terms, Transaction};
 use ringhold_rpc::Deadline;
 
 use super::replies::{self, Value};
@@ -67,7 +67,7 @@ pub(super) async fn run(
     api: &ApiState,
     (target, deadline): (&Target, Deadline),
     (commands, rollback): (&[KeyCommand<'_>], Rollback),
-    respond: impl Fn(&[Value<'_>]) -> Result<Vec<u8>, ApiError>,
+    respond: impl Fn(&[Value<'_>]) -> Result<Vec<u8>, ApiError> + Send,
 ) -> Result<Vec<u8>, ApiError> {
     let (key, namespace, options) = (key_bytes(&target.key), &*target.namespace, api.options());
     let mut resolved = Vec::with_capacity(commands.len());
@@ -89,20 +89,27 @@ pub(super) async fn run(
     let mut transaction = Transaction::new(&api.cache, terms, is_write, Isolation::WherePossible);
     let declared = transaction.declare(namespace, &target.key).map_err(error)?;
     transaction.charge(&[declared]).await.map_err(error)?;
-    loop {
-        let attempt = async {
-            transaction.run(&resolved, &mut reply).await?;
-            let response = replies::decode(&reply.out).and_then(|replies| respond(&replies));
-            match response {
-                Ok(_) => transaction.commit().await?,
-                Err(_) => transaction.abandon().await,
-            }
-            Ok::<_, Abort>(response)
-        };
-        match attempt.await {
-            Ok(response) => return response,
-            Err(abort) => transaction.restart(abort).await.map_err(|abort| error(abort.into_failure()))?,
+    let attempt = CheckedCommands { commands: &resolved, reply, respond };
+    transaction.retry(attempt).await.map_err(|abort| error(abort.into_failure()))?
+}
+
+/// Runs commands, and commits them only if `respond` accepts their replies.
+struct CheckedCommands<'a, F> {
+    commands: &'a [Command<'a>],
+    reply: Reply,
+    respond: F,
+}
+
+impl<F: Fn(&[Value<'_>]) -> Result<Vec<u8>, ApiError> + Send> Attempt for CheckedCommands<'_, F> {
+    type Output = Result<Vec<u8>, ApiError>;
+
+    async fn run(&mut self, transaction: &mut Transaction<'_>) -> Result<Self::Output, Abort> {
+        self.reply.truncate(0);
+        transaction.run(self.commands, &mut self.reply).await?;
+        let response = replies::decode(&self.reply.out).and_then(|replies| (self.respond)(&replies));
+        if response.is_ok() {
+            transaction.commit().await?;
         }
-        reply.truncate(0);
+        Ok(response)
     }
 }

@@ -7,7 +7,7 @@ use ringhold_model::{
     wire::{Condition, Conflict, Fault, Pick, REPLY_BYTES_MAX, Step},
 };
 use ringhold_router_core::cache::{
-    Abort, Applied, Failure, Isolation, KeyIndex, OwnedOutcome, Reason, Terms, Transaction,
+    Abort, Applied, Attempt, Caller, Failure, Isolation, KeyIndex, OwnedOutcome, Reason, Terms, Transaction,
 };
 
 use super::request::Operation;
@@ -38,25 +38,30 @@ pub(super) async fn run(
     let keys = operations.iter().map(|operation| transaction.declare(namespace, operation.key()));
     let keys = keys.collect::<Result<Vec<_>, _>>().map_err(error)?;
     transaction.charge(&keys).await.map_err(error)?;
-    let plan = Plan::new(operations, keys);
-    loop {
-        let attempt = async {
-            let mut staged = plan.stage(&mut transaction).await?;
-            if let Ok(outcomes) = &mut staged {
-                // The credential may have been revoked while the transaction waited for its keys.
-                api.cache.confirm(terms.caller).map_err(Abort::Failed)?;
-                plan.complete(outcomes, &transaction.commit_holds().await?, |key| copies(api, namespace, key));
-            }
-            Ok(staged)
-        };
-        match attempt.await {
-            Ok(Ok(outcomes)) => return Ok(outcomes),
-            Ok(Err(refusal)) => {
-                transaction.abandon().await;
-                return Err(refusal);
-            }
-            Err(abort) => transaction.restart(abort).await.map_err(|abort| error(abort.into_failure()))?,
+    let attempt = StageAndCommit { api, caller: terms.caller, namespace, plan: Plan::new(operations, keys) };
+    transaction.retry(attempt).await.map_err(|abort| error(abort.into_failure()))?
+}
+
+/// Stages a plan, and commits it if every condition is met.
+struct StageAndCommit<'a> {
+    api: &'a ApiState,
+    caller: &'a Caller,
+    namespace: &'a str,
+    plan: Plan<'a>,
+}
+
+impl Attempt for StageAndCommit<'_> {
+    type Output = Result<Vec<OwnedOutcome>, ApiError>;
+
+    async fn run(&mut self, transaction: &mut Transaction<'_>) -> Result<Self::Output, Abort> {
+        let mut staged = self.plan.stage(transaction).await?;
+        if let Ok(outcomes) = &mut staged {
+            // The credential may have been revoked while the transaction waited for its keys.
+            self.api.cache.confirm(self.caller).map_err(Abort::Failed)?;
+            let versions = transaction.commit_holds().await?;
+            self.plan.complete(outcomes, &versions, |key| copies(self.api, self.namespace, key));
         }
+        Ok(staged)
     }
 }
 
