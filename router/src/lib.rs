@@ -23,7 +23,7 @@ pub use ringhold_resp::has_command as has_redis_command;
 pub use ringhold_rest::{json, rest};
 pub use ringhold_router_core::{
     ClientTimeouts, Options,
-    cache::{Authentication, Secret},
+    cache::{Authentication, Estimator, Secret},
     connections::{TlsFault, TlsFiles},
 };
 pub use service::{BuildError, Router};

@@ -10,6 +10,7 @@ use ringhold_model::{
     config::{Backend, CacheConfig},
     key::DEFAULT_NAMESPACE,
 };
+use ringhold_router::Estimator;
 
 use super::{
     contents::Contents,
@@ -34,6 +35,8 @@ struct Planner<'a> {
     backup: &'a Contents,
     target: &'a Target,
     allows_eviction: bool,
+    /// Estimates for the target's nodes with the backup's replication factor.
+    estimator: Estimator,
     /// The target's state after all steps so far.
     state: ClusterState,
     steps: Vec<Step>,
@@ -54,7 +57,9 @@ struct Limit {
 
 pub(super) fn plan(backup: &Contents, target: &Target, allows_eviction: bool) -> Result<Plan, Failure> {
     let (steps, warnings) = (Vec::new(), Vec::new());
-    let mut planner = Planner { backup, target, allows_eviction, state: target.state.clone(), steps, warnings };
+    let estimator = Estimator::of_plan(&target.state, backup.state.settings.replication_factor);
+    let mut planner =
+        Planner { backup, target, allows_eviction, estimator, state: target.state.clone(), steps, warnings };
     // Remove differing reservations first: the current ones may not fit under the restored limits, nor the restored
     // ones under the current limits.
     for (name, quota, reservation) in namespaces(&target.state) {
@@ -204,8 +209,9 @@ impl Planner<'_> {
 
     /// Returns whether the items of `space` count against the limits of `limited`.
     fn counts_against(&self, space: &Space, limited: &Space) -> bool {
-        let has_own = || own_config(&self.backup.state, space).or(own_config(&self.target.state, space)).is_some();
-        let is_shared = limited.namespace == DEFAULT_NAMESPACE && (limited.backend == Backend::Memory || !has_own());
+        let has_own = own_config(&self.backup.state, space).or(own_config(&self.target.state, space)).is_some();
+        let is_shared =
+            limited.namespace == DEFAULT_NAMESPACE && Estimator::shares_node_limits(limited.backend, has_own);
         space.backend == limited.backend && (space == limited || is_shared)
     }
 
@@ -240,9 +246,8 @@ impl Planner<'_> {
     /// Chooses the backup's limit, unless the target has a higher one that is in use, or that the backup needs on these nodes.
     fn limit(&mut self, space: &Space, limit: &Limit) -> Result<u64, Failure> {
         let Limit { name, saved, present, is_in_use, demand } = *limit;
-        let (nodes, replicas) = (self.nodes(), u64::from(self.backup.state.settings.replication_factor));
-        let per_node = demand.saturating_mul(replicas.min(nodes)).div_ceil(nodes);
-        // Keys never spread evenly, so the last tenth of a limit is tight.
+        let per_node = self.estimator.per_node(demand);
+        // Keys never spread exactly evenly over the ranges, so the last tenth of a limit counts as too tight.
         let is_tight = per_node > saved - saved / 10;
         if saved == 0 || !(is_tight || is_in_use) {
             return Ok(saved);

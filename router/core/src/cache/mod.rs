@@ -52,7 +52,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 pub(crate) use admission::Tenant;
 pub use admission::{ADMIN, Admission, Caller, Permission, Reach, Scope, hash, id_text, new_id, new_text, parse_id};
 pub use admission::{Authentication, Secret};
-pub use capacity::{Capacity, Footprint, Limit, LimitScope};
+pub use capacity::{Capacity, Estimate, Estimator, Footprint, Limit, LimitScope};
 pub use changes::{Batch, Event, Listener, Notice, Position, ResetCause};
 pub use charge::Demand;
 pub use claims::Loading;

@@ -1,17 +1,7 @@
-//! Estimates how much a namespace can store in the whole cluster, once replicas are accounted for.
-//!
-//! `max_items` and `max_memory` apply to each node and include replicas, so their sum overstates what fits. Keys spread evenly over the
-//! ranges, so eviction begins when the node that holds the most ranges is full.
+//! The `capacity` field of the statistics: how much a namespace can store in the whole cluster.
 
-use std::collections::BTreeMap;
-
-use ringhold_model::{
-    NamespaceId, NodeId,
-    cluster::{ClusterState, Quota},
-    config::Backend,
-    key::DEFAULT_NAMESPACE,
-    wire::SpaceStats,
-};
+use ringhold_model::{NamespaceId, cluster::ClusterState, config::Backend, wire::SpaceStats};
+use ringhold_router_core::cache::{Estimate, Estimator};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -38,29 +28,9 @@ impl Capacity {
         backend: Backend,
         stored: &SpaceStats,
     ) -> Self {
-        let mut ranges_by_node: BTreeMap<NodeId, u64> = BTreeMap::new();
-        for member in state.ranges.iter().flat_map(|range| &range.in_sync) {
-            *ranges_by_node.entry(member.node).or_default() += 1;
-        }
-        let ranges = state.ranges.len() as u64;
-        let most_ranges = ranges_by_node.values().copied().max().unwrap_or(ranges);
-        let (own, _) = state.config_of(namespace, backend);
-        // The limits of the namespace `default` apply to the whole node.
-        let (node, _) = state.config_of(state.namespace_id(DEFAULT_NAMESPACE).unwrap_or_default(), backend);
-        let quota = state.namespaces.get(&namespace).map_or_else(Quota::default, |namespace| namespace.quota);
-        let lowest = |per_node: [u64; 2], quota: u64| {
-            let in_cluster = per_node.map(|limit| scale(limit, ranges, most_ranges));
-            in_cluster.into_iter().chain([quota]).filter(|limit| *limit > 0).min()
-        };
-        let memory = lowest([own.max_memory, node.max_memory], quota.max_memory);
-        let by_count = lowest([own.max_items, node.max_items], quota.max_items);
-        let by_size = memory.filter(|_| stored.items > 0).map(|memory| scale(memory, stored.items, stored.bytes));
-        let replicas = (ranges_by_node.values().sum::<u64>() + ranges / 2) / ranges.max(1);
-        Self { items: by_count.into_iter().chain(by_size).min(), memory, replicas }
+        let Estimate { items, memory } = Estimator::of_layout(state).estimate(state, namespace, backend, stored);
+        let (ranges, in_sync) =
+            (state.ranges.len(), state.ranges.iter().map(|range| range.in_sync.len()).sum::<usize>());
+        Self { items, memory, replicas: ((in_sync + ranges / 2) / ranges.max(1)) as u64 }
     }
-}
-
-/// `amount * numerator / denominator` without overflow.
-fn scale(amount: u64, numerator: u64, denominator: u64) -> u64 {
-    u64::try_from(u128::from(amount) * u128::from(numerator) / u128::from(denominator.max(1))).unwrap_or(u64::MAX)
 }

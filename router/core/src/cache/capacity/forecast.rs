@@ -1,4 +1,4 @@
-//! Predicts whether new items fit without evicting others.
+//! Predicts, key by key, whether new items fit without evicting others.
 //!
 //! The prediction starts from the nodes' statistics, and charges each item to the nodes that hold its range. It cannot foresee the writes
 //! of other clients. It counts values as uncompressed, so it errs on the side of "does not fit".
@@ -9,7 +9,6 @@ use ringhold_model::{
     NamespaceId, NodeId,
     cluster::Quota,
     config::{Backend, CacheConfig},
-    key::DEFAULT_NAMESPACE,
     members::members,
     structure::{Contents, Structure, size_class},
     value::Kind,
@@ -17,7 +16,8 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use super::{Cache, Failure, Reason, view::View};
+use super::estimator::{self, Estimator, LimitScope};
+use crate::cache::{Cache, Failure, Reason, view::View};
 
 // These constants mirror the engine's memory accounting. A test checks that they agree.
 /// The bytes of a record besides its key, metadata, tags and value.
@@ -30,19 +30,6 @@ const PART_BYTES: u64 = 48;
 const SEAL_BYTES: u64 = 38;
 /// The bytes of a stub, which stays in memory in place of a value that a backend holds.
 const STUB_BYTES: u64 = 25;
-/// A primary starts to evict when 1/50 of a limit is left. It keeps that margin for replicated writes.
-const MARGIN_DIVISOR: u64 = 50;
-
-/// The setting that a limit comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum LimitScope {
-    /// The configuration of the namespace `default`, which limits the whole node.
-    Node,
-    /// The namespace's own configuration.
-    Namespace,
-    /// The namespace's quota, of which each node enforces its share.
-    Quota,
-}
 
 /// One limit on one node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,7 +59,7 @@ pub struct Footprint {
 
 impl Footprint {
     /// Returns the minimum footprint of a structure whose members total `bytes` bytes.
-    pub(super) const fn of_members(bytes: u64) -> Self {
+    pub(in crate::cache) const fn of_members(bytes: u64) -> Self {
         Self { items: 1, bytes }
     }
 
@@ -127,7 +114,7 @@ impl Cache {
 
 impl Capacity {
     /// Returns the capacity that a namespace would have in memory if the nodes were empty.
-    pub(super) fn of_empty_nodes(view: Arc<View>, namespace: NamespaceId) -> Self {
+    pub(in crate::cache) fn of_empty_nodes(view: Arc<View>, namespace: NamespaceId) -> Self {
         let mut capacity = Self::without_nodes(view.clone(), namespace, Backend::Memory);
         for node in view.active_nodes() {
             let primary_ranges = view.state.primaries_of(node).count();
@@ -143,7 +130,7 @@ impl Capacity {
     }
 
     /// Returns whether the nodes compress values, in which case items may need far less than their footprints.
-    pub(super) const fn is_compressed(&self) -> bool {
+    pub(in crate::cache) const fn is_compressed(&self) -> bool {
         self.config.compression_enabled
     }
 
@@ -198,7 +185,7 @@ impl Capacity {
     }
 
     /// Counts a write against the limits of the key's primary only.
-    pub(super) fn charge_primary(&mut self, key: &str, footprint: Footprint) {
+    pub(in crate::cache) fn charge_primary(&mut self, key: &str, footprint: Footprint) {
         let primary = self.view.route(self.view.hash(self.namespace, key)).primary;
         for limit in self.limits.iter_mut().filter(|limit| Some(limit.node) == primary) {
             limit.needed += if limit.counts_items { footprint.items } else { footprint.bytes };
@@ -207,30 +194,28 @@ impl Capacity {
 
     /// Adds the limits of one node. `total` is the number of items and bytes in its memory.
     fn add_node(&mut self, node: NodeId, primary_ranges: u64, total: [u64; 2], spaces: &[SpaceStats]) {
-        let (view, backend) = (self.view.clone(), self.config.backend);
-        let default = view.namespace(DEFAULT_NAMESPACE).unwrap_or_default();
-        let has_own_config = |id: NamespaceId| id != default && view.state.configs.contains_key(&(id, backend));
+        let (view, namespace, backend) = (self.view.clone(), self.namespace, self.config.backend);
         let held = |is_counted: &dyn Fn(NamespaceId) -> bool| {
             let spaces = spaces.iter().filter(|space| space.backend == backend && is_counted(space.namespace));
             sum(spaces, |space| [space.items + space.copy_items, space.bytes + space.copy_bytes])
         };
-        let with_margin = |max: u64| max - max / MARGIN_DIVISOR;
-        let (shared, _) = view.state.config_of(default, backend);
-        let shared = [shared.max_items, shared.max_memory];
-        if backend == Backend::Memory {
-            self.add_limits(LimitScope::Node, node, shared, total, with_margin);
-        } else if !has_own_config(self.namespace) {
-            self.add_limits(LimitScope::Node, node, shared, held(&|id| !has_own_config(id)), with_margin);
-        }
-        let namespace = self.namespace;
-        if has_own_config(namespace) {
-            let own = [self.config.max_items, self.config.max_memory];
-            self.add_limits(LimitScope::Namespace, node, own, held(&|id| id == namespace), with_margin);
-        }
-        let led = sum(spaces.iter().filter(|space| space.namespace == namespace), |space| [space.items, space.bytes]);
+        let is_shared =
+            |id| Estimator::shares_node_limits(backend, estimator::has_own_config(&view.state, id, backend));
         let (part, whole) = (u128::from(primary_ranges), view.ranges().max(1) as u128);
-        let share = |max: u64| (u128::from(max) * part).div_ceil(whole) as u64;
-        self.add_limits(LimitScope::Quota, node, [self.quota.max_items, self.quota.max_memory], led, share);
+        for (scope, settings) in estimator::limits(&view.state, namespace, backend) {
+            let used = match scope {
+                LimitScope::Node if backend == Backend::Memory => total,
+                LimitScope::Node => held(&is_shared),
+                LimitScope::Namespace => held(&|id| id == namespace),
+                LimitScope::Quota => {
+                    sum(spaces.iter().filter(|space| space.namespace == namespace), |space| [space.items, space.bytes])
+                }
+            };
+            self.add_limits(scope, node, settings, used, |setting| match scope {
+                LimitScope::Quota => (u128::from(setting) * part).div_ceil(whole) as u64,
+                LimitScope::Node | LimitScope::Namespace => estimator::usable(setting),
+            });
+        }
     }
 
     /// Adds an item limit and a byte limit, given in that order. A setting of 0 means unlimited and is skipped.
@@ -269,7 +254,7 @@ fn shares(view: &View, hash: u64, footprint: Footprint) -> impl Fn(&Limit) -> u6
     move |limit| {
         let holds_it = range.is_some_and(|range| match limit.scope {
             LimitScope::Quota => range.primary == Some(limit.node),
-            _ => range.in_sync.iter().chain(&range.pending).any(|member| member.node == limit.node),
+            _ => estimator::holders(range).any(|node| node == limit.node),
         });
         u64::from(holds_it) * if limit.counts_items { footprint.items } else { footprint.bytes }
     }
