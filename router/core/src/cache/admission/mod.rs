@@ -11,11 +11,12 @@
 //! as hashes, in constant time. All invalid credentials get the same error, except that a valid token for another
 //! audience is reported as such.
 //!
-//! Reading order: `permission` and `grant` → `caller` → `gate` → `keys`, `secret` and `token` → `tenant`.
+//! Reading order: `permission` and `grant` → `caller` → `identify` → `gate` → `keys`, `secret` and `token` → `tenant`.
 
 mod caller;
 mod gate;
 mod grant;
+mod identify;
 mod keys;
 mod permission;
 mod secret;

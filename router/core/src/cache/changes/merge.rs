@@ -24,7 +24,7 @@ use super::{
     Batch, Event, Position, ResetCause,
     source::{READ_TIMEOUT, Response, Source, read},
 };
-use crate::cache::{dispatch::Dispatcher, view::View};
+use crate::cache::{cluster::View, dispatch::Dispatcher};
 
 /// The longest wait for a required node or for a newer cluster state. Listeners are guaranteed a reset within 3
 /// seconds.

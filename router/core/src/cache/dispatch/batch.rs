@@ -12,7 +12,7 @@ use super::{
     nodes::NodeConnection,
     op_window::OpenIds,
 };
-use crate::cache::{Operations, view::View};
+use crate::cache::{Operations, cluster::View};
 
 pub(super) struct Batch<'b> {
     pub(super) on: &'b Dispatcher,

@@ -16,7 +16,7 @@ use ringhold_model::{
 use ringhold_rpc::{CallError, Deadline};
 
 use super::dispatcher::Dispatcher;
-use crate::cache::view::View;
+use crate::cache::cluster::View;
 
 /// The maximum number of claims that one worker waits for at a time. Further requests poll instead.
 const WAITS_MAX: usize = 256;

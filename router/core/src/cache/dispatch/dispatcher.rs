@@ -18,7 +18,7 @@ use super::{
     pending::Reads,
     propose::Proposals,
 };
-use crate::cache::{transaction::KeyLocks, view::ViewCell};
+use crate::cache::{cluster::ViewCell, transaction::KeyLocks};
 
 /// The delay after which a call that cannot be hedged starts to check whether its range has a new primary.
 const LOOK_AFTER: Duration = Duration::from_millis(100);

@@ -26,8 +26,8 @@ use super::{
     run::RetryLoop,
 };
 use crate::cache::{
-    operations::{Access, Operations, Sink, WhenHeld},
-    view::View,
+    cluster::View,
+    request::{Access, Operations, Sink, WhenHeld},
 };
 
 /// The destination of one operation.

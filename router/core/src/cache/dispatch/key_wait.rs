@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use super::dispatcher::Dispatcher;
-use crate::cache::{Cache, view::View};
+use crate::cache::{Cache, cluster::View};
 
 /// The maximum number of key waits of one worker at one node. Together with the waits for holds and claims, this stays
 /// below a connection's limit of 1,024 open calls, so that the waits cannot block the write that would end them.

@@ -27,8 +27,9 @@ use super::{
     pending::Reads,
 };
 use crate::cache::{
-    Access, Admission, Cache, Operation, OwnedOutcome, Subject, held,
-    view::{View, ViewCell},
+    Access, Admission, Cache, Operation, OwnedOutcome, Subject,
+    cluster::{View, ViewCell},
+    held,
 };
 
 const CLUSTER: ClusterId = ClusterId(1);

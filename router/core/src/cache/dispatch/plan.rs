@@ -8,7 +8,7 @@ use super::{
     batch::FrameKind,
     pending::{Pending, Phase},
 };
-use crate::cache::view::{Route, View};
+use crate::cache::cluster::{Route, View};
 
 /// The operations that are sent to one node in one frame, in the client's order.
 #[derive(Debug, PartialEq, Eq)]

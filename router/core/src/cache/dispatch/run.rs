@@ -32,8 +32,8 @@ use super::{
 };
 use crate::cache::{
     Failure,
-    operations::{Access, Item, OwnedOutcome, Sink, WhenHeld},
-    view::View,
+    cluster::View,
+    request::{Access, Item, OwnedOutcome, Sink, WhenHeld},
 };
 
 /// The minimum and maximum backoff before a retry.

@@ -17,13 +17,15 @@
 //!
 //! Quotas on stored items and bytes are enforced elsewhere: by each node, for the ranges of which it is the primary.
 //!
-//! Reading order: `payer` → `window` (no IO) → `ledger` → `prepaid`.
+//! Reading order: `charge` (the price of each call) → `payer` → `window` (no IO) → `ledger` → `prepaid`.
 
+mod charge;
 mod ledger;
 mod payer;
 mod prepaid;
 mod window;
 
+pub use charge::Demand;
 pub(crate) use ledger::Ledger;
 pub(crate) use ledger::Told;
 pub(crate) use payer::{Payer, network_of};

@@ -19,7 +19,7 @@ use super::{
     holds::{Held, failure_of},
     keys::Keys,
 };
-use crate::cache::{Applied, Failure, OwnedOutcome, WhenHeld, view::View};
+use crate::cache::{Applied, Failure, OwnedOutcome, WhenHeld, cluster::View};
 
 /// The time without a response from a hold's owner after which the hold is checked before the commit. Only an attempt
 /// that had to wait is this slow.

@@ -5,7 +5,7 @@ use std::{net::IpAddr, time::Duration};
 use ringhold_model::cluster::{AccessCommand, Command};
 use ringhold_rpc::Deadline;
 
-use super::{
+use crate::cache::{
     Cache, Caller, Failure, Reason,
     admission::{Identity, id_in},
     wall_ms,

@@ -10,7 +10,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use super::Cache;
+use crate::cache::Cache;
 
 /// A summary of the evictions during a bulk write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ringhold_model::wire::{Method, Survey, SurveyReply, SurveyRequest, decode};
 use ringhold_rpc::Deadline;
 
-use super::{Cache, Coverage, Failure, Filter, dispatch::Part};
+use crate::cache::{Cache, Coverage, Failure, Filter, dispatch::Part};
 
 /// The maximum number of records that one node scans for a survey. If it has more, it extrapolates.
 const SURVEY_RECORDS_MAX: u64 = 1_000_000;

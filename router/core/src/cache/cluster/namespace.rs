@@ -7,7 +7,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use super::{Applied, Cache, Failure, Reason};
+use crate::cache::{Applied, Cache, Failure, Reason};
 
 impl Cache {
     /// Returns the id of the namespace, or `None` if it does not exist and is therefore empty.

@@ -8,7 +8,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use super::{Cache, Failure, Reason};
+use crate::cache::{Cache, Failure, Reason};
 
 /// The timeout of one attempt at one node.
 const ATTEMPT_WAIT: Duration = Duration::from_millis(1_000);

@@ -11,9 +11,9 @@ use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{
+use crate::cache::{
     Access, Cache, Call, Coverage, Failure, Item, Operations, Outcome, OwnedOutcome, Reason, Subject,
-    operations::{Selected, held},
+    request::{Selected, held},
 };
 
 /// The options of a read that claims missing keys.

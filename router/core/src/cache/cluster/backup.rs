@@ -10,7 +10,7 @@ use ringhold_model::{
 use ringhold_rpc::{CallError, Deadline};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{Cache, Failure, Reason};
+use crate::cache::{Cache, Failure, Reason};
 
 impl Cache {
     /// Wraps or unwraps the data key of a backup. Returns the node that did so, and the resulting key.

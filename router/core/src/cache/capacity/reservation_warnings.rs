@@ -8,7 +8,7 @@ use ringhold_model::{
     wire::{NodeStats, SpaceStats},
 };
 
-use super::Cache;
+use crate::cache::Cache;
 
 /// A node's `max_items` or `max_memory` limit.
 struct Limit {

@@ -3,7 +3,7 @@
 use ringhold_model::{FeatureLevel, config::Backend, value::Kind, wire::Fault};
 use ringhold_rpc::Deadline;
 
-use super::{Cache, Failure, Reason};
+use crate::cache::{Cache, Failure, Reason};
 
 impl Cache {
     /// Returns the failure with which this cluster rejects list commands, or `None` if it supports them.

@@ -12,7 +12,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use super::{Afterwards, Cache, Coverage, Failure, Filter};
+use crate::cache::{Afterwards, Cache, Coverage, Failure, Filter};
 
 /// The timeout for collecting the nodes' statistics at the start of a clear.
 const FIGURES_WAIT: Duration = Duration::from_millis(250);

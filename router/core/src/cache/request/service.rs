@@ -9,13 +9,13 @@ use ringhold_model::{
 };
 use ringhold_rpc::{Callers, Deadline};
 
-use super::{
+use crate::cache::{
     Failure, Reason,
     admission::{Admission, Caller},
     changes::SharedFeeds,
+    cluster::ViewCell,
     dispatch::{Counters, Coverage, Dispatcher, Nodes, OwnWrites, Reads, Scope},
-    operations::{Access, Item, One, Operations, Outcome, OwnedOutcome, Selected, Sink, held},
-    view::ViewCell,
+    request::{Access, Item, One, Operations, Outcome, OwnedOutcome, Selected, Sink, held},
 };
 
 /// The maximum number of times that one request resolves its namespace again because the namespace was removed
@@ -26,9 +26,9 @@ const RENEWALS_MAX: usize = 3;
 /// clones.
 #[derive(Clone, Debug)]
 pub struct Cache {
-    pub(super) dispatcher: Arc<Dispatcher>,
-    pub(super) admission: Arc<Admission>,
-    pub(super) feeds: Arc<SharedFeeds>,
+    pub(in crate::cache) dispatcher: Arc<Dispatcher>,
+    pub(in crate::cache) admission: Arc<Admission>,
+    pub(in crate::cache) feeds: Arc<SharedFeeds>,
 }
 
 /// The parameters that all operations of a request share.

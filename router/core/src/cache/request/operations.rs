@@ -9,7 +9,7 @@ use ringhold_model::{
     wire::{self, Action, ItemRef},
 };
 
-use super::Failure;
+use crate::cache::Failure;
 
 /// The outcome of an operation. Its item borrows from the node's response.
 pub type Outcome<'a> = wire::Outcome<ItemRef<'a>, Failure>;
@@ -68,7 +68,7 @@ pub struct Subject<'a> {
 }
 
 impl<'a> Subject<'a> {
-    /// Creates a subject that follows the request's [`Reads`](super::Reads) setting.
+    /// Creates a subject that follows the request's [`Reads`](crate::cache::Reads) setting.
     pub const fn new(key: &'a str, backend: Option<Backend>, access: Access) -> Self {
         Self { key, backend, access, needs_primary: false }
     }
@@ -186,9 +186,9 @@ impl Operation for One<'_> {
 
 /// A subset of a batch that keeps the original indexes. An operation is skipped unless `has` returns `true` for its
 /// index and key.
-pub(super) struct Selected<'a> {
-    pub(super) ops: &'a dyn Operations,
-    pub(super) has: &'a (dyn Fn(usize, &str) -> bool + Sync),
+pub(in crate::cache) struct Selected<'a> {
+    pub(in crate::cache) ops: &'a dyn Operations,
+    pub(in crate::cache) has: &'a (dyn Fn(usize, &str) -> bool + Sync),
 }
 
 impl Operations for Selected<'_> {

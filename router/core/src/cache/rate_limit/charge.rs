@@ -16,7 +16,7 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 use tokio::time::Instant;
 
-use super::{
+use crate::cache::{
     Cache, Caller, Failure, One, Operations, Outcome, Reads, Reason,
     rate_limit::{Payer, Prepaid, RateLimit, RateLimitStatus, Told},
 };
@@ -152,7 +152,7 @@ impl Cache {
     /// Charges single-key operations to their namespace's quota. A batch is admitted or rejected as a whole, unless its
     /// operations are [independent](Operations::are_independent). In that case a prefix may be admitted, and the result
     /// is the index of the first rejected operation with its failure.
-    pub(super) async fn charge_operations(
+    pub(in crate::cache) async fn charge_operations(
         &self,
         namespace: NamespaceId,
         ops: &dyn Operations,

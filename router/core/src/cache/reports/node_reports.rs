@@ -13,7 +13,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::{CallError, Deadline};
 
-use super::{Cache, Coverage, Failure, dispatch::Told, view::View};
+use crate::cache::{Cache, Coverage, Failure, cluster::View, dispatch::Told};
 
 impl Cache {
     /// Returns each node's statistics for one namespace, or for all namespaces.

@@ -6,7 +6,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use super::{Cache, Coverage, Failure, Reason};
+use crate::cache::{Cache, Coverage, Failure, Reason};
 
 impl Cache {
     /// Proposes a command, and returns its log index and the state machine's response. Some nodes may not have applied

@@ -18,7 +18,8 @@ use ringhold_model::{
 use ringhold_rpc::Deadline;
 use tokio::sync::watch;
 
-use super::{admission::Keys, node_troubles::NodeTroubles};
+use super::node_troubles::NodeTroubles;
+use crate::cache::{admission::Keys, dispatch::RecentHolds};
 
 /// The maximum number of replicas besides the primary that reads are sent to. A range has more only briefly, while it
 /// moves.
@@ -199,7 +200,7 @@ pub struct ViewCell {
     status: Arc<ArcSwap<NodeStatus>>,
     changed: Arc<watch::Sender<u64>>,
     /// The namespaces that have recently had transactions.
-    pub(super) recent_holds: Arc<super::recent_holds::RecentHolds>,
+    pub(in crate::cache) recent_holds: Arc<RecentHolds>,
     pub(super) troubles: Arc<NodeTroubles>,
 }
 

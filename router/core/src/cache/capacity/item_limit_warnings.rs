@@ -9,7 +9,7 @@ use ringhold_model::{
     wire::{NodeStats, SpaceStats},
 };
 
-use super::Cache;
+use crate::cache::Cache;
 
 impl Cache {
     /// Returns a warning if a node is limited by `max_items` although it has much free memory, and another if the same

@@ -7,7 +7,7 @@ use ringhold_model::wire::{Channel, Method, WatchReply, WatchRequest};
 use ringhold_rpc::{Backoff, CallError, Callers, CallersOptions, Deadline};
 use tokio_util::sync::CancellationToken;
 
-use super::ViewCell;
+use crate::cache::ViewCell;
 
 /// How long a node keeps a poll open if the state does not change.
 const POLL_WAIT: Duration = Duration::from_millis(500);

@@ -6,7 +6,7 @@ use ringhold_model::{
 };
 use ringhold_rpc::Deadline;
 
-use super::{
+use crate::cache::{
     Cache, Coverage, Failure, Filter, Item, One, Outcome, OwnedOutcome, Reads, Reason, Tagged, dispatch::FirstKeys,
     held,
 };

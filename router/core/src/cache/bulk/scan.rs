@@ -2,7 +2,7 @@
 
 use ringhold_rpc::Deadline;
 
-use super::{Cache, Failure, Filter, Page, PageRequest, Reason, Tagged, dispatch::Total};
+use crate::cache::{Cache, Failure, Filter, Page, PageRequest, Reason, Tagged, dispatch::Total};
 
 impl Cache {
     /// Returns a filter for the keys of a namespace that match `pattern`, on the default backend. Returns `None` if the

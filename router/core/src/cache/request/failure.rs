@@ -2,7 +2,7 @@
 
 use ringhold_model::wire::Fault;
 
-use super::rate_limit::RateLimitStatus;
+use crate::cache::rate_limit::RateLimitStatus;
 
 /// Whether a failed write was applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
